@@ -40,7 +40,7 @@ use crate::evidence::process::ProcessCounters;
 use crate::evidence::silence::Silence;
 use crate::evidence::v2::V2KeysReport;
 use crate::plan::Plan;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::topology::Topology;
 
 pub use crate::etcd::keys::{Keys, WriteError};
@@ -77,7 +77,7 @@ pub trait Backend {
 #[derive(Debug)]
 pub enum JournalLine<'a> {
     /// This operator starts or resumes this plan.
-    Begin(&'a str, &'a Document),
+    Begin(&'a str, &'a PlanDocument),
     /// An action, its answer, or the end.
     Fact(Fact),
     /// Work that is not an action of the plan.
@@ -221,7 +221,7 @@ pub trait Etcd: Clock + Sized {
     fn call(
         &self,
         action: &Action,
-        call: Call<'_>,
+        call: EtcdCall<'_>,
         live: &Observation,
     ) -> impl Future<Output = Result<(), Finding>>;
 
@@ -276,7 +276,7 @@ pub trait Etcd: Clock + Sized {
 
 /// A call of etcd's API that performs a step.
 #[derive(Clone, Copy, Debug)]
-pub enum Call<'a> {
+pub enum EtcdCall<'a> {
     /// Changes the member list or the leader. The plan gives the members their names.
     Members(&'a MemberCall, &'a Plan),
     /// Saves the database into this file, unless the file exists.

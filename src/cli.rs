@@ -46,9 +46,9 @@ use crate::base::finding::{Finding, code};
 use crate::evidence::debug_log;
 
 use crate::base::exit_code::Exit;
-use args::{Cli, Command, Schema};
+use args::{Cli, CliCommand, SchemaName};
 use console::Console;
-use invocation::Invocation;
+use invocation::CliInvocation;
 
 /// Runs the program.
 pub fn main() -> ExitCode {
@@ -62,7 +62,8 @@ pub fn main() -> ExitCode {
         .and_then(|()| default_file::add_to(&mut words, Cli::command()));
 
     let matches = Cli::command().try_get_matches_from(&words);
-    let invocation = Invocation::new(Cli::command(), matches.as_ref().cloned().unwrap_or_default());
+    let invocation =
+        CliInvocation::new(Cli::command(), matches.as_ref().cloned().unwrap_or_default());
     let mut console = Console::new(Box::leak(Box::new(invocation)));
 
     let ended = match (default_file, matches.and_then(|matches| Cli::from_arg_matches(&matches))) {
@@ -111,37 +112,37 @@ fn help(error: &clap::Error, words: &[OsString], console: Console) -> Result<Exi
     Ok(Exit::Done)
 }
 
-fn run(command: &Command, console: Console) -> Result<Exit, Vec<Finding>> {
+fn run(command: &CliCommand, console: Console) -> Result<Exit, Vec<Finding>> {
     match command {
-        Command::Plan(args) => plan::run(args, console),
-        Command::Apply(args) => apply::run(args, console),
-        Command::Show(args) => show::run(args, console),
-        Command::Validate(args) => validate::run(args, console),
-        Command::Status(args) => status::run(args, console),
-        Command::Doctor(args) => doctor::run(args, console),
-        Command::Observe(args) => observe_and_adopt::observe(args, console),
-        Command::Adopt(args) => observe_and_adopt::adopt(args, console),
-        Command::Backup(args) => backup::run(args, console),
-        Command::Recover(args) => recover::run(args, console),
-        Command::Inspect(args) => recover::inspect_disk(args, console),
-        Command::Salvage(args) => recover::salvage_disk(args, console),
-        Command::Ci(command) => ci::run(command, console),
-        Command::Relay { old, new } => relay::run(old, new, console),
-        Command::Sandbox(args) => sandbox::run(args, console),
-        Command::Explain { codes, format } => explain::run(codes, *format, console),
-        Command::Schema { name } => console.print(schema(*name)),
-        Command::Completions { shell } => {
+        CliCommand::Plan(args) => plan::run(args, console),
+        CliCommand::Apply(args) => apply::run(args, console),
+        CliCommand::Show(args) => show::run(args, console),
+        CliCommand::Validate(args) => validate::run(args, console),
+        CliCommand::Status(args) => status::run(args, console),
+        CliCommand::Doctor(args) => doctor::run(args, console),
+        CliCommand::Observe(args) => observe_and_adopt::observe(args, console),
+        CliCommand::Adopt(args) => observe_and_adopt::adopt(args, console),
+        CliCommand::Backup(args) => backup::run(args, console),
+        CliCommand::Recover(args) => recover::run(args, console),
+        CliCommand::Inspect(args) => recover::inspect_disk(args, console),
+        CliCommand::Salvage(args) => recover::salvage_disk(args, console),
+        CliCommand::Ci(command) => ci::run(command, console),
+        CliCommand::Relay { old, new } => relay::run(old, new, console),
+        CliCommand::Sandbox(args) => sandbox::run(args, console),
+        CliCommand::Explain { codes, format } => explain::run(codes, *format, console),
+        CliCommand::Schema { name } => console.print(schema(*name)),
+        CliCommand::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(*shell, &mut Cli::command(), "etcdplan", &mut script);
             console.print(&String::from_utf8_lossy(&script))
         }
-        Command::Man { dir: None } => {
+        CliCommand::Man { dir: None } => {
             let mut page = Vec::new();
             let rendered = clap_mangen::Man::new(Cli::command()).render(&mut page);
             rendered.map_err(|error| Finding::error("E0002", error))?;
             console.print(&String::from_utf8_lossy(&page))
         }
-        Command::Man { dir: Some(dir) } => {
+        CliCommand::Man { dir: Some(dir) } => {
             fs::create_dir_all(dir).map_err(|error| file::unwritable(dir, &error))?;
             let pages = clap_mangen::generate_to(Cli::command(), dir);
             pages.map_err(|error| file::unwritable(dir, &error))?;
@@ -152,12 +153,12 @@ fn run(command: &Command, console: Console) -> Result<Exit, Vec<Finding>> {
 
 /// Returns a JSON Schema. A test generates these files from the types, because the generating code would take several
 /// times as much space in the binary.
-const fn schema(name: Schema) -> &'static str {
+const fn schema(name: SchemaName) -> &'static str {
     match name {
-        Schema::Topology => include_str!("../schemas/topology.v1.json"),
-        Schema::Plan => include_str!("../schemas/plan.v2.json"),
-        Schema::Observation => include_str!("../schemas/observation.v2.json"),
-        Schema::Result => include_str!("../schemas/result.v1.json"),
+        SchemaName::Topology => include_str!("../schemas/topology.v1.json"),
+        SchemaName::Plan => include_str!("../schemas/plan.v2.json"),
+        SchemaName::Observation => include_str!("../schemas/observation.v2.json"),
+        SchemaName::Result => include_str!("../schemas/result.v1.json"),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reads and edits etcd's settings on a host: which values etcd gets, and in which files they are stored.
 //!
-//! Everything here is a pure function of [`Files`], which the probe has fetched. [`Service`] reads a systemd
-//! unit, [`Pod`] the manifest of a static pod, and [`ComposeProject`] the files of Docker Compose. An edit
+//! Everything here is a pure function of [`FetchedFiles`], which the probe has fetched. [`SystemdService`] reads a systemd
+//! unit, [`EtcdPod`] the manifest of a static pod, and [`ComposeProject`] the files of Docker Compose. An edit
 //! replaces byte ranges, and is accepted only if reading the result gives the expected settings.
 
 mod compose;
@@ -31,89 +31,98 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use compose::container::Surroundings;
+pub(crate) use compose::container::ContainerRuntimeOptions;
 pub(crate) use compose::{ComposeProject, ComposeService};
 pub(crate) use container::existing::ContainerCommand;
-pub(crate) use container::{ContainerSpec, Engine, Volume};
+pub(crate) use container::{ContainerEngine, ContainerSpec, ContainerVolume};
 pub(crate) use flags::of_process;
-pub(crate) use host_files::{File, FileEdit, Files};
-pub(crate) use mistyped_settings::Mistake;
-pub(crate) use pod::Pod;
+pub(crate) use host_files::{FetchedFile, FetchedFiles, FileEdit};
+pub(crate) use mistyped_settings::SettingMistake;
+pub(crate) use pod::EtcdPod;
 pub(crate) use pod::api_server::ApiServerPod;
-pub(crate) use pod::mount::Mount;
+pub(crate) use pod::mount::BindMount;
 pub(crate) use program_names::is_etcd;
-pub(crate) use removed_flags::Removed;
-pub(crate) use rules::{KeyAlgorithm, MemberSettings, Retention, SettingEffect, SettingProblem};
-pub(crate) use setting_name::Key;
-pub(crate) use setting_syntax::{Place, Syntax};
-pub(crate) use systemd::hardening::{Credential, Sandbox};
-pub(crate) use systemd::manager::Manager;
-pub(crate) use systemd::service::Service;
+pub(crate) use removed_flags::UnsupportedSetting;
+pub(crate) use rules::{
+    CompactionRetention, KeyAlgorithm, MemberSettings, SettingEffect, SettingProblem,
+};
+pub(crate) use setting_name::SettingName;
+pub(crate) use setting_syntax::{SettingLocation, SettingSyntax};
+pub(crate) use systemd::hardening::{SystemdCredential, UnitHardening};
+pub(crate) use systemd::manager::SystemdManager;
+pub(crate) use systemd::service::SystemdService;
 
 /// The maximum number of edits to write one setting. Each edit removes at most one definition of the setting.
 const MAX_STEPS: usize = 16;
 
 /// Settings without their origin. An empty value means that the setting is unset, as it does for etcd.
-pub(crate) type Values = BTreeMap<Key, String>;
+pub(crate) type SettingValues = BTreeMap<SettingName, String>;
 
 /// The settings that etcd gets at its next start.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Stored {
+#[schemars(rename = "Stored")]
+pub(crate) struct StoredSettings {
     /// Each setting that takes effect. A setting with an empty value only records where a value must be
     /// written.
-    pub settings: BTreeMap<Key, Setting>,
+    pub settings: BTreeMap<SettingName, StoredSetting>,
     /// Where a new setting of etcd can be written. The first place is the usual one on this host.
-    pub for_flags: Vec<Place>,
+    pub for_flags: Vec<SettingLocation>,
     /// Where a new variable that has no flag is written, such as `GOGC`.
-    pub for_variables: Place,
+    pub for_variables: SettingLocation,
 }
 
 /// A setting's value, with the file that stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Setting {
+#[schemars(rename = "Setting")]
+pub(crate) struct StoredSetting {
     /// The value, as the process gets it.
     pub value: String,
     /// The file that defines the setting.
     pub file: String,
     /// Where a new value is written. If a package owns the defining file, this is a different file.
-    pub place: Place,
+    pub place: SettingLocation,
 }
 
 /// One setting to write.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Write {
-    pub key: Key,
+pub(crate) struct SettingWrite {
+    pub key: SettingName,
     /// The new value. `None` removes the setting.
     pub value: Option<String>,
-    pub place: Place,
+    pub place: SettingLocation,
 }
 
 /// Why settings cannot be read or written. It never quotes a value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct NotUnderstood {
+#[schemars(rename = "NotUnderstood")]
+pub(crate) struct HostConfigError {
     /// The file that has the problem.
     pub file: String,
     /// The reason: "`/opt/run-etcd` is a wrapper script".
     pub why: String,
 }
 
-impl Stored {
-    pub(crate) fn get(&self, key: &Key) -> Option<&str> {
+impl StoredSettings {
+    pub(crate) fn get(&self, key: &SettingName) -> Option<&str> {
         self.settings
             .get(key)
             .map(|setting| setting.value.as_str())
             .filter(|value| !value.is_empty())
     }
 
-    pub(crate) fn values(&self) -> Values {
+    pub(crate) fn values(&self) -> SettingValues {
         let set = self.settings.iter().filter(|(_, setting)| !setting.value.is_empty());
         set.map(|(key, setting)| (key.clone(), setting.value.clone())).collect()
     }
 
     /// Returns where a setting is written. A new setting gets the syntax `like`, if this host allows it.
-    pub(crate) fn place_of(&self, key: &Key, like: Option<&Syntax>) -> &Place {
+    pub(crate) fn place_of(
+        &self,
+        key: &SettingName,
+        like: Option<&SettingSyntax>,
+    ) -> &SettingLocation {
         if let Some(setting) = self.settings.get(key) {
             return &setting.place;
         }
@@ -125,9 +134,9 @@ impl Stored {
     fn verify(
         &self,
         edited: &Self,
-        writes: &[Write],
+        writes: &[SettingWrite],
         ignored: &[String],
-    ) -> Result<(), NotUnderstood> {
+    ) -> Result<(), HostConfigError> {
         let written = writes.iter().map(|write| &write.key);
         for key in written.chain(self.settings.keys()).chain(edited.settings.keys()) {
             let may_change = ignored.iter().any(|name| name == key.as_str());
@@ -137,14 +146,14 @@ impl Stored {
                 }
             } else if self.get(key) != edited.get(key) && !may_change {
                 let why = format!("the edit would also change `{key}`");
-                return Err(NotUnderstood::new(&self.place_of(key, None).file, why));
+                return Err(HostConfigError::new(&self.place_of(key, None).file, why));
             }
         }
         Ok(())
     }
 }
 
-impl Write {
+impl SettingWrite {
     /// Returns the new value, or `None` to remove the setting. An empty value also removes it.
     fn wanted(&self) -> Option<&str> {
         self.value.as_deref().filter(|value| !value.is_empty())
@@ -152,31 +161,34 @@ impl Write {
 
     /// Whether the stored settings have the new value after `steps` edits. An equivalent spelling counts only after the
     /// first edit, so it is still rewritten once.
-    fn is_done(&self, stored: &Stored, steps: usize) -> bool {
+    fn is_done(&self, stored: &StoredSettings, steps: usize) -> bool {
         let value = stored.get(&self.key);
         value == self.wanted() || steps > 0 && self.key.is_same(value, self.wanted())
     }
 
     /// Builds the error for an edit that would not give etcd the new value.
-    fn without_effect(&self) -> NotUnderstood {
+    fn without_effect(&self) -> HostConfigError {
         let why = format!("changing `{}` in this file would not give etcd the new value", self.key);
-        NotUnderstood::new(&self.place.file, why)
+        HostConfigError::new(&self.place.file, why)
     }
 }
 
-impl NotUnderstood {
+impl HostConfigError {
     fn new(file: &str, why: impl Into<String>) -> Self {
         Self { file: file.to_owned(), why: why.into() }
     }
 }
 
 /// Fails if an edit has introduced a new reason why etcd cannot start.
-fn verify_faults(before: &[NotUnderstood], after: &[NotUnderstood]) -> Result<(), NotUnderstood> {
+fn verify_faults(
+    before: &[HostConfigError],
+    after: &[HostConfigError],
+) -> Result<(), HostConfigError> {
     // Compare faults without their digits and their file: an edit may change an argument's number, and may move
     // it into a drop-in.
-    let gist = |fault: &NotUnderstood| fault.why.replace(|c: char| c.is_ascii_digit(), "");
+    let gist = |fault: &HostConfigError| fault.why.replace(|c: char| c.is_ascii_digit(), "");
     match after.iter().find(|fault| !before.iter().any(|old| gist(old) == gist(fault))) {
-        Some(new) => Err(NotUnderstood::new(&new.file, format!("after the edit, {}", new.why))),
+        Some(new) => Err(HostConfigError::new(&new.file, format!("after the edit, {}", new.why))),
         None => Ok(()),
     }
 }

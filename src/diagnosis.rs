@@ -25,7 +25,7 @@ use std::time::Duration;
 
 use crate::base::amount::latency;
 use crate::base::finding::{Finding, Severity};
-use crate::base::help::{Hint, Subject};
+use crate::base::help::{Hint, InspectionSubject};
 use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
 
@@ -44,7 +44,7 @@ const SETTING_SOURCES: &str =
 
 fn log_hint() -> Hint {
     Hint::new("find the expensive requests in etcd's log")
-        .inspect(Subject::Log { pattern: "took too long" })
+        .inspect(InspectionSubject::Log { pattern: "took too long" })
 }
 
 /// Runs the checks on an examination, and returns the findings, most severe first. A cause comes before its symptoms.
@@ -93,13 +93,13 @@ fn missing_metrics(seen: &Examination) -> Option<Finding> {
 }
 
 /// The members that fail a check, with one line of evidence for each.
-struct Affected<'e> {
+struct FlaggedMembers<'e> {
     members: Vec<&'e ExaminedMember>,
     names: String,
     evidence: Vec<String>,
 }
 
-impl<'e> Affected<'e> {
+impl<'e> FlaggedMembers<'e> {
     /// Collects the members for which `measure` returns evidence. Returns `None` if there are none.
     fn find<T>(
         measured: impl Iterator<Item = (&'e ExaminedMember, T)>,

@@ -48,13 +48,13 @@ use futures_util::future::select_ok;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::{Code, Status};
 
-use connect::{Connector, Encoding};
-use login::Login;
+use connect::{Connector, PageEncoding};
+use login::EtcdLogin;
 use metrics::Metrics;
 use network::Network;
-use peer_traffic::Traffic;
+use peer_traffic::PeerTraffic;
 use silence::SilentPorts;
-use timeouts::Patience;
+use timeouts::AdaptiveTimeouts;
 
 use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;
@@ -66,17 +66,17 @@ use crate::evidence::links::BrokenLink;
 use crate::evidence::process::ProcessCounters;
 use crate::evidence::silence::Silence;
 
-pub(crate) use alarms::Alarm;
+pub(crate) use alarms::MemberAlarm;
 pub(crate) use backup::backup_source;
 pub(crate) use certificates::fault_of_key_pair;
 pub use connection_settings::{Password, Settings};
-pub(crate) use drill::{Drill, EtcdPrograms, snapshot_tool, tool_command};
+pub(crate) use drill::{DrillResult, EtcdPrograms, snapshot_tool, tool_command};
 pub(crate) use examine::with_needed_role;
 pub(crate) use lock::LockAttempt;
 pub use lock::{Lock, lock_holder, lock_machine};
 pub(crate) use lock::{check_lock_age, key_unavailable};
 pub(crate) use login::is_auth_error;
-pub(crate) use network::{Stream, TunnelError, Tunnels, no_tunnel};
+pub(crate) use network::{ByteStream, TunnelError, Tunnels, no_tunnel};
 pub(crate) use snapshot_room::with_warning;
 pub(crate) use tls::PemFiles;
 
@@ -95,7 +95,7 @@ pub struct Cluster {
 /// The connections, and what earlier observations and calls have found out.
 #[derive(Default)]
 struct ClientState {
-    clients: BTreeMap<Url, (Client, Option<Arc<Login>>)>,
+    clients: BTreeMap<Url, (Client, Option<Arc<EtcdLogin>>)>,
     /// The cached metrics pages, and when each was read.
     pages: BTreeMap<Url, (Instant, Metrics)>,
     /// The member endpoints from the last observation. The leader comes first, because it renews a lease
@@ -117,8 +117,8 @@ struct ClientState {
     /// When each member last refused a change because it considers a peer inactive. That state can last until
     /// the member restarts.
     refusals: BTreeMap<MemberId, Instant>,
-    patience: Patience,
-    traffic: Traffic,
+    patience: AdaptiveTimeouts,
+    traffic: PeerTraffic,
     /// See [`Cluster::awaits_silence`].
     awaits_silence: bool,
     /// See [`Cluster::silence`].
@@ -147,7 +147,7 @@ impl Cluster {
     }
 
     fn on(network: Network, settings: Settings, files: PemFiles) -> Result<Self, Finding> {
-        Login::new(&settings)?;
+        EtcdLogin::new(&settings)?;
         Ok(Self {
             connector: Connector::new(network.clone(), &settings, &files)?,
             state: Mutex::default(),
@@ -206,7 +206,7 @@ impl Cluster {
         let login = self.state().clients.get(endpoint).and_then(|(_, login)| login.clone());
         let certificate = self.connector.tls.own.first().filter(|_| endpoint.is_https());
         let name = certificate.and_then(|certificate| certificate.subject.common_name());
-        match (login.as_deref().and_then(Login::user_of_token), name) {
+        match (login.as_deref().and_then(EtcdLogin::user_of_token), name) {
             (Some(user), _) => format!("the user `{user}`"),
             (None, Some(name)) => format!("the user `{name}`, the CN of the client certificate"),
             (None, None) => "no user".to_owned(),
@@ -245,7 +245,7 @@ impl Cluster {
     }
 
     /// Logs in at this endpoint and, a little later, at all others, and uses the first token that arrives.
-    async fn log_in(&self, login: &Login, since: Instant, endpoint: &Url) -> Result<(), Error> {
+    async fn log_in(&self, login: &EtcdLogin, since: Instant, endpoint: &Url) -> Result<(), Error> {
         let others = self.endpoints().into_iter().filter(|url| url != endpoint);
         let attempts = [endpoint.clone()].into_iter().chain(others).map(|url| {
             Box::pin(async move {
@@ -267,7 +267,8 @@ impl Cluster {
     async fn login_timeout(&self, endpoint: &Url) {
         let began = Instant::now();
         sleep(timeouts::LOGIN / 2).await;
-        let page = timeout(timeouts::LOGIN / 2, self.read_metrics(endpoint, Encoding::Gzip)).await;
+        let page =
+            timeout(timeouts::LOGIN / 2, self.read_metrics(endpoint, PageEncoding::Gzip)).await;
         let status = page.ok().flatten().and_then(|page| page.status());
         let has_leader = status.is_some_and(|status| status.errors.is_empty());
         sleep_until(began + if has_leader { timeouts::SLOW_LOGIN } else { timeouts::LOGIN }).await;
@@ -313,12 +314,12 @@ impl Cluster {
         answer
     }
 
-    async fn client(&self, endpoint: &Url) -> Result<(Client, Option<Arc<Login>>), Error> {
+    async fn client(&self, endpoint: &Url) -> Result<(Client, Option<Arc<EtcdLogin>>), Error> {
         if let Some(cached) = self.state().clients.get(endpoint) {
             return Ok(cached.clone());
         }
 
-        let login = Login::new(&self.settings).ok().flatten().map(Arc::new);
+        let login = EtcdLogin::new(&self.settings).ok().flatten().map(Arc::new);
         let client = self.connector.client(endpoint, login.clone()).await?;
         Ok(self.state().clients.entry(endpoint.clone()).or_insert((client, login)).clone())
     }

@@ -31,7 +31,7 @@ use crate::topology::{Hook, Hooks, MemberSpec, Topology};
 use look::{explain_silence, is_no_answer, look};
 
 /// A topology file, and the hosts that it names.
-pub(crate) struct TopologyFile<'a, H> {
+pub(crate) struct TopologyWithHosts<'a, H> {
     pub topology: &'a Topology,
     pub hooks: &'a Hooks,
     pub hosts: &'a H,
@@ -40,7 +40,7 @@ pub(crate) struct TopologyFile<'a, H> {
 /// Observes the cluster, and gathers the evidence that every plan needs. Host names are resolved too, because two names
 /// may point to one machine.
 pub(crate) async fn recording(
-    file: Option<TopologyFile<'_, impl HostOperations>>,
+    file: Option<TopologyWithHosts<'_, impl HostOperations>>,
     cluster: &impl Etcd,
 ) -> Result<Recording, Vec<Finding>> {
     let wanted = file.as_ref();
@@ -122,7 +122,7 @@ pub(crate) async fn recording(
 
 /// The settings of the members that run on this machine.
 fn local_settings(
-    file: &TopologyFile<'_, impl HostOperations>,
+    file: &TopologyWithHosts<'_, impl HostOperations>,
     live: &Observation,
 ) -> BTreeMap<MemberId, HostSettings> {
     let mut all = BTreeMap::new();
@@ -170,7 +170,7 @@ async fn look_during_move(
 pub(crate) async fn host_facts(
     hosts: &impl HostOperations,
     now: &Recording,
-) -> Option<hosts::Sites> {
+) -> Option<hosts::MemberSites> {
     hosts.facts(&interrupted_move::members_on_hosts(now), &now.evidence.recorded_settings()).await
 }
 

@@ -1,7 +1,7 @@
 //! Re-exports the engine items that the project's own tests need. They are not public API, and change without notice.
 
-pub use crate::apply::run::{Observed, Run};
-pub use crate::apply::run_loop::{Environment, run_plan};
+pub use crate::apply::run::{Run, RunObservation};
+pub use crate::apply::run_loop::{RunEnvironment, run_plan};
 pub use crate::diagnosis::outage::{HostEvidence, host_problems};
 pub use crate::diagnosis::unfinished::{LocalRun, UnfinishedApply};
 pub use crate::diagnosis::{diagnose, large_wal, members_differ};
@@ -16,35 +16,36 @@ pub use crate::evidence::recording::{Evidence, Recording};
 pub use crate::evidence::remains::RecoveryEvidence;
 pub use crate::evidence::silence::Silence;
 pub use crate::plan::advice::make_with_advice;
-pub use crate::plan::document::Document;
+pub use crate::plan::document::PlanDocument;
 pub use crate::plan::make::make;
 pub use crate::plan::progress::Progress;
-pub use crate::plan::progress::done::restarts::Restarts;
-pub use crate::plan::purpose::Purpose;
-pub use crate::plan::request::{ChangeRequest, Request, Task, UpkeepRequest};
+pub use crate::plan::progress::done::restarts::RestartTracker;
+pub use crate::plan::purpose::PlanPurpose;
+pub use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask, UpkeepRequest};
 pub use crate::plan::unfinished::UnfinishedWork;
 pub use crate::report::doctor::{checkup_page, checkup_text};
 pub use crate::report::plan::{in_detail as detailed_report, of_plan as report_of_plan};
 pub use crate::rollout::decision::{
-    Cause, Need, Review, Seen, Shown, Target, Verdict, decide, own_verdicts,
+    LiveClusterState, PlanStatus, Review, ReviewedPlan, RolloutCluster, RolloutDecision,
+    StopReason, decide, own_verdicts,
 };
 pub use crate::rollout::footprint::Footprint;
-pub use crate::rollout::markers::Comment;
-pub use crate::rollout::stop::{Attempt, JobEnd, Stop, fixed_rollouts};
+pub use crate::rollout::markers::PullRequestComment;
+pub use crate::rollout::stop::{JobEnd, RolloutAttempt, RolloutStop, fixed_rollouts};
 pub use crate::topology::schema::file_schema;
 
 // The backend traits, and the command phases that are built on them.
 pub use crate::apply::before_first_step::{
     Notices, PlanAge, check_before_first_step, client_for, prepare_recovery,
 };
-pub use crate::apply::ending::{Ending, Outcome, Shortfall};
+pub use crate::apply::ending::{ApplyEnding, ClusterAfterApply, Shortfall};
 pub use crate::apply::expected_change_id::check_is_expected;
-pub use crate::apply::run_loop::AfterChores;
+pub use crate::apply::run_loop::AfterAuxiliaryTasks;
 pub use crate::apply::session::aftermath::Aftermath;
 pub use crate::apply::session::{RunEnd, SessionFlags, run_session};
 pub use crate::apply::without_run::end_without_run;
 pub use crate::backend::{
-    Backend, Call, Clock, Etcd, HostOperations, JournalLine, Keys, Lease, OnCopy, WriteError,
+    Backend, Clock, Etcd, EtcdCall, HostOperations, JournalLine, Keys, Lease, OnCopy, WriteError,
 };
 pub use crate::base::exit_code::Exit;
 pub use crate::etcd::lock::LockAttempt;
@@ -64,7 +65,7 @@ pub use crate::evidence::databases::Database;
 pub use crate::evidence::disks::DiskInspections;
 pub use crate::evidence::features::Features;
 pub use crate::evidence::hosts::{
-    ApiReadiness, ApiServer, ControlPlane, HostReport, HostSection, Sites,
+    ApiReadiness, ApiServer, ControlPlane, HostReport, HostSection, MemberSites,
 };
 pub use crate::evidence::originals::{
     HostSettings, ManagedSettings, OriginalsFile, StartOriginals,
@@ -76,7 +77,7 @@ pub use crate::evidence::restored_data::{RestoreMarker, UnstartedRestore};
 pub use crate::evidence::settings_record::SettingsBase;
 pub use crate::evidence::v2::{Inspection, StoredState, V2Keys, V2KeysReport};
 pub use crate::gather::status::status_findings;
-pub use crate::machines::data_owner::{Inspected, check_before_start, check_owner};
+pub use crate::machines::data_owner::{InspectedData, check_before_start, check_owner};
 pub use crate::machines::local_settings::LocalSettings;
 pub use crate::plan::preflight::emptiness::of_disks as check_disks_are_empty;
 pub use crate::plan::preflight::review_findings;

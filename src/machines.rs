@@ -45,18 +45,18 @@ use crate::base::text::{Say, Text};
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::{DiskInspections, HostStates};
-use crate::evidence::hosts::{ControlPlane, HostReport, Sites};
+use crate::evidence::hosts::{ControlPlane, HostReport, MemberSites};
 use crate::evidence::originals::{HostSettings, StartOriginals};
 use crate::evidence::process::ProcessIds;
 use crate::evidence::recording::Recording;
 use crate::evidence::secret_values::Secrets;
 use crate::evidence::settings_record::SettingsBase;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 // The released type has the name `Job` in this module.
 use crate::plan::job::Job as HostJob;
 use crate::topology::{DriverKind, Topology};
 
-use data_owner::Inspected;
+use data_owner::InspectedData;
 use exec::ExecDriver;
 use manual::ManualDriver;
 use process::ProcessDriver;
@@ -64,7 +64,7 @@ use ssh::{OnProgress, SshDriver};
 
 pub use script::Script;
 pub use ssh::CopyProgress;
-pub(crate) use ssh::{Gateway, Reached, Route, needs_credentials};
+pub(crate) use ssh::{DiscoveredCluster, DiscoveredRoute, SshGateway, needs_credentials};
 
 // The paths of earlier releases.
 pub use crate::compat::job::Job;
@@ -86,7 +86,7 @@ pub struct Machines {
 }
 
 /// Lets an ssh login prompt and warn the operator.
-pub(crate) trait Terminal: fmt::Debug + Send + Sync {
+pub(crate) trait LoginTerminal: fmt::Debug + Send + Sync {
     /// Prompts for a secret without echoing it. Returns `None` if nobody can answer.
     fn ask_secret(&self, question: Text) -> Option<String>;
 
@@ -140,7 +140,7 @@ impl Machines {
         &self,
         live: &Observation,
         recorded: &SettingsBase,
-    ) -> Option<Sites> {
+    ) -> Option<MemberSites> {
         let HostDriver::Ssh(ssh) = &self.driver else { return None };
         Some(ssh.host_facts(live, recorded).await)
     }
@@ -347,7 +347,7 @@ impl Machines {
     /// Makes sure that the plan's restore has what it needs, before any member is stopped. Reports each upload to `say`.
     pub(crate) async fn prepare_restore(
         &self,
-        plan: &Document,
+        plan: &PlanDocument,
         say: &mut Say<'_>,
     ) -> Result<(), Finding> {
         let Some(job) = self.restore_job(plan) else { return Ok(()) };
@@ -357,7 +357,7 @@ impl Machines {
 
         // A run that continues after the restore no longer needs anything for it.
         let inspected = self.inspect(&job, &mut HostStates::default()).await;
-        if matches!(inspected, Ok(Inspected::Found(found)) if found.disk.cluster == plan.goal().id)
+        if matches!(inspected, Ok(InspectedData::Found(found)) if found.disk.cluster == plan.goal().id)
         {
             return Ok(());
         }
@@ -368,19 +368,23 @@ impl Machines {
     }
 
     /// Deletes the backup that was uploaded for a run that then changed nothing.
-    pub(crate) async fn delete_uploaded_backup(&self, plan: &Document) -> Result<(), Finding> {
+    pub(crate) async fn delete_uploaded_backup(&self, plan: &PlanDocument) -> Result<(), Finding> {
         let Some(job) = self.restore_job(plan) else { return Ok(()) };
         let HostDriver::Ssh(ssh) = &self.driver else { return Ok(()) };
         ssh.delete_uploaded_backup(&job).await
     }
 
     /// Inspects the data directory of a job's member, and adds the other facts about its host to `states`.
-    async fn inspect(&self, job: &HostJob, states: &mut HostStates) -> Result<Inspected, Finding> {
+    async fn inspect(
+        &self,
+        job: &HostJob,
+        states: &mut HostStates,
+    ) -> Result<InspectedData, Finding> {
         states.settings.extend(self.local_settings(job).map(|own| (job.member.clone(), own)));
         let job = &self.revealed(job);
         match &self.driver {
             HostDriver::Ssh(ssh) => ssh.inspect(job, states).await,
-            HostDriver::Manual(_) => Ok(Inspected::NotPossible),
+            HostDriver::Manual(_) => Ok(InspectedData::NotPossible),
             HostDriver::Process(process) => process.inspect(job),
             HostDriver::Exec(exec) => exec.inspect(job).await,
         }
@@ -398,7 +402,7 @@ impl Machines {
     }
 
     /// Returns the job that creates the new cluster in a recovery, with its secrets filled in.
-    fn restore_job(&self, plan: &Document) -> Option<HostJob> {
+    fn restore_job(&self, plan: &PlanDocument) -> Option<HostJob> {
         HostJob::all(plan)
             .iter()
             .find(|job| job.op().replaces_cluster())

@@ -49,7 +49,7 @@ use crate::cluster::quorum::Standing;
 
 pub(crate) use aligned::bare;
 pub(crate) use diagnostics::{OUTPUT_VERSION, diagnostics};
-pub(crate) use doctor::Checkup;
+pub(crate) use doctor::DoctorReport;
 pub use html::html;
 pub(crate) use html::html_overview;
 pub use integrations::{dot, github, gitlab};
@@ -61,13 +61,13 @@ pub use plan::failure;
 pub(crate) use plan::{headline, of_plan, outage};
 pub(crate) use repeats::without_repeats;
 pub use status::status;
-pub(crate) use status::{FileStatus, HostStatus, Status};
+pub(crate) use status::{ClusterStatus, FleetClusterStatus, HostStatus};
 
 pub(crate) use finding_order::concerns_data_or_tls;
 pub(crate) use steps::checked_title;
 pub use steps::title;
 pub use text::text;
-pub(crate) use view::{Format1View, GraphStep, PlanView, Planned, of_file};
+pub(crate) use view::{Format1View, GraphStep, PlanOrFailure, PlanView, of_file};
 
 // Re-exported at the path that earlier releases had.
 pub use crate::compat::reporting::report;
@@ -113,7 +113,7 @@ pub enum Depth {
 
 /// The audience of a report, which determines the advice that it can give.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reader {
+pub(crate) enum ReportAudience {
     /// Someone at a command line, who can pass flags and run commands.
     Operator,
     /// Someone who reads a pull request, and can only change files.

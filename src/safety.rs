@@ -42,8 +42,8 @@ pub(crate) use known_bugs::{
     advised_release, of_target as known_bugs_of_target, of_version as known_bugs_of,
 };
 pub use quorum::missed_floor;
-pub(crate) use quota::{NextQuota, Situation};
-pub(crate) use trusted_data::Trust;
+pub(crate) use quota::{NextQuota, QuotaSituation};
+pub(crate) use trusted_data::DataTrust;
 pub use versions::unreachable_version;
 pub(crate) use versions::{can_downgrade, goes_back};
 
@@ -73,7 +73,7 @@ impl From<&Policy> for Limits {
 
 /// The input of every rule: an action, the cluster before it, the evidence, and the resulting voter counts.
 #[derive(Debug)]
-struct Case<'a> {
+struct RuleContext<'a> {
     cluster: &'a ClusterModel,
     action: &'a Action,
     op: Op<'a>,
@@ -86,14 +86,14 @@ struct Case<'a> {
 }
 
 /// A safety rule, which returns a finding if something is wrong with the action.
-type Rule = fn(&Case<'_>) -> Option<Finding>;
+type SafetyRule = fn(&RuleContext<'_>) -> Option<Finding>;
 
 /// The rules about members that hold different data. They run first, because the advice of any other rule could destroy
 /// the correct copy.
-const DATA_RULES: &[Rule] = &[divergence::differing_data_does_not_spread];
+const DATA_RULES: &[SafetyRule] = &[divergence::differing_data_does_not_spread];
 
 /// The rules about the model, in reporting order.
-const RULES: &[Rule] = &[
+const RULES: &[SafetyRule] = &[
     quorum::quorum_is_needed,
     alarms_and_elections::nothing_disturbs,
     alarms_and_elections::a_corrupt_member_leaves_first,
@@ -130,7 +130,7 @@ const RULES: &[Rule] = &[
 
 /// The rules about evidence other than the member list. They come last, because a step may have to wait for the other
 /// rules first, and its evidence is then read again.
-const EVIDENCE_RULES: &[Rule] = &[
+const EVIDENCE_RULES: &[SafetyRule] = &[
     certificates::member_can_come_back,
     quota::database_fits,
     leader_handover::next_leader_reaches_everyone,
@@ -153,9 +153,10 @@ pub(crate) fn judge(
     let (before, lowest, after) =
         (cluster.standing(), cluster.lowest(action, &next), next.standing());
     let (op, member) = (action.op(), &action.member);
-    let case = &Case { cluster, action, op, member, evidence, limits, before, lowest, after };
+    let case =
+        &RuleContext { cluster, action, op, member, evidence, limits, before, lowest, after };
 
-    let findings = |rules: &'static [Rule]| rules.iter().filter_map(|rule| rule(case));
+    let findings = |rules: &'static [SafetyRule]| rules.iter().filter_map(|rule| rule(case));
     let mut warnings = permit(findings(DATA_RULES).collect())?;
     warnings.extend(permit(findings(RULES).chain(known_bugs::met_by(case)).collect())?);
     warnings.extend(permit(findings(EVIDENCE_RULES).collect())?);
@@ -167,7 +168,7 @@ fn when(applies: bool) -> Option<()> {
     applies.then_some(())
 }
 
-impl<'a> Case<'a> {
+impl<'a> RuleContext<'a> {
     /// The action's member, if it is listed.
     fn target(&self) -> Option<&'a Member> {
         self.cluster.members.get(self.member)

@@ -9,7 +9,7 @@ use crate::base::finding::Finding;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::ClusterModel;
-use crate::cluster::op::{Channel, Op};
+use crate::cluster::op::{Op, StepChannel};
 
 /// Simulated servers, and the machines that they run on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -42,7 +42,7 @@ impl Servers {
         // has not arrived after 5 s never arrives (`etcd/network.rs`).
         let is_before = |late: &mut Action| {
             late.member == action.member
-                && (late.op().channel() == Channel::Host
+                && (late.op().channel() == StepChannel::Host
                     || matches!(late.op(), Op::Defragment { .. }))
         };
         if let Some(late) = self.late.take_if(is_before) {

@@ -31,7 +31,7 @@ use rustix::io::Errno;
 use crate::base::finding::{Finding, code};
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log, LogPosition};
-use crate::evidence::hosts::{DataDirectory, Owner};
+use crate::evidence::hosts::{DataDirectory, WalOwner};
 use crate::evidence::restored_data::{MARKER_FILE, UnstartedRestore};
 use crate::evidence::v2::{Inspection, V2Keys};
 
@@ -42,11 +42,11 @@ use wal::Wal;
 pub(crate) use archive_formats::KUBESPRAY_SNAPSHOT;
 pub use backup::read_backup;
 pub(crate) use backup::{disable_authentication, members_in_database};
-pub(crate) use backup_contents::{Contents, contents};
-pub(crate) use excerpt::{DatabaseExcerpt, Wanted};
+pub(crate) use backup_contents::{BackupContents, contents};
+pub(crate) use excerpt::{DatabaseExcerpt, ExcerptQuery};
 pub(crate) use histories::{DatabaseReader, LocalDatabases, add_histories};
 pub(crate) use keyspace::{count_keys, read_keyspace};
-pub(crate) use salvage::{Replay, cause_of_failure, possible_loss};
+pub(crate) use salvage::{WalReplay, cause_of_failure, possible_loss};
 pub(crate) use scratch::{PrivateFolder, unlinked_file};
 pub(crate) use unpacked_backup::UnpackedBackup;
 pub(crate) use wal::{first_index, segments};
@@ -57,7 +57,7 @@ pub(crate) fn inspection(
     data_dir: &Path,
     wal_dir: Option<&Path>,
 ) -> Result<Option<Inspection>, Finding> {
-    Ok(Directories::find(data_dir, wal_dir)?.map(|(_, found)| found))
+    Ok(SnapAndWalDirs::find(data_dir, wal_dir)?.map(|(_, found)| found))
 }
 
 /// Whether a process has locked the database of a data directory.
@@ -69,7 +69,7 @@ pub(crate) fn is_in_use(data_dir: &Path) -> bool {
 /// the content of the restore marker, if there is one.
 pub(crate) fn with_log(directory: DataDirectory, head: &[u8], marker: &[u8]) -> DataDirectory {
     let wal = Wal::read_head(head);
-    let owner = wal.owner.map(|(member, cluster)| Owner { member, cluster });
+    let owner = wal.owner.map(|(member, cluster)| WalOwner { member, cluster });
     let unstarted_restore = unstarted_restore(&wal.log, marker, !directory.aside.is_empty());
     DataDirectory {
         owner,
@@ -88,13 +88,13 @@ fn unstarted_restore(log: &Log, marker: &[u8], has_renamed_data: bool) -> Option
 
 /// The snapshot and WAL directories of a member's data.
 #[derive(Clone, Debug)]
-struct Directories {
+struct SnapAndWalDirs {
     snapshots: PathBuf,
     wal: PathBuf,
     is_aside: bool,
 }
 
-impl Directories {
+impl SnapAndWalDirs {
     /// Finds the member's data. Prefers the data that is in place, and otherwise the data that was renamed
     /// last. Log indexes cannot decide, because they are not comparable across clusters.
     fn find(
@@ -297,7 +297,12 @@ fn lists(begin: u64, mut members: MembersById, wal: &Wal) -> [Vec<ListedMember>;
 }
 
 /// Whether there are v2 keys after all entries are applied.
-fn v2_keys(begin: u64, mut names: v2_keys::TopLevel, wal: &Wal, flaw: Option<Flaw>) -> V2Keys {
+fn v2_keys(
+    begin: u64,
+    mut names: v2_keys::V2TopLevelNames,
+    wal: &Wal,
+    flaw: Option<Flaw>,
+) -> V2Keys {
     wal.v2_writes.range(begin + 1..).for_each(|(_, write)| write.apply(&mut names));
     match flaw {
         _ if !names.is_empty() => V2Keys::Present,

@@ -38,10 +38,10 @@ pub(crate) use access::SshAccess;
 pub use driver::{Driver, DriverKind, Exec, Process, Ssh};
 pub(crate) use extends::merged_values;
 pub(crate) use hooks::{Hook, Hooks};
-pub(crate) use load::{
-    Contents, TopologyFile, check_policy, errors_in, load_file, load_values, not_a_cluster,
-};
 pub use load::{Loaded, load};
+pub(crate) use load::{
+    TopologyContents, TopologyFile, check_policy, errors_in, load_file, load_values, not_a_cluster,
+};
 pub use members::{DataPolicy, Host, HostDefaults, MemberSpec, SettingsPolicy};
 pub(crate) use older_keys::ExtraPolicy;
 pub(crate) use paths::{SharedFiles, is_yaml};

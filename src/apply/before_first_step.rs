@@ -11,16 +11,16 @@ use crate::base::finding::{Finding, code, permit};
 use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::cluster::member::Name;
-use crate::cluster::op::{Channel, Op};
+use crate::cluster::op::{Op, StepChannel};
 use crate::cluster::survey::DiskState;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::v2;
 use crate::gather::look::look_past_silence;
 use crate::gather::remains::{add_disks, client_urls_to_ask};
 use crate::plan::Step;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::progress::stale::disks::check_disks;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 
 /// Tells the operator what the checks find, as they find it.
 pub trait Notices: Send {
@@ -57,8 +57,8 @@ pub struct DisksAtStart {
 ///
 /// To recover or destroy a cluster, the client takes the member list from the plan, because the survivors may be unable
 /// to provide it. It also asks the members that the file omits: they may have come back.
-pub fn client_for<E: Etcd>(plan: &Document, cluster: E) -> Result<E, Finding> {
-    if plan.is_recovery() || plan.purpose() == Purpose::Destroy {
+pub fn client_for<E: Etcd>(plan: &PlanDocument, cluster: E) -> Result<E, Finding> {
+    if plan.is_recovery() || plan.purpose() == PlanPurpose::Destroy {
         let listed = client_urls_to_ask(&plan.base, &plan.topology).into_iter().collect();
         let cluster = cluster.for_lost_cluster(&plan.base, &listed)?;
         cluster.continue_silence(plan.silence());
@@ -69,7 +69,7 @@ pub fn client_for<E: Etcd>(plan: &Document, cluster: E) -> Result<E, Finding> {
 
 /// Checks all that can be known before the first step, and changes nothing.
 pub async fn check_before_first_step(
-    plan: &Document,
+    plan: &PlanDocument,
     age: PlanAge,
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
@@ -107,7 +107,7 @@ pub async fn check_before_first_step(
 /// Checks the disks once more after a recovery is confirmed, and uploads the files for the restore. The time spent is
 /// subtracted from the timeout in `options`.
 pub async fn prepare_recovery(
-    plan: &Document,
+    plan: &PlanDocument,
     options: &mut RunOptions,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
@@ -128,7 +128,7 @@ pub async fn prepare_recovery(
 }
 
 async fn check_disks_and_upload(
-    plan: &Document,
+    plan: &PlanDocument,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
     notices: &mut impl Notices,
@@ -180,17 +180,17 @@ async fn check_disks_and_upload(
 
 /// Checks the hosts of the steps that are left. `Ok` has warnings for the operator to read before confirming.
 async fn check_hosts(
-    plan: &Document,
+    plan: &PlanDocument,
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
 ) -> Result<Vec<Finding>, Vec<Finding>> {
     let driver = &plan.topology.driver;
     let may_be_begun = match plan.purpose() {
-        Purpose::Change | Purpose::Upkeep => {
+        PlanPurpose::Change | PlanPurpose::Upkeep => {
             driver.capabilities().probes_hosts || driver.has_check()
         }
-        Purpose::Bootstrap => true,
-        Purpose::Recovery | Purpose::RollBack | Purpose::Destroy => false,
+        PlanPurpose::Bootstrap => true,
+        PlanPurpose::Recovery | PlanPurpose::RollBack | PlanPurpose::Destroy => false,
     };
 
     // If the cluster does not answer, the run reports that.
@@ -206,7 +206,7 @@ async fn check_hosts(
     let checked = hosts.check(&left).await;
     // Nobody should repair a host for a plan that a later apply has outdated.
     if checked.is_err()
-        && matches!(plan.purpose(), Purpose::Change | Purpose::Upkeep)
+        && matches!(plan.purpose(), PlanPurpose::Change | PlanPurpose::Upkeep)
         && let Ok(now) = cluster.look().await
         && let Some(outdated) = now.apply_since(&plan.base, &plan.plan_id)
     {
@@ -216,8 +216,8 @@ async fn check_hosts(
 }
 
 /// Refuses to destroy a cluster while another one answers at its endpoints: the operator may mean that one.
-async fn check_is_alone(plan: &Document, cluster: &impl Etcd) -> Result<(), Finding> {
-    if plan.purpose() == Purpose::Destroy
+async fn check_is_alone(plan: &PlanDocument, cluster: &impl Etcd) -> Result<(), Finding> {
+    if plan.purpose() == PlanPurpose::Destroy
         && let Ok(live) = cluster.look().await
         && let Some(other) = live.another_cluster()
     {
@@ -231,7 +231,7 @@ async fn check_is_alone(plan: &Document, cluster: &impl Etcd) -> Result<(), Find
 }
 
 /// Refuses a user whom etcd would refuse at some step, perhaps after a member has stopped.
-async fn check_rights(plan: &Document, cluster: &impl Etcd) -> Result<(), Finding> {
+async fn check_rights(plan: &PlanDocument, cluster: &impl Etcd) -> Result<(), Finding> {
     let running = plan.base.members.iter().filter_map(|member| member.version);
     let started = plan.steps.iter().filter_map(|step| step.op().started_version(None));
     let guards_leader = running.chain(started).any(only_root_moves_leader);
@@ -239,7 +239,7 @@ async fn check_rights(plan: &Document, cluster: &impl Etcd) -> Result<(), Findin
     let needs_root = |step: &&Step| {
         let op = step.op();
         let changes_members =
-            op.channel() == Channel::Membership && (guards_leader || !op.is_upkeep());
+            op.channel() == StepChannel::Membership && (guards_leader || !op.is_upkeep());
         changes_members
             || matches!(
                 op,
@@ -251,7 +251,7 @@ async fn check_rights(plan: &Document, cluster: &impl Etcd) -> Result<(), Findin
     };
 
     // The steps of the other plans need the rights of a cluster that does not exist yet.
-    let has_cluster = matches!(plan.purpose(), Purpose::Change | Purpose::Upkeep);
+    let has_cluster = matches!(plan.purpose(), PlanPurpose::Change | PlanPurpose::Upkeep);
     if !has_cluster || !plan.steps.iter().any(|step| needs_root(&step)) {
         return Ok(());
     }
@@ -275,12 +275,12 @@ fn only_root_moves_leader(version: Version) -> bool {
 /// Judges the steps that are left, now that the hosts' quotas are known. Since a plan was saved, its certificates may have
 /// expired, and its database may have grown. A recovery is judged once its disks are read again.
 async fn judge_starts(
-    plan: &Document,
+    plan: &PlanDocument,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
 ) -> Result<Vec<Finding>, Vec<Finding>> {
     let mut evidence = Evidence { quotas_on_hosts: hosts.next_quotas(), ..Evidence::default() };
-    let is_needed = plan.purpose() == Purpose::Change && plan.has_step(Op::starts);
+    let is_needed = plan.purpose() == PlanPurpose::Change && plan.has_step(Op::starts);
 
     // If the cluster does not answer, or the plan is stale, the run reports that.
     if is_needed

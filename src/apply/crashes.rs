@@ -10,14 +10,14 @@ use crate::apply::run::USUAL_ELECTION;
 use crate::apply::session::aftermath::Aftermath;
 use crate::backend::{Backend, Clock as _, Etcd as _, HostOperations as _};
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Flag, Hint, Verb};
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::text::Text;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::diagnosis::outage::describe_crash;
 use crate::evidence::process::{ProcessCounters, ProcessIds};
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
 
 /// The process in which a member has served.
@@ -42,12 +42,12 @@ pub(super) enum ProcessStatus {
     Unchanged,
     /// The process may have ended.
     InDoubt,
-    Crashed(Crash),
+    Crashed(DetectedCrash),
 }
 
 /// How a member has lost its process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Crash {
+pub(super) enum DetectedCrash {
     Down,
     Restarted,
 }
@@ -81,7 +81,7 @@ impl ServingProcess {
             }
             has_new_start = earlier_start.is_some();
             if has_new_start && counters.were_reset_since(earlier_counters) {
-                return ProcessStatus::Crashed(Crash::Restarted);
+                return ProcessStatus::Crashed(DetectedCrash::Restarted);
             }
         }
 
@@ -91,7 +91,7 @@ impl ServingProcess {
 
         // During an election, a running member may look dead.
         if self.dead_since.is_some_and(|since| now >= since + USUAL_ELECTION) {
-            return ProcessStatus::Crashed(Crash::Down);
+            return ProcessStatus::Crashed(DetectedCrash::Down);
         }
         self.has_unexplained_start |= has_new_start;
         if has_new_start || member.endpoint.is_none() {
@@ -120,15 +120,15 @@ impl ServingProcess {
     /// Builds the error for a crash, with the cause found on the member's host.
     pub(super) async fn explain(
         &self,
-        crash: Crash,
-        plan: &Document,
+        crash: DetectedCrash,
+        plan: &PlanDocument,
         live: &Observation,
         backend: &impl Backend,
     ) -> Finding {
         let member = &self.job.member;
         let message = match crash {
-            Crash::Down => format!("{member} started, but is down again"),
-            Crash::Restarted => {
+            DetectedCrash::Down => format!("{member} started, but is down again"),
+            DetectedCrash::Restarted => {
                 format!("{member} crashed or was restarted after it began to serve")
             }
         };
@@ -148,9 +148,9 @@ impl ServingProcess {
         let known = self.ids.as_ref()?;
         let current = backend.hosts().process_ids(&self.job).await?;
         Some(if current.is_empty() {
-            ProcessStatus::Crashed(Crash::Down)
+            ProcessStatus::Crashed(DetectedCrash::Down)
         } else if current.is_disjoint(known) {
-            ProcessStatus::Crashed(Crash::Restarted)
+            ProcessStatus::Crashed(DetectedCrash::Restarted)
         } else {
             ProcessStatus::Unchanged
         })
@@ -160,7 +160,7 @@ impl ServingProcess {
 /// Checks one last time that each member still has its process.
 pub(super) async fn check_at_end(
     processes: &mut BTreeMap<MemberId, ServingProcess>,
-    plan: &Document,
+    plan: &PlanDocument,
     backend: &impl Backend,
     aftermath: &mut Aftermath,
 ) -> Result<(), Finding> {
@@ -183,7 +183,7 @@ pub(super) async fn check_at_end(
         let Some(process) = processes.get_mut(&member.id) else { continue };
         let crash = match process.check(member, backend).await {
             ProcessStatus::Crashed(crash) => crash,
-            ProcessStatus::InDoubt if !member.health.may_run() => Crash::Down,
+            ProcessStatus::InDoubt if !member.health.may_run() => DetectedCrash::Down,
             ProcessStatus::InDoubt if member.endpoint.is_none() => {
                 aftermath.warnings.push(process.not_checked("it did not answer the final check"));
                 continue;
@@ -200,7 +200,7 @@ pub(super) async fn check_at_end(
 pub(super) fn with_remedies(
     failure: Finding,
     member: &Name,
-    plan: &Document,
+    plan: &PlanDocument,
     live: &Observation,
 ) -> Finding {
     // A restart cannot be planned during an election, and needs more flags with fewer than three voters. The restart of
@@ -215,7 +215,7 @@ pub(super) fn with_remedies(
 
     let mut failure = failure.help(
         Hint::new("undo the change or fix the cause, then restart the member")
-            .run(Verb::Apply.with([Flag::restart(member)])),
+            .run(HintSubcommand::Apply.with([HintFlag::restart(member)])),
     );
     plan.check_advice(live, std::slice::from_mut(&mut failure));
     failure

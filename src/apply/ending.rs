@@ -22,15 +22,15 @@ use crate::evidence::databases::{may_be_full, nearly_full};
 use crate::gather::look::look;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
-use crate::plan::document::Document;
-use crate::plan::purpose::Purpose;
+use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
 use crate::report::status;
 
 /// The result of an apply that ran its plan.
 #[derive(Debug)]
-pub struct Ending {
+pub struct ApplyEnding {
     /// The cluster if every step is done, or else why the run has stopped.
-    pub result: Result<Outcome, Vec<Finding>>,
+    pub result: Result<ClusterAfterApply, Vec<Finding>>,
     /// Whether anything may have been changed.
     pub has_acted: bool,
     /// The state in which the run left the members, with warnings about it.
@@ -39,7 +39,7 @@ pub struct Ending {
 
 /// The cluster after an apply.
 #[derive(Debug, Default)]
-pub struct Outcome {
+pub struct ClusterAfterApply {
     /// The number of voters and of healthy ones, or `None` if the cluster was not observed.
     pub standing: Option<Standing>,
     /// The result of comparing the data, such as `verified: 3 of 3 members agree at revision 183204`, or why it was not
@@ -69,11 +69,11 @@ pub enum Shortfall {
     Unhealthy,
 }
 
-impl Ending {
+impl ApplyEnding {
     /// Examines the cluster after a complete run, and cleans up after one that has changed nothing. `verifies` is false
     /// with `--no-verify`.
     pub async fn after(
-        plan: &Document,
+        plan: &PlanDocument,
         RunEnd { result, has_acted, found, mut aftermath, mut processes }: RunEnd,
         verifies: bool,
         backend: &impl Backend,
@@ -87,11 +87,11 @@ impl Ending {
         }
 
         let result = match result {
-            Ok(()) if plan.purpose() == Purpose::Destroy => Ok(Outcome::default()),
+            Ok(()) if plan.purpose() == PlanPurpose::Destroy => Ok(ClusterAfterApply::default()),
             Ok(()) => {
                 let interrupts = backend.interrupts().clone();
                 let mut outcome =
-                    Outcome::examine(plan, &**backend.etcd(), verifies, interrupts).await;
+                    ClusterAfterApply::examine(plan, &**backend.etcd(), verifies, interrupts).await;
                 outcome.check_alarms(plan, &found);
 
                 // Comparing the data can take minutes, so this comes after it.
@@ -145,10 +145,10 @@ impl Ending {
     }
 }
 
-impl Outcome {
+impl ClusterAfterApply {
     /// Observes the cluster and, if `verifies`, compares its data. Ctrl-C ends the check.
     async fn examine(
-        plan: &Document,
+        plan: &PlanDocument,
         cluster: &impl Etcd,
         verifies: bool,
         mut interrupts: watch::Receiver<u32>,
@@ -211,7 +211,7 @@ impl Outcome {
     }
 
     /// Warns about each member that this plan started and that has died since.
-    fn check_starts(&mut self, plan: &Document, live: &Observation) {
+    fn check_starts(&mut self, plan: &PlanDocument, live: &Observation) {
         for member in live.members.iter().filter(|member| !member.health.may_run()) {
             if plan.steps_of(&plan.name(member)).any(|step| step.op().starts()) {
                 let message = format!("{member} is down, although this plan started it");
@@ -222,7 +222,7 @@ impl Outcome {
     }
 
     /// Records a shortfall if an active alarm was not `found` before the run, or if the plan disarmed it.
-    fn check_alarms(&mut self, plan: &Document, found: &BTreeSet<Disturbance>) {
+    fn check_alarms(&mut self, plan: &PlanDocument, found: &BTreeSet<Disturbance>) {
         let is_new = |active: &Disturbance| {
             let disarms =
                 |step: &Step| matches!(step.op(), Op::Disarm { alarm } if *active == alarm.into());
@@ -235,7 +235,7 @@ impl Outcome {
 
     /// Records a shortfall if the members still disagree on the member list. A rollback from 3.6 does not repair the
     /// list of a member that wrote a raft snapshot with that version.
-    fn check_lists(&mut self, plan: &Document, live: &Observation) {
+    fn check_lists(&mut self, plan: &PlanDocument, live: &Observation) {
         if plan.base.disturbances.contains_key(&Disturbance::ListsDiffer)
             && let Some(lasting) = live.disturbance(Disturbance::ListsDiffer)
         {
@@ -247,8 +247,8 @@ impl Outcome {
     /// Records a shortfall if a kept member's client URLs changed since planning, and differ from the file's.
     ///
     /// A start during an outage can cause this, and leaves no record that would make the plan stale.
-    fn check_client_urls(&mut self, plan: &Document, live: &Observation) {
-        if plan.purpose() != Purpose::Change {
+    fn check_client_urls(&mut self, plan: &PlanDocument, live: &Observation) {
+        if plan.purpose() != PlanPurpose::Change {
             return;
         }
 
@@ -270,9 +270,9 @@ impl Outcome {
     ///
     /// A `start` runs whatever its host has installed, and a supervisor may have started a member since the plan was
     /// made.
-    fn check_versions(&mut self, plan: &Document, live: &Observation) {
+    fn check_versions(&mut self, plan: &PlanDocument, live: &Observation) {
         let Some(wanted) = plan.topology.cluster.version else { return };
-        if !matches!(plan.purpose(), Purpose::Change | Purpose::Bootstrap) {
+        if !matches!(plan.purpose(), PlanPurpose::Change | PlanPurpose::Bootstrap) {
             return;
         }
 
@@ -292,13 +292,13 @@ impl Outcome {
 
 /// Whether the cluster's status has no findings, and the plan knows of no diverged data. A plan without steps succeeds
 /// only then.
-pub(super) fn is_healthy(plan: &Document, live: &Observation) -> bool {
+pub(super) fn is_healthy(plan: &PlanDocument, live: &Observation) -> bool {
     status(live, "").findings.is_empty() && plan.requires().divergence.is_none()
 }
 
 /// Marks the change as unfinished in the cluster although every step is done, so that a rollout does not treat it as
 /// complete.
-async fn record_shortfall(plan: &Document, cluster: &Arc<impl Etcd>) -> Result<(), Finding> {
+async fn record_shortfall(plan: &PlanDocument, cluster: &Arc<impl Etcd>) -> Result<(), Finding> {
     let lock = match cluster.try_lock().await? {
         LockAttempt::Taken(lock) => lock,
         LockAttempt::Held(why) | LockAttempt::BlockedByAlarm(why) => return Err(why),
@@ -308,7 +308,7 @@ async fn record_shortfall(plan: &Document, cluster: &Arc<impl Etcd>) -> Result<(
     written.map_err(key_unavailable)
 }
 
-impl Document {
+impl PlanDocument {
     /// Whether the command that continues after `done` steps still needs its `--replace`. Once the old member is
     /// removed, the flag would mean the new one, unless an intent was recorded.
     pub fn still_needs_replace(&self, done: usize) -> bool {

@@ -4,8 +4,8 @@ use crate::backend::Etcd;
 use crate::backend::keys::last_apply;
 use crate::base::finding::{Finding, code};
 use crate::evidence::intent::Intent;
-use crate::evidence::reviewed_scope::Scope;
-use crate::plan::document::Document;
+use crate::evidence::reviewed_scope::ReviewedScope;
+use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::reverts;
 
 const DIFFERS: &str =
@@ -17,7 +17,7 @@ const WITHOUT_OLD_VALUES: &str = "the expected id does not cover the old values 
 
 /// Refuses a plan that would act, unless it is the expected change or what an interrupted apply has left of it.
 pub async fn check_is_expected(
-    plan: &Document,
+    plan: &PlanDocument,
     expected: &str,
     cluster: &impl Etcd,
 ) -> Result<(), Finding> {
@@ -34,7 +34,7 @@ pub async fn check_is_expected(
 
     // Whoever can write to the cluster cannot widen a recorded scope: its id would change.
     let unfinished = unfinished_apply(cluster).await?;
-    let is_expected = |begun: &Scope| begun.id() == expected;
+    let is_expected = |begun: &ReviewedScope| begun.id() == expected;
     if unfinished.iter().flat_map(|intent| intent.continued_by(&scope)).any(is_expected) {
         return Ok(());
     }

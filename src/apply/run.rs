@@ -23,7 +23,7 @@ use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::{AlarmKind, Op};
 use crate::evidence::recording::Recording;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::progress::done::is_under_way;
 use crate::plan::progress::stale;
 use crate::plan::{Step, assumed_health};
@@ -32,7 +32,7 @@ use crate::safety::{NamedEvidence, alarm_is_back, judge};
 use failed_join::FailedJoin;
 pub(crate) use failed_member::FailedMember;
 pub(crate) use how_long_to_wait::out_of_time;
-use recoverable_failures::Failure;
+use recoverable_failures::RecoverableFailure;
 
 /// A time that is longer than a usual election. During an election, a healthy member may look dead, leadership may move
 /// back, and raft may drop a change that etcd has accepted.
@@ -43,7 +43,7 @@ const TWO_LOOKS: Duration = Duration::from_millis(100);
 
 /// One observation of a run, with its evidence.
 #[derive(Clone, Debug)]
-pub struct Observed {
+pub struct RunObservation {
     /// The model of the cluster, and how old it is.
     pub look: Look,
     /// The observation from etcd, with the evidence for judging the next step.
@@ -64,13 +64,13 @@ pub struct Observed {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Run<'p> {
     /// The plan being run. It is owned only in the public `Run`, which is made from a `Plan`.
-    plan: Cow<'p, Document>,
+    plan: Cow<'p, PlanDocument>,
     options: RunOptions,
     /// The index of the current step.
     step: Option<usize>,
-    turn: Turn,
+    turn: CurrentStepState,
     /// Failed steps that did not end the run, by number.
-    failed: BTreeMap<usize, Failure>,
+    failed: BTreeMap<usize, RecoverableFailure>,
     /// How long the whole run has taken, up to its time limit; 0 if it has none.
     taken: Duration,
     /// The removal of a learner that failed to join. Once this is set, no further step is performed.
@@ -79,20 +79,20 @@ pub struct Run<'p> {
 
 /// The state of the current step.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Turn {
+struct CurrentStepState {
     /// The last action sent, and its answer until that is handled.
     sent: Option<Action>,
     answer: Option<Result<(), Finding>>,
     /// How long the step has waited.
     waited: Duration,
     /// The most recent condition, and how long it has lasted.
-    condition: Option<Condition>,
+    condition: Option<StepCondition>,
     lasted: Duration,
 }
 
 /// A state of the current step that the run reacts to only after it has lasted for a while.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Condition {
+enum StepCondition {
     /// The learner could be promoted.
     InSync,
     /// The action was sent, and its full effect is not seen yet.
@@ -101,7 +101,7 @@ enum Condition {
     Blocked { code: Cow<'static, str> },
 }
 
-impl From<&Finding> for Condition {
+impl From<&Finding> for StepCondition {
     fn from(finding: &Finding) -> Self {
         match &*finding.code {
             code::NO_EFFECT_YET => Self::AwaitsEffect,
@@ -111,7 +111,7 @@ impl From<&Finding> for Condition {
 }
 
 /// The next action or the end of a run that nothing blocks.
-enum Decision {
+enum RunDecision {
     Perform(Action),
     AllDone,
     /// A member that could not be moved runs in its old place again.
@@ -120,7 +120,7 @@ enum Decision {
 
 impl<'p> Run<'p> {
     /// Creates a run that has not observed the cluster yet.
-    pub fn new(plan: Cow<'p, Document>, options: RunOptions) -> Self {
+    pub fn new(plan: Cow<'p, PlanDocument>, options: RunOptions) -> Self {
         let (turn, failed, taken) = Default::default();
         Self { plan, options, step: None, turn, failed, taken, failed_join: None }
     }
@@ -131,7 +131,7 @@ impl<'p> Run<'p> {
     }
 
     /// Decides what to do after an observation. `elapsed` is the time since the last observation or answer.
-    pub fn next(&mut self, observed: &Observed, elapsed: Duration) -> Next {
+    pub fn next(&mut self, observed: &RunObservation, elapsed: Duration) -> Next {
         let look = &observed.look;
         if let Some(why) = &observed.failed_start
             && self.turn.sent.as_ref().is_some_and(|sent| sent.op().starts())
@@ -156,26 +156,26 @@ impl<'p> Run<'p> {
             .decide(observed)
             .map_err(|awaited| observed.failed_start.clone().map_or(awaited, Vec::from));
         match (decision, self.request_to_stop(look.interrupts)) {
-            (Ok(Decision::AllDone), _) => {
+            (Ok(RunDecision::AllDone), _) => {
                 self.try_again().map_or_else(|| Next::End(self.result(look)), Next::Act)
             }
-            (Ok(Decision::Perform(_) | Decision::RolledBack), Some(stop)) => {
+            (Ok(RunDecision::Perform(_) | RunDecision::RolledBack), Some(stop)) => {
                 Next::End(Err(stop.into()))
             }
             (Err(awaited), Some(stop)) => {
                 let awaited = awaited.into_iter().map(|finding| finding.message);
                 Next::End(Err(stop.details(awaited).into()))
             }
-            (Ok(Decision::Perform(_)), None)
+            (Ok(RunDecision::Perform(_)), None)
                 if self.is_out_of_time() && !self.is_putting_back() =>
             {
                 Next::End(Err([vec![out_of_time()], self.failures()].concat()))
             }
-            (Ok(Decision::Perform(action)), None) if self.is_confirmed(&action) => {
+            (Ok(RunDecision::Perform(action)), None) if self.is_confirmed(&action) => {
                 Next::Act(action)
             }
-            (Ok(Decision::Perform(_)), None) => Next::Wait(TWO_LOOKS, Vec::new()),
-            (Ok(Decision::RolledBack), None) => Next::End(Err(self.failures())),
+            (Ok(RunDecision::Perform(_)), None) => Next::Wait(TWO_LOOKS, Vec::new()),
+            (Ok(RunDecision::RolledBack), None) => Next::End(Err(self.failures())),
             (Err(findings), None) => {
                 let next = self.wait(findings, look);
                 self.or_remove_learner(next, look)
@@ -206,7 +206,7 @@ impl<'p> Run<'p> {
     }
 
     /// Finds the next action and checks that it is safe. `Err` has the findings that block it.
-    fn decide(&mut self, observed: &Observed) -> Result<Decision, Vec<Finding>> {
+    fn decide(&mut self, observed: &RunObservation) -> Result<RunDecision, Vec<Finding>> {
         let seen = observed
             .look
             .cluster
@@ -215,8 +215,10 @@ impl<'p> Run<'p> {
         let cluster = &self.without_clean_ups(seen)?;
 
         self.find_step(cluster, observed)?;
-        let Some(step) = &self.current().cloned() else { return Ok(Decision::AllDone) };
-        let Some(wanted) = self.action_for(step, cluster) else { return Ok(Decision::RolledBack) };
+        let Some(step) = &self.current().cloned() else { return Ok(RunDecision::AllDone) };
+        let Some(wanted) = self.action_for(step, cluster) else {
+            return Ok(RunDecision::RolledBack);
+        };
 
         let evidence = &self.plan.named_evidence(&observed.seen);
         let later = self.plan.steps.iter().skip(step.id).map(|later| &later.action);
@@ -238,7 +240,7 @@ impl<'p> Run<'p> {
         stale::health::check_lost_members(&self.plan, self.done(), cluster)?;
         judge(cluster, &wanted, evidence, &self.plan.limits)?;
         stale::health::check_margin(step, &wanted, cluster)?;
-        Ok(Decision::Perform(action.clone()))
+        Ok(RunDecision::Perform(action.clone()))
     }
 
     /// Returns the error of a failed restart of the cluster's only voter, after which no member will answer again.
@@ -251,7 +253,11 @@ impl<'p> Run<'p> {
     }
 
     /// Makes the first step that is not done the current one.
-    fn find_step(&mut self, cluster: &ClusterModel, observed: &Observed) -> Result<(), Finding> {
+    fn find_step(
+        &mut self,
+        cluster: &ClusterModel,
+        observed: &RunObservation,
+    ) -> Result<(), Finding> {
         // A failed move is undone, so the cluster goes back to earlier stages while its step stays the current one.
         if self.is_putting_back() && self.plan.position(cluster).is_some() {
             return Ok(());
@@ -266,7 +272,7 @@ impl<'p> Run<'p> {
             if !observed.peers_have_connected {
                 self.check_connections(cluster)?;
             }
-            (self.step, self.turn) = (Some(step), Turn::default());
+            (self.step, self.turn) = (Some(step), CurrentStepState::default());
         }
         Ok(())
     }
@@ -281,7 +287,7 @@ impl<'p> Run<'p> {
         let message = format!("the other members are still connecting to {}", action.member);
         let finding = Finding::not_yet(code::NO_EFFECT_YET, message);
         let has_peers = cluster.members.len() > 1;
-        let waits = is_new && has_peers && self.lasts(Condition::AwaitsEffect) < USUAL_ELECTION;
+        let waits = is_new && has_peers && self.lasts(StepCondition::AwaitsEffect) < USUAL_ELECTION;
         if waits { Err(finding) } else { Ok(()) }
     }
 
@@ -305,7 +311,7 @@ impl<'p> Run<'p> {
             self.turn.answer = None;
         }
 
-        let is_overdue = self.turn.condition == Some(Condition::AwaitsEffect)
+        let is_overdue = self.turn.condition == Some(StepCondition::AwaitsEffect)
             && self.turn.lasted >= USUAL_ELECTION;
         let disarms_no_space = action.op() == Op::Disarm { alarm: AlarmKind::NoSpace };
         match self.turn.answer.take() {
@@ -364,11 +370,11 @@ impl<'p> Run<'p> {
     /// itself accepts a learner with only 90 % of the leader's log.
     fn is_confirmed(&mut self, action: &Action) -> bool {
         let is_promotion = action.op() == Op::Promote;
-        !is_promotion || self.lasts(Condition::InSync) >= TWO_LOOKS
+        !is_promotion || self.lasts(StepCondition::InSync) >= TWO_LOOKS
     }
 
     /// Makes `condition` the current condition, and returns how long it has lasted.
-    fn lasts(&mut self, condition: Condition) -> Duration {
+    fn lasts(&mut self, condition: StepCondition) -> Duration {
         if self.turn.condition.as_ref() != Some(&condition) {
             self.turn.condition = Some(condition);
             self.turn.lasted = Duration::ZERO;
@@ -410,7 +416,7 @@ const fn is_resent(op: Op<'_>) -> bool {
 }
 
 /// An observation without evidence, which only the model's rules can judge.
-impl From<Look> for Observed {
+impl From<Look> for RunObservation {
     fn from(look: Look) -> Self {
         Self {
             look,

@@ -3,20 +3,20 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use crate::apply::run::{Observed, Run};
+use crate::apply::run::{Run, RunObservation};
 use crate::apply::{Event, Next, RunOptions};
 use crate::base::finding::{Finding, code};
 use crate::cluster::action::Action;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::quorum::Standing;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 
 /// How many observations in a row may be outdated when their action is due, before the run gives up.
 const MOST_OUTDATED: usize = 20;
 
 /// Whether an action may be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AfterChores {
+pub enum AfterAuxiliaryTasks {
     /// No other work is due before the action.
     Ready,
     /// Something was done or time has passed, so the action must be judged again.
@@ -27,16 +27,19 @@ pub enum AfterChores {
 }
 
 /// The cluster, its hosts, the operator and the clock.
-pub trait Environment {
+pub trait RunEnvironment {
     /// Observes the cluster, and checks that this run still holds the lock.
-    fn observe(&mut self) -> impl Future<Output = Observed>;
+    fn observe(&mut self) -> impl Future<Output = RunObservation>;
 
     /// Does any work that is due before an action, such as a hook, and returns whether the action may be sent.
-    fn get_ready(&mut self, action: &Action) -> impl Future<Output = Result<AfterChores, Finding>>;
+    fn get_ready(
+        &mut self,
+        action: &Action,
+    ) -> impl Future<Output = Result<AfterAuxiliaryTasks, Finding>>;
 
     /// Does any work that is due before the run may report success, such as watching a canary.
-    fn get_ready_to_end(&mut self) -> impl Future<Output = Result<AfterChores, Finding>> {
-        async { Ok(AfterChores::Ready) }
+    fn get_ready_to_end(&mut self) -> impl Future<Output = Result<AfterAuxiliaryTasks, Finding>> {
+        async { Ok(AfterAuxiliaryTasks::Ready) }
     }
 
     /// Performs an action, which is safe to repeat. Only the next observation shows the outcome: after *not yet*
@@ -55,9 +58,9 @@ pub trait Environment {
 
 /// Performs a plan, or the rest of it. `Err` says why it stopped; running it again continues.
 pub async fn run_plan(
-    plan: &Document,
+    plan: &PlanDocument,
     options: RunOptions,
-    world: &mut impl Environment,
+    world: &mut impl RunEnvironment,
 ) -> Result<(), Vec<Finding>> {
     let mut run = Run::new(Cow::Borrowed(plan), options);
     let (mut before, mut outdated) = (world.now(), 0);
@@ -80,13 +83,13 @@ pub async fn run_plan(
             Next::End(Err(why)) if has_quorum && is_stop_by_until(why) => {
                 world.get_ready_to_end().await
             }
-            Next::End(Err(_)) | Next::Wait(..) => Ok(AfterChores::Ready),
+            Next::End(Err(_)) | Next::Wait(..) => Ok(AfterAuxiliaryTasks::Ready),
         };
-        has_watched = chores == Ok(AfterChores::Watched);
+        has_watched = chores == Ok(AfterAuxiliaryTasks::Watched);
         match chores {
-            Ok(AfterChores::Ready) => {}
-            Ok(AfterChores::Watched) => continue,
-            Ok(AfterChores::ObserveAgain) => {
+            Ok(AfterAuxiliaryTasks::Ready) => {}
+            Ok(AfterAuxiliaryTasks::Watched) => continue,
+            Ok(AfterAuxiliaryTasks::ObserveAgain) => {
                 run.pass_between_steps(world.now().saturating_sub(before));
                 before = world.now();
                 continue;

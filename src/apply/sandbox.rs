@@ -149,7 +149,7 @@ pub(crate) async fn stop(folder: &Path) -> Result<usize, Finding> {
 }
 
 /// A process that the driver has started.
-pub(crate) struct Process {
+pub(crate) struct SandboxProcess {
     pub member: String,
     pub host: String,
     /// The PID, or `None` if the process has ended.
@@ -157,7 +157,7 @@ pub(crate) struct Process {
 }
 
 /// Lists the processes of a sandbox, including those that have ended.
-pub(crate) fn processes(folder: &Path) -> Vec<Process> {
+pub(crate) fn processes(folder: &Path) -> Vec<SandboxProcess> {
     let below = |folder: PathBuf| entries(&folder).unwrap_or_default();
     let running = |place: &Path| {
         let pid = fs::read_to_string(place.join("etcd.pid")).ok()?;
@@ -171,7 +171,11 @@ pub(crate) fn processes(folder: &Path) -> Vec<Process> {
 
     let name = |path: &Path| Some(path.file_name()?.to_string_lossy().into_owned());
     let process = |place: PathBuf| {
-        Some(Process { member: name(place.parent()?)?, host: name(&place)?, pid: running(&place) })
+        Some(SandboxProcess {
+            member: name(place.parent()?)?,
+            host: name(&place)?,
+            pid: running(&place),
+        })
     };
     below(folder.join("members")).into_iter().flat_map(below).filter_map(process).collect()
 }

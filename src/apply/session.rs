@@ -33,8 +33,8 @@ use std::time::Duration;
 use crate::apply::before_first_step::DisksAtStart;
 use crate::apply::crashes::ServingProcess;
 use crate::apply::operator::Operator;
-use crate::apply::run::Observed;
-use crate::apply::run_loop::{AfterChores, Environment, run_plan};
+use crate::apply::run::RunObservation;
+use crate::apply::run_loop::{AfterAuxiliaryTasks, RunEnvironment, run_plan};
 use crate::apply::{Event, Look, RunOptions};
 use crate::backend::journal::Fact;
 use crate::backend::{Backend, Clock as _, Etcd as _, HostOperations as _, JournalLine};
@@ -44,18 +44,18 @@ use crate::cluster::action::Action;
 use crate::cluster::member::{ClusterId, MemberId, Name};
 use crate::cluster::model::{self};
 use crate::cluster::observation::{Disturbance, LiveMember};
-use crate::cluster::op::{Channel, Op};
+use crate::cluster::op::{Op, StepChannel};
 use crate::plan::assumed_health;
-use crate::plan::document::Document;
-use crate::plan::preparation::Prepared;
+use crate::plan::document::PlanDocument;
+use crate::plan::preparation::CompletedPreparations;
 use crate::plan::progress::Progress;
 
 use abandoned_restore::StoppedMembers;
 use aftermath::Aftermath;
-use chores::{ChoreState, RunPhase};
+use chores::{AuxiliaryTaskState, RunPhase};
 use deadline::{Deadline, RunLimits};
-use failed_start::LastStarted;
-use last_apply_record::{Record, RecordState};
+use failed_start::WatchedStart;
+use last_apply_record::{ApplyRecordStatus, RecordState};
 use when_to_lock::RunLock;
 
 /// The inputs of a run besides its plan.
@@ -88,7 +88,7 @@ pub struct RunEnd {
 
 /// Performs a plan, or the rest of it.
 pub async fn run_session<B: Backend>(
-    plan: &Document,
+    plan: &PlanDocument,
     options: RunOptions,
     flags: &SessionFlags,
     backend: &mut B,
@@ -105,7 +105,7 @@ pub async fn run_session<B: Backend>(
         crashing.extend(plan.crashing_members(sites));
     }
 
-    let mut session = Session {
+    let mut session = ApplySession {
         plan,
         flags,
         limits: RunLimits {
@@ -121,9 +121,12 @@ pub async fn run_session<B: Backend>(
         backend,
         operator,
         progress: Progress { finished_at, crashing, ..Progress::new(plan, seen) },
-        chores: ChoreState { prepared: Prepared::new(flags.skips_hashes), ..ChoreState::default() },
+        chores: AuxiliaryTaskState {
+            prepared: CompletedPreparations::new(flags.skips_hashes),
+            ..AuxiliaryTaskState::default()
+        },
         record: RecordState::default(),
-        history: History::default(),
+        history: RunHistory::default(),
     };
 
     session.history.stopped.since = session.backend.earlier_stops();
@@ -153,8 +156,8 @@ pub async fn run_session<B: Backend>(
 }
 
 /// The state of one run, which connects the run loop to a backend and an operator.
-struct Session<'a, B: Backend, O> {
-    plan: &'a Document,
+struct ApplySession<'a, B: Backend, O> {
+    plan: &'a PlanDocument,
     flags: &'a SessionFlags,
     backend: &'a mut B,
     etcd: Arc<B::Etcd>,
@@ -162,14 +165,14 @@ struct Session<'a, B: Backend, O> {
     limits: RunLimits,
     lock: RunLock<B::Etcd>,
     progress: Progress<'a>,
-    chores: ChoreState,
+    chores: AuxiliaryTaskState,
     record: RecordState,
-    history: History,
+    history: RunHistory,
 }
 
 /// What has happened in this run.
 #[derive(Default)]
-struct History {
+struct RunHistory {
     /// Whether an action or a hook has begun.
     has_acted: bool,
     /// The value of `has_acted` before the current action was announced.
@@ -182,14 +185,14 @@ struct History {
     /// The disturbances of each cluster when this run first saw it with a leader.
     first_disturbances: BTreeMap<ClusterId, BTreeSet<Disturbance>>,
     /// The last start that the driver has performed.
-    last_start: Option<LastStarted>,
+    last_start: Option<WatchedStart>,
     /// A warning for each start whose settings could not be read.
     unverified: Vec<Finding>,
     stopped: StoppedMembers,
 }
 
-impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
-    async fn observe(&mut self) -> Observed {
+impl<B: Backend, O: Operator + Send> RunEnvironment for ApplySession<'_, B, O> {
+    async fn observe(&mut self) -> RunObservation {
         self.wake_started_member().await;
         // Probe the hosts first, because the observation must be fresh.
         let exit = Box::pin(self.detect_exit()).await;
@@ -206,7 +209,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
 
         let seen = self.recording();
         let failed_start = self.detect_foreign_cluster().await.or(exit);
-        let is_continued = self.record.status == Record::Inherited;
+        let is_continued = self.record.status == ApplyRecordStatus::Inherited;
         let unfinished_upkeep =
             self.progress.unfinished_upkeep(&seen.evidence.databases, is_continued);
 
@@ -223,7 +226,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
 
         let failed_member = self.chores.changed.failed.clone();
         self.count_watch_time();
-        Observed {
+        RunObservation {
             look,
             seen,
             unfinished_upkeep,
@@ -234,14 +237,14 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
         }
     }
 
-    async fn get_ready(&mut self, action: &Action) -> Result<AfterChores, Finding> {
+    async fn get_ready(&mut self, action: &Action) -> Result<AfterAuxiliaryTasks, Finding> {
         self.do_chores(RunPhase::BeforeAction(action)).await
     }
 
-    async fn get_ready_to_end(&mut self) -> Result<AfterChores, Finding> {
+    async fn get_ready_to_end(&mut self) -> Result<AfterAuxiliaryTasks, Finding> {
         let changed = &self.chores.changed;
         if self.plan.is_recovery() || (changed.tracked.is_empty() && changed.inherited.is_empty()) {
-            return Ok(AfterChores::Ready);
+            return Ok(AfterAuxiliaryTasks::Ready);
         }
         self.do_chores(RunPhase::BeforeSuccess).await
     }
@@ -268,7 +271,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
         }
 
         // A membership call ends within seconds, and must do so while this run holds the lock.
-        if action.op().channel() == Channel::Membership {
+        if action.op().channel() == StepChannel::Membership {
             return self.perform(action).await;
         }
 
@@ -327,7 +330,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
     }
 }
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Runs the plan, then finishes the hooks and API servers, records the result and releases the lock.
     async fn run(&mut self, options: RunOptions) -> Result<(), Vec<Finding>> {
         self.backend.write_journal(JournalLine::Begin(&self.etcd.holder(), self.plan))?;

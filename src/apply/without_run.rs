@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::apply::ending::is_healthy;
-use crate::backend::keys::deferred::{self, Deferred};
-use crate::backend::keys::last_apply::{self, ApplyState};
+use crate::backend::keys::deferred::{self, DeferredWrites};
+use crate::backend::keys::last_apply::{self, ApplyStateToRecord};
 use crate::backend::{Etcd, HostOperations, Lease as _, WriteError};
 use crate::base::exit_code::Exit;
 use crate::base::finding::{Finding, code};
@@ -13,13 +13,13 @@ use crate::base::text::Text;
 use crate::cluster::observation::Observation;
 use crate::etcd::LockAttempt;
 use crate::etcd::lock::key_unavailable;
-use crate::evidence::hosts::Sites;
+use crate::evidence::hosts::MemberSites;
 use crate::evidence::intent::LAST_APPLY_KEY;
 use crate::evidence::settings_record::SettingsBase;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::reverts::cleanup_jobs;
 use crate::plan::outline::outline;
-use crate::plan::request::Task;
+use crate::plan::request::PlanTask;
 use crate::safety::unfinished_apply;
 
 /// Ends an apply that needs no run and returns its exit code, or returns `None` if a run is needed.
@@ -27,8 +27,8 @@ use crate::safety::unfinished_apply;
 /// `task` is the requested task, for a plan made from a topology file. `expected` is the id of `--expect`.
 /// `agrees_to_drop` asks the operator whether to abandon an earlier apply's work.
 pub async fn end_without_run(
-    plan: &Document,
-    task: Option<&Task>,
+    plan: &PlanDocument,
+    task: Option<&PlanTask>,
     expected: Option<&str>,
     cluster: &Arc<impl Etcd>,
     hosts: &impl HostOperations,
@@ -45,7 +45,7 @@ pub async fn end_without_run(
         return Some(Exit::Refused);
     }
 
-    if matches!(task, Some(Task::Change(_)))
+    if matches!(task, Some(PlanTask::Change(_)))
         && let Some(rejection) = Box::pin(find_rejected_write(&plan.base, &**cluster)).await
     {
         say(rejection);
@@ -56,7 +56,7 @@ pub async fn end_without_run(
     }
 
     // Unfinished upkeep must not hold a pipeline up.
-    let is_manual_change = expected.is_none() && matches!(task, Some(Task::Change(_)));
+    let is_manual_change = expected.is_none() && matches!(task, Some(PlanTask::Change(_)));
     let leaves_work = plan.leaves_earlier_work()
         || (is_manual_change && has_upkeep_left(&plan.base, &**cluster).await);
     let keeps_record = leaves_work && !agrees_to_drop();
@@ -66,15 +66,15 @@ pub async fn end_without_run(
 
     let supersedes = supersedes_unfinished_apply(plan, task, &**cluster).await;
     let has_found_settings = plan.settings_base().is_some_and(SettingsBase::has_updates)
-        || (matches!(task, Some(Task::Change(_)))
+        || (matches!(task, Some(PlanTask::Change(_)))
             && Box::pin(has_found_kubespray(plan, &**cluster)).await);
     let update = if keeps_record {
-        has_found_settings.then_some(Update::OnlySettings)
+        has_found_settings.then_some(ApplyRecordUpdate::OnlySettings)
     } else {
-        (supersedes || has_found_settings).then_some(Update::FinishedApply)
+        (supersedes || has_found_settings).then_some(ApplyRecordUpdate::FinishedApply)
     };
 
-    if (update.is_some() || Deferred::load(&**cluster, &plan.base).keys().next().is_some())
+    if (update.is_some() || DeferredWrites::load(&**cluster, &plan.base).keys().next().is_some())
         && let Err(why) = update_records(plan, update, cluster, hosts).await
     {
         let result = match (supersedes && !keeps_record, has_found_settings) {
@@ -91,8 +91,8 @@ pub async fn end_without_run(
 }
 
 /// Whether the hosts show that kubespray manages them, and the cluster has not recorded that yet.
-async fn has_found_kubespray(plan: &Document, cluster: &impl Etcd) -> bool {
-    plan.sites().and_then(Sites::are_managed_by_kubespray) == Some(true)
+async fn has_found_kubespray(plan: &PlanDocument, cluster: &impl Etcd) -> bool {
+    plan.sites().and_then(MemberSites::are_managed_by_kubespray) == Some(true)
         && last_apply::settings(cluster, &plan.base)
             .await
             .is_ok_and(|it| !it.is_managed_by_kubespray)
@@ -123,26 +123,26 @@ async fn find_rejected_write(live: &Observation, cluster: &impl Etcd) -> Option<
 /// Whether this empty apply ends an earlier, unfinished one. Upkeep ends only earlier upkeep, because it says nothing
 /// about an unfinished change of members.
 async fn supersedes_unfinished_apply(
-    plan: &Document,
-    task: Option<&Task>,
+    plan: &PlanDocument,
+    task: Option<&PlanTask>,
     cluster: &impl Etcd,
 ) -> bool {
     match task {
-        Some(Task::Change(_)) => {
+        Some(PlanTask::Change(_)) => {
             unfinished_apply(&plan.base).is_some()
                 || matches!(last_apply::intent(cluster, &plan.base).await, Ok(Some(_)))
                 || matches!(last_apply::change(cluster, &plan.base).await, Ok(Some(last)) if !last.finished)
         }
-        Some(Task::Upkeep(_)) => {
+        Some(PlanTask::Upkeep(_)) => {
             matches!(last_apply::intent(cluster, &plan.base).await, Ok(Some(intent)) if intent.is_upkeep())
         }
-        Some(Task::Bootstrap | Task::Destroy | Task::Recover { .. }) | None => false,
+        Some(PlanTask::Bootstrap | PlanTask::Destroy | PlanTask::Recover { .. }) | None => false,
     }
 }
 
 /// What an empty apply writes to the record of the last apply.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Update {
+enum ApplyRecordUpdate {
     /// Only the settings that were found on the hosts. The earlier apply stays unfinished.
     OnlySettings,
     /// A complete record that names this apply as the last, finished one.
@@ -151,8 +151,8 @@ enum Update {
 
 /// Takes the lock, and writes the `update` and the records that are queued on this machine.
 async fn update_records(
-    plan: &Document,
-    update: Option<Update>,
+    plan: &PlanDocument,
+    update: Option<ApplyRecordUpdate>,
     cluster: &Arc<impl Etcd>,
     hosts: &impl HostOperations,
 ) -> Result<(), Finding> {
@@ -172,8 +172,8 @@ async fn update_records(
 }
 
 async fn write_unless_stale(
-    plan: &Document,
-    update: Update,
+    plan: &PlanDocument,
+    update: ApplyRecordUpdate,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
 ) -> Result<(), Finding> {
@@ -194,7 +194,7 @@ async fn write_unless_stale(
 
     let mut settings = last_apply::settings(cluster, &now).await.unwrap_or_default();
     plan.update_record(&mut settings);
-    if update == Update::OnlySettings {
+    if update == ApplyRecordUpdate::OnlySettings {
         // The unfinished record may itself still wait on this machine.
         deferred::flush(cluster, &now).await.map_err(key_unavailable)?;
         return last_apply::write_settings(cluster, &now, &settings).await.map_err(key_unavailable);
@@ -206,7 +206,7 @@ async fn write_unless_stale(
         &cluster.holder(),
         &plan.plan_id,
         &plan.base,
-        ApplyState::Finished(Some(outline(plan))),
+        ApplyStateToRecord::Finished(Some(outline(plan))),
         &settings,
         plan.last_change(earlier.as_ref(), &BTreeSet::new(), true),
     )

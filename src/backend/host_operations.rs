@@ -16,7 +16,7 @@ use crate::evidence::reboots::BootId;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
 use crate::machines::{CopyProgress, Script};
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
 use crate::topology::Topology;
@@ -35,7 +35,7 @@ pub trait HostOperations {
         &self,
         live: &Observation,
         recorded: &SettingsBase,
-    ) -> impl Future<Output = Option<hosts::Sites>>;
+    ) -> impl Future<Output = Option<hosts::MemberSites>>;
 
     /// The settings of a job's member, if it runs on this machine.
     fn local_settings(&self, job: &Job) -> Option<HostSettings>;
@@ -52,7 +52,7 @@ pub trait HostOperations {
     /// Checks every host that a plan touches. `Ok` has warnings. If the plan has settings, only those are written later.
     fn check(
         &mut self,
-        plan: &Document,
+        plan: &PlanDocument,
     ) -> impl Future<Output = Result<Vec<Finding>, Vec<Finding>>>;
 
     /// Returns the facts that `check` found and the settings that it approved, or `None` if this driver does not probe
@@ -133,14 +133,14 @@ pub trait HostOperations {
     /// Runs a hook of the plan, for this long at most.
     fn run_hook(
         &self,
-        plan: &Document,
+        plan: &PlanDocument,
         call: &HookCall,
         limit: Duration,
         say: &mut Say<'_>,
     ) -> impl Future<Output = Result<(), Finding>>;
 
     /// Checks once more that the members of a plan would come back from its reboots.
-    fn check_reboots(&self, plan: &Document) -> impl Future<Output = Result<(), Finding>>;
+    fn check_reboots(&self, plan: &PlanDocument) -> impl Future<Output = Result<(), Finding>>;
 
     /// Returns the current boot id of a job's host, or `None` if this driver cannot tell. Fails if the host is shutting
     /// down.
@@ -150,7 +150,7 @@ pub trait HostOperations {
     /// request.
     fn reboot(
         &self,
-        plan: &Document,
+        plan: &PlanDocument,
         job: &Job,
         boot: Option<&BootId>,
         limit: Duration,
@@ -180,10 +180,13 @@ pub trait HostOperations {
     /// Makes sure that the plan's restore has what it needs.
     fn prepare_restore(
         &self,
-        plan: &Document,
+        plan: &PlanDocument,
         say: &mut Say<'_>,
     ) -> impl Future<Output = Result<(), Finding>>;
 
     /// Deletes the backup that was uploaded for the plan's restore.
-    fn delete_uploaded_backup(&self, plan: &Document) -> impl Future<Output = Result<(), Finding>>;
+    fn delete_uploaded_backup(
+        &self,
+        plan: &PlanDocument,
+    ) -> impl Future<Output = Result<(), Finding>>;
 }

@@ -24,7 +24,7 @@ use crate::cluster::action::Action;
 use crate::cluster::member::{ClusterId, Name};
 use crate::cluster::op::Op;
 use crate::plan::Plan;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 
 const DEFERRED: &str = "deferred.json";
 
@@ -40,12 +40,12 @@ pub struct Journal {
     /// When earlier runs first stopped each member, in seconds since 1970.
     pub(crate) earlier_stops: BTreeMap<Name, i64>,
     /// The command line of this run, or `None` if a program started the run through the library.
-    pub(crate) invocation: Option<Invocation>,
+    pub(crate) invocation: Option<JournaledCommand>,
 }
 
 /// The command line of a run, and where it was typed. It is history, and never offered as advice.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Invocation {
+pub(crate) struct JournaledCommand {
     pub command: String,
     pub directory: String,
     /// The saved plan on the command line, or `None` if the command names a topology file.
@@ -80,17 +80,17 @@ pub enum Fact {
 
 /// [`Fact::Begin`] with the whole plan document, of which a [`Plan`] is only a part.
 #[derive(Serialize, Deserialize)]
-struct Beginning<P> {
+struct JournalBeginLine<P> {
     at: String,
     begin: (String, P),
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    invocation: Option<Invocation>,
+    invocation: Option<JournaledCommand>,
 }
 
 /// A description of work that is not an action of the plan.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Remark {
+struct JournalRemark {
     at: String,
     #[serde(rename = "remark")]
     text: String,
@@ -101,17 +101,17 @@ struct Remark {
 
 /// A line of a journal, as `show` prints it.
 #[derive(Debug)]
-pub(crate) struct ShownLine {
+pub(crate) struct ParsedJournalLine {
     pub(crate) at: String,
     pub(crate) text: String,
     /// The plan that the line holds, as JSON.
     pub(crate) plan: Option<String>,
-    pub(crate) kind: LineKind,
+    pub(crate) kind: JournalLineKind,
 }
 
 /// The kind of event that a journal line records.
 #[derive(Debug)]
-pub(crate) enum LineKind {
+pub(crate) enum JournalLineKind {
     Begin {
         by: String,
     },
@@ -181,8 +181,8 @@ impl Journal {
     }
 
     /// Writes who starts or resumes a plan.
-    pub(crate) fn begin(&mut self, by: &str, plan: &Document) -> Result<(), Finding> {
-        self.append(&Beginning {
+    pub(crate) fn begin(&mut self, by: &str, plan: &PlanDocument) -> Result<(), Finding> {
+        self.append(&JournalBeginLine {
             at: now(),
             begin: (by.to_owned(), plan),
             invocation: self.invocation.clone(),
@@ -191,12 +191,12 @@ impl Journal {
 
     /// Records work that is not an action of the plan.
     pub(crate) fn remark(&mut self, text: &str) -> Result<(), Finding> {
-        self.append(&Remark { at: now(), text: text.to_owned(), falls_short: false })
+        self.append(&JournalRemark { at: now(), text: text.to_owned(), falls_short: false })
     }
 
     /// Writes why the goal is not reached, although every step is done.
     pub(crate) fn shortfall(&mut self, text: &str) -> Result<(), Finding> {
-        self.append(&Remark { at: now(), text: text.to_owned(), falls_short: true })
+        self.append(&JournalRemark { at: now(), text: text.to_owned(), falls_short: true })
     }
 
     fn append(&mut self, entry: &impl Serialize) -> Result<(), Finding> {
@@ -214,27 +214,28 @@ impl JournalEntry {
     }
 }
 
-impl ShownLine {
+impl ParsedJournalLine {
     /// Parses a journal line. Returns `None` if it is damaged or has an unknown format.
     pub(crate) fn read(line: &str) -> Option<Self> {
-        if let Ok(Remark { at, text, falls_short }) = serde_json::from_str(line) {
-            let kind = if falls_short { LineKind::Shortfall } else { LineKind::Other };
+        if let Ok(JournalRemark { at, text, falls_short }) = serde_json::from_str(line) {
+            let kind =
+                if falls_short { JournalLineKind::Shortfall } else { JournalLineKind::Other };
             return Some(Self { at, text, plan: None, kind });
         }
 
         let JournalEntry { at, fact } = serde_json::from_str(line).ok()?;
         // Unlike `serde_json::Map`, this keeps the order of the fields, on which a plan's id depends.
-        let beginning = serde_json::from_str::<Beginning<serde_yaml::Mapping>>(line).ok();
-        let plan = beginning.map(|Beginning { begin: (_, plan), .. }| json::write(&plan));
+        let beginning = serde_json::from_str::<JournalBeginLine<serde_yaml::Mapping>>(line).ok();
+        let plan = beginning.map(|JournalBeginLine { begin: (_, plan), .. }| json::write(&plan));
 
         let text = fact.to_string();
         let kind = match fact {
-            Fact::Begin(by, _) => LineKind::Begin { by },
-            Fact::Act(action) => LineKind::Act(action.into()),
-            Fact::End(findings) => {
-                LineKind::End { code: findings.first().map(|finding| finding.code.to_string()) }
-            }
-            Fact::Script(_) | Fact::Answer(_) => LineKind::Other,
+            Fact::Begin(by, _) => JournalLineKind::Begin { by },
+            Fact::Act(action) => JournalLineKind::Act(action.into()),
+            Fact::End(findings) => JournalLineKind::End {
+                code: findings.first().map(|finding| finding.code.to_string()),
+            },
+            Fact::Script(_) | Fact::Answer(_) => JournalLineKind::Other,
         };
         Some(Self { at, text, plan, kind })
     }

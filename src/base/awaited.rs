@@ -7,11 +7,11 @@ static ALL: Mutex<Vec<Weak<str>>> = Mutex::new(Vec::new());
 
 /// A guard that lists a host or program as awaited until the guard is dropped.
 #[derive(Debug)]
-pub(crate) struct Awaited {
+pub(crate) struct AwaitedGuard {
     _name: Arc<str>,
 }
 
-impl Awaited {
+impl AwaitedGuard {
     pub(crate) fn new(name: &str) -> Self {
         let (name, mut all) = (Arc::from(name), ALL.lock().unwrap_or_else(PoisonError::into_inner));
         all.retain(|other| other.strong_count() > 0);

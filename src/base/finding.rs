@@ -14,8 +14,8 @@ use std::sync::Arc;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::help::markup::Markup;
-use crate::base::help::{Hint, Remedy};
+use crate::base::help::markup::HintMarkup;
+use crate::base::help::{Hint, StockHint};
 use crate::base::text::Text;
 
 /// An error, refusal or warning reported to the user.
@@ -148,14 +148,14 @@ impl Finding {
     }
 
     /// Removes a stock hint, and returns whether the finding had it.
-    pub(crate) fn withdraw(&mut self, remedy: Remedy) -> bool {
-        self.help.extract_if(.., |help| Remedy::stored_as(help) == Some(remedy)).count() > 0
+    pub(crate) fn withdraw(&mut self, remedy: StockHint) -> bool {
+        self.help.extract_if(.., |help| StockHint::stored_as(help) == Some(remedy)).count() > 0
     }
 
     /// Adds other findings as details, and copies their hints. Hints that differ only in a command are added once.
     pub(crate) fn with_causes(mut self, causes: impl IntoIterator<Item = Self>) -> Self {
         let (mut told, mut advised) = (BTreeSet::new(), BTreeSet::new());
-        let gist = |help: &Text| Markup::from(help).without_commands();
+        let gist = |help: &Text| HintMarkup::from(help).without_commands();
         for Self { message, details, help, .. } in causes {
             self.details.extend(
                 [message].into_iter().chain(details).filter(|line| told.insert(line.clone())),

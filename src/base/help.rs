@@ -10,6 +10,6 @@ pub(super) mod hint;
 pub(crate) mod markup;
 mod stock;
 
-pub(crate) use command::{Command, Flag, Members, Verb};
-pub(crate) use hint::{Check, Hint, Order, Step, Subject};
-pub(crate) use stock::{CONTINUE_THE_MOVE, GROW_FIRST, HOW_TO_REPORT, NEW_HOST, Remedy};
+pub(crate) use command::{HintCommand, HintFlag, HintMembers, HintSubcommand};
+pub(crate) use hint::{Hint, HintCheckStatus, HintOrder, HintStep, InspectionSubject};
+pub(crate) use stock::{CONTINUE_THE_MOVE, GROW_FIRST, HOW_TO_REPORT, NEW_HOST, StockHint};

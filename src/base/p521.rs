@@ -15,7 +15,7 @@ use rustls::sign::{self, public_key_to_spki};
 use rustls::{SignatureAlgorithm, SignatureScheme};
 use sha2::{Digest as _, Sha256, Sha384, Sha512};
 
-type Algorithm = &'static dyn SignatureVerificationAlgorithm;
+type VerificationAlgorithm = &'static dyn SignatureVerificationAlgorithm;
 
 /// The signature algorithms that TLS verifies: those of `ring`, followed by those for P-521.
 ///
@@ -23,13 +23,13 @@ type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 /// and a server picks the first scheme that it can use. That must not be SHA-512, which ring lacks for the
 /// other curves.
 pub(crate) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
-    const SHA256: Algorithm = &EcdsaP521::Sha256;
-    const SHA384: Algorithm = &EcdsaP521::Sha384;
-    const SHA512: Algorithm = &EcdsaP521::Sha512;
+    const SHA256: VerificationAlgorithm = &EcdsaP521::Sha256;
+    const SHA384: VerificationAlgorithm = &EcdsaP521::Sha384;
+    const SHA512: VerificationAlgorithm = &EcdsaP521::Sha512;
 
     let of_ring = ring::default_provider().signature_verification_algorithms;
     let extended = of_ring.mapping.iter().map(|&(scheme, algorithms)| {
-        let more: &[Algorithm] = match scheme {
+        let more: &[VerificationAlgorithm] = match scheme {
             SignatureScheme::ECDSA_NISTP256_SHA256 => &[SHA256],
             SignatureScheme::ECDSA_NISTP384_SHA384 => &[SHA384],
             _ => &[],
@@ -37,7 +37,7 @@ pub(crate) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::ne
         (scheme, &*[algorithms, more].concat().leak())
     });
 
-    let own: (_, &[Algorithm]) = (SCHEME, &[SHA512]);
+    let own: (_, &[VerificationAlgorithm]) = (SCHEME, &[SHA512]);
     WebPkiSupportedAlgorithms {
         all: [of_ring.all, &[SHA256, SHA384, SHA512]].concat().leak(),
         mapping: extended.chain([own]).collect::<Vec<_>>().leak(),
@@ -86,16 +86,16 @@ impl SignatureVerificationAlgorithm for EcdsaP521 {
 
 /// The P-521 private key of a TLS client.
 #[derive(Clone, Debug)]
-pub(crate) struct PrivateKey(SigningKey);
+pub(crate) struct P521PrivateKey(SigningKey);
 
-impl PrivateKey {
+impl P521PrivateKey {
     /// Reads PKCS #8 or SEC 1. Returns `None` if the data is not a key on this curve.
     pub(crate) fn from_der(der: &[u8]) -> Option<Self> {
         SecretKey::from_der(der).ok().map(|key| Self(key.into()))
     }
 }
 
-impl sign::SigningKey for PrivateKey {
+impl sign::SigningKey for P521PrivateKey {
     fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn sign::Signer>> {
         offered.contains(&SCHEME).then(|| -> Box<dyn sign::Signer> { Box::new(self.clone()) })
     }
@@ -110,7 +110,7 @@ impl sign::SigningKey for PrivateKey {
     }
 }
 
-impl sign::Signer for PrivateKey {
+impl sign::Signer for P521PrivateKey {
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, rustls::Error> {
         let signed: Result<Signature, _> = self.0.try_sign(message);
         let signature = signed.map_err(|error| rustls::Error::General(error.to_string()))?;

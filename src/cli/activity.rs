@@ -9,7 +9,7 @@ use terminal_size::{Width, terminal_size_of};
 use textwrap::{Options, WordSeparator, WordSplitter};
 use tokio::time::Instant;
 
-use crate::base::awaited::Awaited;
+use crate::base::awaited::AwaitedGuard;
 use crate::base::text::escaped;
 use crate::cli::diagnostic::is_unicode;
 
@@ -21,10 +21,10 @@ const TICK: Duration = Duration::from_millis(200);
 /// Without a terminal, the current activity is logged after this long without output.
 const LOG_INTERVAL: Duration = Duration::from_secs(25);
 
-static STATE: Mutex<State> =
-    Mutex::new(State { activity: None, is_drawn: false, last_output: None });
+static STATE: Mutex<ActivityLineState> =
+    Mutex::new(ActivityLineState { activity: None, is_drawn: false, last_output: None });
 
-struct State {
+struct ActivityLineState {
     activity: Option<Activity>,
     is_drawn: bool,
     last_output: Option<Instant>,
@@ -89,14 +89,14 @@ pub(super) fn around_prompt<T>(ask: impl FnOnce() -> T) -> T {
     answer
 }
 
-fn state() -> MutexGuard<'static, State> {
+fn state() -> MutexGuard<'static, ActivityLineState> {
     STATE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl State {
+impl ActivityLineState {
     fn draw(&mut self, is_terminal: bool) {
         let Some(Activity { title, reason, since }) = &self.activity else { return };
-        let awaited = Some(Vec::from_iter(Awaited::names())).filter(|names| !names.is_empty());
+        let awaited = Some(Vec::from_iter(AwaitedGuard::names())).filter(|names| !names.is_empty());
         let reason =
             reason.clone().or_else(|| Some(format!("waiting for {}", awaited?.join(", "))));
         let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();

@@ -17,7 +17,7 @@ use crate::apply::RunOptions;
 use crate::apply::before_first_step::{
     Notices, PlanAge, check_before_first_step, client_for, prepare_recovery,
 };
-use crate::apply::ending::Ending;
+use crate::apply::ending::ApplyEnding;
 use crate::apply::expected_change_id::check_is_expected;
 use crate::apply::live::Access;
 use crate::apply::session::{SessionFlags, run_session};
@@ -25,9 +25,9 @@ use crate::apply::without_run::end_without_run;
 use crate::backend::journal::{self, Journal};
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
-use crate::cli::args::{Apply, Format, Lock, TextOrJson};
+use crate::cli::args::{ApplyArgs, LockMode, PlanOutputFormat, TextOrJson};
 use crate::cli::console::Console;
-use crate::cli::file::{self, Wanted};
+use crate::cli::file::{self, LoadedTopology};
 use crate::cli::plan::{plan_file, print, request};
 use crate::cli::progress::ProgressView;
 use crate::cli::recover::saved_backup;
@@ -39,31 +39,35 @@ use crate::gather::planning::EvidenceFlags;
 use crate::gather::remains::current_loss;
 use crate::machines::Machines;
 use crate::plan::Plan;
-use crate::plan::document::Document;
-use crate::plan::request::{Request, Task};
+use crate::plan::document::PlanDocument;
+use crate::plan::request::{PlanRequest, PlanTask};
 use crate::topology::check_policy;
 
 use conclusion::{conclude, print_new_cluster_id, reservation};
 use confirmation::{agrees_to_drop, check_can_ask, check_was_confirmed, confirm};
-use recorder::{Form, Recorder};
+use recorder::{ResultFormat, ResultRecorder};
 pub(super) use result::ApplyResult;
 
 /// The input of `apply`: a saved plan, or a request to plan a topology file.
-enum Input {
-    SavedPlan(Box<Document>),
-    File(Box<Request>),
+enum ApplyInput {
+    SavedPlan(Box<PlanDocument>),
+    File(Box<PlanRequest>),
 }
 
-pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> {
+pub(super) fn run(args: &ApplyArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let console = Console { can_ask: console.can_ask && !args.no_input, ..console };
     if fleet::is_many(&args.file, args.recursive) {
         return several::run(args, console);
     }
     if args.format == TextOrJson::Text {
-        return apply_one(args, None, &Recorder::unused(), console);
+        return apply_one(args, None, &ResultRecorder::unused(), console);
     }
 
-    let recorder = Recorder::start(Form::Document, args.expected_ids().next().cloned(), console)?;
+    let recorder = ResultRecorder::start(
+        ResultFormat::Document,
+        args.expected_ids().next().cloned(),
+        console,
+    )?;
     let recording = Console { final_result: Some(recorder), ..console };
     let exit = apply_one(args, None, recorder, recording)
         .unwrap_or_else(|findings| recording.fail(&findings));
@@ -75,9 +79,9 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
 /// Applies a saved plan or a topology file to one cluster. If one prompt covered several clusters, `confirmed` has this
 /// cluster's findings as they were shown then.
 fn apply_one(
-    args: &Apply,
+    args: &ApplyArgs,
     confirmed: Option<&[Finding]>,
-    recorder: &Recorder,
+    recorder: &ResultRecorder,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
     check_can_ask(args, console)?;
@@ -88,34 +92,37 @@ fn apply_one(
     }
 
     let (wanted, input) = &read_input(args, console)?;
-    block_on(Box::pin(OneApply { args, wanted, input, confirmed, recorder, console }.run()))
+    block_on(Box::pin(ClusterApply { args, wanted, input, confirmed, recorder, console }.run()))
 }
 
-fn read_input(args: &Apply, console: Console) -> Result<(Wanted, Input), Vec<Finding>> {
+fn read_input(
+    args: &ApplyArgs,
+    console: Console,
+) -> Result<(LoadedTopology, ApplyInput), Vec<Finding>> {
     if let Some(path) = &args.plan {
         let plan = file::plan(path)?;
         console.invocation.set_file_of_plan(&plan.source.file);
-        return Ok((Wanted::of_plan(&plan)?, Input::SavedPlan(plan.into())));
+        return Ok((LoadedTopology::of_plan(&plan)?, ApplyInput::SavedPlan(plan.into())));
     }
 
     let wanted = file::topology(args.file.first().map_or("-".as_ref(), PathBuf::as_path))?;
     check_policy(&wanted.warnings)?;
     let request = request(&wanted, &args.requests, args.hosts);
-    Ok((wanted, Input::File(request.into())))
+    Ok((wanted, ApplyInput::File(request.into())))
 }
 
 /// The context that all phases of an apply to one cluster share.
 #[derive(Clone, Copy)]
-struct OneApply<'a> {
-    args: &'a Apply,
-    wanted: &'a Wanted,
-    input: &'a Input,
+struct ClusterApply<'a> {
+    args: &'a ApplyArgs,
+    wanted: &'a LoadedTopology,
+    input: &'a ApplyInput,
     confirmed: Option<&'a [Finding]>,
-    recorder: &'a Recorder,
+    recorder: &'a ResultRecorder,
     console: Console,
 }
 
-impl OneApply<'_> {
+impl ClusterApply<'_> {
     async fn run(self) -> Result<Exit, Vec<Finding>> {
         let Self { args, wanted, recorder, console, .. } = self;
         let mut machines = wanted.machines(console)?.with_host_program(args.host_program.path());
@@ -140,11 +147,11 @@ impl OneApply<'_> {
         self,
         cluster: &Cluster,
         machines: &mut Machines,
-    ) -> Result<(Document, PlanAge), Vec<Finding>> {
+    ) -> Result<(PlanDocument, PlanAge), Vec<Finding>> {
         let Self { args, wanted, input, console, .. } = self;
         let request = match input {
-            Input::SavedPlan(plan) => return Ok(((**plan).clone(), PlanAge::Saved)),
-            Input::File(request) => request,
+            ApplyInput::SavedPlan(plan) => return Ok(((**plan).clone(), PlanAge::Saved)),
+            ApplyInput::File(request) => request,
         };
 
         let patience = args.step_timeout.unwrap_or(wanted.topology.policy.step_timeout).0;
@@ -163,7 +170,7 @@ impl OneApply<'_> {
     /// Checks and prints the plan. If it needs a run, asks for confirmation and performs it.
     async fn check_and_perform(
         self,
-        plan: &Document,
+        plan: &PlanDocument,
         age: PlanAge,
         cluster: &Arc<Cluster>,
         mut machines: Machines,
@@ -171,7 +178,7 @@ impl OneApply<'_> {
         let Self { args, wanted, input, confirmed, recorder, console } = self;
         // A fresh plan has the warnings about its file among its findings.
         let warnings = if age == PlanAge::Saved { wanted.warnings.clone() } else { Vec::new() };
-        let mut checks = Checks { console, warnings };
+        let mut checks = CheckWarnings { console, warnings };
         let options = self.check(plan, age, cluster, &mut machines, &mut checks).await;
 
         let checked = machines.checked_hosts().filter(|_| options.is_ok());
@@ -181,7 +188,7 @@ impl OneApply<'_> {
         });
 
         let shown = plan.as_checked(checks.warnings, checked);
-        print(&shown, Format::Text, args.verbose, console)?;
+        print(&shown, PlanOutputFormat::Text, args.verbose, console)?;
         let options = options?;
 
         let expected = args.expected_ids().next().map(String::as_str);
@@ -213,11 +220,11 @@ impl OneApply<'_> {
     /// to be printed with the plan.
     async fn check(
         self,
-        plan: &Document,
+        plan: &PlanDocument,
         age: PlanAge,
         cluster: &Cluster,
         machines: &mut Machines,
-        checks: &mut Checks,
+        checks: &mut CheckWarnings,
     ) -> Result<RunOptions, Vec<Finding>> {
         if let Some(id) = self.args.expected_ids().next() {
             check_is_expected(plan, id, cluster).await?;
@@ -240,7 +247,7 @@ impl OneApply<'_> {
     /// Runs a confirmed plan, and reports the result.
     async fn perform(
         self,
-        plan: &Document,
+        plan: &PlanDocument,
         mut options: RunOptions,
         cluster: Arc<Cluster>,
         machines: Machines,
@@ -250,7 +257,7 @@ impl OneApply<'_> {
         let disks =
             prepare_recovery(plan, &mut options, &*cluster, &machines, &mut console).await?;
 
-        let lock = (args.lock == Lock::Etcd).then_some(args.lock_timeout.0);
+        let lock = (args.lock == LockMode::Etcd).then_some(args.lock_timeout.0);
         let replace = args.requests.replace.iter().map(|name| name.as_str().into()).collect();
         let flags =
             SessionFlags { lock_timeout: lock, disks, skips_hashes: args.no_verify, replace };
@@ -269,7 +276,7 @@ impl OneApply<'_> {
 
         let say = &mut |line| console.note(line);
         activity::begin("Verifying the cluster");
-        let ending = Ending::after(plan, end, !args.no_verify, &access, say).await;
+        let ending = ApplyEnding::after(plan, end, !args.no_verify, &access, say).await;
         if ending.has_acted
             && let Some(why) = ending.result.as_ref().ok().and_then(reservation)
         {
@@ -283,8 +290,8 @@ impl OneApply<'_> {
     }
 }
 
-impl Input {
-    fn task(&self) -> Option<&Task> {
+impl ApplyInput {
+    fn task(&self) -> Option<&PlanTask> {
         match self {
             Self::SavedPlan(_) => None,
             Self::File(request) => Some(&request.task),
@@ -293,12 +300,12 @@ impl Input {
 }
 
 /// Collects the warnings of the checks, so that they are printed with the plan.
-struct Checks {
+struct CheckWarnings {
     console: Console,
     warnings: Vec<Finding>,
 }
 
-impl Notices for Checks {
+impl Notices for CheckWarnings {
     fn say(&mut self, line: Text) {
         self.console.note(line);
     }
@@ -319,7 +326,7 @@ impl Notices for Console {
 }
 
 /// Returns the run's timeouts and the step to stop after. Fails if `--until` is beyond the last step.
-fn options(args: &Apply, plan: &Plan) -> Result<RunOptions, Finding> {
+fn options(args: &ApplyArgs, plan: &Plan) -> Result<RunOptions, Finding> {
     if let Some(until) = args.until.filter(|until| *until > plan.steps.len()) {
         let message = format!("there is no step {until}: the plan has {}", plan.steps.len());
         return Err(Finding::error(code::USAGE, message));

@@ -22,17 +22,17 @@ use color_print::cstr;
 
 use crate::cli::default_file;
 
-pub(super) use apply::{Apply, ChangeIds, Lock};
-pub(super) use backup::{Backup, BackupCommand, Verify};
-pub(super) use doctor::{Doctor, DoctorFormat};
-pub(super) use hosts::{HostFlags, Login};
-pub(super) use observe_and_adopt::{Adopt, Cluster, Observe};
-pub(super) use output::{Format, Output, OutputFile};
-pub(super) use plan::Plan;
-pub(super) use recovery::{DataDir, Recover, Salvage};
-pub(super) use requests::Requests;
-pub(super) use sandbox::Sandbox;
-pub(super) use status::{Status, StatusFormat};
+pub(super) use apply::{ApplyArgs, ChangeIds, LockMode};
+pub(super) use backup::{BackupArgs, BackupCommand, VerifyArgs};
+pub(super) use doctor::{DoctorArgs, DoctorFormat};
+pub(super) use hosts::{HostFlags, HostLoginFlags};
+pub(super) use observe_and_adopt::{AdoptArgs, ClusterArgs, ObserveArgs};
+pub(super) use output::{OutputFile, OutputFlags, PlanOutputFormat};
+pub(super) use plan::PlanArgs;
+pub(super) use recovery::{DataDirArgs, RecoverArgs, SalvageArgs};
+pub(super) use requests::ChangeRequestFlags;
+pub(super) use sandbox::SandboxCommand;
+pub(super) use status::{StatusArgs, StatusFormat};
 
 /// What `etcdplan --help` prints. It fits a terminal of 80 by 24.
 const OVERVIEW: &str = cstr!(
@@ -99,38 +99,38 @@ pub(super) struct Cli {
     #[arg(short = 'V', long, global = true, hide = true, action = ArgAction::Version)]
     version: Option<bool>,
     #[command(subcommand)]
-    pub(super) command: Command,
+    pub(super) command: CliCommand,
 }
 
 #[derive(Debug, Subcommand)]
-pub(super) enum Command {
+pub(super) enum CliCommand {
     /// Show the steps to make the cluster match the topology file
-    Plan(Plan),
+    Plan(PlanArgs),
     /// Apply a plan, one step at a time
-    Apply(Apply),
+    Apply(ApplyArgs),
     /// Show a saved plan, or list and view previous runs
-    Show(Show),
+    Show(ShowArgs),
     /// Check topology files without contacting a cluster
-    Validate(Validate),
+    Validate(ValidateArgs),
     /// Show the members, their health, and how many voters can fail
-    Status(Status),
+    Status(StatusArgs),
     /// Find out why a cluster is down, slow or running out of space
-    Doctor(Doctor),
+    Doctor(DoctorArgs),
     /// Record the cluster state for use with `plan --live`
-    Observe(Observe),
+    Observe(ObserveArgs),
     /// Write a topology file from a live cluster
-    Adopt(Adopt),
+    Adopt(AdoptArgs),
     /// Save a verified copy of the database
-    Backup(Backup),
+    Backup(BackupArgs),
     /// Plan the recovery of a cluster that lost quorum
-    Recover(Recover),
+    Recover(RecoverArgs),
     /// Show the IDs and last log index stored in a data directory
-    Inspect(DataDir),
+    Inspect(DataDirArgs),
     /// Rebuild the database from a data directory, replaying its WAL
-    Salvage(Salvage),
+    Salvage(SalvageArgs),
     /// Run a local etcd cluster to practice on
     #[command(subcommand)]
-    Sandbox(Sandbox),
+    Sandbox(SandboxCommand),
     /// Explain an error or warning code, such as E0310
     Explain {
         /// Codes to explain. If omitted, all codes are listed
@@ -142,10 +142,10 @@ pub(super) enum Command {
     },
     /// Decide and write for a job of the action
     #[command(hide = true, subcommand)]
-    Ci(Ci),
+    Ci(CiCommand),
     /// Print a JSON Schema, for editors and other programs
     #[command(hide = true)]
-    Schema { name: Schema },
+    Schema { name: SchemaName },
     /// Print a completion script for a shell
     #[command(hide = true, after_help = cstr!("\
 <bold,green>Examples:</>
@@ -172,10 +172,10 @@ pub(super) enum Command {
 
 /// The jobs of the action, which is the only caller.
 #[derive(Debug, Subcommand)]
-pub(super) enum Ci {
-    Plan(Plan),
-    Apply(Apply),
-    Manual(Apply),
+pub(super) enum CiCommand {
+    Plan(PlanArgs),
+    Apply(ApplyArgs),
+    Manual(ApplyArgs),
 }
 
 fn host_and_port(text: &str) -> Result<String, &'static str> {
@@ -185,11 +185,11 @@ fn host_and_port(text: &str) -> Result<String, &'static str> {
     }
 }
 
-impl Command {
+impl CliCommand {
     /// Whether the command starts by waiting for etcd or the hosts. `status --watch` has its own display, so it is
     /// excluded.
     pub(super) const fn reads_cluster(&self) -> bool {
-        use Command::{Adopt, Apply, Backup, Ci, Doctor, Observe, Plan, Recover};
+        use CliCommand::{Adopt, Apply, Backup, Ci, Doctor, Observe, Plan, Recover};
         matches!(
             self,
             Plan(_)
@@ -200,7 +200,7 @@ impl Command {
                 | Backup(_)
                 | Recover(_)
                 | Ci(_)
-                | Self::Status(Status { watch: None, .. })
+                | Self::Status(StatusArgs { watch: None, .. })
         )
     }
 
@@ -211,22 +211,22 @@ impl Command {
             Self::Doctor(args) => args.format == DoctorFormat::Json,
             Self::Backup(args) => args.format == TextOrJson::Json,
             Self::Explain { format, .. } => *format == TextOrJson::Json,
-            Self::Recover(args) => args.output.format == Format::Json,
+            Self::Recover(args) => args.output.format == PlanOutputFormat::Json,
             _ => false,
         }
     }
 }
 
 #[derive(Debug, Args)]
-pub(super) struct Show {
+pub(super) struct ShowArgs {
     /// Saved plan, journal, or ID of an applied plan. If omitted, lists your runs on this machine
     pub(super) plan: Option<PathBuf>,
     #[command(flatten)]
-    pub(super) output: Output,
+    pub(super) output: OutputFlags,
 }
 
 #[derive(Debug, Args)]
-pub(super) struct Validate {
+pub(super) struct ValidateArgs {
     /// Topology files, directories containing them, or `-` for standard input
     #[arg(required_unless_present = "file", value_name = "FILE")]
     pub(super) files: Vec<PathBuf>,
@@ -255,7 +255,7 @@ pub(super) enum TextOrJson {
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-pub(super) enum Schema {
+pub(super) enum SchemaName {
     Topology,
     // The JSON output for several files has one plan per line, so it has the same schema.
     #[value(alias = "fleet")]

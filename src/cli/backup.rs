@@ -15,9 +15,9 @@ use tokio::time::sleep;
 use crate::base::amount::{Size, now};
 use crate::base::finding::Finding;
 use crate::base::json;
-use crate::cli::args::{Backup, BackupCommand, TextOrJson};
+use crate::cli::args::{BackupArgs, BackupCommand, TextOrJson};
 use crate::cli::console::Console;
-use crate::cli::file::{self, Wanted};
+use crate::cli::file::{self, LoadedTopology};
 use crate::cli::{Exit, block_on, until_interrupted};
 use crate::cluster::member::{ClusterId, Health};
 use crate::cluster::observation::Observation;
@@ -26,26 +26,26 @@ use crate::evidence::v2;
 use crate::gather::look::look;
 use crate::report::OUTPUT_VERSION;
 
-use names_and_retention::Names;
-use verify::{Verified, row};
+use names_and_retention::BackupNames;
+use verify::{VerifiedBackup, row};
 
 /// The result of saving a backup, as `--format json` prints it.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Saved {
+struct SavedBackup {
     format_version: &'static str,
     #[serde(rename = "clusterID")]
     cluster_id: ClusterId,
     observed_at: String,
     from: String,
     #[serde(flatten)]
-    file: Verified,
+    file: VerifiedBackup,
     /// The member's revision just before the backup.
     asked_at_revision: i64,
     deleted: Vec<String>,
 }
 
-pub(super) fn run(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
+pub(super) fn run(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     match &args.command {
         Some(BackupCommand::Verify(asked)) => {
             block_on(until_interrupted(verify::run(asked, args, console)))
@@ -57,7 +57,7 @@ pub(super) fn run(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>>
     }
 }
 
-async fn save(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
+async fn save(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
     let cluster = args.cluster.connection.cluster(wanted.as_ref(), console).await?;
     let live = sources(&cluster, args, wanted.as_ref(), console).await?;
@@ -65,7 +65,7 @@ async fn save(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
     let revision = cluster.revision(endpoint).await?;
 
     let name = wanted.as_ref().map(|wanted| wanted.topology.cluster.name.as_str());
-    let names = Names::new(name, live.cluster_id);
+    let names = BackupNames::new(name, live.cluster_id);
     let path = unused_path(&folder(args, wanted.as_ref()), |time| match args.dir {
         Some(_) => names.short(time),
         None => names.long(revision, time),
@@ -85,7 +85,7 @@ async fn save(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
         Err(error) => problem.detail(format!("the file could not be deleted: {error}")),
     })?;
 
-    let mut saved = Saved {
+    let mut saved = SavedBackup {
         format_version: OUTPUT_VERSION,
         cluster_id: live.cluster_id,
         observed_at: live.observed_at.clone(),
@@ -110,7 +110,7 @@ async fn save(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
 }
 
 /// Writes the backup to standard output (`backup -`), for example to pipe it into an upload.
-async fn stream(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
+async fn stream(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let refused = |reason| {
         Finding::error("E0494", format!("cannot stream the backup: {reason}"))
             .help("pipe `etcdplan backup -` into a program, or name a directory instead of `-`")
@@ -146,8 +146,8 @@ async fn watching_room<T>(
 /// lack.
 async fn sources(
     cluster: &Cluster,
-    args: &Backup,
-    wanted: Option<&Wanted>,
+    args: &BackupArgs,
+    wanted: Option<&LoadedTopology>,
     console: Console,
 ) -> Result<Observation, Vec<Finding>> {
     let mut live = look(cluster).await?;
@@ -184,7 +184,7 @@ async fn sources(
 
 /// Returns the directory for the backup, from the arguments or `policy.backupDir`. An empty path means the working
 /// directory.
-fn folder(args: &Backup, wanted: Option<&Wanted>) -> PathBuf {
+fn folder(args: &BackupArgs, wanted: Option<&LoadedTopology>) -> PathBuf {
     let of_file = || Some(wanted?.folder().join(wanted?.extra_policy.backup_dir.as_ref()?));
     args.dir.clone().or(args.out.clone()).or_else(of_file).unwrap_or_default()
 }
@@ -207,7 +207,7 @@ fn print_brief(path: &Path, size: u64, console: Console) -> Result<Exit, Vec<Fin
     console.print(&format!("{}\n", path.display()))
 }
 
-fn print(saved: &Saved, format: TextOrJson, console: Console) -> Result<Exit, Vec<Finding>> {
+fn print(saved: &SavedBackup, format: TextOrJson, console: Console) -> Result<Exit, Vec<Finding>> {
     if format == TextOrJson::Json {
         return console.print_json(&json::write(saved));
     }

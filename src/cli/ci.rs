@@ -12,17 +12,17 @@ mod reviews;
 
 use crate::base::finding::Finding;
 use crate::cli::Exit;
-use crate::cli::args::Ci;
+use crate::cli::args::CiCommand;
 use crate::cli::console::Console;
 
-use job::Job;
+use job::CiJob;
 
-pub(super) fn run(command: &Ci, console: Console) -> Result<Exit, Vec<Finding>> {
-    let job = &Job::read()?;
+pub(super) fn run(command: &CiCommand, console: Console) -> Result<Exit, Vec<Finding>> {
+    let job = &CiJob::read()?;
     let ended = match command {
-        Ci::Plan(args) => request::run(args, job, console),
-        Ci::Apply(args) => merge::run(args, job, console),
-        Ci::Manual(args) => manual::run(args, job, console),
+        CiCommand::Plan(args) => request::run(args, job, console),
+        CiCommand::Apply(args) => merge::run(args, job, console),
+        CiCommand::Manual(args) => manual::run(args, job, console),
     };
     ended.inspect_err(|findings| findings.iter().take(1).for_each(|it| job.fail_with(it)))
 }

@@ -13,9 +13,9 @@ use clap::{Args, ValueHint};
 use crate::base::finding::{Finding, code};
 use crate::base::url::{Url, Urls};
 use crate::cli::console::Console;
-use crate::cli::file::{self, Wanted};
+use crate::cli::file::{self, LoadedTopology};
 use crate::etcd::{Cluster, Password, Settings};
-use crate::machines::{Gateway, Reached, Route, needs_credentials};
+use crate::machines::{DiscoveredCluster, DiscoveredRoute, SshGateway, needs_credentials};
 use crate::topology::{Connect, SshAccess};
 
 pub(super) use ssh_flags::SshFlags;
@@ -24,7 +24,7 @@ pub(super) use ssh_flags::SshFlags;
 /// including any password in it.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Connection")]
-pub(super) struct Connection {
+pub(super) struct ConnectionFlags {
     /// Client URLs
     #[arg(long, value_name = "URL,...", value_delimiter = ',')]
     #[arg(env = "ETCDPLAN_ENDPOINTS", hide_env_values = true)]
@@ -46,12 +46,12 @@ pub(super) struct Connection {
     user: Option<String>,
 }
 
-impl Connection {
+impl ConnectionFlags {
     /// Creates a client for the command's cluster. No connection is made yet, unless a certificate must be read from a
     /// host.
     pub(super) async fn cluster(
         &self,
-        wanted: Option<&Wanted>,
+        wanted: Option<&LoadedTopology>,
         console: Console,
     ) -> Result<Cluster, Finding> {
         let settings = self.settings(wanted)?;
@@ -60,7 +60,7 @@ impl Connection {
         };
 
         let folder = wanted.folder();
-        Box::pin(Gateway::connect(
+        Box::pin(SshGateway::connect(
             &wanted.topology,
             &folder,
             &wanted.access,
@@ -76,11 +76,11 @@ impl Connection {
     /// continue without a client.
     pub(super) async fn reach(
         &self,
-        wanted: Option<&Wanted>,
+        wanted: Option<&LoadedTopology>,
         ssh: &SshFlags,
         reads_hosts: bool,
         console: Console,
-    ) -> Result<Reached, Finding> {
+    ) -> Result<DiscoveredCluster, Finding> {
         let Some(host) = ssh.host() else {
             let cluster = match self.cluster(wanted, console).await {
                 Err(why) if ![code::NO_TUNNEL, code::NO_CERTIFICATE].contains(&&*why.code) => {
@@ -88,12 +88,12 @@ impl Connection {
                 }
                 cluster => cluster,
             };
-            return Ok((cluster, Route::default()));
+            return Ok((cluster, DiscoveredRoute::default()));
         };
 
         let settings = self.merged(None, Self::etcdctl().only_user())?;
         let finding =
-            Gateway::discover(host, ssh.settings(), settings, reads_hosts, Arc::new(console));
+            SshGateway::discover(host, ssh.settings(), settings, reads_hosts, Arc::new(console));
         let (cluster, route) = Box::pin(finding).await.map_err(Finding::into_error)?;
 
         let file = cluster.as_ref().ok().and_then(|cluster| cluster.settings().cert_file.as_ref());
@@ -108,13 +108,13 @@ impl Connection {
     }
 
     /// Whether the client key will be read from a host: the topology file asks for that, and no flag overrides it.
-    pub(super) fn reads_key(&self, wanted: &Wanted) -> bool {
+    pub(super) fn reads_key(&self, wanted: &LoadedTopology) -> bool {
         wanted.access.credentials
             && self.settings(Some(wanted)).is_ok_and(|it| needs_credentials(&it))
     }
 
     /// The connection settings. Each comes from the first source that sets it.
-    pub(super) fn settings(&self, wanted: Option<&Wanted>) -> Result<Settings, Finding> {
+    pub(super) fn settings(&self, wanted: Option<&LoadedTopology>) -> Result<Settings, Finding> {
         let is_from_host = wanted.is_some_and(|wanted| wanted.access.credentials);
         let settings = self.merged(
             wanted,
@@ -130,7 +130,7 @@ impl Connection {
 
     /// Merges the flags, the topology file and etcdctl's variables, in that order of precedence, and finds the
     /// password.
-    fn merged(&self, wanted: Option<&Wanted>, etcdctl: Self) -> Result<Settings, Finding> {
+    fn merged(&self, wanted: Option<&LoadedTopology>, etcdctl: Self) -> Result<Settings, Finding> {
         let file = wanted.map(Self::from_file).unwrap_or_default();
         let sources = [self.clone(), file, etcdctl];
         let mut endpoints = sources.iter().flat_map(|source| &source.endpoints);
@@ -151,7 +151,7 @@ impl Connection {
         let [ca_file, cert_file, key_file] =
             [ca_file, cert_file, key_file].map(|file| file.map(PathBuf::from));
         let password = password.map(Password);
-        let file = wanted.map(|Wanted { topology, .. }| {
+        let file = wanted.map(|LoadedTopology { topology, .. }| {
             let members = topology.members.iter().flat_map(|member| &member.client_urls);
             let members = members.chain(&topology.connect.endpoints).cloned().collect();
             Settings { members, cluster: topology.cluster.id, ..Settings::default() }
@@ -200,7 +200,7 @@ impl Connection {
 
     /// Returns the topology file's connection settings, with paths resolved against its directory. The endpoints
     /// default to the members' client URLs.
-    fn from_file(wanted: &Wanted) -> Self {
+    fn from_file(wanted: &LoadedTopology) -> Self {
         let Connect { endpoints, ca_file, cert_file, key_file, user, .. } =
             &wanted.topology.connect;
         let path = |path: &Option<String>| {
@@ -254,7 +254,7 @@ fn endpoint(text: &str, has_tls: bool) -> Url {
 }
 
 /// Finds the password when the user is not given as `name:password`.
-fn password(wanted: Option<&Wanted>) -> Result<Option<String>, Finding> {
+fn password(wanted: Option<&LoadedTopology>) -> Result<Option<String>, Finding> {
     if let Some(password) = variable("ETCDPLAN_PASSWORD") {
         return Ok(Some(password));
     }

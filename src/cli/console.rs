@@ -18,9 +18,9 @@ use crate::base::finding::Finding;
 use crate::base::finding::code::CANCELLED;
 use crate::base::text::{Style, Text, acts, escaped};
 use crate::cli::activity::{WIDTH, around_output, around_prompt, columns};
-use crate::cli::invocation::Invocation;
+use crate::cli::invocation::CliInvocation;
 use crate::cli::{Exit, diagnostic};
-use crate::machines::Terminal;
+use crate::machines::LoginTerminal;
 use crate::report::{diagnostics, without_repeats};
 
 /// Whether a write has found standard output closed.
@@ -41,7 +41,7 @@ pub(super) struct Console {
     /// goes to standard error.
     pub(super) final_result: Option<&'static dyn FinalResult>,
     /// The command line, used to complete the commands in hints so that they can be pasted.
-    pub(super) invocation: &'static Invocation,
+    pub(super) invocation: &'static CliInvocation,
 }
 
 /// A document that a command prints at its end.
@@ -52,7 +52,7 @@ pub(super) trait FinalResult: Debug + Sync {
 }
 
 impl Console {
-    pub(super) fn new(invocation: &'static Invocation) -> Self {
+    pub(super) fn new(invocation: &'static CliInvocation) -> Self {
         let is_ci = env::var("CI").is_ok_and(|ci| !matches!(&*ci, "" | "0" | "false"));
         let is_dumb = env::var("TERM").is_ok_and(|terminal| terminal == "dumb");
         let is_watched = io::stderr().is_terminal() && !is_ci;
@@ -186,7 +186,7 @@ impl Console {
     }
 }
 
-impl Terminal for Console {
+impl LoginTerminal for Console {
     fn ask_secret(&self, question: Text) -> Option<String> {
         self.prompt(&question, rpassword::read_password)
     }

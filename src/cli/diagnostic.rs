@@ -52,7 +52,7 @@ pub(super) fn draw(finding: &Finding, width: usize) -> String {
         .with_word_splitter(WordSplitter::NoHyphenation);
 
     let mut text = String::new();
-    let drawn = Drawn { finding, source: source(&finding.at) };
+    let drawn = FindingDiagnostic { finding, source: source(&finding.at) };
     // Writing to a `String` cannot fail.
     let _ = handler.render_report(&mut text, &drawn);
     format!("{}\n\n", text.trim().replace(FIXED, " "))
@@ -88,12 +88,12 @@ pub(super) fn usage(error: &clap::Error) -> Finding {
 
 /// Adapts a finding to miette's `Diagnostic` trait.
 #[derive(Debug)]
-struct Drawn<'f> {
+struct FindingDiagnostic<'f> {
     finding: &'f Finding,
     source: Option<NamedSource<String>>,
 }
 
-impl Drawn<'_> {
+impl FindingDiagnostic<'_> {
     /// Whether a location is in the excerpt's file. With `extends`, a finding may also point into a second file.
     fn shows(&self, at: &Location) -> bool {
         self.source.is_some() && self.finding.at.first().is_some_and(|first| first.file == at.file)
@@ -101,7 +101,7 @@ impl Drawn<'_> {
 }
 
 /// Writes the message, the code and the details. miette draws a vertical line beside the details.
-impl Display for Drawn<'_> {
+impl Display for FindingDiagnostic<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Finding { code, message, details, at, .. } = self.finding;
         write!(f, "{}  [{code}]", message.as_str())?;
@@ -122,9 +122,9 @@ impl Display for Drawn<'_> {
     }
 }
 
-impl Error for Drawn<'_> {}
+impl Error for FindingDiagnostic<'_> {}
 
-impl Diagnostic for Drawn<'_> {
+impl Diagnostic for FindingDiagnostic<'_> {
     fn help(&self) -> Option<Box<dyn Display + '_>> {
         let lines = self.finding.help.iter().map(unbroken).collect::<Vec<_>>().join("\n");
         if lines.is_empty() { None } else { Some(Box::new(lines)) }

@@ -12,9 +12,9 @@ use crate::base::finding::code::NEVER_CLUSTERED;
 use crate::base::finding::{Finding, Severity};
 use crate::base::json;
 use crate::base::text::Text;
-use crate::cli::args::{Doctor, DoctorFormat};
+use crate::cli::args::{DoctorArgs, DoctorFormat};
 use crate::cli::console::Console;
-use crate::cli::file::Wanted;
+use crate::cli::file::LoadedTopology;
 use crate::cli::hosts::{self, HostSource};
 use crate::cli::progress::{BAR, bar};
 use crate::cli::{Exit, activity, block_on, unfinished};
@@ -30,10 +30,10 @@ use crate::evidence::recording::Evidence;
 use crate::gather::look::{START, explain_silence, look_and_tell};
 use crate::gather::status::assess;
 use crate::report::doctor::first_verdict;
-use crate::report::{Checkup, Depth, Status, code};
+use crate::report::{ClusterStatus, Depth, DoctorReport, code};
 use crate::storage::{UnpackedBackup, contents, read_keyspace, unlinked_file};
 
-pub(super) fn run(args: &Doctor, console: Console) -> Result<Exit, Vec<Finding>> {
+pub(super) fn run(args: &DoctorArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let mut checkup = match &args.backup {
         Some(path) => of_backup(path).map_err(Finding::into_error)?,
         None => block_on(Box::pin(of_cluster(args, console)))?,
@@ -59,7 +59,7 @@ pub(super) fn run(args: &Doctor, console: Console) -> Result<Exit, Vec<Finding>>
 }
 
 /// Diagnoses a live cluster. If no member answers and the hosts may be read, diagnoses it from the hosts alone.
-async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Finding>> {
+async fn of_cluster(args: &DoctorArgs, console: Console) -> Result<DoctorReport, Vec<Finding>> {
     let (login, connection) = (&args.login, &args.cluster.connection);
     let wanted = args.cluster.file.as_deref().map(|path| hosts::topology_with_login(path, login));
     let wanted = wanted.transpose()?;
@@ -102,7 +102,8 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
             }
 
             apply.overrule(&mut verdict);
-            let mut checkup = Checkup::of_hosts(name.unwrap_or("etcd"), why, evidence, verdict);
+            let mut checkup =
+                DoctorReport::of_hosts(name.unwrap_or("etcd"), why, evidence, verdict);
             checkup.add_unfinished(&apply);
             Ok(checkup)
         }
@@ -112,12 +113,12 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
 
 /// Measures a cluster for the length of `--window`, reads its keys and any hosts, and builds the report.
 async fn measure(
-    args: &Doctor,
+    args: &DoctorArgs,
     cluster: &Cluster,
-    wanted: Option<&Wanted>,
+    wanted: Option<&LoadedTopology>,
     source: Option<HostSource<'_>>,
     console: Console,
-) -> Result<Checkup, Vec<Finding>> {
+) -> Result<DoctorReport, Vec<Finding>> {
     let topology = wanted.map(|wanted| &wanted.topology);
     let named = topology.map(|topology| &topology.cluster);
 
@@ -204,7 +205,7 @@ async fn measure(
     let apply = unfinished::in_cluster(wanted, &status, sites, cluster).await;
     let Some((mut verdict, examined)) = on_hosts else {
         status.defer_to(&apply);
-        let mut checkup = Checkup::of_cluster(name, &status, seen, &[]);
+        let mut checkup = DoctorReport::of_cluster(name, &status, seen, &[]);
         hosts::with_file_for_advice(wanted, &live, |file, request| {
             checkup.check_advice(file, request, &status);
         });
@@ -229,14 +230,14 @@ async fn measure(
 
     status.explain(&verdict, Severity::Error);
     status.defer_to(&apply);
-    let checkup = Checkup::of_cluster(name, &status, seen, &verdict.explained);
+    let checkup = DoctorReport::of_cluster(name, &status, seen, &verdict.explained);
     let mut checkup = checkup.with_hosts(examined.evidence, verdict);
     checkup.check_advice(&examined.topology, &examined.request, &status);
     checkup.add_unfinished(&apply);
     Ok(checkup)
 }
 
-fn reason_to_skip_keys(args: &Doctor, is_outage: bool) -> Option<&'static str> {
+fn reason_to_skip_keys(args: &DoctorArgs, is_outage: bool) -> Option<&'static str> {
     if args.no_keys {
         Some("`--no-keys` is set")
     } else if is_outage && args.format == DoctorFormat::Text && !args.verbose {
@@ -248,7 +249,7 @@ fn reason_to_skip_keys(args: &Doctor, is_outage: bool) -> Option<&'static str> {
 
 /// Checks the certificates against the member clock that is furthest ahead, because that member is the first to reject
 /// an expired one.
-fn judge_certificates(status: &mut Status, seen: &Examination) {
+fn judge_certificates(status: &mut ClusterStatus, seen: &Examination) {
     let ahead = seen.clocks().map(|(_, seconds)| seconds).max();
     if let Some((own, ahead)) = seconds(&status.live.observed_at).zip(ahead) {
         status.judge_certificates_at(date(own + ahead));
@@ -293,7 +294,7 @@ async fn read_keys(cluster: &Cluster, live: &Observation) -> Result<Keyspace, Te
 }
 
 /// Records the certificate and data checks that were skipped, with the reason for each.
-fn name_unchecked(status: &Status, seen: &mut Examination) {
+fn name_unchecked(status: &ClusterStatus, seen: &mut Examination) {
     for url in &status.certificates.unreached {
         seen.skip_as_usual(
             format!("the certificate at `{url}`"),
@@ -310,7 +311,7 @@ fn name_unchecked(status: &Status, seen: &mut Examination) {
 }
 
 /// Reports the space usage and the alarms in a backup file.
-fn of_backup(path: &Path) -> Result<Checkup, Finding> {
+fn of_backup(path: &Path) -> Result<DoctorReport, Finding> {
     let (file, name) = (UnpackedBackup::open(path)?, path.display().to_string());
     file.read()?;
     let contents = contents(file.path())?;
@@ -321,7 +322,7 @@ fn of_backup(path: &Path) -> Result<Checkup, Finding> {
     let mut seen = Examination::default();
     seen.set_keyspace(keys);
     seen.skip("speed, health, certificates and the quota", "a backup does not show them");
-    Ok(Checkup::of_backup(&name, contents.alarms().collect(), seen))
+    Ok(DoctorReport::of_backup(&name, contents.alarms().collect(), seen))
 }
 
 /// Returns a function that takes the bytes done so far, and draws a bar for each new percent.

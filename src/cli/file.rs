@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf, absolute};
 
-use crate::backend::journal::ShownLine;
+use crate::backend::journal::ParsedJournalLine;
 use crate::base::finding::Finding;
 use crate::base::finding::code::NOT_A_PLAN;
 use crate::base::json;
@@ -19,11 +19,12 @@ use crate::evidence::recording::Recording;
 use crate::evidence::secret_values::{self, Secrets};
 use crate::machines::Machines;
 use crate::plan::Source;
-use crate::plan::document::Document;
-use crate::plan::request::{Request, Task};
+use crate::plan::document::PlanDocument;
+use crate::plan::request::{PlanRequest, PlanTask};
 use crate::report::{PlanView, pasteable_commands};
 use crate::topology::{
-    self, Contents, Driver, ExtraPolicy, Hooks, SharedFiles, SshAccess, Topology, TopologyFile,
+    self, Driver, ExtraPolicy, Hooks, SharedFiles, SshAccess, Topology, TopologyContents,
+    TopologyFile,
 };
 
 pub(super) use write::{read_back, replace, save};
@@ -33,7 +34,7 @@ const LARGEST: u64 = 64 << 20;
 
 /// A topology file that has been loaded and validated.
 #[derive(Clone, Debug)]
-pub(super) struct Wanted {
+pub(super) struct LoadedTopology {
     /// The file, and its digest.
     pub(super) source: Source,
     /// The digest of the file's text. Plans of earlier releases store this digest even if the file holds secrets.
@@ -49,7 +50,7 @@ pub(super) struct Wanted {
     pub(super) warnings: Vec<Finding>,
 }
 
-impl Wanted {
+impl LoadedTopology {
     /// Returns the directory that the file's relative paths start from. It is absolute, because programs may run in a
     /// different directory.
     pub(super) fn folder(&self) -> PathBuf {
@@ -58,8 +59,8 @@ impl Wanted {
     }
 
     /// A request to plan this file.
-    pub(super) fn request(&self, task: Task) -> Request {
-        Request {
+    pub(super) fn request(&self, task: PlanTask) -> PlanRequest {
+        PlanRequest {
             task,
             source: self.source.clone(),
             warnings: self.warnings.clone(),
@@ -93,7 +94,7 @@ impl Wanted {
 
     /// The topology of a saved plan, with a warning if its source file has changed since. Only the values that
     /// the plan withholds come from that file.
-    pub(super) fn of_plan(plan: &Document) -> Result<Self, Finding> {
+    pub(super) fn of_plan(plan: &PlanDocument) -> Result<Self, Finding> {
         let (source, topology) = (plan.source.clone(), plan.topology.clone());
         let path = Path::new(&source.file);
         let mut extended = ExtendedFiles::default();
@@ -141,8 +142,8 @@ impl Wanted {
 
 /// The parsed lines of a journal, which any release may have written.
 #[derive(Default)]
-pub(super) struct Journal {
-    pub(super) lines: Vec<ShownLine>,
+pub(super) struct ParsedJournal {
+    pub(super) lines: Vec<ParsedJournalLine>,
     /// The numbers of the lines that could not be parsed, counted from 1.
     pub(super) unreadable: Vec<usize>,
 }
@@ -172,11 +173,11 @@ impl SharedFiles for ExtendedFiles {
 }
 
 /// Reads the topology file of a cluster.
-pub(super) fn topology(path: &Path) -> Result<Wanted, Vec<Finding>> {
+pub(super) fn topology(path: &Path) -> Result<LoadedTopology, Vec<Finding>> {
     parse_topology(&path.to_string_lossy(), &read(path)?)
 }
 
-pub(super) fn parse_topology(file: &str, bytes: &[u8]) -> Result<Wanted, Vec<Finding>> {
+pub(super) fn parse_topology(file: &str, bytes: &[u8]) -> Result<LoadedTopology, Vec<Finding>> {
     Ok(parse_contents(file, bytes, &mut ExtendedFiles::default())?.cluster(file)?)
 }
 
@@ -184,7 +185,7 @@ pub(super) fn parse_topology(file: &str, bytes: &[u8]) -> Result<Wanted, Vec<Fin
 pub(super) fn contents(
     path: &Path,
     extended: &mut ExtendedFiles,
-) -> Result<Contents<Wanted>, Vec<Finding>> {
+) -> Result<TopologyContents<LoadedTopology>, Vec<Finding>> {
     parse_contents(&path.to_string_lossy(), &read(path)?, extended)
 }
 
@@ -192,7 +193,7 @@ fn parse_contents(
     file: &str,
     bytes: &[u8],
     extended: &mut ExtendedFiles,
-) -> Result<Contents<Wanted>, Vec<Finding>> {
+) -> Result<TopologyContents<LoadedTopology>, Vec<Finding>> {
     if is_plan(bytes) {
         let plan = shell_words::quote(file);
         return Err(Finding::error("E0109", format!("`{file}` is a saved plan"))
@@ -202,8 +203,10 @@ fn parse_contents(
 
     let TopologyFile { mut topology, extra_policy, hooks, access, warnings } =
         match topology::load_file(file, bytes, extended)? {
-            Contents::Cluster(cluster) => cluster,
-            Contents::Shared { warnings } => return Ok(Contents::Shared { warnings }),
+            TopologyContents::Cluster(cluster) => cluster,
+            TopologyContents::Shared { warnings } => {
+                return Ok(TopologyContents::Shared { warnings });
+            }
         };
 
     let (secrets, text_digest) = (Secrets::withhold(&mut topology), sha256(bytes));
@@ -219,7 +222,7 @@ fn parse_contents(
         None => text_digest.clone(),
     };
 
-    Ok(Contents::Cluster(Wanted {
+    Ok(TopologyContents::Cluster(LoadedTopology {
         source: Source { file: file.to_owned(), sha256 },
         text_digest,
         own_driver: topology.driver.clone(),
@@ -244,12 +247,12 @@ pub(super) fn observation(path: &Path) -> Result<Recording, Finding> {
 }
 
 /// Reads a saved plan in order to apply it.
-pub(super) fn plan(path: &Path) -> Result<Document, Vec<Finding>> {
+pub(super) fn plan(path: &Path) -> Result<PlanDocument, Vec<Finding>> {
     read_plan(path, |text| {
         if format1::is_format_of(text) {
-            return format1::SavedPlan::from_json(text)?.planned_again();
+            return format1::Format1Plan::from_json(text)?.planned_again();
         }
-        Document::from_json(text)
+        PlanDocument::from_json(text)
     })
 }
 
@@ -257,18 +260,18 @@ pub(super) fn plan(path: &Path) -> Result<Document, Vec<Finding>> {
 pub(super) fn plan_view(path: &Path) -> Result<PlanView, Vec<Finding>> {
     read_plan(path, |text| {
         if format1::is_format_of(text) {
-            return Ok(PlanView::from(&format1::SavedPlan::from_json(text)?));
+            return Ok(PlanView::from(&format1::Format1Plan::from_json(text)?));
         }
-        Ok(PlanView::from(&Document::from_json(text)?))
+        Ok(PlanView::from(&PlanDocument::from_json(text)?))
     })
 }
 
 /// Reads the plan that a line of a journal holds.
 pub(super) fn plan_of_journal(text: &str) -> Result<PlanView, Vec<Finding>> {
     if format1::is_format_of(text) {
-        return Ok(PlanView::from(&format1::SavedPlan::from_journal(text)?));
+        return Ok(PlanView::from(&format1::Format1Plan::from_journal(text)?));
     }
-    Ok(Document::from_json(text)?.into())
+    Ok(PlanDocument::from_json(text)?.into())
 }
 
 fn read_plan<T>(
@@ -288,11 +291,13 @@ fn read_plan<T>(
 }
 
 /// Reads a journal. A crash may have cut a line anywhere, even inside a character.
-pub(super) fn journal(path: &Path) -> Result<Journal, Finding> {
-    let mut journal = Journal::default();
+pub(super) fn journal(path: &Path) -> Result<ParsedJournal, Finding> {
+    let mut journal = ParsedJournal::default();
     for (bytes, number) in read(path)?.split(|byte| *byte == b'\n').zip(1..) {
         let line = str::from_utf8(bytes).ok();
-        match line.and_then(|line| ShownLine::read(line).or_else(|| format1::journal_line(line))) {
+        match line
+            .and_then(|line| ParsedJournalLine::read(line).or_else(|| format1::journal_line(line)))
+        {
             Some(line) => journal.lines.push(line),
             None if bytes.trim_ascii().is_empty() => {}
             None => journal.unreadable.push(number),

@@ -13,15 +13,15 @@ use futures_util::stream::iter;
 
 use crate::base::finding::{Finding, code};
 use crate::cli::console::Console;
-use crate::cli::file::{self, Wanted};
+use crate::cli::file::{self, LoadedTopology};
 use crate::cluster::observation::Observation;
 use crate::plan::duplicate_files::ClusterIdentity;
 use crate::report::code;
-use crate::topology::{self, Contents};
+use crate::topology::{self, TopologyContents};
 
 pub(super) use changed::ChangedPaths;
 pub(super) use names::FileNames;
-use order::Order;
+use order::RolloutOrder;
 
 /// How many clusters are contacted concurrently.
 const AT_ONCE: usize = 16;
@@ -32,14 +32,14 @@ pub(super) struct Fleet {
     pub(super) files: Vec<FleetFile>,
     /// The warning that lists the directories that were not searched.
     pub(super) skipped_folders: Option<Finding>,
-    pub(super) order: Option<Order>,
+    pub(super) order: Option<RolloutOrder>,
     is_recursive: bool,
 }
 
 /// One topology file, with its contents or the errors from reading it.
 pub(super) struct FleetFile {
     pub(super) path: PathBuf,
-    pub(super) contents: Result<Contents<Wanted>, Vec<Finding>>,
+    pub(super) contents: Result<TopologyContents<LoadedTopology>, Vec<Finding>>,
     /// The [`resolved`] path.
     pub(super) real_path: PathBuf,
     /// The resolved paths of the files that this one extends, including any that could not be read.
@@ -47,7 +47,7 @@ pub(super) struct FleetFile {
 }
 
 /// Tells which files describe the same cluster.
-pub(super) struct Duplicates<'f> {
+pub(super) struct DuplicateDetector<'f> {
     identities: Vec<(&'f Path, ClusterIdentity)>,
     refuses: bool,
 }
@@ -76,7 +76,7 @@ impl Fleet {
     /// clusters, fails if that order omits one.
     pub(super) fn in_order(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
         let mut fleet = Self::for_change(paths, is_recursive)?;
-        let order = paths.first().map(|path| Order::find(path)).transpose()?.flatten();
+        let order = paths.first().map(|path| RolloutOrder::find(path)).transpose()?.flatten();
         if let Some(order) = order.as_ref().filter(|_| fleet.clusters().len() > 1) {
             let mut valid = fleet.clusters().into_iter().filter(|file| file.contents.is_ok());
             valid.try_for_each(|file| order.check_has(file))?;
@@ -89,7 +89,9 @@ impl Fleet {
     pub(super) fn check_order_is_known(&self, paths: &[PathBuf]) -> Result<(), Finding> {
         let folders: BTreeSet<_> = self.clusters().into_iter().map(|it| it.path.parent()).collect();
         match paths {
-            [folder] if self.order.is_none() && folders.len() > 1 => Err(Order::is_missing(folder)),
+            [folder] if self.order.is_none() && folders.len() > 1 => {
+                Err(RolloutOrder::is_missing(folder))
+            }
             _ => Ok(()),
         }
     }
@@ -119,8 +121,8 @@ impl Fleet {
     /// extends it reports its errors.
     pub(super) fn clusters(&self) -> Vec<&FleetFile> {
         let is_cluster = |file: &&FleetFile| match file.contents {
-            Ok(Contents::Cluster(_)) => true,
-            Ok(Contents::Shared { .. }) => false,
+            Ok(TopologyContents::Cluster(_)) => true,
+            Ok(TopologyContents::Shared { .. }) => false,
             Err(_) => !self.fails_through_another(file),
         };
         self.files.iter().filter(is_cluster).collect()
@@ -141,7 +143,7 @@ impl Fleet {
     pub(super) fn name_skipped(&self, console: Console) {
         console.report(self.skipped_folders.as_slice());
         for file in &self.files {
-            let is_shared = matches!(file.contents, Ok(Contents::Shared { .. }));
+            let is_shared = matches!(file.contents, Ok(TopologyContents::Shared { .. }));
             let is_extended = || self.files.iter().any(|other| other.extends(file));
             if is_shared && self.files.len() > 1 && !is_extended() {
                 let file = code(file.path.display());
@@ -154,17 +156,20 @@ impl Fleet {
 
     /// Collects the cluster identity of each valid file, to detect duplicates. An observation, where given, adds to its
     /// file's identity.
-    pub(super) fn duplicates(&self, observed: &[(&FleetFile, &Observation)]) -> Duplicates<'_> {
+    pub(super) fn duplicates(
+        &self,
+        observed: &[(&FleetFile, &Observation)],
+    ) -> DuplicateDetector<'_> {
         let mut identities = Vec::new();
         for file in &self.files {
-            let Ok(Contents::Cluster(wanted)) = &file.contents else { continue };
+            let Ok(TopologyContents::Cluster(wanted)) = &file.contents else { continue };
             let mut identity = ClusterIdentity::new(&wanted.source.file, &wanted.topology);
             if let Some((_, live)) = observed.iter().find(|(seen, _)| seen.path == file.path) {
                 identity.add_observed(live);
             }
             identities.push((file.path.as_path(), identity));
         }
-        Duplicates { identities, refuses: self.is_recursive }
+        DuplicateDetector { identities, refuses: self.is_recursive }
     }
 
     /// Whether another invalid file extends `file`, and so already reports its errors. Files that extend each other
@@ -176,10 +181,10 @@ impl Fleet {
 }
 
 impl FleetFile {
-    pub(super) fn wanted(&self) -> Result<&Wanted, Vec<Finding>> {
+    pub(super) fn wanted(&self) -> Result<&LoadedTopology, Vec<Finding>> {
         match self.contents.as_ref().map_err(Clone::clone)? {
-            Contents::Cluster(wanted) => Ok(wanted),
-            Contents::Shared { .. } => {
+            TopologyContents::Cluster(wanted) => Ok(wanted),
+            TopologyContents::Shared { .. } => {
                 Err(topology::not_a_cluster(&self.path.to_string_lossy()).into())
             }
         }
@@ -201,7 +206,7 @@ impl FleetFile {
     }
 }
 
-impl Duplicates<'_> {
+impl DuplicateDetector<'_> {
     /// Returns a finding if another file describes the same cluster: a refusal with `--recursive`, and a warning
     /// without it.
     pub(super) fn finding(&self, file: &FleetFile) -> Option<Finding> {

@@ -6,13 +6,13 @@ use clap::error::{ContextKind, ErrorKind};
 use clap::{Parser as _, Subcommand as _};
 
 use crate::base::finding::{Finding, code};
-use crate::cli::args::{Cli, Command};
+use crate::cli::args::{Cli, CliCommand};
 use crate::report::pasteable_commands;
 
 /// Returns a more helpful error than the parser's, if the rejected command or flag is listed in `guesses.txt`.
 pub(super) fn instead_of(error: &clap::Error, words: &[OsString]) -> Option<Finding> {
     let words = texts(words);
-    let is_known = |word: &&str| Command::has_subcommand(word);
+    let is_known = |word: &&str| CliCommand::has_subcommand(word);
     // etcdctl also takes flags before its command.
     let mut starts = (0..words.len()).take_while(|at| !words.get(*at).is_some_and(is_known));
     let command = starts.find_map(|at| {
@@ -44,12 +44,12 @@ pub(super) fn refuse_misread_flag(words: &[OsString]) -> Result<(), Finding> {
 }
 
 /// Returns a warning if an output path was probably meant as a format, or a backup directory as a file or a subcommand.
-pub(super) fn surprising_path(command: &Command) -> Option<Finding> {
+pub(super) fn surprising_path(command: &CliCommand) -> Option<Finding> {
     let path = match command {
-        Command::Plan(args) => args.out.as_ref(),
-        Command::Recover(args) => args.out.as_ref(),
-        Command::Adopt(args) => args.out.as_ref(),
-        Command::Backup(args) => args.out.as_ref().or(args.dir.as_ref()),
+        CliCommand::Plan(args) => args.out.as_ref(),
+        CliCommand::Recover(args) => args.out.as_ref(),
+        CliCommand::Adopt(args) => args.out.as_ref(),
+        CliCommand::Backup(args) => args.out.as_ref().or(args.dir.as_ref()),
         _ => None,
     };
 
@@ -57,7 +57,7 @@ pub(super) fn surprising_path(command: &Command) -> Option<Finding> {
     if ["json", "yaml", "wide", "table", "text", "markdown"].contains(&name) {
         let warning =
             Finding::warning("W0001", format!("`-o {name}` writes to the path `./{name}`"));
-        let has_formats = !matches!(command, Command::Adopt(_));
+        let has_formats = !matches!(command, CliCommand::Adopt(_));
         return Some(
             warning.details(has_formats.then_some("`--format` chooses the output format")),
         );
@@ -66,7 +66,7 @@ pub(super) fn surprising_path(command: &Command) -> Option<Finding> {
     let ending = path?.extension().and_then(|it| it.to_str()).unwrap_or_default();
     let is_file_name =
         ["db", "snap", "snapshot", "bak", "gz"].contains(&ending) && !name.ends_with('/');
-    (matches!(command, Command::Backup(_))
+    (matches!(command, CliCommand::Backup(_))
         && (is_file_name || ["restore", "list", "save", "create", "status"].contains(&name)))
     .then(|| {
         Finding::warning("W0001", format!("`{name}` is used as a directory for the backup")).detail(
@@ -76,19 +76,19 @@ pub(super) fn surprising_path(command: &Command) -> Option<Finding> {
 }
 
 /// An entry of `guesses.txt`: a command or flag that users try, and its hints or the flag that replaces it.
-type Row = (&'static str, &'static str);
+type GuessEntry = (&'static str, &'static str);
 
-fn row(is_typed: impl Fn(&str) -> bool) -> Option<Row> {
+fn row(is_typed: impl Fn(&str) -> bool) -> Option<GuessEntry> {
     let mut table = include_str!("guesses.txt").lines().filter_map(|line| line.split_once(" => "));
     table.find_map(|(guesses, hints)| Some((guesses.split(", ").find(|it| is_typed(it))?, hints)))
 }
 
-fn flag(word: &str) -> Option<Row> {
+fn flag(word: &str) -> Option<GuessEntry> {
     row(|guess| guess.starts_with('-') && (word == guess || word.split('=').next() == Some(guess)))
 }
 
 /// Builds the usage error for a guess, with its hints or the corrected command line.
-fn answer((guess, hints): Row, words: &[&str]) -> Finding {
+fn answer((guess, hints): GuessEntry, words: &[&str]) -> Finding {
     let kind = if guess.starts_with('-') { "flag" } else { "command" };
     let error = Finding::error(code::USAGE, format!("unknown {kind} `{guess}`"));
     if hints.starts_with("--") {

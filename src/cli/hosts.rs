@@ -6,26 +6,26 @@ use std::path::{Path, absolute};
 
 use crate::base::finding::{Finding, code};
 use crate::base::url::{Url, Urls};
-use crate::cli::args::Login;
+use crate::cli::args::HostLoginFlags;
 use crate::cli::console::Console;
-use crate::cli::file::{self, Wanted};
+use crate::cli::file::{self, LoadedTopology};
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
-use crate::diagnosis::outage::{HostEvidence, HostVerdict, PlanInput};
-use crate::evidence::hosts::{Site, Sites, StoredCluster};
+use crate::diagnosis::outage::{HostEvidence, HostVerdict, RemedyPlanInput};
+use crate::evidence::hosts::{MemberSite, MemberSites, StoredCluster};
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::settings_record::SettingsBase;
-use crate::machines::{Machines, Route};
-use crate::plan::request::{Request, Task};
-use crate::report::adopt::{self, Reached};
+use crate::machines::{DiscoveredRoute, Machines};
+use crate::plan::request::{PlanRequest, PlanTask};
+use crate::report::adopt::{self, ReachedHosts};
 use crate::topology::{Connect, Driver, DriverKind, Host, MemberSpec, Ssh, Topology};
 
 /// The inputs that a command uses to find the hosts and log in to them.
 #[derive(Clone, Copy)]
 pub(super) struct HostSource<'a> {
-    pub login: &'a Login,
-    pub wanted: Option<&'a Wanted>,
-    pub route: &'a Route,
+    pub login: &'a HostLoginFlags,
+    pub wanted: Option<&'a LoadedTopology>,
+    pub route: &'a DiscoveredRoute,
     /// The client endpoints. Their hosts are read if neither a file nor a member list names any.
     pub endpoints: &'a Urls,
     /// Whether to skip the file's hosts that have no member in the live member list. It has no effect if no member
@@ -38,7 +38,7 @@ pub(super) struct HostSource<'a> {
 pub(super) struct ExaminedHosts {
     pub evidence: HostEvidence,
     pub topology: Topology,
-    pub request: Request,
+    pub request: PlanRequest,
     /// The record that the only voter's new host keeps while that voter is down for its move.
     pub move_of_only_voter: Option<Recording>,
     has_file: bool,
@@ -46,7 +46,7 @@ pub(super) struct ExaminedHosts {
 
 impl ExaminedHosts {
     pub(super) fn verdict(&self, evidence: &Evidence) -> HostVerdict {
-        self.evidence.verdict(PlanInput {
+        self.evidence.verdict(RemedyPlanInput {
             topology: &self.topology,
             request: &self.request,
             exists: self.has_file,
@@ -94,7 +94,7 @@ impl HostSource<'_> {
         }
 
         // Only the hosts show the name of a member that has never started.
-        let reached = Reached { ssh: &Ssh::default(), hosts: &evidence.sites() };
+        let reached = ReachedHosts { ssh: &Ssh::default(), hosts: &evidence.sites() };
         let topology = adopted(&known, self.route, Some(reached)).map(|it| it.topology);
         for site in evidence.reports.iter_mut().map(|report| &mut report.site) {
             let entry = topology.as_ref().and_then(|it| entry_of(site, &probed, &known, it));
@@ -104,13 +104,13 @@ impl HostSource<'_> {
         Ok(ExaminedHosts {
             evidence,
             topology: topology.unwrap_or(probed),
-            request: Request::default(),
+            request: PlanRequest::default(),
             move_of_only_voter: None,
             has_file: false,
         })
     }
 
-    pub(super) async fn facts(self, live: &Observation) -> Result<Sites, Finding> {
+    pub(super) async fn facts(self, live: &Observation) -> Result<MemberSites, Finding> {
         let (_, machines) = self.machines(Some(live), &self.known_members(Some(live)))?;
         Ok(machines.host_facts(live, &SettingsBase::default()).await.unwrap_or_default())
     }
@@ -169,7 +169,11 @@ impl HostSource<'_> {
 }
 
 /// The file that `adopt` would write for these members.
-fn adopted(known: &Observation, route: &Route, reached: Option<Reached<'_>>) -> Option<Wanted> {
+fn adopted(
+    known: &Observation,
+    route: &DiscoveredRoute,
+    reached: Option<ReachedHosts<'_>>,
+) -> Option<LoadedTopology> {
     let (text, _) = adopt::topology_file(known, None, None, &Connect::default(), route, reached);
     file::parse_topology("-", text.as_bytes()).ok()
 }
@@ -177,25 +181,26 @@ fn adopted(known: &Observation, route: &Route, reached: Option<Reached<'_>>) -> 
 /// Calls `check` with the topology and request that hints are planned with: those of the operator's file, or else of
 /// the file that `adopt` would write as the hint's first step.
 pub(super) fn with_file_for_advice(
-    file: Option<&Wanted>,
+    file: Option<&LoadedTopology>,
     live: &Observation,
-    check: impl FnOnce(&Topology, &Request),
+    check: impl FnOnce(&Topology, &PlanRequest),
 ) {
-    let reached = Reached { ssh: &Ssh::default(), hosts: &Sites::default() };
-    let drafted = file.is_none().then(|| adopted(live, &Route::default(), Some(reached))).flatten();
+    let reached = ReachedHosts { ssh: &Ssh::default(), hosts: &MemberSites::default() };
+    let drafted =
+        file.is_none().then(|| adopted(live, &DiscoveredRoute::default(), Some(reached))).flatten();
     if let Some(wanted) = file.or(drafted.as_ref()) {
         check(&wanted.topology, &request_for_advice(wanted));
     }
 }
 
 /// Builds the request that hints are planned with. It compares no settings, because their record is not available.
-fn request_for_advice(wanted: &Wanted) -> Request {
-    Request { refreshes: false, syncs_settings: false, ..wanted.request(Task::default()) }
+fn request_for_advice(wanted: &LoadedTopology) -> PlanRequest {
+    PlanRequest { refreshes: false, syncs_settings: false, ..wanted.request(PlanTask::default()) }
 }
 
 /// Returns the name in the `adopted` topology of the member on `site`, which was read using the `probed` topology.
 fn entry_of(
-    site: &Site,
+    site: &MemberSite,
     probed: &Topology,
     known: &Observation,
     adopted: &Topology,
@@ -225,14 +230,17 @@ pub(super) fn may_be_outage(why: &Finding) -> bool {
 }
 
 /// Returns the ssh user and config file, each from the flags or else from the topology.
-fn ssh_settings(login: &Login, topology: &Topology) -> Result<Ssh, Finding> {
+fn ssh_settings(login: &HostLoginFlags, topology: &Topology) -> Result<Ssh, Finding> {
     let (flags, of_file) = (login.ssh.settings(), topology.driver.ssh.clone().unwrap_or_default());
     let config_file = flags.config_file.as_deref().map(whole_path).transpose()?;
     Ok(Ssh { user: flags.user.or(of_file.user), config_file: config_file.or(of_file.config_file) })
 }
 
 /// Reads a topology file, and overrides its ssh settings with the flags.
-pub(super) fn topology_with_login(path: &Path, login: &Login) -> Result<Wanted, Vec<Finding>> {
+pub(super) fn topology_with_login(
+    path: &Path,
+    login: &HostLoginFlags,
+) -> Result<LoadedTopology, Vec<Finding>> {
     let mut wanted = file::topology(path)?;
     wanted.topology.driver.ssh = Some(ssh_settings(login, &wanted.topology)?);
     Ok(wanted)

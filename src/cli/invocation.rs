@@ -9,11 +9,11 @@ use clap::{ArgMatches, Command};
 
 use crate::backend::journal;
 use crate::base::finding::{Finding, Severity};
-use crate::base::help::{Check, Hint, Remedy};
+use crate::base::help::{Hint, HintCheckStatus, StockHint};
 use crate::cli::default_file;
 use crate::report::pasteable_commands::{self, is_shown_as_it_is};
 
-pub(super) struct Invocation {
+pub(super) struct CliInvocation {
     command: Command,
     matches: ArgMatches,
     /// During a rollout, the file and change id of the cluster being applied. Printed commands use them for `-f` and
@@ -23,7 +23,7 @@ pub(super) struct Invocation {
     file_of_plan: OnceLock<String>,
 }
 
-impl Invocation {
+impl CliInvocation {
     pub(super) fn new(command: Command, matches: ArgMatches) -> Self {
         Self { command, matches, turn: Mutex::default(), file_of_plan: OnceLock::new() }
     }
@@ -74,7 +74,7 @@ impl Invocation {
     /// Replaces the bare `--lock none` in a hint with this whole command, which makes the same plan.
     fn complete_lock_hints(&self, findings: &mut [Finding]) {
         for help in findings.iter_mut().flat_map(|finding| &mut finding.help) {
-            if Remedy::stored_as(help) != Some(Remedy::SkipLock) {
+            if StockHint::stored_as(help) != Some(StockHint::SkipLock) {
                 continue;
             }
 
@@ -93,7 +93,8 @@ impl Invocation {
         for Finding { severity, help, .. } in findings {
             for text in help {
                 let hint = text.hint().fitted(|flags| self.accepts(&flags.to_string()));
-                let is_unplanned = hint.check == Check::Pending && *severity > Severity::Warning;
+                let is_unplanned =
+                    hint.check == HintCheckStatus::Pending && *severity > Severity::Warning;
                 *text = if is_unplanned { hint.unchecked() } else { hint }.into();
             }
         }
@@ -107,10 +108,10 @@ impl Invocation {
     }
 
     /// Returns this `apply` command for the journal, without its confirmations, `--until` and `--format`.
-    pub(super) fn for_journal(&self, plan: Option<PathBuf>) -> Option<journal::Invocation> {
+    pub(super) fn for_journal(&self, plan: Option<PathBuf>) -> Option<journal::JournaledCommand> {
         let left_out = ["yes", "no_input", "confirm_lost", "confirm_destroy", "until", "format"];
         let directory = env::current_dir().ok()?.to_str()?.to_owned();
-        Some(journal::Invocation {
+        Some(journal::JournaledCommand {
             command: self.command_line(&["apply"], &left_out),
             directory,
             plan,
@@ -211,7 +212,7 @@ impl Invocation {
 }
 
 /// Omits the arguments, because they may hold a password.
-impl fmt::Debug for Invocation {
+impl fmt::Debug for CliInvocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Invocation")
     }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::backend::journal::{self, LineKind};
+use crate::backend::journal::{self, JournalLineKind};
 use crate::base::finding::{Finding, code};
 use crate::cli::file::{self, unreadable};
 use crate::report::runs::{PastRun, RunResult};
@@ -50,11 +50,11 @@ pub(super) fn runs(path: &Path) -> Result<Vec<PastRun>, Finding> {
     let mut has_acted = false;
     for line in lines {
         match (line.kind, runs.last_mut()) {
-            (LineKind::Begin { by, .. }, _) => {
+            (JournalLineKind::Begin { by, .. }, _) => {
                 runs.push(PastRun::new(line.at, by, plan_id(path), plan.as_ref()));
                 has_acted = false;
             }
-            (LineKind::End { code }, Some(run)) => {
+            (JournalLineKind::End { code }, Some(run)) => {
                 run.result = match code.as_deref() {
                     _ if !has_acted => RunResult::Unchanged,
                     None => RunResult::Done,
@@ -63,7 +63,7 @@ pub(super) fn runs(path: &Path) -> Result<Vec<PastRun>, Finding> {
                 };
                 run.code = code;
             }
-            (LineKind::Shortfall, Some(run)) => run.result = RunResult::FailedCheck,
+            (JournalLineKind::Shortfall, Some(run)) => run.result = RunResult::FailedCheck,
             _ => has_acted = true,
         }
     }

@@ -13,26 +13,24 @@ use crate::cli::hosts::HostSource;
 use crate::cli::{Exit, args, block_on, file, hosts};
 use crate::cluster::observation::Observation;
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::Sites;
+use crate::evidence::hosts::MemberSites;
 use crate::evidence::recording::Recording;
 use crate::gather::look::look;
 use crate::gather::planning::needs_ssh;
-use crate::gather::{self, TopologyFile};
-use crate::machines::Route;
-use crate::report::adopt::{self, Reached};
+use crate::gather::{self, TopologyWithHosts};
+use crate::machines::DiscoveredRoute;
+use crate::report::adopt::{self, ReachedHosts};
 use crate::report::counted;
 
 /// `etcdplan observe`: the live cluster as a file for `plan --live`.
-pub(super) fn observe(args: &args::Observe, console: Console) -> Result<Exit, Vec<Finding>> {
+pub(super) fn observe(args: &args::ObserveArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
     let machines = wanted.as_ref().map(|wanted| wanted.machines(console)).transpose()?;
 
     let live = block_on(async {
         let cluster = args.cluster.connection.cluster(wanted.as_ref(), console).await?;
-        let file = wanted.as_ref().zip(machines.as_ref()).map(|(wanted, hosts)| TopologyFile {
-            topology: &wanted.topology,
-            hooks: &wanted.hooks,
-            hosts,
+        let file = wanted.as_ref().zip(machines.as_ref()).map(|(wanted, hosts)| {
+            TopologyWithHosts { topology: &wanted.topology, hooks: &wanted.hooks, hosts }
         });
 
         let mut live = gather::recording(file, &cluster).await?;
@@ -50,11 +48,15 @@ pub(super) fn observe(args: &args::Observe, console: Console) -> Result<Exit, Ve
 }
 
 /// `etcdplan adopt`: the live cluster as a topology file.
-pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Finding>> {
+pub(super) fn adopt(args: &args::AdoptArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let (live, record, route) = match &args.live {
         Some(recording) => {
             let Recording { live, evidence } = file::observation(recording)?;
-            (live, evidence.unread_keys.is_none().then_some(evidence.settings), Route::default())
+            (
+                live,
+                evidence.unread_keys.is_none().then_some(evidence.settings),
+                DiscoveredRoute::default(),
+            )
         }
         None => block_on(observe_for_adoption(args, console))?,
     };
@@ -88,7 +90,7 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
         connect.endpoints = all.into_iter().collect();
     }
 
-    let reached = seen.as_ref().map(|hosts| Reached { ssh: &ssh, hosts });
+    let reached = seen.as_ref().map(|hosts| ReachedHosts { ssh: &ssh, hosts });
     let (text, warnings) = adopt::topology_file(
         &live,
         record.as_ref(),
@@ -99,7 +101,7 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
     );
 
     console.report(&warnings);
-    for (host, server) in seen.iter().flat_map(Sites::api_servers) {
+    for (host, server) in seen.iter().flat_map(MemberSites::api_servers) {
         let with =
             server.client_certificate.map(|file| format!(" with `{file}`")).unwrap_or_default();
         let urls = server.etcd_servers;
@@ -130,9 +132,9 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
 /// Returns the observed cluster, the record of its settings if readable, and the route by which it was reached. If no
 /// member answers, uses the member list stored on a host.
 async fn observe_for_adoption(
-    args: &args::Adopt,
+    args: &args::AdoptArgs,
     console: Console,
-) -> Result<(Observation, Option<GivenSettings>, Route), Vec<Finding>> {
+) -> Result<(Observation, Option<GivenSettings>, DiscoveredRoute), Vec<Finding>> {
     let (cluster, route) = args.connection.reach(None, &args.login.ssh, true, console).await?;
     let seen = async {
         let cluster = cluster?;
@@ -142,7 +144,7 @@ async fn observe_for_adoption(
     };
 
     match (seen.await, &route.stored) {
-        (Ok((live, record)), _) => Ok((live, record, Route { stored: None, ..route })),
+        (Ok((live, record)), _) => Ok((live, record, DiscoveredRoute { stored: None, ..route })),
         (Err(why), Some(stored)) if why.iter().all(hosts::may_be_outage) => {
             Ok((stored.observation(), None, route))
         }
@@ -169,11 +171,11 @@ fn create(path: &Path, text: &str) -> Result<(), Finding> {
 /// Inspects the hosts at the addresses in the new file. Fails if none can be inspected, because the file's driver would
 /// not work.
 async fn hosts_to_adopt(
-    login: &args::Login,
+    login: &args::HostLoginFlags,
     live: &Observation,
-    route: &Route,
+    route: &DiscoveredRoute,
     console: Console,
-) -> Result<Sites, Vec<Finding>> {
+) -> Result<MemberSites, Vec<Finding>> {
     let endpoints = &Urls::default();
     let source =
         HostSource { login, wanted: None, route, endpoints, skips_unlisted: true, console };

@@ -3,20 +3,20 @@
 use anstream::adapter::strip_str;
 
 use crate::base::finding::{Finding, code};
-use crate::cli::args::{Format, Output, OutputFile};
+use crate::cli::args::{OutputFile, OutputFlags, PlanOutputFormat};
 use crate::cli::console::Console;
 use crate::cli::file;
-use crate::report::{self, Depth, PlanView, Planned, Reader, Report};
+use crate::report::{self, Depth, PlanOrFailure, PlanView, Report, ReportAudience};
 
 /// The results of planning one or more files.
 #[derive(Default)]
-pub(super) struct Results {
-    files: Vec<Planned>,
+pub(super) struct PlanResults {
+    files: Vec<PlanOrFailure>,
     /// Whether the output has the form for many files even if there is only one.
     is_for_many: bool,
 }
 
-impl<P: Into<PlanView>> From<P> for Results {
+impl<P: Into<PlanView>> From<P> for PlanResults {
     fn from(plan: P) -> Self {
         let mut results = Self::default();
         results.add_plan(plan);
@@ -24,7 +24,7 @@ impl<P: Into<PlanView>> From<P> for Results {
     }
 }
 
-impl Results {
+impl PlanResults {
     pub(super) const fn for_many() -> Self {
         Self { files: Vec::new(), is_for_many: true }
     }
@@ -37,12 +37,17 @@ impl Results {
         self.files.push(Err(report::failure(file, findings)));
     }
 
-    pub(super) fn files(&self) -> &[Planned] {
+    pub(super) fn files(&self) -> &[PlanOrFailure] {
         &self.files
     }
 
     /// Renders all results as one document in `format`.
-    pub(super) fn render(&self, format: Format, is_verbose: bool, console: Console) -> String {
+    pub(super) fn render(
+        &self,
+        format: PlanOutputFormat,
+        is_verbose: bool,
+        console: Console,
+    ) -> String {
         let depth = if is_verbose { Depth::Verbose } else { Depth::Normal };
         let files = self.files.as_slice();
         let plans = files.iter().flatten();
@@ -50,31 +55,33 @@ impl Results {
         let is_many = self.is_for_many || files.len() > 1;
 
         match format {
-            Format::Json if files.len() == 1 => plans.map(PlanView::json).collect(),
-            Format::Json => plans.map(|plan| plan.json_line() + "\n").collect(),
-            Format::Text => {
+            PlanOutputFormat::Json if files.len() == 1 => plans.map(PlanView::json).collect(),
+            PlanOutputFormat::Json => plans.map(|plan| plan.json_line() + "\n").collect(),
+            PlanOutputFormat::Text => {
                 reports.map(|report| report::text(&report, depth)).collect::<Vec<_>>().join("\n")
             }
             // An overview of no files would say "No changes." about clusters that were not planned.
-            Format::Markdown | Format::Html if files.is_empty() => String::new(),
-            Format::Markdown if is_many => report::markdown_overview(files),
-            Format::Markdown => reports.map(|report| report::markdown(&report)).collect(),
-            Format::Html if is_many => report::html_overview(files),
-            Format::Html => reports.map(|report| report::html(&report)).collect(),
-            Format::Github => reports.map(|report| report::github(&report)).collect(),
-            Format::Gitlab => report::gitlab_totals(files),
-            Format::Dot => plans.map(report::dot_graph).collect(),
-            Format::Mermaid => report::mermaid(files),
+            PlanOutputFormat::Markdown | PlanOutputFormat::Html if files.is_empty() => {
+                String::new()
+            }
+            PlanOutputFormat::Markdown if is_many => report::markdown_overview(files),
+            PlanOutputFormat::Markdown => reports.map(|report| report::markdown(&report)).collect(),
+            PlanOutputFormat::Html if is_many => report::html_overview(files),
+            PlanOutputFormat::Html => reports.map(|report| report::html(&report)).collect(),
+            PlanOutputFormat::Github => reports.map(|report| report::github(&report)).collect(),
+            PlanOutputFormat::Gitlab => report::gitlab_totals(files),
+            PlanOutputFormat::Dot => plans.map(report::dot_graph).collect(),
+            PlanOutputFormat::Mermaid => report::mermaid(files),
         }
     }
 
     /// Writes the files of `--write`.
-    pub(super) fn write(&self, output: &Output, console: Console) -> Result<(), Finding> {
+    pub(super) fn write(&self, output: &OutputFlags, console: Console) -> Result<(), Finding> {
         for OutputFile { format, path } in &output.write {
             let text = self.render(*format, output.verbose, console);
             match format {
                 // The JSON contains the hosts' settings, so it is as private as any saved plan.
-                Format::Json => file::replace(path, &text, 0o600)?,
+                PlanOutputFormat::Json => file::replace(path, &text, 0o600)?,
                 _ => file::replace(path, &strip_str(&text).to_string(), 0o666)?,
             }
         }
@@ -83,11 +90,20 @@ impl Results {
 }
 
 /// Builds the report for one file, and completes the commands in its hints for the output format.
-pub(super) fn report_for(file: &Planned, format: Format, depth: Depth, console: Console) -> Report {
-    let reader = if format == Format::Markdown { Reader::Reviewer } else { Reader::Operator };
+pub(super) fn report_for(
+    file: &PlanOrFailure,
+    format: PlanOutputFormat,
+    depth: Depth,
+    console: Console,
+) -> Report {
+    let reader = if format == PlanOutputFormat::Markdown {
+        ReportAudience::Reviewer
+    } else {
+        ReportAudience::Operator
+    };
     let mut report = report::of_file(file, reader, depth);
 
-    if format == Format::Text {
+    if format == PlanOutputFormat::Text {
         let goes_ahead = console.invocation.is("apply")
             && matches!(file, Ok(PlanView::Current(plan)) if plan.applyable && !plan.leaves_earlier_work());
         for earlier in report.findings.iter_mut().filter(|it| it.code == code::UNFINISHED_APPLY) {

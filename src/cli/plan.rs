@@ -4,12 +4,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::base::finding::{Finding, code};
-use crate::cli::args::{self, Format, HostFlags, Requests};
-use crate::cli::connection::Connection;
+use crate::cli::args::{self, ChangeRequestFlags, HostFlags, PlanOutputFormat};
+use crate::cli::connection::ConnectionFlags;
 use crate::cli::console::Console;
-use crate::cli::file::{self, Wanted};
+use crate::cli::file::{self, LoadedTopology};
 use crate::cli::fleet::{self, ChangedPaths, FileNames, Fleet, FleetFile};
-use crate::cli::output::Results;
+use crate::cli::output::PlanResults;
 use crate::cli::{Exit, block_on, unfinished};
 use crate::etcd::Cluster;
 use crate::gather::planning::{EvidenceFlags, plan_live, wait_for_defragmentation};
@@ -17,11 +17,11 @@ use crate::machines::Machines;
 use crate::plan::advice::make_with_advice;
 use crate::plan::cluster_identity::offer_bootstrap;
 use crate::plan::diff;
-use crate::plan::document::Document;
-use crate::plan::request::{ChangeRequest, Request, Task};
+use crate::plan::document::PlanDocument;
+use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
 use crate::report::{self, PlanView, failure, github, html, markdown, outage};
 
-pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Finding>> {
+pub(super) fn run(args: &args::PlanArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let fleet = match Fleet::in_order(&args.file, args.recursive) {
         Ok(fleet) => fleet,
         Err(finding) => return fail_as_a_whole(finding, args, console),
@@ -34,7 +34,8 @@ pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Findi
     };
 
     let names = &FileNames::new(&fleet, &args.file);
-    let planning = files.iter().map(|file| Box::pin(OneFile::new(file, names, args).plan(console)));
+    let planning =
+        files.iter().map(|file| Box::pin(FilePlanner::new(file, names, args).plan(console)));
     let plans = block_on(async { Ok(fleet::concurrently(planning).await) })?;
     Ok(report(&files, with_duplicates(plans, &files, &fleet), names, args, console)?.1)
 }
@@ -42,25 +43,25 @@ pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Findi
 /// Prints and saves the plans of these files.
 pub(super) fn report(
     files: &[&FleetFile],
-    plans: Vec<Result<Document, Vec<Finding>>>,
+    plans: Vec<Result<PlanDocument, Vec<Finding>>>,
     names: &FileNames<'_>,
-    args: &args::Plan,
+    args: &args::PlanArgs,
     console: Console,
-) -> Result<(Results, Exit), Vec<Finding>> {
+) -> Result<(PlanResults, Exit), Vec<Finding>> {
     if files.is_empty() {
         console.note("The changed files touch no cluster.");
         // Overwrite the `--write` files, so that an earlier run's output is not mistaken for this one's.
-        Results::default().write(&args.output, console)?;
-        return Ok((Results::default(), Exit::Done));
+        PlanResults::default().write(&args.output, console)?;
+        return Ok((PlanResults::default(), Exit::Done));
     }
 
     let is_one = !fleet::is_many(&args.file, args.recursive);
-    let tasks = files.iter().map(|file| OneFile::new(file, names, args));
-    let mut results = if is_one { Results::default() } else { Results::for_many() };
+    let tasks = files.iter().map(|file| FilePlanner::new(file, names, args));
+    let mut results = if is_one { PlanResults::default() } else { PlanResults::for_many() };
     let mut exits = Vec::new();
 
     for (task, made) in tasks.zip(plans) {
-        if args.output.format == Format::Text && !exits.is_empty() {
+        if args.output.format == PlanOutputFormat::Text && !exits.is_empty() {
             console.print("\n")?;
         }
         exits.push(match made {
@@ -86,12 +87,12 @@ pub(super) fn report(
 /// Reports an error that keeps all files from being planned.
 fn fail_as_a_whole(
     finding: Finding,
-    args: &args::Plan,
+    args: &args::PlanArgs,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
     let (file, findings) = (args.file.first().cloned().unwrap_or_default(), [finding]);
     let exit = fail(&file, &findings, args.output.format, console)?;
-    let mut results = Results::default();
+    let mut results = PlanResults::default();
     results.add_failure(&file.to_string_lossy(), &findings);
     results.write(&args.output, console)?;
     Ok(exit)
@@ -100,7 +101,7 @@ fn fail_as_a_whole(
 /// The files of all clusters, or of those that `--changed` touches.
 pub(super) fn files_to_plan<'f>(
     fleet: &'f Fleet,
-    args: &args::Plan,
+    args: &args::PlanArgs,
     console: Console,
 ) -> Result<Vec<&'f FleetFile>, Finding> {
     let mut files = fleet.at_least_one_cluster()?;
@@ -129,10 +130,10 @@ pub(super) fn files_to_plan<'f>(
 
 /// Adds a finding to each result whose cluster is also described by another file, even one that is not being planned.
 pub(super) fn with_duplicates(
-    plans: Vec<Result<Document, Vec<Finding>>>,
+    plans: Vec<Result<PlanDocument, Vec<Finding>>>,
     files: &[&FleetFile],
     fleet: &Fleet,
-) -> Vec<Result<Document, Vec<Finding>>> {
+) -> Vec<Result<PlanDocument, Vec<Finding>>> {
     let observed = files.iter().zip(&plans);
     let observed = observed.filter_map(|(file, made)| Some((*file, &made.as_ref().ok()?.base)));
     let duplicates = fleet.duplicates(&observed.collect::<Vec<_>>());
@@ -146,26 +147,34 @@ pub(super) fn with_duplicates(
 }
 
 /// Whether plans are printed together at the end, as one comment, page or chart.
-fn is_joined(format: Format, is_one: bool) -> bool {
-    !is_one && matches!(format, Format::Markdown | Format::Html | Format::Mermaid)
+fn is_joined(format: PlanOutputFormat, is_one: bool) -> bool {
+    !is_one
+        && matches!(
+            format,
+            PlanOutputFormat::Markdown | PlanOutputFormat::Html | PlanOutputFormat::Mermaid
+        )
 }
 
 /// The context for planning one file and reporting its result.
 #[derive(Clone, Copy)]
-pub(super) struct OneFile<'a> {
+pub(super) struct FilePlanner<'a> {
     file: &'a FleetFile,
     names: &'a FileNames<'a>,
-    args: &'a args::Plan,
+    args: &'a args::PlanArgs,
     /// Whether the command uses the output format for a single cluster.
     is_one: bool,
 }
 
-impl<'a> OneFile<'a> {
-    pub(super) fn new(file: &'a FleetFile, names: &'a FileNames<'a>, args: &'a args::Plan) -> Self {
+impl<'a> FilePlanner<'a> {
+    pub(super) fn new(
+        file: &'a FleetFile,
+        names: &'a FileNames<'a>,
+        args: &'a args::PlanArgs,
+    ) -> Self {
         Self { file, names, args, is_one: !fleet::is_many(&args.file, args.recursive) }
     }
 
-    pub(super) async fn plan(self, console: Console) -> Result<Document, Vec<Finding>> {
+    pub(super) async fn plan(self, console: Console) -> Result<PlanDocument, Vec<Finding>> {
         let args = self.args;
         let wanted = self.file.wanted()?;
         let request = request(wanted, &args.requests, args.hosts);
@@ -198,13 +207,13 @@ impl<'a> OneFile<'a> {
     }
 
     /// Prints and saves the plan, and suggests the next command.
-    fn finish(self, plan: &Document, console: Console) -> Result<Exit, Vec<Finding>> {
+    fn finish(self, plan: &PlanDocument, console: Console) -> Result<Exit, Vec<Finding>> {
         let args = self.args;
         if args.output.has_json() {
             file::read_back(plan)?;
         }
 
-        if args.output.format == Format::Json && !self.is_one {
+        if args.output.format == PlanOutputFormat::Json && !self.is_one {
             console.print_json(&(serde_json::to_string(plan).unwrap_or_default() + "\n"))?;
         } else if !is_joined(args.output.format, self.is_one) {
             print(plan, args.output.format, args.output.verbose, console)?;
@@ -219,7 +228,7 @@ impl<'a> OneFile<'a> {
 
         if !plan.applyable {
             // Other formats go to a program or a file, so repeat the reasons on standard error.
-            if args.output.format != Format::Text {
+            if args.output.format != PlanOutputFormat::Text {
                 console.report(&plan.findings);
             }
             return Ok(Exit::after(&plan.findings));
@@ -227,11 +236,14 @@ impl<'a> OneFile<'a> {
 
         if plan.steps.is_empty() && plan.requires().start_api_servers.is_empty() {
             // These formats have no place for a sentence.
-            let is_data = matches!(args.output.format, Format::Json | Format::Dot | Format::Gitlab);
+            let is_data = matches!(
+                args.output.format,
+                PlanOutputFormat::Json | PlanOutputFormat::Dot | PlanOutputFormat::Gitlab
+            );
             if let Some(words) = outage(plan).filter(|_| is_data) {
                 console.note(words);
             }
-        } else if args.output.format == Format::Text {
+        } else if args.output.format == PlanOutputFormat::Text {
             let command = match &saved {
                 Some(path) => {
                     let of_plan = [
@@ -277,7 +289,7 @@ impl<'a> OneFile<'a> {
         }
 
         let format = self.args.output.format;
-        let format = if is_joined(format, self.is_one) { Format::Text } else { format };
+        let format = if is_joined(format, self.is_one) { PlanOutputFormat::Text } else { format };
         fail(&self.file.path, findings, format, console)
     }
 
@@ -289,13 +301,13 @@ impl<'a> OneFile<'a> {
 
 /// Plans a file against its live cluster. May first wait up to `patience` for a running defragmentation to finish.
 pub(super) async fn plan_file(
-    wanted: &Wanted,
-    request: &Request,
+    wanted: &LoadedTopology,
+    request: &PlanRequest,
     flags: EvidenceFlags,
     patience: Duration,
     (cluster, machines): (&Cluster, &mut Machines),
     console: Console,
-) -> Result<Document, Vec<Finding>> {
+) -> Result<PlanDocument, Vec<Finding>> {
     let on_wait = || console.note("Waiting for a member that is still defragmenting.");
     wait_for_defragmentation(request, patience, cluster, on_wait).await;
     let made = Box::pin(plan_live(&wanted.topology, request, flags, cluster, machines)).await;
@@ -304,7 +316,11 @@ pub(super) async fn plan_file(
 }
 
 /// Builds the planner's request from the file and the flags of `plan` or `apply -f`.
-pub(super) fn request(wanted: &Wanted, requests: &Requests, flags: HostFlags) -> Request {
+pub(super) fn request(
+    wanted: &LoadedTopology,
+    requests: &ChangeRequestFlags,
+    flags: HostFlags,
+) -> PlanRequest {
     let named = |names: &[String]| names.iter().map(|name| name.as_str().into()).collect();
     let reboots = !requests.reboot.is_empty();
     let asked = if reboots { &requests.reboot } else { &requests.restart };
@@ -325,27 +341,27 @@ pub(super) fn request(wanted: &Wanted, requests: &Requests, flags: HostFlags) ->
     };
 
     let task = if requests.destroy {
-        Task::Destroy
+        PlanTask::Destroy
     } else {
-        requests.upkeep().map_or(Task::Change(change), Task::Upkeep)
+        requests.upkeep().map_or(PlanTask::Change(change), PlanTask::Upkeep)
     };
 
     let refreshes = flags.refresh || (wanted.extra_policy.refreshes && !flags.no_refresh);
-    Request { allow_outage: requests.allow_outage, refreshes, ..wanted.request(task) }
+    PlanRequest { allow_outage: requests.allow_outage, refreshes, ..wanted.request(task) }
 }
 
 /// Reports why there is no plan: on standard error, and in the output format if that can show errors.
 pub(super) fn fail(
     file: &Path,
     findings: &[Finding],
-    format: Format,
+    format: PlanOutputFormat,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
     let report = failure(&file.display().to_string(), findings);
     console.print(&match format {
-        Format::Markdown => markdown(&report),
-        Format::Html => html(&report),
-        Format::Github => github(&report),
+        PlanOutputFormat::Markdown => markdown(&report),
+        PlanOutputFormat::Html => html(&report),
+        PlanOutputFormat::Github => github(&report),
         _ => String::new(),
     })?;
     Ok(console.fail(findings))
@@ -353,18 +369,18 @@ pub(super) fn fail(
 
 pub(super) fn print(
     plan: impl Into<PlanView>,
-    format: Format,
+    format: PlanOutputFormat,
     is_verbose: bool,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
-    let text = Results::from(plan).render(format, is_verbose, console);
-    if format == Format::Json { console.print_json(&text) } else { console.print(&text) }
+    let text = PlanResults::from(plan).render(format, is_verbose, console);
+    if format == PlanOutputFormat::Json { console.print_json(&text) } else { console.print(&text) }
 }
 
 /// Refuses the flags that only work with a single cluster.
 pub(super) fn refuse_flags_for_one(
-    requests: &Requests,
-    connection: &Connection,
+    requests: &ChangeRequestFlags,
+    connection: &ConnectionFlags,
 ) -> Result<(), Finding> {
     fleet::refuse_flags(&[
         (connection.has_endpoints(), "--endpoints"),

@@ -29,7 +29,7 @@ use crate::cluster::action::Action;
 use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::machines::{CopyProgress, Script};
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::report::{bare, checked_title, counted};
 
 /// How often the progress of a copy is logged without a terminal.
@@ -78,7 +78,11 @@ pub(super) struct ProgressView {
 }
 
 impl ProgressView {
-    pub(super) fn new(plan: &Document, interrupts: watch::Receiver<u32>, console: Console) -> Self {
+    pub(super) fn new(
+        plan: &PlanDocument,
+        interrupts: watch::Receiver<u32>,
+        console: Console,
+    ) -> Self {
         let steps = plan.steps.iter().map(|step| bare(&checked_title(plan, step))).collect();
         let moves = plan.steps.iter().filter(|step| moves_leader(&step.action));
         let promotions = plan.steps.iter().filter(|step| step.op() == Op::Promote);

@@ -5,40 +5,40 @@ use std::path::absolute;
 
 use crate::base::finding::{Finding, Severity};
 use crate::base::json;
-use crate::cli::args::{DataDir, Format, Recover, Salvage};
+use crate::cli::args::{DataDirArgs, PlanOutputFormat, RecoverArgs, SalvageArgs};
 use crate::cli::backup::parsed_name::exact_time;
 use crate::cli::backup::verify::read_back;
 use crate::cli::console::Console;
-use crate::cli::file::Wanted;
-use crate::cli::output::{Results, report_for};
+use crate::cli::file::LoadedTopology;
+use crate::cli::output::{PlanResults, report_for};
 use crate::cli::plan::print;
 use crate::cli::{Exit, block_on, file, unfinished, until_interrupted};
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Backup, DiskState, Survey};
-use crate::evidence::hosts::Sites;
+use crate::evidence::hosts::MemberSites;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::v2::{self, Inspection, V2KeysReport};
 use crate::gather::remains::survey;
 use crate::plan::advice::make_with_advice;
-use crate::plan::request::{Request, Task};
+use crate::plan::request::{PlanRequest, PlanTask};
 use crate::report::{Depth, text};
 use crate::storage::{
-    Contents, Replay, UnpackedBackup, contents, count_keys, inspection, possible_loss,
+    BackupContents, UnpackedBackup, WalReplay, contents, count_keys, inspection, possible_loss,
 };
 use crate::topology::Driver;
 
 /// `etcdplan recover`: surveys the surviving members and disks, and plans a recovery. Changes nothing.
-pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>> {
+pub(super) fn run(args: &RecoverArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = file::topology(&args.file)?;
     let (seen, sites) = gather(args, &wanted, console)?;
 
-    let request = Request {
+    let request = PlanRequest {
         // Warnings about the file would distract from an outage.
         warnings: Vec::new(),
         allow_outage: args.allow_outage,
-        ..wanted.request(Task::Recover { in_place: args.in_place })
+        ..wanted.request(PlanTask::Recover { in_place: args.in_place })
     };
     let plan = make_with_advice(&wanted.topology, &seen, &request);
 
@@ -49,11 +49,11 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
     if args.output.has_json() {
         file::read_back(&plan)?;
     }
-    Results::from(&plan).write(&args.output, console)?;
+    PlanResults::from(&plan).write(&args.output, console)?;
 
-    if args.output.format == Format::Text {
+    if args.output.format == PlanOutputFormat::Text {
         let depth = if args.output.verbose { Depth::Verbose } else { Depth::Normal };
-        let mut report = report_for(&Ok((&plan).into()), Format::Text, depth, console);
+        let mut report = report_for(&Ok((&plan).into()), PlanOutputFormat::Text, depth, console);
         // A plan that continues or replaces an unfinished restore needs no advice about it.
         let work =
             unfinished::work(Some(&wanted), seen.evidence.remains.survey.live.as_ref(), sites);
@@ -66,7 +66,7 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         print(&plan, args.output.format, args.output.verbose, console)?;
     }
     // Other formats go to a program or a file, so repeat the reasons on standard error.
-    if !plan.applyable && args.output.format != Format::Text {
+    if !plan.applyable && args.output.format != PlanOutputFormat::Text {
         console.report(&plan.findings);
     }
 
@@ -86,7 +86,7 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         };
         format!("This plan is not saved{id}. To save one for `apply`: `{again} -o recovery.json`")
     };
-    if plan.applyable && args.output.format == Format::Text {
+    if plan.applyable && args.output.format == PlanOutputFormat::Text {
         console.note(next);
     }
 
@@ -95,10 +95,10 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
 
 /// Reads the files that the flags name, and surveys what is left of the cluster.
 fn gather(
-    args: &Recover,
-    wanted: &Wanted,
+    args: &RecoverArgs,
+    wanted: &LoadedTopology,
     console: Console,
-) -> Result<(Recording, Sites), Vec<Finding>> {
+) -> Result<(Recording, MemberSites), Vec<Finding>> {
     let settings = args.connection.settings(Some(wanted))?;
     let (backup, contents) = backup(args, &wanted.topology.driver)?.unzip();
     let password = settings.password.as_ref().map(|password| password.0.as_str());
@@ -135,7 +135,7 @@ fn gather(
             || remains.half_done_restore.is_some()
             || remains.hosts.api_servers.values().any(|it| it.is_stopped);
         let reports = if is_restore { machines.examine(&<_>::default()).await } else { Vec::new() };
-        Ok((remains, Sites(reports.into_iter().map(|it| it.site).collect())))
+        Ok((remains, MemberSites(reports.into_iter().map(|it| it.site).collect())))
     })?;
 
     let checks = about_backup.unwrap_or_default();
@@ -144,7 +144,10 @@ fn gather(
 }
 
 /// Reads and verifies the file of `--backup`, and returns it with its contents. Returns `None` without that flag.
-fn backup(args: &Recover, driver: &Driver) -> Result<Option<(Backup, Contents)>, Vec<Finding>> {
+fn backup(
+    args: &RecoverArgs,
+    driver: &Driver,
+) -> Result<Option<(Backup, BackupContents)>, Vec<Finding>> {
     let Some(path) = &args.backup else { return Ok(None) };
     if driver.restores_by_hand() {
         UnpackedBackup::refuse_packed(path)?;
@@ -176,7 +179,7 @@ pub(super) fn saved_backup(path: &str) -> RecoveryEvidence {
 }
 
 /// Reads a backup's contents, and adds its key count and the time from its file name.
-fn described(file: &UnpackedBackup) -> Result<Contents, Finding> {
+fn described(file: &UnpackedBackup) -> Result<BackupContents, Finding> {
     let mut contents = contents(file.path())?;
     contents.facts.keys = file.scan(count_keys).ok();
     contents.facts.taken_at = exact_time(file.source());
@@ -184,17 +187,17 @@ fn described(file: &UnpackedBackup) -> Result<Contents, Finding> {
 }
 
 /// `etcdplan inspect`: what a data directory holds, as JSON for people and for `recover --disk`.
-pub(super) fn inspect_disk(args: &DataDir, console: Console) -> Result<Exit, Vec<Finding>> {
+pub(super) fn inspect_disk(args: &DataDirArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let disk = inspection(&args.dir, args.wal_dir.as_deref())?;
     console.print_json(&json::write(&disk))
 }
 
 /// `etcdplan salvage`: a database file with everything that a data directory holds.
-pub(super) fn salvage_disk(args: &Salvage, console: Console) -> Result<Exit, Vec<Finding>> {
-    let DataDir { dir, wal_dir } = &args.data;
+pub(super) fn salvage_disk(args: &SalvageArgs, console: Console) -> Result<Exit, Vec<Finding>> {
+    let DataDirArgs { dir, wal_dir } = &args.data;
     let (wal_dir, quota) = (wal_dir.as_deref(), args.quota_backend_bytes);
     let replay =
-        Replay { data_dir: dir, wal_dir, etcd: &args.etcd, quota, may_link: args.may_link };
+        WalReplay { data_dir: dir, wal_dir, etcd: &args.etcd, quota, may_link: args.may_link };
 
     let found = block_on(until_interrupted(async {
         Ok(match &args.out {

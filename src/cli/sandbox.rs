@@ -2,16 +2,16 @@
 
 use std::path::Path;
 
-use crate::apply::sandbox::{self, Process};
+use crate::apply::sandbox::{self, SandboxProcess};
 use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::cli::args::Sandbox;
+use crate::cli::args::SandboxCommand;
 use crate::cli::console::Console;
 use crate::cli::{Exit, block_on};
 
-pub(super) fn run(args: &Sandbox, console: Console) -> Result<Exit, Vec<Finding>> {
+pub(super) fn run(args: &SandboxCommand, console: Console) -> Result<Exit, Vec<Finding>> {
     match args {
-        Sandbox::Up { etcd, members, first_address, dir, name } => {
+        SandboxCommand::Up { etcd, members, first_address, dir, name } => {
             let (folder, etcd) = (dir.clone(), etcd.clone());
             let (members, first_address) = (*members, *first_address);
             let wanted = sandbox::Sandbox { folder, etcd, members, first_address };
@@ -20,7 +20,7 @@ pub(super) fn run(args: &Sandbox, console: Console) -> Result<Exit, Vec<Finding>
             console.note(format!("Change the file, then: `{plan}`"));
             console.print(&format!("{}\n", file.display()))
         }
-        Sandbox::Down { dir, keep_data } => block_on(async {
+        SandboxCommand::Down { dir, keep_data } => block_on(async {
             let ended =
                 if *keep_data { sandbox::stop(dir).await? } else { sandbox::down(dir).await? };
             let data = if *keep_data {
@@ -33,13 +33,13 @@ pub(super) fn run(args: &Sandbox, console: Console) -> Result<Exit, Vec<Finding>
             console.note(format!("{ended} processes ended, `{}` {data}", dir.display()));
             Ok(Exit::Done)
         }),
-        Sandbox::Status { dir } => console.print(&status(dir)),
+        SandboxCommand::Status { dir } => console.print(&status(dir)),
     }
 }
 
 fn status(folder: &Path) -> String {
     let mut lines = Vec::new();
-    for Process { member, host, pid } in sandbox::processes(folder) {
+    for SandboxProcess { member, host, pid } in sandbox::processes(folder) {
         let state = pid.map_or("ended".to_owned(), |pid| format!("pid {}", pid.as_raw_nonzero()));
         lines.push(Text::from(format!("{member:<12} {host:<16} {state}")));
     }

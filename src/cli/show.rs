@@ -4,20 +4,20 @@ use std::path::Path;
 
 use serde_json::json;
 
-use crate::backend::journal::{self, LineKind, ShownLine};
+use crate::backend::journal::{self, JournalLineKind, ParsedJournalLine};
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
-use crate::cli::args::{Format, Show};
+use crate::cli::args::{PlanOutputFormat, ShowArgs};
 use crate::cli::console::Console;
-use crate::cli::output::Results;
+use crate::cli::output::PlanResults;
 use crate::cli::plan::{fail, print};
 use crate::cli::{Exit, file, journals};
 use crate::compat::format1;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::report::runs::{PastRun, action_line};
 use crate::report::{OUTPUT_VERSION, PlanView, counted};
 
-pub(super) fn run(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
+pub(super) fn run(args: &ShowArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let Some(path) = &args.plan else { return list(args, console) };
     let name = path.to_string_lossy();
     if journals::is_journal(path) {
@@ -30,8 +30,10 @@ pub(super) fn run(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
 }
 
 /// Lists the runs, the newest last. A damaged journal does not hide the others.
-fn list(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
-    if !matches!(args.output.format, Format::Text | Format::Json) || !args.output.write.is_empty() {
+fn list(args: &ShowArgs, console: Console) -> Result<Exit, Vec<Finding>> {
+    if !matches!(args.output.format, PlanOutputFormat::Text | PlanOutputFormat::Json)
+        || !args.output.write.is_empty()
+    {
         let message = "the list of runs is printed as text or JSON: for other formats, name a plan";
         return Err(Finding::error(code::USAGE, message).into());
     }
@@ -52,7 +54,7 @@ fn list(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
     }
     runs.sort_by(|one, other| one.started_at.cmp(&other.started_at));
 
-    if args.output.format == Format::Json {
+    if args.output.format == PlanOutputFormat::Json {
         let document = json!({ "formatVersion": OUTPUT_VERSION, "runs": runs });
         return console.print_json(&format!("{document:#}\n"));
     }
@@ -66,12 +68,12 @@ fn list(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
 fn plan(
     path: &Path,
     saved: Result<PlanView, Vec<Finding>>,
-    args: &Show,
+    args: &ShowArgs,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
     match saved {
         Ok(saved) => {
-            Results::from(saved.clone()).write(&args.output, console)?;
+            PlanResults::from(saved.clone()).write(&args.output, console)?;
             print(saved, args.output.format, args.output.verbose, console)
         }
         Err(findings) => fail(path, &findings, args.output.format, console),
@@ -79,9 +81,9 @@ fn plan(
 }
 
 /// Shows a journal: its entries in the text format, and its plan in any other format or with `--verbose`.
-fn journal(path: &Path, args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
-    let file::Journal { lines, unreadable } = file::journal(path)?;
-    let is_text = args.output.format == Format::Text;
+fn journal(path: &Path, args: &ShowArgs, console: Console) -> Result<Exit, Vec<Finding>> {
+    let file::ParsedJournal { lines, unreadable } = file::journal(path)?;
+    let is_text = args.output.format == PlanOutputFormat::Text;
     let asks_for_plan = !is_text || args.output.verbose || !args.output.write.is_empty();
 
     let exit = match lines.iter().rev().find_map(|line| line.plan.as_deref()) {
@@ -109,10 +111,12 @@ fn journal(path: &Path, args: &Show, console: Console) -> Result<Exit, Vec<Findi
     Ok(exit)
 }
 
-fn entries(lines: &[ShownLine]) -> String {
-    let plan = lines.iter().find_map(|line| Document::from_json(line.plan.as_deref()?).ok());
-    let entry = |line: &ShownLine| match &line.kind {
-        LineKind::Act(action) => format!("{}  {}", line.at, action_line(plan.as_ref(), action)),
+fn entries(lines: &[ParsedJournalLine]) -> String {
+    let plan = lines.iter().find_map(|line| PlanDocument::from_json(line.plan.as_deref()?).ok());
+    let entry = |line: &ParsedJournalLine| match &line.kind {
+        JournalLineKind::Act(action) => {
+            format!("{}  {}", line.at, action_line(plan.as_ref(), action))
+        }
         _ => format!("{}  {}", line.at, line.text),
     };
     let entries: Vec<_> = lines.iter().map(entry).collect();

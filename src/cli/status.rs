@@ -12,21 +12,21 @@ use crate::base::finding::{Finding, Severity, code};
 use crate::base::json;
 use crate::cli::args::{self, StatusFormat};
 use crate::cli::console::Console;
-use crate::cli::file::Wanted;
+use crate::cli::file::LoadedTopology;
 use crate::cli::fleet::{self, Fleet, FleetFile};
 use crate::cli::hosts::HostSource;
 use crate::cli::{Exit, block_on, hosts, unfinished, until_interrupted};
 use crate::diagnosis::outage::HostVerdict;
 use crate::diagnosis::unfinished::UnfinishedApply;
 use crate::etcd::Cluster;
-use crate::evidence::hosts::{HostFacts, Sites};
+use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::recording::Evidence;
 use crate::gather::status::examine;
 use crate::report::{
-    self, Depth, FileStatus, HostStatus, OUTPUT_VERSION, Status, diagnostics, text,
+    self, ClusterStatus, Depth, FleetClusterStatus, HostStatus, OUTPUT_VERSION, diagnostics, text,
 };
 
-pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Finding>> {
+pub(super) fn run(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     if args.watch.is_some() && args.format == StatusFormat::Prometheus {
         let message = "`--watch` prints text or JSON: write metrics with a timer instead";
         return Err(Finding::error(code::USAGE, message).into());
@@ -122,7 +122,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
         } else {
             status = with_checked_advice(status, wanted);
             status.add_unfinished(
-                &unfinished::in_cluster(wanted, &status, Sites::default(), cluster).await,
+                &unfinished::in_cluster(wanted, &status, MemberSites::default(), cluster).await,
             );
         }
 
@@ -140,7 +140,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
 }
 
 /// Prints the status of several clusters: one line each, or their metrics.
-fn run_for_many(args: &args::Status, console: Console) -> Result<Exit, Vec<Finding>> {
+fn run_for_many(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let fleet = Fleet::read(&args.file, args.recursive)?;
     fleet.name_skipped(console);
     let files = fleet.at_least_one_cluster()?;
@@ -154,11 +154,13 @@ fn run_for_many(args: &args::Status, console: Console) -> Result<Exit, Vec<Findi
     let mut all = block_on(async { Ok(fleet::concurrently(examining).await) })?;
     add_duplicates(&mut all, &files, &fleet);
 
-    let exit_of = |file: &FileStatus| file.status.as_ref().map_or(Exit::Error, exit);
+    let exit_of = |file: &FleetClusterStatus| file.status.as_ref().map_or(Exit::Error, exit);
     match args.format {
         StatusFormat::Text => {
-            console.print(&FileStatus::table(&all))?;
-            if let Some(FileStatus { file, .. }) = all.iter().find(|it| exit_of(it) != Exit::Done) {
+            console.print(&FleetClusterStatus::table(&all))?;
+            if let Some(FleetClusterStatus { file, .. }) =
+                all.iter().find(|it| exit_of(it) != Exit::Done)
+            {
                 let command = console
                     .invocation
                     .command_line(&["status", "-f", file], &["file", "recursive"]);
@@ -170,13 +172,17 @@ fn run_for_many(args: &args::Status, console: Console) -> Result<Exit, Vec<Findi
                 console.print_json(&format!("{}\n", file.document(&now())))?;
             }
         }
-        StatusFormat::Prometheus => return console.print(&FileStatus::metrics(&all)),
+        StatusFormat::Prometheus => return console.print(&FleetClusterStatus::metrics(&all)),
     }
 
     Ok(Exit::worst(&all.iter().map(exit_of).collect::<Vec<_>>()))
 }
 
-async fn examine_file(file: &FleetFile, args: &args::Status, console: Console) -> FileStatus {
+async fn examine_file(
+    file: &FleetFile,
+    args: &args::StatusArgs,
+    console: Console,
+) -> FleetClusterStatus {
     let mut alarms = Vec::new();
     let examining = async {
         let wanted = file.wanted()?;
@@ -190,11 +196,11 @@ async fn examine_file(file: &FleetFile, args: &args::Status, console: Console) -
 
     let status = examining.await;
     let name = file.wanted().ok().map(|wanted| wanted.topology.cluster.name.clone());
-    FileStatus { file: file.path.display().to_string(), name, status, alarms }
+    FleetClusterStatus { file: file.path.display().to_string(), name, status, alarms }
 }
 
 /// Adds a finding to the status of each cluster that several files describe.
-fn add_duplicates(all: &mut [FileStatus], files: &[&FleetFile], fleet: &Fleet) {
+fn add_duplicates(all: &mut [FleetClusterStatus], files: &[&FleetFile], fleet: &Fleet) {
     let observed = files.iter().zip(&*all);
     let observed =
         observed.filter_map(|(file, seen)| Some((*file, &seen.status.as_ref().ok()?.live)));
@@ -204,13 +210,13 @@ fn add_duplicates(all: &mut [FileStatus], files: &[&FleetFile], fleet: &Fleet) {
         let Some(finding) = duplicates.finding(file) else { continue };
         match &mut seen.status {
             Ok(status) if finding.severity == Severity::Warning => status.warnings.push(finding),
-            Ok(Status { findings, .. }) | Err(findings) => findings.push(finding),
+            Ok(ClusterStatus { findings, .. }) | Err(findings) => findings.push(finding),
         }
     }
 }
 
 /// Checks the status's hints against the planner, if it has any.
-fn with_checked_advice(mut status: Status, file: Option<&Wanted>) -> Status {
+fn with_checked_advice(mut status: ClusterStatus, file: Option<&LoadedTopology>) -> ClusterStatus {
     if status.findings.iter().chain(&status.warnings).any(|finding| !finding.help.is_empty()) {
         let live = &status.live.clone();
         hosts::with_file_for_advice(file, live, |file, request| {
@@ -220,7 +226,7 @@ fn with_checked_advice(mut status: Status, file: Option<&Wanted>) -> Status {
     status
 }
 
-fn as_text(status: &Status, verbose: bool, console: Console) -> String {
+fn as_text(status: &ClusterStatus, verbose: bool, console: Console) -> String {
     let mut report = status.report();
     console.invocation.complete(&mut report.findings);
 
@@ -238,7 +244,7 @@ fn as_text(status: &Status, verbose: bool, console: Console) -> String {
     text(&report, Depth::Normal)
 }
 
-fn exit(status: &Status) -> Exit {
+fn exit(status: &ClusterStatus) -> Exit {
     if !status.findings.is_empty() {
         return Exit::Refused;
     }
@@ -293,9 +299,9 @@ fn print_only_hosts(
 /// Prints a line of JSON for each observation, or the text whenever it changes. A failed observation is printed too.
 async fn watch(
     cluster: &Cluster,
-    wanted: Option<&Wanted>,
+    wanted: Option<&LoadedTopology>,
     interval: Duration,
-    args: &args::Status,
+    args: &args::StatusArgs,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
     let topology = wanted.map(|wanted| &wanted.topology);
@@ -309,7 +315,7 @@ async fn watch(
             .map_err(|why| unfinished::explain(why, wanted));
         if let Ok(status) = &mut status {
             status.add_unfinished(
-                &unfinished::in_cluster(wanted, status, Sites::default(), cluster).await,
+                &unfinished::in_cluster(wanted, status, MemberSites::default(), cluster).await,
             );
         }
 
@@ -334,7 +340,7 @@ async fn watch(
     Ok(Exit::Done)
 }
 
-fn json_line(status: &Result<Status, Vec<Finding>>) -> String {
+fn json_line(status: &Result<ClusterStatus, Vec<Finding>>) -> String {
     let document = match status {
         Ok(status) => json!(status.document()),
         Err(findings) => json!({

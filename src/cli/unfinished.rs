@@ -4,28 +4,28 @@ use std::cmp::Reverse;
 use std::fs;
 use std::path::Path;
 
-use crate::backend::journal::{self, LineKind};
+use crate::backend::journal::{self, JournalLineKind};
 use crate::base::finding::{Finding, Severity, code};
-use crate::cli::file::Wanted;
+use crate::cli::file::LoadedTopology;
 use crate::cli::hosts::ExaminedHosts;
 use crate::cli::{file, journals};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::diagnosis::unfinished::{LocalRun, UnfinishedApply};
 use crate::etcd::Cluster;
-use crate::evidence::hosts::Sites;
-use crate::plan::document::Document;
-use crate::plan::request::Task;
+use crate::evidence::hosts::MemberSites;
+use crate::plan::document::PlanDocument;
+use crate::plan::request::PlanTask;
 use crate::plan::unfinished::UnfinishedWork;
-use crate::report::Status;
+use crate::report::ClusterStatus;
 use crate::report::runs::{action_line, change};
 use crate::topology::Topology;
 
 /// Collects the evidence of an unfinished apply from a cluster that answers.
 pub(super) async fn in_cluster(
-    file: Option<&Wanted>,
-    status: &Status,
-    sites: Sites,
+    file: Option<&LoadedTopology>,
+    status: &ClusterStatus,
+    sites: MemberSites,
     cluster: &Cluster,
 ) -> UnfinishedApply {
     let work =
@@ -34,7 +34,7 @@ pub(super) async fn in_cluster(
 }
 
 /// Collects the evidence of an unfinished apply from the hosts, when no member answers.
-pub(super) fn on_hosts(file: Option<&Wanted>, hosts: &ExaminedHosts) -> UnfinishedApply {
+pub(super) fn on_hosts(file: Option<&LoadedTopology>, hosts: &ExaminedHosts) -> UnfinishedApply {
     let mut work = work(file, None, hosts.evidence.sites());
     if let Some(recording) = hosts.move_of_only_voter.clone() {
         (work.live, work.evidence) = (Some(recording.live), recording.evidence);
@@ -43,12 +43,13 @@ pub(super) fn on_hosts(file: Option<&Wanted>, hosts: &ExaminedHosts) -> Unfinish
 }
 
 /// Adds an apply that is running on this machine to the reasons why no member answers.
-pub(super) fn explain(mut why: Vec<Finding>, file: Option<&Wanted>) -> Vec<Finding> {
+pub(super) fn explain(mut why: Vec<Finding>, file: Option<&LoadedTopology>) -> Vec<Finding> {
     let is_outage = |it: &Finding| {
         code::SYMPTOMS_OF_AN_APPLY.contains(&&*it.code) && it.code != code::OTHER_CLUSTER_ID
     };
     if why.iter().any(is_outage) {
-        with_history(work(file, None, Sites::default())).report_in(&mut why, Severity::Warning);
+        with_history(work(file, None, MemberSites::default()))
+            .report_in(&mut why, Severity::Warning);
     }
     why
 }
@@ -56,14 +57,14 @@ pub(super) fn explain(mut why: Vec<Finding>, file: Option<&Wanted>) -> Vec<Findi
 /// Bundles the file, the observation and the hosts as evidence of unfinished work. Does not read etcdplan's keys in the
 /// cluster.
 pub(super) fn work(
-    file: Option<&Wanted>,
+    file: Option<&LoadedTopology>,
     live: Option<&Observation>,
-    sites: Sites,
+    sites: MemberSites,
 ) -> UnfinishedWork {
     UnfinishedWork {
         file: file
             .map(|file| Topology { driver: file.own_driver.clone(), ..file.topology.clone() }),
-        request: file.map(|file| file.request(Task::default())).unwrap_or_default(),
+        request: file.map(|file| file.request(PlanTask::default())).unwrap_or_default(),
         live: live.cloned(),
         sites,
         ..UnfinishedWork::default()
@@ -97,19 +98,21 @@ pub(super) fn with_history(work: UnfinishedWork) -> UnfinishedApply {
 }
 
 /// Reads the plan and the last run of a journal. Returns `None` if it is unreadable, or its runs have changed nothing.
-fn read(path: &Path) -> Option<(Document, LocalRun)> {
+fn read(path: &Path) -> Option<(PlanDocument, LocalRun)> {
     let is_running = journal::is_open(path);
     let lines = file::journal(path).ok()?.lines;
-    lines.iter().find(|line| matches!(line.kind, LineKind::Act(_) | LineKind::Other))?;
-    let plan = Document::from_json(lines.iter().find_map(|line| line.plan.as_deref())?).ok()?;
+    lines
+        .iter()
+        .find(|line| matches!(line.kind, JournalLineKind::Act(_) | JournalLineKind::Other))?;
+    let plan = PlanDocument::from_json(lines.iter().find_map(|line| line.plan.as_deref())?).ok()?;
 
     let (mut by, mut last_action, mut ending) = (None, None, None);
     for line in &lines {
         match &line.kind {
-            LineKind::Begin { by: user } => (by, ending) = (Some(user), None),
-            LineKind::Act(action) => last_action = Some(action),
-            LineKind::End { code } => ending = Some(code.as_deref()),
-            LineKind::Shortfall | LineKind::Other => {}
+            JournalLineKind::Begin { by: user } => (by, ending) = (Some(user), None),
+            JournalLineKind::Act(action) => last_action = Some(action),
+            JournalLineKind::End { code } => ending = Some(code.as_deref()),
+            JournalLineKind::Shortfall | JournalLineKind::Other => {}
         }
     }
 

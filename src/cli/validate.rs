@@ -5,14 +5,14 @@ use serde_json::json;
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
 use crate::cli::Exit;
-use crate::cli::args::{Validate, ValidateFormat};
+use crate::cli::args::{ValidateArgs, ValidateFormat};
 use crate::cli::console::Console;
 use crate::cli::fleet::Fleet;
 use crate::plan::invalid_settings::problems_in;
 use crate::report::{Report, diagnostics, failure, github};
-use crate::topology::Contents;
+use crate::topology::TopologyContents;
 
-pub(super) fn run(args: &Validate, console: Console) -> Result<Exit, Vec<Finding>> {
+pub(super) fn run(args: &ValidateArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let fleet = Fleet::for_change(&[&args.files[..], &args.file].concat(), args.recursive)?;
     // Without `--recursive`, the files may be alternatives for one cluster.
     let duplicates = args.recursive.then(|| fleet.duplicates(&[]));
@@ -24,10 +24,12 @@ pub(super) fn run(args: &Validate, console: Console) -> Result<Exit, Vec<Finding
     for read in &fleet.files {
         let file = Text::from(read.path.display());
         let (mut verdict, mut findings) = match &read.contents {
-            Ok(Contents::Cluster(wanted)) => {
+            Ok(TopologyContents::Cluster(wanted)) => {
                 ("valid", [wanted.warnings.clone(), problems_in(&wanted.topology)].concat())
             }
-            Ok(Contents::Shared { warnings }) => ("valid as a shared file", warnings.clone()),
+            Ok(TopologyContents::Shared { warnings }) => {
+                ("valid as a shared file", warnings.clone())
+            }
             Err(findings) => ("invalid", findings.clone()),
         };
         if read.contents.is_ok() && findings.iter().any(|it| it.code == code::INVALID_VALUE) {

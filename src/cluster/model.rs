@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Command, Flag, Hint, Members, Remedy, Verb};
+use crate::base::help::{Hint, HintCommand, HintFlag, HintMembers, HintSubcommand, StockHint};
 use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::base::version::Version;
@@ -306,7 +306,7 @@ impl ClusterModel {
         let finding = if !most(Health::may_run) {
             Finding::not_yet(code::QUORUM_LOST, "the cluster has no quorum")
                 .help("start the members that are down: a majority brings the cluster back")
-                .help(Hint::when("if their data is lost permanently").run(Verb::Recover))
+                .help(Hint::when("if their data is lost permanently").run(HintSubcommand::Recover))
         } else if most(could_work) {
             // `--restart all` would be refused if the host of a member that is down does not answer.
             let is_one_down = self.voters().any(|(_, voter)| !voter.health.may_run());
@@ -316,13 +316,13 @@ impl ClusterModel {
             if names.is_empty() {
                 kept_apart()
             } else {
-                needs_restart(names.iter().map(Flag::restart))
+                needs_restart(names.iter().map(HintFlag::restart))
             }
         } else if self.leader.is_some()
             && most(|health| matches!(health, Health::Healthy | Health::Corrupt))
         {
             Finding::not_yet(code::QUORUM_LOST, "too few voters are healthy, because a corrupt member does not count")
-                .help(Hint::new("start a member that is down").run(Flag::Restart(Members::NAME)))
+                .help(Hint::new("start a member that is down").run(HintFlag::Restart(HintMembers::NAME)))
                 .help(Hint::new("if the members that are down are lost: `etcdctl alarm disarm`, then `--trust NAME --replace OTHERS`").changes_flags())
         } else if self.leader.is_some() {
             look_elsewhere(Finding::not_yet(
@@ -333,7 +333,7 @@ impl ClusterModel {
             let message = "quorum may be lost: too few voters answer, and no leader was seen";
             look_elsewhere(Finding::not_yet(code::QUORUM_UNSEEN, message))
                 .help("start the members that are down: a majority brings the cluster back")
-                .help(Remedy::Recover)
+                .help(StockHint::Recover)
         };
 
         Some(finding.detail(standing))
@@ -378,20 +378,20 @@ pub(crate) fn is_same_start(before: Option<u64>, now: Option<u64>) -> bool {
 
 /// The finding for voters that are enough for a quorum, but cannot all reach each other.
 pub fn kept_apart() -> Finding {
-    needs_restart([Flag::RESTART_ALL])
+    needs_restart([HintFlag::RESTART_ALL])
 }
 
-fn needs_restart(restarts: impl IntoIterator<Item = Flag>) -> Finding {
-    let restart = Command { verb: None, flags: restarts.into_iter().collect() };
+fn needs_restart(restarts: impl IntoIterator<Item = HintFlag>) -> Finding {
+    let restart = HintCommand { verb: None, flags: restarts.into_iter().collect() };
     Finding::not_yet(code::VOTERS_APART, "enough voters are running, but they cannot all reach each other")
         .help("make every member reachable at its peer URL: check `listenPeerURLs`, firewalls and certificates")
-        .help(Hint::when("if the fix needs a restart, and at least one member answers").say("use a file that changes nothing else").run(restart.with(Flag::AllowOutage)))
+        .help(Hint::when("if the fix needs a restart, and at least one member answers").say("use a file that changes nothing else").run(restart.with(HintFlag::AllowOutage)))
         .help("if no member answers: restart etcd manually on each host")
 }
 
 /// Adds the hint for a member that may be alive but cannot be reached from here.
 pub fn look_elsewhere(finding: Finding) -> Finding {
-    finding.help(Remedy::LookElsewhere)
+    finding.help(StockHint::LookElsewhere)
 }
 
 /// Details for the operator about a member that is not healthy yet.

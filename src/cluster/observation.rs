@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::base::amount::Size;
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Flag, Hint, Members, Remedy, Verb};
+use crate::base::help::{Hint, HintFlag, HintMembers, HintSubcommand, StockHint};
 use crate::base::json;
 use crate::base::text::Text;
 use crate::base::url::{Url, Urls, is_localhost};
@@ -367,17 +367,17 @@ impl Disturbance {
         match self {
             Self::NoSpace => Finding::refusal(code::NO_SPACE, "the cluster is out of space")
                 .detail("the NOSPACE alarm is active: etcd accepts no writes")
-                .help(Remedy::FreeSpace)
-                .help(Hint::when("to change members before you free space").run(Flag::AllowOutage)),
+                .help(StockHint::FreeSpace)
+                .help(Hint::when("to change members before you free space").run(HintFlag::AllowOutage)),
             Self::Corrupt => Finding::refusal("E0331", "members hold different data")
                 .detail("the CORRUPT alarm is active")
-                .help(Hint::new("replace the member that the alarm names").run(Flag::Replace(Members::NAME)))
-                .help(Hint::when("if that member has already left the cluster").say("disarm the alarm").run(Verb::Apply)),
+                .help(Hint::new("replace the member that the alarm names").run(HintFlag::Replace(HintMembers::NAME)))
+                .help(Hint::when("if that member has already left the cluster").say("disarm the alarm").run(HintSubcommand::Apply)),
             Self::Inconsistent => Finding::refusal("E0331", "most voters may hold corrupt data")
                 .help("find the member that differs: `etcdplan status --check-data`")
-                .help(Hint::new("`etcdctl alarm disarm`, and replace that member").run(Flag::Replace(Members::NAME)).next())
+                .help(Hint::new("`etcdctl alarm disarm`, and replace that member").run(HintFlag::Replace(HintMembers::NAME)).next())
                 .help(
-                    Hint::when("if no member has the right data").say("stop all members, and restore a backup").run(Verb::Recover.with([Flag::Backup("FILE".into())])),
+                    Hint::when("if no member has the right data").say("stop all members, and restore a backup").run(HintSubcommand::Recover.with([HintFlag::Backup("FILE".into())])),
                 ),
             Self::Downgrade => Finding::refusal("E0332", "a downgrade of etcd is enabled")
                 .detail("a new member would have to be exactly one minor version lower")

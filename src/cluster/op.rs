@@ -87,7 +87,7 @@ pub(crate) enum Op<'a> {
 
 /// How a step reaches its member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Channel {
+pub(crate) enum StepChannel {
     /// etcd's membership API, which needs a quorum.
     Membership,
     /// The driver, on the member's host.
@@ -116,13 +116,13 @@ impl StepKind {
 }
 
 impl Op<'_> {
-    pub(crate) const fn channel(self) -> Channel {
+    pub(crate) const fn channel(self) -> StepChannel {
         match self {
             Self::AddLearner { .. }
             | Self::Promote
             | Self::MoveLeader { .. }
             | Self::UpdatePeerUrls { .. }
-            | Self::Remove => Channel::Membership,
+            | Self::Remove => StepChannel::Membership,
             Self::Start { .. }
             | Self::Stop { .. }
             | Self::Restart { .. }
@@ -131,24 +131,26 @@ impl Op<'_> {
             | Self::Wipe { .. }
             | Self::PutAside { .. }
             | Self::Restore { .. }
-            | Self::ForceNewCluster { .. } => Channel::Host,
+            | Self::ForceNewCluster { .. } => StepChannel::Host,
             Self::Backup { .. }
             | Self::Compact { .. }
             | Self::Defragment { .. }
             | Self::Disarm { .. }
             | Self::EnableDowngrade { .. }
-            | Self::CancelDowngrade => Channel::Maintenance,
+            | Self::CancelDowngrade => StepChannel::Maintenance,
         }
     }
 
     /// Whether the step changes the member list.
     pub(crate) const fn changes_members(self) -> bool {
-        matches!(self.channel(), Channel::Membership) && !matches!(self, Self::MoveLeader { .. })
+        matches!(self.channel(), StepChannel::Membership)
+            && !matches!(self, Self::MoveLeader { .. })
     }
 
     /// Whether the step leaves the member list and all hosts as they are.
     pub(crate) const fn is_upkeep(self) -> bool {
-        matches!(self.channel(), Channel::Maintenance) || matches!(self, Self::MoveLeader { .. })
+        matches!(self.channel(), StepChannel::Maintenance)
+            || matches!(self, Self::MoveLeader { .. })
     }
 
     /// Whether the step enables or cancels a downgrade.

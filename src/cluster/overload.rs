@@ -3,7 +3,7 @@
 //! The released [`Health`] has no value for them, so they count as `Leaderless`, and their reason tells them apart.
 
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Hint, Verb};
+use crate::base::help::{Hint, HintSubcommand};
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
@@ -36,9 +36,9 @@ impl Observation {
             Some(lag) => finding
                 .detail(format!("the longest backlog has {lag} entries that are not applied yet"))
                 .help("reduce the load of the clients, and wait until the members have caught up"),
-            None => {
-                finding.help(Hint::new("look for a slow disk or a lack of CPU").run(Verb::Doctor))
-            }
+            None => finding.help(
+                Hint::new("look for a slow disk or a lack of CPU").run(HintSubcommand::Doctor),
+            ),
         })
     }
 }

@@ -20,7 +20,7 @@ use serde::Deserialize;
 use crate::base::json;
 
 pub(crate) use journal::journal_line;
-pub(crate) use plan::SavedPlan;
+pub(crate) use plan::Format1Plan;
 pub(crate) use recording::observation;
 
 /// Whether `text` is a plan or a recording of format 1.

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use crate::base::finding::{Finding, code};
 use crate::cluster::member::MemberId;
 use crate::cluster::op::Op;
-use crate::compat::host_check::facts::{Check, Facts};
+use crate::compat::host_check::facts::{Facts, HostCheckKind};
 use crate::compat::job::Job;
-use crate::config::{Key, Values};
+use crate::config::{SettingName, SettingValues};
 use crate::evidence::hosts::HostFacts;
-use crate::plan::start_obstacles::{Occasion, Start};
+use crate::plan::start_obstacles::{StartContext, StartTrigger};
 use crate::plan::{Plan, Step};
 
 /// The results of checking each member's host, by member id.
@@ -26,17 +26,17 @@ pub fn judge(plan: &Plan, job: &Job, facts: &Facts, peers: &Peers) -> Vec<Findin
     };
     let is_cleared = plan.steps.iter().take(job.step).any(makes_room);
     let obstacles = facts.problems.iter().filter(|problem| match problem.check {
-        Check::Room => !is_cleared,
-        Check::Settings => false,
-        Check::Other => true,
+        HostCheckKind::Room => !is_cleared,
+        HostCheckKind::Settings => false,
+        HostCheckKind::Other => true,
     });
     let mut findings: Vec<_> = obstacles.map(|problem| problem.finding.clone()).collect();
 
     let settings = facts.settings.iter().chain(&facts.new_settings);
-    let values: Values =
-        settings.map(|(name, value)| (Key::from_variable(name), value.clone())).collect();
-    let start = Start {
-        occasion: Occasion::AsPlanned,
+    let values: SettingValues =
+        settings.map(|(name, value)| (SettingName::from_variable(name), value.clone())).collect();
+    let start = StartContext {
+        occasion: StartTrigger::AsPlanned,
         awaits_install: false,
         topology: &plan.topology,
         members: &plan.base.members,
@@ -54,7 +54,7 @@ pub fn judge(plan: &Plan, job: &Job, facts: &Facts, peers: &Peers) -> Vec<Findin
 
 /// Returns a finding that lists the settings that will change on `host`, if there are any.
 fn changed_settings(host: &str, facts: &Facts) -> Option<Finding> {
-    let refused = facts.problems.iter().find(|problem| problem.check == Check::Settings);
+    let refused = facts.problems.iter().find(|problem| problem.check == HostCheckKind::Settings);
     let change = || {
         Finding::warning(code::SETTINGS_DIFF, format!("the settings of etcd on `{host}` change"))
     };

@@ -8,7 +8,7 @@ use crate::cluster::member::Name;
 use crate::cluster::survey::Disk;
 use crate::machines::Machines;
 use crate::plan::Plan;
-use crate::storage::{Replay, inspection};
+use crate::storage::{WalReplay, inspection};
 use crate::topology::Topology;
 
 impl Machines {
@@ -45,6 +45,6 @@ pub async fn salvage(
     etcd: &Path,
     file: &Path,
 ) -> Result<Disk, Finding> {
-    let replay = Replay { data_dir, wal_dir, etcd, quota: None, may_link: false };
+    let replay = WalReplay { data_dir, wal_dir, etcd, quota: None, may_link: false };
     replay.to_file(file).await.map(|found| found.disk)
 }

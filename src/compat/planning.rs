@@ -13,11 +13,11 @@ use crate::evidence::recording::Recording;
 use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::v2::{V2Keys, V2KeysReport};
 use crate::plan::diff::{self, Change, Requests};
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::make::make;
 use crate::plan::order::what_comes_first::{Graph, Order};
-use crate::plan::request::{ChangeRequest, Request, Task};
-use crate::plan::summary::Turnover;
+use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
+use crate::plan::summary::AffectedMembers;
 use crate::plan::{Plan, Source, Step, cluster_identity, order, saved};
 use crate::safety::{Limits, NamedEvidence, judge};
 use crate::topology::SshAccess;
@@ -58,11 +58,11 @@ pub fn recover(topology: &Topology, survey: &Survey, source: &Source) -> Plan {
     seen.evidence.remains =
         RecoveryEvidence { survey: survey.clone(), v2_keys, ..RecoveryEvidence::default() };
 
-    let task = Task::Recover { in_place: false };
+    let task = PlanTask::Recover { in_place: false };
     in_format_2(make(
         topology,
         &seen,
-        &Request { task, source: source.clone(), ..Request::default() },
+        &PlanRequest { task, source: source.clone(), ..PlanRequest::default() },
     ))
 }
 
@@ -70,18 +70,18 @@ pub fn recover(topology: &Topology, survey: &Survey, source: &Source) -> Plan {
 ///
 /// This drops the change id and any requirement, which a `Plan` cannot hold. Here, only a topology with the text
 /// `(withheld)` produces a requirement.
-fn in_format_2(document: Document) -> Plan {
+fn in_format_2(document: PlanDocument) -> Plan {
     let format_version = json::FORMAT_VERSION.to_owned();
     let plan = Plan { format_version, plan_id: String::new(), ..document.into_plan() };
     Plan { plan_id: json::digest(&plan), ..plan }
 }
 
-impl From<PlanOptions> for Request {
+impl From<PlanOptions> for PlanRequest {
     fn from(PlanOptions { source, warnings, requests, allow_outage }: PlanOptions) -> Self {
         let change =
             ChangeRequest { members: requests, omits_disarm: true, ..ChangeRequest::default() };
         Self {
-            task: Task::Change(change),
+            task: PlanTask::Change(change),
             source,
             warnings,
             allow_outage,
@@ -125,7 +125,7 @@ pub fn assess(cluster: &ClusterModel, action: &Action, limits: &Limits) -> Vec<F
 
 /// A digest of the whole plan except its id.
 pub fn digest(plan: &Plan) -> String {
-    if Document::from(plan.clone()).has_lost_change_id() {
+    if PlanDocument::from(plan.clone()).has_lost_change_id() {
         return plan.plan_id.clone();
     }
     json::digest(&Plan { plan_id: String::new(), ..plan.clone() })
@@ -134,7 +134,7 @@ pub fn digest(plan: &Plan) -> String {
 impl Plan {
     /// Reads a saved plan of format 2 that is intact and consistent. A run judges each step again.
     pub fn from_json(text: &str) -> Result<Self, Vec<Finding>> {
-        let document = Document::from_json(text)?;
+        let document = PlanDocument::from_json(text)?;
         if !json::is_default(document.requires()) {
             return Err(saved::unsupported("it has a section `requires`").into());
         }
@@ -148,13 +148,13 @@ impl Plan {
 
     /// The model of an observed cluster, using the plan's member names.
     pub fn observed(&self, live: &Observation) -> ClusterModel {
-        Document::from(self.clone()).observed(live)
+        PlanDocument::from(self.clone()).observed(live)
     }
 
     /// The members that join, those that stay and change, and those that leave.
     pub fn turnover(&self) -> [BTreeSet<&Name>; 3] {
-        let Turnover { joining, changing, leaving } =
-            Turnover::of(self, Document::from(self.clone()).purpose());
+        let AffectedMembers { joining, changing, leaving } =
+            AffectedMembers::of(self, PlanDocument::from(self.clone()).purpose());
         [joining, changing, leaving]
     }
 }

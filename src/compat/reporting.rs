@@ -2,7 +2,7 @@
 
 use crate::base::finding::Finding;
 use crate::cluster::observation::Observation;
-use crate::machines::Route;
+use crate::machines::DiscoveredRoute;
 use crate::plan::Plan;
 use crate::report::adopt::topology_file;
 use crate::report::{Report, of_plan};
@@ -15,5 +15,5 @@ pub fn report(plan: &Plan) -> Report {
 
 /// Writes a live cluster as a topology file. `name` is the cluster's display name.
 pub fn adopt(live: &Observation, name: Option<&str>, connect: &Connect) -> (String, Vec<Finding>) {
-    topology_file(live, None, name, connect, &Route::default(), None)
+    topology_file(live, None, name, connect, &DiscoveredRoute::default(), None)
 }

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use crate::apply::live::Access;
 use crate::apply::operator::Operator;
-use crate::apply::run::{self, Observed};
-use crate::apply::run_loop::{AfterChores, Environment, run_plan};
+use crate::apply::run::{self, RunObservation};
+use crate::apply::run_loop::{AfterAuxiliaryTasks, RunEnvironment, run_plan};
 use crate::apply::session::{SessionFlags, run_session};
 use crate::apply::{Event, Look, Next, RunOptions};
-use crate::backend::keys::last_apply::{self, ApplyState};
+use crate::backend::keys::last_apply::{self, ApplyStateToRecord};
 use crate::base::finding::Finding;
 use crate::cluster::action::Action;
 use crate::cluster::member::Name;
@@ -50,13 +50,17 @@ pub trait World {
 
 /// Adapts a `World` to the engine's run loop. It supplies no extra evidence, and its only preparation for a step is
 /// `pause`.
-impl<W: World> Environment for W {
-    async fn observe(&mut self) -> Observed {
+impl<W: World> RunEnvironment for W {
+    async fn observe(&mut self) -> RunObservation {
         self.look().await.into()
     }
 
-    async fn get_ready(&mut self, action: &Action) -> Result<AfterChores, Finding> {
-        Ok(if self.pause(action).await? { AfterChores::ObserveAgain } else { AfterChores::Ready })
+    async fn get_ready(&mut self, action: &Action) -> Result<AfterAuxiliaryTasks, Finding> {
+        Ok(if self.pause(action).await? {
+            AfterAuxiliaryTasks::ObserveAgain
+        } else {
+            AfterAuxiliaryTasks::Ready
+        })
     }
 
     fn act(&mut self, action: &Action) -> impl Future<Output = Result<(), Finding>> {
@@ -112,7 +116,11 @@ impl Cluster {
             return Ok(());
         }
 
-        let state = if finished { ApplyState::Finished(None) } else { ApplyState::Begun(None) };
+        let state = if finished {
+            ApplyStateToRecord::Finished(None)
+        } else {
+            ApplyStateToRecord::Begun(None)
+        };
         // The caller may start members with any settings, so the record of their settings is cleared.
         last_apply::write(self, holder, plan_id, seen, state, &SettingsRecord::default(), None)
             .await

@@ -14,13 +14,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::config::compose::container::Surroundings;
-use crate::config::compose::interpolation::{Variables, escaped};
-use crate::config::compose::model::Model;
-use crate::config::compose::settings::Etcd;
+use crate::config::compose::container::ContainerRuntimeOptions;
+use crate::config::compose::interpolation::{ComposeVariables, escaped};
+use crate::config::compose::model::MergedComposeProject;
+use crate::config::compose::settings::ComposeEtcdSettings;
 use crate::config::compose::values::{map_strings, path_in};
 use crate::config::disk_overlay::{DiskOverlay, file_name};
-use crate::config::{ContainerSpec, Files, NotUnderstood, Stored};
+use crate::config::{ContainerSpec, FetchedFiles, HostConfigError, StoredSettings};
 
 /// The default names of the compose file. Compose uses the first that exists, and then the first of [`OVERRIDES`].
 const FILES: [&str; 4] =
@@ -55,15 +55,15 @@ pub(crate) struct ComposeService {
     pub name: String,
     /// The service's container. It may be incomplete if `stored` is an error.
     pub container: ContainerSpec,
-    pub surroundings: Surroundings,
-    pub stored: Result<Stored, NotUnderstood>,
+    pub surroundings: ContainerRuntimeOptions,
+    pub stored: Result<StoredSettings, HostConfigError>,
     /// Why etcd would not start.
-    pub faults: Vec<NotUnderstood>,
+    pub faults: Vec<HostConfigError>,
 }
 
 impl ComposeProject {
     /// Returns the project that `docker compose up` would find in a directory, or `None` if there is no compose file.
-    pub(crate) fn in_directory(directory: &str, files: &Files) -> Option<Self> {
+    pub(crate) fn in_directory(directory: &str, files: &FetchedFiles) -> Option<Self> {
         // Request every name, so that one round trip to the host fetches them all.
         let first = |names: [&str; 4]| {
             let found = names.map(|name| files.get(&path_in(directory, name)));
@@ -80,7 +80,7 @@ impl ComposeProject {
             None => [main?].into_iter().chain(overriding).collect(),
         };
 
-        let model = Model::read(&project, &disk).ok();
+        let model = MergedComposeProject::read(&project, &disk).ok();
         let written = model.as_ref().and_then(|model| model.shared.get("name")?.as_str());
         let name = variables.value(PROJECT_NAME).or(written.filter(|name| !name.is_empty()));
         let mut name = name.unwrap_or(file_name(&project.directory)).to_lowercase();
@@ -92,19 +92,19 @@ impl ComposeProject {
     /// or cannot be parsed.
     pub(crate) fn services(
         &self,
-        files: &Files,
+        files: &FetchedFiles,
         known: &[String],
-    ) -> Result<Vec<ComposeService>, NotUnderstood> {
+    ) -> Result<Vec<ComposeService>, HostConfigError> {
         let disk = DiskOverlay::new(files);
 
-        let model = Model::read(self, &disk)?;
+        let model = MergedComposeProject::read(self, &disk)?;
         let mut services = Vec::new();
         for service in model
             .services
             .values()
             .filter(|service| service.may_run_etcd() || known.contains(&service.name))
         {
-            let etcd = Etcd::read(&model, service, &disk);
+            let etcd = ComposeEtcdSettings::read(&model, service, &disk);
             services.push(ComposeService {
                 name: service.name.clone(),
                 container: service.container(&model, &mut Vec::new()),
@@ -117,11 +117,15 @@ impl ComposeProject {
     }
 
     /// Builds a self-contained compose file with only this service, for the same directory on a new host.
-    pub(crate) fn template(&self, service: &str, files: &Files) -> Result<String, NotUnderstood> {
+    pub(crate) fn template(
+        &self,
+        service: &str,
+        files: &FetchedFiles,
+    ) -> Result<String, HostConfigError> {
         let disk = DiskOverlay::new(files);
-        let model = Model::read(self, &disk)?;
+        let model = MergedComposeProject::read(self, &disk)?;
         let service = model.service(service)?;
-        Etcd::read(&model, service, &disk)?;
+        ComposeEtcdSettings::read(&model, service, &disk)?;
 
         let mut fields = service.fields.clone();
         for name in ["build", "depends_on", "env_file", "environment", "external_links", "links"] {
@@ -162,14 +166,14 @@ impl ComposeProject {
     }
 
     /// Reads the variables for interpolation from the project's environment files, or else from `.env`.
-    fn variables(&self, disk: &DiskOverlay) -> Result<Variables, NotUnderstood> {
+    fn variables(&self, disk: &DiskOverlay) -> Result<ComposeVariables, HostConfigError> {
         let mut files: Vec<_> =
             self.env_files.iter().map(|path| model::required(disk, path)).collect();
         if files.is_empty() {
             files.extend(disk.get(&path_in(&self.directory, ".env")).map(Ok));
         }
 
-        let mut variables = Variables::default();
+        let mut variables = ComposeVariables::default();
         for file in files {
             for entry in env_file::entries(&file?)? {
                 let value = entry.value(&variables);

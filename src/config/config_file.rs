@@ -10,45 +10,48 @@ use std::collections::BTreeMap;
 use crate::config::config_file::keys::{PATHS, path_of, typed};
 use crate::config::disk_overlay::DiskOverlay;
 use crate::config::flag_types::{self, FlagType};
-use crate::config::text::yaml::{self, Content, Node, YamlDocument};
-use crate::config::{File, FileEdit, Key, NotUnderstood, Place, Setting, Stored, Syntax, Write};
+use crate::config::text::yaml::{self, YamlContent, YamlDocument, YamlNode};
+use crate::config::{
+    FetchedFile, FileEdit, HostConfigError, SettingLocation, SettingName, SettingSyntax,
+    SettingWrite, StoredSetting, StoredSettings,
+};
 
 pub(super) struct ConfigFile {
-    pub place: Place,
+    pub place: SettingLocation,
     /// The file on the host. `None` if it does not exist yet.
-    pub file: Option<File>,
-    pub settings: BTreeMap<Key, Setting>,
+    pub file: Option<FetchedFile>,
+    pub settings: BTreeMap<SettingName, StoredSetting>,
     /// Why etcd refuses the file.
-    pub faults: Vec<NotUnderstood>,
+    pub faults: Vec<HostConfigError>,
 }
 
 impl ConfigFile {
-    pub(super) fn read(path: &str, disk: &DiskOverlay) -> Result<Self, NotUnderstood> {
+    pub(super) fn read(path: &str, disk: &DiskOverlay) -> Result<Self, HostConfigError> {
         let file = disk.get(path);
-        let text = file.as_ref().map_or(Ok(""), File::readable)?.to_owned();
-        let place = Place::new(path, Syntax::ConfigFile);
+        let text = file.as_ref().map_or(Ok(""), FetchedFile::readable)?.to_owned();
+        let place = SettingLocation::new(path, SettingSyntax::ConfigFile);
         let mut config = Self { place, file, settings: BTreeMap::new(), faults: Vec::new() };
         match YamlDocument::read(&text) {
             Ok(document) => config.add_all(&document.root),
-            Err(error @ yaml::Error::Invalid { .. }) => config.add_fault(error.why()),
-            Err(error) => return Err(NotUnderstood::new(path, error.why())),
+            Err(error @ yaml::YamlError::Invalid { .. }) => config.add_fault(error.why()),
+            Err(error) => return Err(HostConfigError::new(path, error.why())),
         }
         Ok(config)
     }
 
     /// Replaces the stored flags and their variables with the settings of this file. etcd ignores them if it
     /// has a configuration file.
-    pub(super) fn take_over(&self, stored: &mut Stored) {
-        stored.settings.retain(|key, _| key.flag().is_none() || *key == Key::CONFIG_FILE);
+    pub(super) fn take_over(&self, stored: &mut StoredSettings) {
+        stored.settings.retain(|key, _| key.flag().is_none() || *key == SettingName::CONFIG_FILE);
         stored.settings.extend(self.settings.clone());
         stored.for_flags = vec![self.place.clone()];
     }
 
     /// Returns the next edit for `write`. A key that occurs twice takes two edits to remove.
-    pub(super) fn edit(&self, write: &Write) -> Result<FileEdit, NotUnderstood> {
+    pub(super) fn edit(&self, write: &SettingWrite) -> Result<FileEdit, HostConfigError> {
         let key = &write.key;
-        let refusal = |why: String| NotUnderstood::new(&self.place.file, why);
-        let text = self.file.as_ref().map_or(Ok(""), File::readable)?;
+        let refusal = |why: String| HostConfigError::new(&self.place.file, why);
+        let text = self.file.as_ref().map_or(Ok(""), FetchedFile::readable)?;
         let document = YamlDocument::read(text).map_err(|error| refusal(error.why()))?;
 
         let flag = key.flag().unwrap_or_default();
@@ -68,16 +71,16 @@ impl ConfigFile {
     }
 
     /// Reads every setting in the file, and records a fault for each value of the wrong type.
-    fn add_all(&mut self, root: &Node) {
-        if !matches!(root.content, Content::Mapping { .. } | Content::Null) {
+    fn add_all(&mut self, root: &YamlNode) {
+        if !matches!(root.content, YamlContent::Mapping { .. } | YamlContent::Null) {
             self.add_fault("it is not a YAML mapping".to_owned());
         }
 
         let is_parent =
             |name: &str| PATHS.iter().any(|(_, path)| path.split(' ').next() == Some(name));
-        let names = root.fields().iter().map(yaml::Field::name).filter(|name| !is_parent(name));
+        let names = root.fields().iter().map(yaml::YamlField::name).filter(|name| !is_parent(name));
         for flag in names.chain(PATHS.iter().map(|(flag, _)| *flag)) {
-            let key = Key::from_flag(flag);
+            let key = SettingName::from_flag(flag);
             let path = path_of(flag).filter(|_| key.flag().as_deref() == Some(flag));
             let Some(node) = path.as_ref().and_then(|path| root.at(path)) else { continue };
             match value_of(node, key.flag_type()) {
@@ -95,13 +98,13 @@ impl ConfigFile {
         }
     }
 
-    fn add(&mut self, key: Key, value: String) {
+    fn add(&mut self, key: SettingName, value: String) {
         let (file, place) = (self.place.file.clone(), self.place.clone());
-        self.settings.insert(key, Setting { value, file, place });
+        self.settings.insert(key, StoredSetting { value, file, place });
     }
 
     fn add_fault(&mut self, why: String) {
-        let fault = NotUnderstood::new(&self.place.file, why);
+        let fault = HostConfigError::new(&self.place.file, why);
         if !self.faults.contains(&fault) {
             self.faults.push(fault);
         }
@@ -109,11 +112,11 @@ impl ConfigFile {
 }
 
 /// Converts a YAML value to the text of its flag. Returns `None` if the value has the wrong type.
-fn value_of(node: &Node, kind: Option<FlagType>) -> Option<String> {
+fn value_of(node: &YamlNode, kind: Option<FlagType>) -> Option<String> {
     match (&node.content, kind) {
-        (Content::Null, _) => Some(String::new()),
-        (Content::List { items, .. }, Some(FlagType::List) | None) => {
-            Some(items.iter().map(Node::string).collect::<Option<Vec<_>>>()?.join(","))
+        (YamlContent::Null, _) => Some(String::new()),
+        (YamlContent::List { items, .. }, Some(FlagType::List) | None) => {
+            Some(items.iter().map(YamlNode::string).collect::<Option<Vec<_>>>()?.join(","))
         }
         (_, Some(FlagType::List)) => None,
         (_, Some(FlagType::Boolean)) => node.boolean().map(|value| value.to_string()),

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::config::Mount;
+use crate::config::BindMount;
 
 /// The program that runs containers.
 #[derive(
@@ -27,7 +27,8 @@ use crate::config::Mount;
 )]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
-pub(crate) enum Engine {
+#[schemars(rename = "Engine")]
+pub(crate) enum ContainerEngine {
     Docker,
     Podman,
 }
@@ -36,12 +37,12 @@ pub(crate) enum Engine {
 /// paths inside the container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ContainerSpec {
-    pub engine: Engine,
+    pub engine: ContainerEngine,
     /// The container's name. `None` if the engine or Compose generates it.
     pub name: Option<String>,
     /// The bind mounts of host directories and files, with absolute paths.
-    pub mounts: Vec<Mount>,
-    pub volumes: Vec<Volume>,
+    pub mounts: Vec<BindMount>,
+    pub volumes: Vec<ContainerVolume>,
     /// The user to run as: `USER` or `USER:GROUP`, by number or by a name on the host. `None` uses the image's default.
     pub user: Option<String>,
     pub has_host_network: bool,
@@ -59,7 +60,7 @@ pub(crate) struct ContainerSpec {
 
 /// A volume that the container engine manages.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Volume {
+pub(crate) struct ContainerVolume {
     /// The volume's name in the engine. `None` for an anonymous or in-memory volume, which a new
     /// container does not get.
     pub name: Option<String>,

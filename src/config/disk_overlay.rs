@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::{File, FileEdit, Files, NotUnderstood};
+use crate::config::{FetchedFile, FetchedFiles, FileEdit, HostConfigError};
 
 pub(super) struct DiskOverlay<'a> {
-    files: &'a Files,
+    files: &'a FetchedFiles,
     /// The edited files by their real path, so that an edit is also visible through a symbolic link.
     edited: BTreeMap<String, FileEdit>,
     /// The edited files that did not exist.
@@ -13,19 +13,19 @@ pub(super) struct DiskOverlay<'a> {
 }
 
 impl<'a> DiskOverlay<'a> {
-    pub(super) fn new(files: &'a Files) -> Self {
+    pub(super) fn new(files: &'a FetchedFiles) -> Self {
         Self { files, edited: BTreeMap::new(), created: Vec::new() }
     }
 
-    pub(super) fn get(&self, path: &str) -> Option<File> {
-        self.matching(&Files::literal(path)).into_iter().next()
+    pub(super) fn get(&self, path: &str) -> Option<FetchedFile> {
+        self.matching(&FetchedFiles::literal(path)).into_iter().next()
     }
 
-    pub(super) fn matching(&self, pattern: &str) -> Vec<File> {
+    pub(super) fn matching(&self, pattern: &str) -> Vec<FetchedFile> {
         let mut files = self.files.matching(pattern).to_vec();
         for path in self.created.iter().filter(|path| matches(pattern, path)) {
             let (path, real_path) = (path.clone(), path.clone());
-            files.push(File { path, real_path, text: None, modified: 0 });
+            files.push(FetchedFile { path, real_path, text: None, modified: 0 });
         }
 
         for file in &mut files {
@@ -42,12 +42,12 @@ impl<'a> DiskOverlay<'a> {
     pub(super) fn write(
         &mut self,
         edit: FileEdit,
-        old: Option<&File>,
-    ) -> Result<(), NotUnderstood> {
+        old: Option<&FetchedFile>,
+    ) -> Result<(), HostConfigError> {
         let real_path = old.map_or(&edit.path, |old| &old.real_path).clone();
         if !may_edit(&real_path) {
             let why = "it belongs to a package or is generated, and no other file overrides it";
-            return Err(NotUnderstood::new(&edit.path, why));
+            return Err(HostConfigError::new(&edit.path, why));
         }
 
         if old.is_none() && !self.created.contains(&edit.path) {
@@ -62,10 +62,10 @@ impl<'a> DiskOverlay<'a> {
     }
 }
 
-impl File {
-    pub(super) fn readable(&self) -> Result<&str, NotUnderstood> {
+impl FetchedFile {
+    pub(super) fn readable(&self) -> Result<&str, HostConfigError> {
         let why = "it is not text, is very large, or holds a private key";
-        self.text.as_deref().ok_or_else(|| NotUnderstood::new(&self.path, why))
+        self.text.as_deref().ok_or_else(|| HostConfigError::new(&self.path, why))
     }
 }
 

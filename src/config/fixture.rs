@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 
 use crate::config::disk_overlay::matches;
-use crate::config::systemd::service::Etcd;
-use crate::config::{File, FileEdit, Files, Key, Manager, NotUnderstood, Service, Stored, Write};
+use crate::config::systemd::service::UnitEtcdProcess;
+use crate::config::{
+    FetchedFile, FetchedFiles, FileEdit, HostConfigError, SettingName, SettingWrite,
+    StoredSettings, SystemdManager, SystemdService,
+};
 
 pub(super) const UNIT: &str = "/etc/systemd/system/etcd.service";
 pub(super) const PACKAGED: &str = "/usr/lib/systemd/system/etcd.service";
@@ -17,14 +20,14 @@ pub(super) struct Host {
     pub texts: BTreeMap<String, String>,
     pub links: BTreeMap<String, String>,
     pub names: Vec<String>,
-    pub manager: Manager,
+    pub manager: SystemdManager,
 }
 
 impl Host {
     pub(super) fn new(files: &[(&str, &str)]) -> Self {
         let texts = files.iter().map(|&(path, text)| (path.into(), text.into())).collect();
         let environment = [("PATH", "/usr/local/bin:/usr/bin"), ("LANG", "C")];
-        let manager = Manager {
+        let manager = SystemdManager {
             host_name: "h1.example.com".into(),
             machine_id: "0123abcd".into(),
             environment: environment.map(|(name, value)| (name.into(), value.into())).into(),
@@ -53,8 +56,8 @@ impl Host {
     }
 
     /// Fetches as the probe does. Returns the files and the number of round trips.
-    pub(super) fn fetch(&self, read: impl Fn(&Files)) -> (Files, usize) {
-        let mut files = Files::default();
+    pub(super) fn fetch(&self, read: impl Fn(&FetchedFiles)) -> (FetchedFiles, usize) {
+        let mut files = FetchedFiles::default();
         let mut trips = 0;
         loop {
             read(&files);
@@ -72,15 +75,15 @@ impl Host {
         }
     }
 
-    pub(super) fn files(&self) -> Files {
-        self.fetch(|files| drop(Service::read(&self.names, &self.manager, files))).0
+    pub(super) fn files(&self) -> FetchedFiles {
+        self.fetch(|files| drop(SystemdService::read(&self.names, &self.manager, files))).0
     }
 
-    pub(super) fn service(&self) -> Option<Service> {
-        Service::read(&self.names, &self.manager, &self.files())
+    pub(super) fn service(&self) -> Option<SystemdService> {
+        SystemdService::read(&self.names, &self.manager, &self.files())
     }
 
-    pub(super) fn etcd(&self) -> Etcd {
+    pub(super) fn etcd(&self) -> UnitEtcdProcess {
         self.service().unwrap().etcd.unwrap()
     }
 
@@ -89,12 +92,15 @@ impl Host {
     }
 
     /// Writes settings, given as `name=m1` or `GOGC=50`, and removes those without `=`. Returns the files.
-    pub(super) fn write(&mut self, settings: &[&str]) -> Result<Vec<String>, NotUnderstood> {
+    pub(super) fn write(&mut self, settings: &[&str]) -> Result<Vec<String>, HostConfigError> {
         self.apply(&writes(&self.etcd().stored, settings))
     }
 
-    pub(super) fn apply(&mut self, writes: &[Write]) -> Result<Vec<String>, NotUnderstood> {
-        let edits = Service::edit(&self.names, &self.manager, &self.files(), writes)?;
+    pub(super) fn apply(
+        &mut self,
+        writes: &[SettingWrite],
+    ) -> Result<Vec<String>, HostConfigError> {
+        let edits = SystemdService::edit(&self.names, &self.manager, &self.files(), writes)?;
         Ok(self.save(edits))
     }
 
@@ -106,31 +112,37 @@ impl Host {
         paths
     }
 
-    fn file(&self, path: &str) -> File {
+    fn file(&self, path: &str) -> FetchedFile {
         let real_path = self.links.get(path).map_or(path, String::as_str).to_owned();
         let text = self.texts.get(&real_path).cloned().unwrap_or_default();
-        File { path: path.into(), real_path, text: (text != BINARY).then_some(text), modified: 0 }
+        FetchedFile {
+            path: path.into(),
+            real_path,
+            text: (text != BINARY).then_some(text),
+            modified: 0,
+        }
     }
 }
 
 /// A flag's name in lower case, or any other key as it is.
-pub(super) fn key(name: &str) -> Key {
-    let is_flag = name == name.to_lowercase() && name != Key::IMAGE.as_str();
-    if is_flag { Key::from_flag(name) } else { Key::from_variable(name) }
+pub(super) fn key(name: &str) -> SettingName {
+    let is_flag = name == name.to_lowercase() && name != SettingName::IMAGE.as_str();
+    if is_flag { SettingName::from_flag(name) } else { SettingName::from_variable(name) }
 }
 
-pub(super) fn writes(stored: &Stored, settings: &[&str]) -> Vec<Write> {
+pub(super) fn writes(stored: &StoredSettings, settings: &[&str]) -> Vec<SettingWrite> {
     let write = |setting: &&str| {
         let (name, value) = setting.split_once('=').map_or((*setting, None), |(n, v)| (n, Some(v)));
         let place = stored.place_of(&key(name), None).clone();
-        Write { key: key(name), value: value.map(str::to_owned), place }
+        SettingWrite { key: key(name), value: value.map(str::to_owned), place }
     };
     settings.iter().map(write).collect()
 }
 
 /// The settings as `name=m1 | GOGC=50`.
-pub(super) fn shown(stored: &Stored) -> String {
-    let show =
-        |(key, value): (Key, _)| format!("{}={value}", key.flag().unwrap_or(key.to_string()));
+pub(super) fn shown(stored: &StoredSettings) -> String {
+    let show = |(key, value): (SettingName, _)| {
+        format!("{}={value}", key.flag().unwrap_or(key.to_string()))
+    };
     stored.values().into_iter().map(show).collect::<Vec<_>>().join(" | ")
 }

@@ -3,27 +3,27 @@
 use std::collections::BTreeMap;
 
 use crate::config::flag_types::FlagType;
-use crate::config::{Key, Values};
+use crate::config::{SettingName, SettingValues};
 
 /// etcd's parsed command line, without the program name.
-pub(super) struct Flags {
+pub(super) struct EtcdFlags {
     /// The flags in their order. If a setting occurs twice, the last flag wins.
-    pub all: Vec<Flag>,
+    pub all: Vec<EtcdFlag>,
     /// Why etcd refuses these arguments.
     pub faults: Vec<String>,
 }
 
-pub(super) struct Flag {
-    pub key: Key,
+pub(super) struct EtcdFlag {
+    pub key: SettingName,
     pub value: String,
     /// The index of the argument that has the flag's name.
     pub index: usize,
-    pub form: Form,
+    pub form: FlagForm,
 }
 
 /// How a flag and its value are written on the command line.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum FlagForm {
     /// The value follows `=`, as in `--name=m1`.
     Joined,
     /// The value is the next argument, as in `--name m1`.
@@ -32,7 +32,7 @@ pub(super) enum Form {
     Bare,
 }
 
-impl Flags {
+impl EtcdFlags {
     pub(super) fn parse(arguments: &[String]) -> Self {
         let mut flags = Self { all: Vec::new(), faults: Vec::new() };
         let mut rest = arguments.iter().enumerate().peekable();
@@ -56,38 +56,48 @@ impl Flags {
                 None => !next.starts_with('-'),
             };
             let (value, form) = if let Some(value) = joined {
-                (value, Form::Joined)
+                (value, FlagForm::Joined)
             } else if let Some((_, value)) = rest.next_if(is_value) {
-                (value.as_str(), Form::Separate)
+                (value.as_str(), FlagForm::Separate)
             } else if kind.is_none_or(|kind| kind == FlagType::Boolean) {
-                ("true", Form::Bare)
+                ("true", FlagForm::Bare)
             } else {
-                ("", Form::Bare)
+                ("", FlagForm::Bare)
             };
 
-            if value.is_empty() && (form == Form::Bare || kind.is_some_and(FlagType::needs_value)) {
+            if value.is_empty()
+                && (form == FlagForm::Bare || kind.is_some_and(FlagType::needs_value))
+            {
                 flags.faults.push(format!("the flag `--{name}` has no value"));
             }
-            flags.all.push(Flag { key: Key::from_flag(name), value: value.into(), index, form });
+            flags.all.push(EtcdFlag {
+                key: SettingName::from_flag(name),
+                value: value.into(),
+                index,
+                form,
+            });
         }
         flags
     }
 
-    pub(super) fn last(&self, key: &Key) -> Option<&Flag> {
+    pub(super) fn last(&self, key: &SettingName) -> Option<&EtcdFlag> {
         self.all.iter().rfind(|flag| flag.key == *key)
     }
 
     /// Returns the path of the configuration file, from the flag or else from `variable`. With such a file, etcd
     /// ignores all other flags and their variables.
     pub(super) fn config_file(&self, variable: Option<String>) -> Option<String> {
-        let flag = self.last(&Key::CONFIG_FILE).map(|flag| flag.value.clone());
+        let flag = self.last(&SettingName::CONFIG_FILE).map(|flag| flag.value.clone());
         flag.into_iter().chain(variable).find(|path| !path.is_empty())
     }
 
     /// Returns an error message for each flag whose variable is also set, even to an empty value. That is
     /// fatal since etcd 3.4.
-    pub(super) fn conflicts(&self, is_set: impl Fn(&Key) -> bool) -> BTreeMap<Key, String> {
-        let conflict = |flag: &Flag| {
+    pub(super) fn conflicts(
+        &self,
+        is_set: impl Fn(&SettingName) -> bool,
+    ) -> BTreeMap<SettingName, String> {
+        let conflict = |flag: &EtcdFlag| {
             let (key, name) = (flag.key.clone(), flag.key.flag()?);
             let why =
                 format!("`{key}` and the flag `--{name}` are both set, which etcd does not allow");
@@ -101,7 +111,7 @@ impl Flags {
         let may_be_separate =
             |kind: Option<FlagType>| kind.is_some_and(|kind| kind != FlagType::Boolean);
         let last = self.all.iter().rfind(|flag| may_be_separate(flag.key.flag_type()));
-        if last.is_some_and(|flag| flag.form == Form::Separate)
+        if last.is_some_and(|flag| flag.form == FlagForm::Separate)
             && may_be_separate(FlagType::of_flag(flag))
         {
             return vec![format!("--{flag}"), value.to_owned()];
@@ -110,12 +120,12 @@ impl Flags {
     }
 }
 
-impl Flag {
+impl EtcdFlag {
     /// Rewrites `old`, the argument that holds the flag's value, with a new value.
     pub(super) fn argument_with(&self, old: &str, value: &str) -> String {
         match self.form {
-            Form::Separate => value.to_owned(),
-            Form::Joined | Form::Bare => {
+            FlagForm::Separate => value.to_owned(),
+            FlagForm::Joined | FlagForm::Bare => {
                 format!("{}={value}", old.split('=').next().unwrap_or(old))
             }
         }
@@ -123,7 +133,7 @@ impl Flag {
 
     /// Returns the index of the argument that has the flag's value.
     pub(super) fn last_index(&self) -> usize {
-        self.index + usize::from(self.form == Form::Separate)
+        self.index + usize::from(self.form == FlagForm::Separate)
     }
 }
 
@@ -133,19 +143,22 @@ impl Flag {
 pub(crate) fn of_process(
     arguments: &[String],
     environment: &BTreeMap<String, String>,
-    is_wanted: impl Fn(&Key) -> bool,
-) -> Values {
-    let flags = Flags::parse(arguments.get(1..).unwrap_or_default());
-    let config_file = flags.config_file(environment.get(Key::CONFIG_FILE.as_str()).cloned());
+    is_wanted: impl Fn(&SettingName) -> bool,
+) -> SettingValues {
+    let flags = EtcdFlags::parse(arguments.get(1..).unwrap_or_default());
+    let config_file =
+        flags.config_file(environment.get(SettingName::CONFIG_FILE.as_str()).cloned());
 
-    let mut values: Values =
-        environment.iter().map(|(name, value)| (Key::from_variable(name), value.clone())).collect();
+    let mut values: SettingValues = environment
+        .iter()
+        .map(|(name, value)| (SettingName::from_variable(name), value.clone()))
+        .collect();
     values.retain(|key, _| key.as_str().starts_with("ETCD_") || is_wanted(key));
     values.extend(flags.all.into_iter().map(|flag| (flag.key, flag.value)));
 
     if let Some(path) = config_file {
         values.retain(|key, _| key.flag().is_none());
-        values.insert(Key::CONFIG_FILE, path);
+        values.insert(SettingName::CONFIG_FILE, path);
     }
 
     values.retain(|_, value| !value.is_empty());

@@ -10,9 +10,9 @@ use std::{fmt, mem};
 
 /// The files that were fetched from one host. They may hold secrets, so their text is never serialized or printed.
 #[derive(Default)]
-pub(crate) struct Files {
+pub(crate) struct FetchedFiles {
     /// The regular files that each pattern matches, sorted bytewise by path.
-    matches: BTreeMap<String, Vec<File>>,
+    matches: BTreeMap<String, Vec<FetchedFile>>,
     /// The paths of files that do not exist on the host yet, but are assumed to.
     assumed: BTreeSet<String>,
     /// The patterns that a reader requested, and that have not been fetched.
@@ -21,7 +21,7 @@ pub(crate) struct Files {
 
 /// A regular file, or a link to one.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct File {
+pub(crate) struct FetchedFile {
     pub path: String,
     /// The path with symbolic links resolved. It is `/dev/null` for a masked unit or drop-in, whose text is
     /// empty.
@@ -39,19 +39,19 @@ pub(crate) struct FileEdit {
     pub text: String,
 }
 
-impl Files {
+impl FetchedFiles {
     /// Returns the file at this path, or `None` if there is none, or it was not fetched yet.
-    pub(crate) fn get(&self, path: &str) -> Option<&File> {
+    pub(crate) fn get(&self, path: &str) -> Option<&FetchedFile> {
         self.matching(&Self::literal(path)).first()
     }
 
     /// Returns the file at this path, whichever pattern fetched it. Assumed files do not count.
-    pub(crate) fn fetched(&self, path: &str) -> Option<&File> {
+    pub(crate) fn fetched(&self, path: &str) -> Option<&FetchedFile> {
         self.matches.values().flatten().find(|file| file.path == path && !self.is_assumed(path))
     }
 
     /// Returns the files that match a glob, or records the glob as not fetched yet. `*` does not match a leading dot.
-    pub(crate) fn matching(&self, pattern: &str) -> &[File] {
+    pub(crate) fn matching(&self, pattern: &str) -> &[FetchedFile] {
         if let Some(files) = self.matches.get(pattern) {
             return files;
         }
@@ -71,7 +71,7 @@ impl Files {
     }
 
     /// Lets [`get`](Self::get) find a file that the host does not have.
-    pub(crate) fn assume(&mut self, file: File) {
+    pub(crate) fn assume(&mut self, file: FetchedFile) {
         self.assumed.insert(file.path.clone());
         self.insert(Self::literal(&file.path), vec![file]);
     }
@@ -80,19 +80,19 @@ impl Files {
         self.assumed.contains(path)
     }
 
-    pub(crate) fn insert(&mut self, pattern: String, mut files: Vec<File>) {
+    pub(crate) fn insert(&mut self, pattern: String, mut files: Vec<FetchedFile>) {
         files.sort_by(|one, other| one.path.cmp(&other.path));
         self.matches.insert(pattern, files);
     }
 }
 
-impl fmt::Debug for Files {
+impl fmt::Debug for FetchedFiles {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.matches.values().flatten()).finish()
     }
 }
 
-impl fmt::Debug for File {
+impl fmt::Debug for FetchedFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.path)
     }

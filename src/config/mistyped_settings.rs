@@ -4,23 +4,23 @@ use crate::base::amount::Size;
 use crate::base::spelling::nearest;
 use crate::base::version::Version;
 use crate::config::flag_types;
-use crate::config::removed_flags::{Removed, real_spelling};
-use crate::config::setting_name::Key;
+use crate::config::removed_flags::{UnsupportedSetting, real_spelling};
+use crate::config::setting_name::SettingName;
 
 /// A problem with a setting's name or value, and its remedy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Mistake {
+pub(crate) struct SettingMistake {
     pub problem: String,
     pub remedy: String,
 }
 
-impl Mistake {
+impl SettingMistake {
     /// Reports a variable that etcd does not know, and so ignores. A name without `ETCD_` is reported only if it spells
     /// a flag, because it may be meant for Go or a wrapper.
-    pub(crate) fn in_name(key: &Key) -> Option<Self> {
+    pub(crate) fn in_name(key: &SettingName) -> Option<Self> {
         let spelt = key.as_str().to_lowercase().replace('_', "-");
         let spelt = spelt.trim_start_matches('-').trim_start_matches("etcd-");
-        let spells_flag = spelt.contains('-') && Key::from_flag(spelt).is_known();
+        let spells_flag = spelt.contains('-') && SettingName::from_flag(spelt).is_known();
         if is_setting(key) || (key.flag().is_none() && !spells_flag) {
             return None;
         }
@@ -31,7 +31,7 @@ impl Mistake {
             Some(meant) => {
                 format!(
                     "did you mean `{}`?",
-                    Key::from_flag(&real_spelling(&spelt.replace(plain, meant)))
+                    SettingName::from_flag(&real_spelling(&spelt.replace(plain, meant)))
                 )
             }
             None => "delete it, unless a wrapper or a later etcd reads it".to_owned(),
@@ -40,10 +40,15 @@ impl Mistake {
     }
 
     /// Reports a value on which etcd exits, without quoting it. A setting that `version` lacks is not checked.
-    pub(crate) fn in_value(key: &Key, value: &str, version: Option<Version>) -> Option<Self> {
+    pub(crate) fn in_value(
+        key: &SettingName,
+        value: &str,
+        version: Option<Version>,
+    ) -> Option<Self> {
         let is_ignored = value.is_empty()
             || !is_setting(key)
-            || version.is_some_and(|version| Removed::find(key, value, version).is_some());
+            || version
+                .is_some_and(|version| UnsupportedSetting::find(key, value, version).is_some());
         let expected =
             flag_types::expected(&key.flag()?, value, version).filter(|_| !is_ignored)?;
 
@@ -56,8 +61,9 @@ impl Mistake {
 }
 
 /// Whether some release has this setting with exactly this spelling, including the `experimental-` prefix.
-fn is_setting(key: &Key) -> bool {
-    key.is_known() && key.flag().is_some_and(|flag| Key::from_flag(&real_spelling(&flag)) == *key)
+fn is_setting(key: &SettingName) -> bool {
+    key.is_known()
+        && key.flag().is_some_and(|flag| SettingName::from_flag(&real_spelling(&flag)) == *key)
 }
 
 #[cfg(test)]
@@ -66,8 +72,9 @@ mod tests {
 
     #[test]
     fn a_wrong_name_gets_the_nearest_one() {
-        let remedy =
-            |name| Mistake::in_name(&Key::from_variable(name)).map(|mistake| mistake.remedy);
+        let remedy = |name| {
+            SettingMistake::in_name(&SettingName::from_variable(name)).map(|mistake| mistake.remedy)
+        };
         for name in [
             "ETCD_SNAPSHOT_CUONT",
             "ETCD_EXPERIMENTAL_SNAPSHOT_COUNT",
@@ -107,7 +114,9 @@ mod tests {
             ("auto-compaction-retention", "1", "1d"),
             ("listen-metrics-urls", "http://[::1]:1", "0.0.0.0:2381"),
         ] {
-            let is_wrong = |value| Mistake::in_value(&Key::from_flag(flag), value, None).is_some();
+            let is_wrong = |value| {
+                SettingMistake::in_value(&SettingName::from_flag(flag), value, None).is_some()
+            };
             assert_eq!([right, "", wrong].map(is_wrong), [false, false, true], "{flag}");
         }
     }

@@ -8,27 +8,27 @@ mod probes;
 
 use crate::base::url::Urls;
 use crate::config::disk_overlay::DiskOverlay;
-use crate::config::pod::container::Container;
+use crate::config::pod::container::PodContainer;
 use crate::config::text::yaml::YamlDocument;
-use crate::config::{Files, Mount, NotUnderstood, Stored, program_names};
+use crate::config::{BindMount, FetchedFiles, HostConfigError, StoredSettings, program_names};
 
 /// A static pod with a container that runs etcd.
 #[derive(Clone, Debug)]
-pub(crate) struct Pod {
+pub(crate) struct EtcdPod {
     /// The volumes of the container. Paths in the settings are paths inside the container.
-    pub mounts: Vec<Mount>,
+    pub mounts: Vec<BindMount>,
     /// The URLs of the kubelet's health probes.
     pub probes: Urls,
-    pub stored: Result<Stored, NotUnderstood>,
+    pub stored: Result<StoredSettings, HostConfigError>,
 }
 
-impl Pod {
+impl EtcdPod {
     /// Reads a manifest that is, or will be, at `path`. Returns `None` if the pod does not appear to run etcd.
-    pub(crate) fn read(path: &str, text: &str, files: &Files) -> Option<Self> {
+    pub(crate) fn read(path: &str, text: &str, files: &FetchedFiles) -> Option<Self> {
         let document = match YamlDocument::read(text) {
             Ok(document) => document,
             Err(error) => {
-                let stored = Err(NotUnderstood::new(path, error.why()));
+                let stored = Err(HostConfigError::new(path, error.why()));
                 return looks_like_etcd(text).then_some(Self {
                     mounts: Vec::new(),
                     probes: Urls::default(),
@@ -37,7 +37,7 @@ impl Pod {
             }
         };
 
-        let (mounts, container) = Container::find(path, &document, &DiskOverlay::new(files))?;
+        let (mounts, container) = PodContainer::find(path, &document, &DiskOverlay::new(files))?;
         Some(Self {
             mounts,
             probes: probes::urls(text),

@@ -1,10 +1,10 @@
 //! Distinguishes etcd from other programs by their names.
 
 use crate::config::disk_overlay::file_name;
-use crate::config::{Engine, File};
+use crate::config::{ContainerEngine, FetchedFile};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Program {
+pub(super) enum ProgramKind {
     Etcd,
     /// A program that talks to etcd or reads its files.
     Tool,
@@ -16,7 +16,7 @@ pub(super) enum Program {
     Other,
 }
 
-impl Program {
+impl ProgramKind {
     pub(super) fn named(path: &str) -> Self {
         match file_name(path) {
             "etcdctl" | "etcdutl" | "etcdplan" => Self::Tool,
@@ -37,11 +37,15 @@ pub(super) fn is_proxy(argument: &str) -> bool {
 
 /// Returns the container engine that a program runs, if any. The name is not enough, because podman's compatibility
 /// package installs a script called `docker`.
-pub(super) fn engine(path: &str, file: Option<&File>) -> Option<Engine> {
+pub(super) fn engine(path: &str, file: Option<&FetchedFile>) -> Option<ContainerEngine> {
     let named = file_name(path).parse().ok()?;
     let Some(file) = file else { return Some(named) };
     let mut words = script(file).into_iter().flat_map(rough_words).chain([file.real_path.as_str()]);
-    Some(if words.any(|word| file_name(word) == "podman") { Engine::Podman } else { named })
+    Some(if words.any(|word| file_name(word) == "podman") {
+        ContainerEngine::Podman
+    } else {
+        named
+    })
 }
 
 /// Returns an image's name without its registry, namespace, tag or digest.
@@ -59,21 +63,25 @@ pub(super) fn is_etcd_image(image: &str) -> bool {
 }
 
 /// Returns the text of a file if it is a script, which begins with `#!`.
-pub(super) fn script(file: &File) -> Option<&str> {
+pub(super) fn script(file: &FetchedFile) -> Option<&str> {
     file.text.as_deref().filter(|text| text.starts_with("#!"))
 }
 
 pub(super) fn verify_is_etcd(
     path: &str,
-    file: Option<&File>,
+    file: Option<&FetchedFile>,
     arguments: &[String],
 ) -> Result<(), String> {
     let name = file_name(path);
-    let why = match (Program::named(path), arguments.first()) {
+    let why = match (ProgramKind::named(path), arguments.first()) {
         _ if file.and_then(script).is_some() => format!("`{path}` is a wrapper script"),
-        (Program::Etcd, Some(mode)) if is_proxy(mode) => format!("`etcd {mode}` is not a member"),
-        (Program::Etcd, _) => return Ok(()),
-        (Program::ContainerRuntime, _) => format!("`ExecStart=` runs a container with `{name}`"),
+        (ProgramKind::Etcd, Some(mode)) if is_proxy(mode) => {
+            format!("`etcd {mode}` is not a member")
+        }
+        (ProgramKind::Etcd, _) => return Ok(()),
+        (ProgramKind::ContainerRuntime, _) => {
+            format!("`ExecStart=` runs a container with `{name}`")
+        }
         _ => format!("`ExecStart=` runs `{name}`, not etcd"),
     };
     Err(why)

@@ -5,7 +5,7 @@ use proptest::test_runner::RngSeed;
 
 use crate::config::fixture::{Host, key, writes};
 use crate::config::systemd::generated_units::Generator;
-use crate::config::{Files, Pod};
+use crate::config::{EtcdPod, FetchedFiles};
 
 const KUBEADM: &str = include_str!("pod/kubeadm.yaml");
 
@@ -79,10 +79,10 @@ proptest! {
             }
         }
         let manifest = KUBEADM.replace("--name=m1", &text);
-        if let Some(Ok(stored)) = Pod::read("/m", &manifest, &Files::default()).map(|pod| pod.stored) {
-            let edits = Pod::edit("/m", &manifest, &Files::default(), &writes(&stored, &[write]));
+        if let Some(Ok(stored)) = EtcdPod::read("/m", &manifest, &FetchedFiles::default()).map(|pod| pod.stored) {
+            let edits = EtcdPod::edit("/m", &manifest, &FetchedFiles::default(), &writes(&stored, &[write]));
             for edit in edits.unwrap_or_default() {
-                let stored = Pod::read("/m", &edit.text, &Files::default()).unwrap().stored.unwrap();
+                let stored = EtcdPod::read("/m", &edit.text, &FetchedFiles::default()).unwrap().stored.unwrap();
                 prop_assert_eq!(stored.get(&key("name")), expected);
             }
         }
@@ -108,8 +108,8 @@ proptest! {
             }
         }
 
-        let stored = Pod::read("/m", KUBEADM, &Files::default()).unwrap().stored.unwrap();
-        let edits = Pod::edit("/m", KUBEADM, &Files::default(), &writes(&stored, &[&write])).unwrap();
+        let stored = EtcdPod::read("/m", KUBEADM, &FetchedFiles::default()).unwrap().stored.unwrap();
+        let edits = EtcdPod::edit("/m", KUBEADM, &FetchedFiles::default(), &writes(&stored, &[&write])).unwrap();
         let changed = edits[0].text.lines().zip(KUBEADM.lines()).filter(|(new, old)| new != old);
         prop_assert_eq!(changed.map(|(_, old)| old).collect::<Vec<_>>(), ["    - --name=m1"]);
     }

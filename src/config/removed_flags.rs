@@ -5,7 +5,7 @@
 
 use crate::base::finding::Finding;
 use crate::base::version::Version;
-use crate::config::Key;
+use crate::config::SettingName;
 
 /// Flags without a successor, by the minor version of etcd 3 that removed them.
 const DROPPED: [(u16, &str); 3] = [
@@ -95,8 +95,8 @@ const VALUES: [(u16, &str, &str); 2] =
 
 /// A setting that a version of etcd does not have.
 #[derive(Clone, Debug)]
-pub(crate) struct Removed {
-    key: Key,
+pub(crate) struct UnsupportedSetting {
+    key: SettingName,
     /// The version that lacks the setting.
     version: Version,
     /// The first releases that have the setting, if it is newer than `version`.
@@ -109,9 +109,9 @@ pub(crate) struct Removed {
     successors: Vec<String>,
 }
 
-impl Removed {
+impl UnsupportedSetting {
     /// Checks whether `version` lacks a setting or its value. Returns `None` if, as far as is known, it has both.
-    pub(crate) fn find(key: &Key, value: &str, version: Version) -> Option<Self> {
+    pub(crate) fn find(key: &SettingName, value: &str, version: Version) -> Option<Self> {
         let flag = &*key.flag()?;
         let since = |minor| Self {
             key: key.clone(),
@@ -142,9 +142,9 @@ impl Removed {
         } else if let Some(plain) = flag.strip_prefix("experimental-") {
             let successor = match FEATURE_GATES.iter().find(|(old, _)| *old == plain) {
                 Some((_, gate)) => {
-                    format!("ETCD_FEATURE_GATES: \"{gate}={}\"", Key::is_true(value))
+                    format!("ETCD_FEATURE_GATES: \"{gate}={}\"", SettingName::is_true(value))
                 }
-                None => format!("{}: \"{value}\"", Key::from_flag(plain)),
+                None => format!("{}: \"{value}\"", SettingName::from_flag(plain)),
             };
             Self { successors: vec![successor], ..since(7) }
         } else {
@@ -241,7 +241,7 @@ fn experimental_forms(flag: &str, value: &str, version: Version) -> Vec<String> 
     let lines = forms.into_iter().filter_map(|(plain, value)| {
         let flag = format!("experimental-{plain}");
         let exists = added_after(&flag, version).is_none();
-        exists.then(|| format!("{}: \"{value}\"", Key::from_flag(&flag)))
+        exists.then(|| format!("{}: \"{value}\"", SettingName::from_flag(&flag)))
     });
     lines.collect()
 }

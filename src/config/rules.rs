@@ -15,17 +15,17 @@ mod unsupported;
 use std::collections::BTreeSet;
 
 use crate::base::version::Version;
-use crate::config::{Key, Mistake, Removed, Values};
+use crate::config::{SettingMistake, SettingName, SettingValues, UnsupportedSetting};
 
-pub(crate) use compaction::Retention;
+pub(crate) use compaction::CompactionRetention;
 pub(crate) use tls::KeyAlgorithm;
 
 /// One member's settings, with the facts that decide how etcd reads them. `None` means unknown.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MemberSettings {
-    pub values: Values,
+    pub values: SettingValues,
     /// The settings that the topology file asks for.
-    pub requested: BTreeSet<Key>,
+    pub requested: BTreeSet<SettingName>,
     /// The version of etcd that reads the values.
     pub version: Option<Version>,
     /// The version that the member runs now.
@@ -40,7 +40,7 @@ pub(crate) struct MemberSettings {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SettingProblem {
     pub effect: SettingEffect,
-    pub mistake: Mistake,
+    pub mistake: SettingMistake,
     /// An absent setting whose default was assumed, and that could resolve the problem.
     pub assumed: Option<&'static str>,
 }
@@ -77,14 +77,15 @@ impl MemberSettings {
 
     /// Whether etcd reads the values from a configuration file, which has its own keys and defaults.
     pub(crate) fn uses_config_file(&self) -> bool {
-        self.values.contains_key(&Key::CONFIG_FILE)
+        self.values.contains_key(&SettingName::CONFIG_FILE)
     }
 
     /// Returns the value that etcd uses, or `None` if the setting is absent, empty, or unsupported by its version.
     fn get(&self, name: &str) -> Option<&str> {
         let (key, value) = self.values.get_key_value(name)?;
-        let is_lacking =
-            self.version.is_some_and(|version| Removed::find(key, value, version).is_some());
+        let is_lacking = self
+            .version
+            .is_some_and(|version| UnsupportedSetting::find(key, value, version).is_some());
         if value.is_empty() || is_lacking || unsupported::first_release(self, key).is_some() {
             return None;
         }
@@ -92,11 +93,11 @@ impl MemberSettings {
     }
 
     fn is_on(&self, name: &str) -> bool {
-        self.get(name).is_some_and(Key::is_true)
+        self.get(name).is_some_and(SettingName::is_true)
     }
 
     fn number(&self, name: &str) -> Option<u64> {
-        Key::number(self.get(name)?)
+        SettingName::number(self.get(name)?)
     }
 
     fn list(&self, name: &str) -> Vec<&str> {
@@ -117,7 +118,7 @@ impl SettingProblem {
     }
 
     fn new(effect: SettingEffect, problem: impl Into<String>, remedy: impl Into<String>) -> Self {
-        let mistake = Mistake { problem: problem.into(), remedy: remedy.into() };
+        let mistake = SettingMistake { problem: problem.into(), remedy: remedy.into() };
         Self { effect, mistake, assumed: None }
     }
 

@@ -18,9 +18,10 @@ const WITHOUT_FLAG: [&str; 4] =
 #[derive(
     Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
-pub(crate) struct Key(Cow<'static, str>);
+#[schemars(rename = "Key")]
+pub(crate) struct SettingName(Cow<'static, str>);
 
-impl Key {
+impl SettingName {
     pub(crate) const CONFIG_FILE: Self = Self::named("ETCD_CONFIG_FILE");
     pub(crate) const DATA_DIR: Self = Self::named("ETCD_DATA_DIR");
     pub(crate) const WAL_DIR: Self = Self::named("ETCD_WAL_DIR");
@@ -117,13 +118,13 @@ fn peers(list: &str) -> Option<BTreeSet<(&str, Url)>> {
     peers.map(|peer| peer.map(|(name, url)| (name, Url::observed(url.trim())))).collect()
 }
 
-impl Borrow<str> for Key {
+impl Borrow<str> for SettingName {
     fn borrow(&self) -> &str {
         &self.0
     }
 }
 
-impl fmt::Display for Key {
+impl fmt::Display for SettingName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::config::compose::env_file;
 use crate::config::config_file::keys;
 use crate::config::text::quoting::{Quote, Quoting};
@@ -11,17 +11,19 @@ use crate::config::text::yaml;
 
 /// Where a setting is written.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct Place {
+#[schemars(rename = "Place")]
+pub(crate) struct SettingLocation {
     /// The file on the host, which may not exist yet.
     pub file: String,
     /// The form that the setting has in that file.
-    pub syntax: Syntax,
+    pub syntax: SettingSyntax,
 }
 
 /// The form of a setting in its file.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum Syntax {
+#[schemars(rename = "Syntax")]
+pub(crate) enum SettingSyntax {
     /// `ETCD_NAME=m1` in a file that `EnvironmentFile=` names.
     EnvironmentFile,
     /// `Environment=ETCD_NAME=m1` in a unit or a drop-in.
@@ -83,15 +85,15 @@ pub(crate) enum Syntax {
     Engine,
 }
 
-impl Place {
-    pub(super) fn new(file: &str, syntax: Syntax) -> Self {
+impl SettingLocation {
+    pub(super) fn new(file: &str, syntax: SettingSyntax) -> Self {
         Self { file: file.to_owned(), syntax }
     }
 }
 
-impl Syntax {
+impl SettingSyntax {
     /// Formats a setting on one line, as a person would write it in this syntax.
-    pub(crate) fn line(&self, key: &Key, value: &str) -> String {
+    pub(crate) fn line(&self, key: &SettingName, value: &str) -> String {
         let in_unit = |text: &str| {
             Quoting::UnitWord.word(Quote::None, &Quoting::Specifiers.word(Quote::None, text))
         };
@@ -115,17 +117,21 @@ impl Syntax {
             Self::Image => value.to_owned(),
             Self::QuadletImage => format!("Image={value}"),
             Self::ImageTag { name, prefix, syntax } => match value.strip_prefix(prefix) {
-                Some(tag) => syntax.line(&Key::from_variable(name), tag),
+                Some(tag) => syntax.line(&SettingName::from_variable(name), tag),
                 None => value.to_owned(),
             },
-            Self::Variable { name, syntax } => syntax.line(&Key::from_variable(name), value),
+            Self::Variable { name, syntax } => {
+                syntax.line(&SettingName::from_variable(name), value)
+            }
             Self::FlagInVariable { name, syntax } => {
                 let flags = format!("... {flag}={}", Quoting::SplitWord.word(Quote::None, value));
-                syntax.line(&Key::from_variable(name), &flags)
+                syntax.line(&SettingName::from_variable(name), &flags)
             }
             Self::ConfigFile => keys::line(key, value),
-            Self::Manifest if *key == Key::IMAGE => format!("image: {}", yaml::string(value)),
-            Self::Manifest if *key == Key::STARTUP_FAILURES => {
+            Self::Manifest if *key == SettingName::IMAGE => {
+                format!("image: {}", yaml::string(value))
+            }
+            Self::Manifest if *key == SettingName::STARTUP_FAILURES => {
                 format!("startupProbe: {{ failureThreshold: {value} }}")
             }
             Self::Manifest if key.flag().is_some() => {

@@ -5,8 +5,8 @@ use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::config::{Key, Removed, Values};
-use crate::evidence::hosts::{HostFacts, Sites};
+use crate::config::{SettingName, SettingValues, UnsupportedSetting};
+use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::plan::host_settings::urls;
 
 /// The settings that clients notice, each with etcd's default.
@@ -30,7 +30,7 @@ const CLIENT_FACING: [(&str, &str); 13] = [
 struct ServingMember<'a> {
     member: &'a LiveMember,
     facts: &'a HostFacts,
-    settings: &'a Values,
+    settings: &'a SettingValues,
 }
 
 /// Compares the healthy members' client-facing settings, and checks their listeners against their certificates.
@@ -38,7 +38,7 @@ struct ServingMember<'a> {
 /// `is_compared` selects the settings to skip, because `differing_settings.rs` has compared them without the hosts.
 pub(crate) fn client_setting_notes(
     live: &Observation,
-    hosts: &Sites,
+    hosts: &MemberSites,
     is_compared: impl Fn(&str) -> bool,
 ) -> Vec<Finding> {
     let mut members = Vec::new();
@@ -53,14 +53,14 @@ pub(crate) fn client_setting_notes(
 
     let mut notes = Vec::new();
     for (name, default) in CLIENT_FACING.into_iter().filter(|(name, _)| !is_compared(name)) {
-        notes.extend(compare(&Key::named(name), default, &members));
+        notes.extend(compare(&SettingName::named(name), default, &members));
     }
     notes.extend(members.iter().filter_map(ServingMember::check_listeners));
     notes
 }
 
 /// Warns if the effective value of a setting differs between members.
-fn compare(key: &Key, default: &str, members: &[ServingMember<'_>]) -> Option<Finding> {
+fn compare(key: &SettingName, default: &str, members: &[ServingMember<'_>]) -> Option<Finding> {
     let mut values = Vec::<(String, String)>::new();
     for serving in members {
         let own = serving.effective(key).unwrap_or(default);
@@ -76,10 +76,12 @@ fn compare(key: &Key, default: &str, members: &[ServingMember<'_>]) -> Option<Fi
 
 impl ServingMember<'_> {
     /// Returns a setting's value, unless it is unset or this version ignores it.
-    fn effective(&self, key: &Key) -> Option<&str> {
+    fn effective(&self, key: &SettingName) -> Option<&str> {
         let value = self.settings.get(key).filter(|value| !value.is_empty())?;
-        let is_ignored =
-            self.member.version.is_some_and(|it| Removed::find(key, value, it).is_some());
+        let is_ignored = self
+            .member
+            .version
+            .is_some_and(|it| UnsupportedSetting::find(key, value, it).is_some());
         (!is_ignored).then_some(value)
     }
 
@@ -90,7 +92,9 @@ impl ServingMember<'_> {
         let certificate = facts.certificate_at(&path)?;
 
         let mut problems = Vec::new();
-        for url in urls(settings, &Key::LISTEN_CLIENT_URLS).iter().filter(|url| !url.is_socket()) {
+        for url in
+            urls(settings, &SettingName::LISTEN_CLIENT_URLS).iter().filter(|url| !url.is_socket())
+        {
             // The advertised URLs have their own check, and clients may reach any other listener by an advertised name.
             let may_be_advertised = member.client_urls.contains(url)
                 || url.is_wildcard()

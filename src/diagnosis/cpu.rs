@@ -6,12 +6,12 @@
 
 use std::time::Duration;
 
-use super::{Affected, finding, listed, log_hint};
+use super::{FlaggedMembers, finding, listed, log_hint};
 use crate::base::amount::{Size, age, latency};
 use crate::base::finding::Finding;
-use crate::base::help::{Hint, Subject};
+use crate::base::help::{Hint, InspectionSubject};
 use crate::evidence::examination::{Examination, ExaminedMember};
-use crate::evidence::speed::{Process, Speed};
+use crate::evidence::speed::{ProcessMetrics, SpeedMetrics};
 
 /// The delay that counts as a pause: half of the period in which Linux enforces a CPU limit.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -45,7 +45,7 @@ const LATE_HEARTBEATS: u64 = 10;
 
 fn cpu_hint() -> Hint {
     Hint::new("on that host, look for a CPU limit, steal time and swapping")
-        .inspect(Subject::CpuLimits)
+        .inspect(InspectionSubject::CpuLimits)
 }
 
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
@@ -76,9 +76,10 @@ fn slow_requests(member: &ExaminedMember) -> Option<String> {
 }
 
 fn expensive_requests(seen: &Examination) -> Option<Finding> {
-    let Affected { members, names, evidence } = Affected::find(seen.processes(), |member, _| {
-        slow_requests(member).filter(|_| is_saturated(seen, member))
-    })?;
+    let FlaggedMembers { members, names, evidence } =
+        FlaggedMembers::find(seen.processes(), |member, _| {
+            slow_requests(member).filter(|_| is_saturated(seen, member))
+        })?;
 
     let message = format!("expensive requests use all the CPU that etcd gets on {names}");
     let finding = Finding::problem("W0714", message).details(evidence);
@@ -88,7 +89,7 @@ fn expensive_requests(seen: &Examination) -> Option<Finding> {
 }
 
 /// Returns the members, with their processes, whose own load does not explain late answers.
-fn unsaturated(seen: &Examination) -> impl Iterator<Item = (&ExaminedMember, &Process)> {
+fn unsaturated(seen: &Examination) -> impl Iterator<Item = (&ExaminedMember, &ProcessMetrics)> {
     seen.processes().filter(|(it, own)| !uses_all_cores(own) && !is_saturated(seen, it))
 }
 
@@ -103,12 +104,12 @@ pub(super) fn is_stalled(seen: &Examination, member: &ExaminedMember) -> bool {
 
     // Other members get no more leeway than this one, or a member that is always slow would pass as prompt.
     let leeway = process.pings.shortest().unwrap_or_default() + PAUSE;
-    let is_prompt = |other: &Process| {
+    let is_prompt = |other: &ProcessMetrics| {
         let late = other.pings.count_from(other.pings.shortest().unwrap_or_default() + leeway);
         other.pings.count() >= WITNESS_PINGS && !is_uneven(other) && late * 5 <= late_pings(process)
     };
     // If late heartbeats confirm the leader's pauses, trust similar pauses on the followers.
-    let has_proven_pauses = |(other, speed): (&ExaminedMember, &Speed)| {
+    let has_proven_pauses = |(other, speed): (&ExaminedMember, &SpeedMetrics)| {
         speed.late_heartbeats.in_window() > 0 && other.process.as_ref().is_some_and(is_uneven)
     };
 
@@ -118,7 +119,7 @@ pub(super) fn is_stalled(seen: &Examination, member: &ExaminedMember) -> bool {
 }
 
 /// Whether both the network and this machine are too fast to explain a process's late pings.
-fn is_network_path_reliable(seen: &Examination, process: &Process) -> bool {
+fn is_network_path_reliable(seen: &Examination, process: &ProcessMetrics) -> bool {
     let own = &seen.own_delays;
     process.pings.shortest().is_some_and(|way| way < LOW_ROUND_TRIP)
         && own.count() >= WITNESS_PINGS
@@ -127,7 +128,7 @@ fn is_network_path_reliable(seen: &Examination, process: &Process) -> bool {
 
 /// Whether a problem with the CPU is reported for this member.
 pub(super) fn lacks_cpu(seen: &Examination, member: &ExaminedMember) -> bool {
-    let is_busy = |process: &Process| uses_all_cores(process) || has_costly_logins(process);
+    let is_busy = |process: &ProcessMetrics| uses_all_cores(process) || has_costly_logins(process);
     is_stalled(seen, member) || is_saturated(seen, member) || member.process.iter().any(is_busy)
 }
 
@@ -143,7 +144,7 @@ pub(super) fn work(member: &ExaminedMember) -> Option<String> {
     Some(format!("{member} uses {} % of a core{}", process.cpu_percent?, load.unwrap_or_default()))
 }
 
-fn client_load(process: &Process) -> Option<String> {
+fn client_load(process: &ProcessMetrics) -> Option<String> {
     let load = process.per_second;
     let counts = [
         (load.logins, "logins"),
@@ -160,7 +161,7 @@ fn client_load(process: &Process) -> Option<String> {
     (!parts.is_empty()).then(|| listed(parts))
 }
 
-fn has_waited_for_disk(speed: &Speed) -> bool {
+fn has_waited_for_disk(speed: &SpeedMetrics) -> bool {
     [&speed.wal_fsync, &speed.backend_commit]
         .iter()
         .any(|times| times.in_window.count_from(PAUSE) > 0)
@@ -168,23 +169,23 @@ fn has_waited_for_disk(speed: &Speed) -> bool {
 
 /// Returns the time from which a ping counts as late. It grows with the fastest ping, because a longer network path
 /// varies more.
-fn late_from(process: &Process) -> Duration {
+fn late_from(process: &ProcessMetrics) -> Duration {
     process.pings.shortest().unwrap_or_default() * 2 + PAUSE
 }
 
-fn late_pings(process: &Process) -> u64 {
+fn late_pings(process: &ProcessMetrics) -> u64 {
     process.pings.count_from(late_from(process))
 }
 
 /// Whether at least four pings and a fifth of all were late, or at least two were very late.
-fn is_uneven(process: &Process) -> bool {
+fn is_uneven(process: &ProcessMetrics) -> bool {
     let (late, pings) = (late_pings(process), &process.pings);
     (late >= 4 && late * 5 >= pings.count())
         || pings.count_from(LONG_PAUSE.max(late_from(process) * 3)) >= 2
 }
 
 /// Describes how many pings a member answered late.
-fn pauses(member: &ExaminedMember, process: &Process) -> Option<String> {
+fn pauses(member: &ExaminedMember, process: &ProcessMetrics) -> Option<String> {
     let (late, pings) = (late_pings(process), &process.pings);
     let role = if member.leader { ", the leader," } else { "" };
     Some(format!(
@@ -195,8 +196,8 @@ fn pauses(member: &ExaminedMember, process: &Process) -> Option<String> {
 }
 
 fn stalls(seen: &Examination) -> Option<Finding> {
-    let Affected { members, names, evidence } =
-        Affected::find(unsaturated(seen), |member, process| {
+    let FlaggedMembers { members, names, evidence } =
+        FlaggedMembers::find(unsaturated(seen), |member, process| {
             pauses(member, process).filter(|_| is_stalled(seen, member))
         })?;
     let heartbeats = members.iter().filter_map(|member| {
@@ -224,17 +225,18 @@ fn stalls(seen: &Examination) -> Option<Finding> {
 
 fn brief_pauses(seen: &Examination) -> Option<Finding> {
     let quickest = seen.processes().filter_map(|(_, process)| process.pings.mean()).min()?;
-    let Affected { names, evidence, .. } = Affected::find(unsaturated(seen), |member, process| {
-        let (pings, mean) = (&process.pings, process.pings.mean()?);
-        let late = pings.count_from(pings.shortest()? * 2 + BRIEF_PAUSE);
-        (late * 4 >= pings.count().max(WITNESS_PINGS) && mean > quickest * 5).then(|| {
-            format!(
-                "a simple request takes {} on {member}, and {} on the quickest member",
-                latency(mean),
-                latency(quickest)
-            )
-        })
-    })?;
+    let FlaggedMembers { names, evidence, .. } =
+        FlaggedMembers::find(unsaturated(seen), |member, process| {
+            let (pings, mean) = (&process.pings, process.pings.mean()?);
+            let late = pings.count_from(pings.shortest()? * 2 + BRIEF_PAUSE);
+            (late * 4 >= pings.count().max(WITNESS_PINGS) && mean > quickest * 5).then(|| {
+                format!(
+                    "a simple request takes {} on {member}, and {} on the quickest member",
+                    latency(mean),
+                    latency(quickest)
+                )
+            })
+        })?;
 
     let message = format!("etcd often pauses briefly on {names}, as under a CPU limit");
     Some(Finding::warning("W0717", message).details(evidence).help(cpu_hint()))
@@ -242,21 +244,23 @@ fn brief_pauses(seen: &Examination) -> Option<Finding> {
 
 /// Warns about late answers that may come from either the member's CPU or the network.
 fn uneven_answers(seen: &Examination) -> Option<Finding> {
-    let Affected { names, evidence, .. } = Affected::find(unsaturated(seen), |member, process| {
-        pauses(member, process).filter(|_| is_uneven(process))
-    })?;
+    let FlaggedMembers { names, evidence, .. } =
+        FlaggedMembers::find(unsaturated(seen), |member, process| {
+            pauses(member, process).filter(|_| is_uneven(process))
+        })?;
     let message =
         format!("answers of {names} are often late: the cause is a CPU, or the network from here");
     Some(Finding::warning("W0717", message).details(evidence).help(cpu_hint()))
 }
 
 fn late_heartbeats(seen: &Examination) -> Option<Finding> {
-    let Affected { members, names, evidence } = Affected::find(seen.speeds(), |member, speed| {
-        let (late, uptime) = (speed.late_heartbeats.since_start, speed.uptime_seconds?);
-        let is_explained = is_stalled(seen, member) || has_waited_for_disk(speed);
-        (late >= LATE_HEARTBEATS.max(uptime / 600) && !is_explained)
-            .then(|| format!("{member}: {late} in {}", age(uptime)))
-    })?;
+    let FlaggedMembers { members, names, evidence } =
+        FlaggedMembers::find(seen.speeds(), |member, speed| {
+            let (late, uptime) = (speed.late_heartbeats.since_start, speed.uptime_seconds?);
+            let is_explained = is_stalled(seen, member) || has_waited_for_disk(speed);
+            (late >= LATE_HEARTBEATS.max(uptime / 600) && !is_explained)
+                .then(|| format!("{member}: {late} in {}", age(uptime)))
+        })?;
 
     let mut speeds = members.iter().filter_map(|member| member.speed.as_ref());
     let when = if speeds.any(|speed| speed.late_heartbeats.in_window() > 0) {
@@ -268,14 +272,14 @@ fn late_heartbeats(seen: &Examination) -> Option<Finding> {
     Some(Finding::warning("W0717", message).details(evidence).help(cpu_hint()))
 }
 
-fn uses_all_cores(process: &Process) -> bool {
+fn uses_all_cores(process: &ProcessMetrics) -> bool {
     process.cores.is_some_and(|cores| process.cpu_percent >= Some(cores.saturating_mul(BUSY)))
 }
 
 fn high_use(seen: &Examination) -> Option<Finding> {
     let is_urgent = seen.processes().any(|(_, process)| uses_all_cores(process));
-    let Affected { members, names, evidence } =
-        Affected::find(seen.processes(), |member, process| {
+    let FlaggedMembers { members, names, evidence } =
+        FlaggedMembers::find(seen.processes(), |member, process| {
             let is_busy = process.cpu_percent >= Some(BUSY) && !is_stalled(seen, member);
             let is_high = if is_urgent { uses_all_cores(process) } else { is_busy };
             let is_explained = has_costly_logins(process) || is_saturated(seen, member);
@@ -299,7 +303,7 @@ fn high_use(seen: &Examination) -> Option<Finding> {
 }
 
 /// Whether logins account for a significant part of the process's CPU use.
-fn has_costly_logins(process: &Process) -> bool {
+fn has_costly_logins(process: &ProcessMetrics) -> bool {
     let cost = process.per_second.logins.saturating_mul(LOGIN_COST);
     // A process with a CPU limit may never reach `LOGIN_LIMIT`.
     let limit = if is_uneven(process) { LOGIN_COST } else { LOGIN_LIMIT };
@@ -308,9 +312,10 @@ fn has_costly_logins(process: &Process) -> bool {
 
 fn logins(seen: &Examination) -> Option<Finding> {
     let is_urgent = seen.processes().any(|(_, process)| has_costly_logins(process));
-    let Affected { names, evidence, .. } = Affected::find(seen.processes(), |member, process| {
-        work(member).filter(|_| process.per_second.logins > 1 || has_costly_logins(process))
-    })?;
+    let FlaggedMembers { names, evidence, .. } =
+        FlaggedMembers::find(seen.processes(), |member, process| {
+            work(member).filter(|_| process.per_second.logins > 1 || has_costly_logins(process))
+        })?;
 
     let finding = finding(is_urgent, "W0718", format!("frequent logins take CPU time on {names}"))
         .details(evidence)

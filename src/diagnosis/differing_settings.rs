@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{SETTING_SOURCES, listed, retention};
 use crate::base::amount::{Size, age};
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, Hint, Verb};
-use crate::config::Key;
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::config::SettingName;
 use crate::evidence::examination::Examination;
 
 pub(super) const DEFAULT_HEARTBEAT_MILLISECONDS: u64 = 100;
@@ -24,7 +24,7 @@ const OWN_CLOCK_SECONDS: u64 = 24 * 60 * 60;
 
 fn same_values_hint() -> Hint {
     Hint::new("give all members the same values in `host.env`")
-        .run(Verb::Apply.with([Flag::RESTART_ALL]))
+        .run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL]))
 }
 
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
@@ -91,7 +91,7 @@ fn quotas(seen: &Examination) -> Option<Finding> {
 /// Reports an election timeout that is too short for another member's heartbeat interval.
 fn early_elections(seen: &Examination) -> Option<Finding> {
     let timings = seen.members.iter().filter_map(|member| {
-        let number = |name| Key::number(member.settings.shared.get(name)?.as_str());
+        let number = |name| SettingName::number(member.settings.shared.get(name)?.as_str());
         let (interval, timeout) =
             (number("ETCD_HEARTBEAT_INTERVAL")?, number("ETCD_ELECTION_TIMEOUT")?);
         // If a member's own two values conflict, one of them must be overridden by a source that is not visible here.

@@ -3,16 +3,16 @@
 use super::{finding, listed};
 use crate::base::amount::age;
 use crate::base::finding::Finding;
-use crate::base::help::{Hint, Subject};
-use crate::evidence::examination::{ApplyState, Examination};
-use crate::evidence::speed::{Counter, Speed};
+use crate::base::help::{Hint, InspectionSubject};
+use crate::evidence::examination::{Examination, LastApplyStatus};
+use crate::evidence::speed::{Counter, SpeedMetrics};
 
 /// etcd's mixin alerts at this many changes within 15 minutes.
 const CHANGES: u64 = 4;
 
 /// A threshold for the leader changes that a member has seen. Reaching either field is enough.
 #[derive(Clone, Copy)]
-struct Rate {
+struct LeaderChangeThreshold {
     /// The period in which [`CHANGES`] changes must occur, averaged over the member's uptime.
     period_seconds: u64,
     /// The number of changes in the measurement window. On a long-running member, the average hides recent changes.
@@ -20,16 +20,18 @@ struct Rate {
 }
 
 #[derive(Default)]
-struct Changes {
+struct LeaderChangeCounts {
     since_start: u64,
     in_window: u64,
 }
 
-const URGENT: Rate = Rate { period_seconds: 15 * 60, in_window: 2 };
-const NOTABLE: Rate = Rate { period_seconds: CHANGES * 60 * 60, in_window: 1 };
+const URGENT: LeaderChangeThreshold =
+    LeaderChangeThreshold { period_seconds: 15 * 60, in_window: 2 };
+const NOTABLE: LeaderChangeThreshold =
+    LeaderChangeThreshold { period_seconds: CHANGES * 60 * 60, in_window: 1 };
 
 pub(super) fn frequent_elections(seen: &Examination) -> Option<Finding> {
-    let often = |rate: Rate| -> Vec<_> {
+    let often = |rate: LeaderChangeThreshold| -> Vec<_> {
         seen.speeds().filter(|(_, speed)| rate.is_reached(seen, speed)).collect()
     };
     let is_urgent = !often(URGENT).is_empty();
@@ -41,7 +43,7 @@ pub(super) fn frequent_elections(seen: &Examination) -> Option<Finding> {
 
     // A member also counts a change when it finds the same leader again. The others then count none.
     let is_witness =
-        |speed: &Speed| speed.uptime_seconds.map(|uptime| uptime * 2) >= most.uptime_seconds;
+        |speed: &SpeedMetrics| speed.uptime_seconds.map(|uptime| uptime * 2) >= most.uptime_seconds;
     let calm = seen.speeds().filter(|(_, speed)| {
         is_witness(speed) && speed.leader_changes.since_start < most.leader_changes.since_start / 2
     });
@@ -74,7 +76,7 @@ pub(super) fn frequent_elections(seen: &Examination) -> Option<Finding> {
         let count = speed.late_heartbeats.since_start;
         format!("as the leader, {member} has sent {count} heartbeats late: its disk or its CPU has stalled")
     });
-    let Changes { since_start: requested, .. } = transfers(seen);
+    let LeaderChangeCounts { since_start: requested, .. } = transfers(seen);
     let requested = (requested > 0).then(|| {
         format!("changes that a client has asked for, as with `etcdctl move-leader`: {requested}")
     });
@@ -82,7 +84,7 @@ pub(super) fn frequent_elections(seen: &Examination) -> Option<Finding> {
     let finding = finding(is_urgent, "W0712", message)
         .details(counts.chain(leaders).chain(requested).chain(late))
         .detail(format!("limit: {CHANGES} in 15 minutes (etcd's mixin), or 2 in the window; `--window 5m` shows the recent rate"))
-        .help(Hint::new("find in etcd's log which member starts the elections or leader transfers").inspect(Subject::Log { pattern: "election|transfer" }));
+        .help(Hint::new("find in etcd's log which member starts the elections or leader transfers").inspect(InspectionSubject::Log { pattern: "election|transfer" }));
     Some(finding)
 }
 
@@ -97,34 +99,34 @@ fn frequent_transfers(seen: &Examination) -> Option<Finding> {
     URGENT.is_average(count, uptime).then(|| Finding::warning("W0712", message))
 }
 
-fn transfers(seen: &Examination) -> Changes {
+fn transfers(seen: &Examination) -> LeaderChangeCounts {
     let counters = || seen.speeds().map(|(_, speed)| &speed.leader_transfers);
-    Changes {
+    LeaderChangeCounts {
         since_start: counters().map(|counter| counter.since_start).sum(),
         in_window: counters().map(Counter::in_window).sum(),
     }
 }
 
 /// Estimates how many of the leader changes that `witness` has seen were caused by etcdplan.
-fn planned(seen: &Examination, witness: &Speed) -> Changes {
+fn planned(seen: &Examination, witness: &SpeedMetrics) -> LeaderChangeCounts {
     let transfers = transfers(seen);
     match seen.last_apply {
-        None => Changes::default(),
+        None => LeaderChangeCounts::default(),
         // No apply runs, so something else moves the leadership.
-        Some(ApplyState::Finished) if transfers.in_window > 0 => Changes::default(),
+        Some(LastApplyStatus::Finished) if transfers.in_window > 0 => LeaderChangeCounts::default(),
         Some(_) => {
             // A member that has restarted since then no longer counts the transfer that preceded its stop.
-            let is_younger = |speed: &Speed| {
+            let is_younger = |speed: &SpeedMetrics| {
                 speed.uptime_seconds.map(|uptime| uptime + 1) < witness.uptime_seconds
             };
             let forgotten: u64 = seen.speeds().map(|(_, speed)| u64::from(is_younger(speed))).sum();
-            Changes { since_start: transfers.since_start + forgotten, ..transfers }
+            LeaderChangeCounts { since_start: transfers.since_start + forgotten, ..transfers }
         }
     }
 }
 
-impl Rate {
-    fn is_reached(self, seen: &Examination, speed: &Speed) -> bool {
+impl LeaderChangeThreshold {
+    fn is_reached(self, seen: &Examination, speed: &SpeedMetrics) -> bool {
         let (changes, planned) = (&speed.leader_changes, planned(seen, speed));
         let all = changes.since_start.saturating_sub(planned.since_start);
         changes.in_window().saturating_sub(planned.in_window) >= self.in_window

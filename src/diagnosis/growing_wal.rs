@@ -8,11 +8,11 @@ use super::outage::HostEvidence;
 use super::{finding, listed};
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, Hint, Verb};
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::version::Version;
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::evidence::examination::Examination;
-use crate::evidence::hosts::{Site, variables};
+use crate::evidence::hosts::{MemberSite, variables};
 use crate::topology::Topology;
 
 /// The size at which etcd starts a new WAL file (`SegmentSizeBytes` in `wal.go`).
@@ -61,19 +61,20 @@ pub fn large_wal(
     let files = files.then(|| format!("`ETCD_MAX_WALS: \"{KEPT_FILES}\"`"));
     let settings = listed(count.into_iter().chain(files));
     let voters = live.map_or(sites.len(), |live| live.standing().voters);
-    let flags = [Flag::RESTART_ALL].into_iter().chain((voters <= 2).then_some(Flag::AllowOutage));
+    let flags =
+        [HintFlag::RESTART_ALL].into_iter().chain((voters <= 2).then_some(HintFlag::AllowOutage));
 
     finding(all.iter().any(|wal| wal.lacks_room), "W0740", message)
         .details(all.iter().map(|wal| &wal.evidence))
         .detail("etcd keeps every write since its last raft snapshot, and at least `--max-wals` files; never delete one manually")
-        .help(Hint::when("to let etcd delete the old files").say(format!("write {settings} into `host.env`")).run(Verb::Apply.with(flags)))
+        .help(Hint::when("to let etcd delete the old files").say(format!("write {settings} into `host.env`")).run(HintSubcommand::Apply.with(flags)))
         .into()
 }
 
 impl LargeWal {
     /// Measures a host's WAL. Returns `None` unless it is oversized and a different setting would shrink it.
     fn find(
-        site: &Site,
+        site: &MemberSite,
         version: Option<Version>,
         seen: &Examination,
         file: Option<&Topology>,
@@ -96,8 +97,10 @@ impl LargeWal {
         let entry = file.zip(site.entry.as_ref()).and_then(|(file, name)| file.member(name));
         let settings =
             facts.running().cloned().or_else(|| facts.settings()).or(entry.map(variables));
-        let setting = |name| Key::number(settings.as_ref()?.get(&Key::named(name))?);
-        let of_flag = member.and_then(|it| Key::number(it.settings.shared.get(COUNT)?.as_str()));
+        let setting =
+            |name| SettingName::number(settings.as_ref()?.get(&SettingName::named(name))?);
+        let of_flag =
+            member.and_then(|it| SettingName::number(it.settings.shared.get(COUNT)?.as_str()));
         let is_recent = version.or(facts.readiness.version) >= Some(Version::new(3, 6, 0));
         let default = if is_recent { 10_000 } else { 100_000 };
         let count = of_flag.or(setting(COUNT)).filter(|count| *count > 0).unwrap_or(default);

@@ -3,7 +3,7 @@
 use super::SETTING_SOURCES;
 use super::outage::HostEvidence;
 use crate::base::finding::Finding;
-use crate::config::{Key, MemberSettings, SettingEffect, SettingProblem, Values};
+use crate::config::{MemberSettings, SettingEffect, SettingName, SettingProblem, SettingValues};
 use crate::evidence::examination::{Examination, ExaminedMember};
 use crate::plan::invalid_settings::{ProblemsByMember, warning};
 use crate::plan::start_obstacles::current_problems;
@@ -61,9 +61,11 @@ pub(super) fn problems(examination: &Examination, member: &ExaminedMember) -> Ve
         ("ETCD_AUTO_COMPACTION_MODE", tuning.auto_compaction_mode.as_ref()),
         ("ETCD_AUTO_COMPACTION_RETENTION", tuning.auto_compaction_retention.as_ref()),
     ];
-    let values: Values = shared
+    let values: SettingValues = shared
         .chain(compaction)
-        .filter_map(|(name, value)| Some((Key::from_variable(name), value?.as_str().to_owned())))
+        .filter_map(|(name, value)| {
+            Some((SettingName::from_variable(name), value?.as_str().to_owned()))
+        })
         .collect();
     MemberSettings { values, ..MemberSettings::default() }.problems()
 }

@@ -4,11 +4,11 @@
 
 use std::time::Duration;
 
-use super::{Affected, cpu, finding, log_hint, slow_disk, slow_links};
+use super::{FlaggedMembers, cpu, finding, log_hint, slow_disk, slow_links};
 use crate::base::amount::{age, latency};
 use crate::base::finding::{Finding, Severity};
 use crate::evidence::examination::{Examination, ExaminedMember};
-use crate::evidence::speed::{Counter, Reads};
+use crate::evidence::speed::{Counter, ReadLatencies};
 
 /// How long a linearizable read may wait on one LAN. etcd's mixin alerts at this time for any request.
 const READ_LIMIT: Duration = Duration::from_millis(150);
@@ -63,8 +63,13 @@ fn has_cause(seen: &Examination, member: &ExaminedMember) -> bool {
 
 /// Builds the finding for slow requests or reads. A symptom of another problem is only a warning, because it needs no
 /// action of its own and its member may be healthy.
-fn delay(code: &'static str, what: &str, affected: Affected<'_>, is_symptom: bool) -> Finding {
-    let Affected { members, names, evidence } = affected;
+fn delay(
+    code: &'static str,
+    what: &str,
+    affected: FlaggedMembers<'_>,
+    is_symptom: bool,
+) -> Finding {
+    let FlaggedMembers { members, names, evidence } = affected;
     if is_symptom {
         return Finding::warning(code, format!("as a result, {what} on {names}")).details(evidence);
     }
@@ -76,13 +81,16 @@ fn delay(code: &'static str, what: &str, affected: Affected<'_>, is_symptom: boo
 }
 
 fn backlog(seen: &Examination) -> Option<Finding> {
-    let Affected { names, evidence, .. } = Affected::find(seen.speeds(), |member, speed| {
-        let (unapplied, pending) =
-            (speed.unapplied_entries.least(), speed.pending_proposals.least());
-        (unapplied.max(pending) >= BACKLOG).then(|| {
+    let FlaggedMembers { names, evidence, .. } = FlaggedMembers::find(
+        seen.speeds(),
+        |member, speed| {
+            let (unapplied, pending) =
+                (speed.unapplied_entries.least(), speed.pending_proposals.least());
+            (unapplied.max(pending) >= BACKLOG).then(|| {
             format!("{member} had at least {pending} pending proposals and {unapplied} unapplied entries")
         })
-    })?;
+        },
+    )?;
 
     let finding = Finding::problem("W0713", format!("writes pile up on {names}"))
         .details(evidence)
@@ -93,16 +101,17 @@ fn backlog(seen: &Examination) -> Option<Finding> {
 }
 
 fn failed_proposals(seen: &Examination) -> Option<Finding> {
-    let Affected { names, evidence, .. } = Affected::find(seen.speeds(), |member, speed| {
-        let failed = &speed.failed_proposals;
-        failed.keeps_rising().then(|| {
-            format!(
-                "{member}: {} proposals in the window, {} since its start",
-                failed.in_window(),
-                failed.since_start
-            )
-        })
-    })?;
+    let FlaggedMembers { names, evidence, .. } =
+        FlaggedMembers::find(seen.speeds(), |member, speed| {
+            let failed = &speed.failed_proposals;
+            failed.keeps_rising().then(|| {
+                format!(
+                    "{member}: {} proposals in the window, {} since its start",
+                    failed.in_window(),
+                    failed.since_start
+                )
+            })
+        })?;
 
     let most = seen.speeds().map(|(_, speed)| speed.failed_proposals.in_window()).max()?;
     let finding =
@@ -116,7 +125,7 @@ fn failed_proposals(seen: &Examination) -> Option<Finding> {
 fn slow_applies(seen: &Examination, is_symptom: bool) -> Option<Finding> {
     let members = seen.speeds().filter(|(member, _)| has_cause(seen, member) == is_symptom);
     let members = members.filter(|(member, _)| !cpu::is_saturated(seen, member));
-    let affected = Affected::find(members, |member, speed| {
+    let affected = FlaggedMembers::find(members, |member, speed| {
         let (slow, of_clients) = (&speed.slow_applies, slow_applies_of_clients(seen, member)?);
         is_lasting(slow, of_clients).then(|| {
             format!(
@@ -135,7 +144,7 @@ fn slow_applies(seen: &Examination, is_symptom: bool) -> Option<Finding> {
 /// keys every few seconds appears in a short window only once or twice.
 fn occasional_slow_applies(seen: &Examination) -> Option<Finding> {
     let members = seen.speeds().filter(|(member, _)| !has_cause(seen, member));
-    let Affected { names, evidence, .. } = Affected::find(members, |member, speed| {
+    let FlaggedMembers { names, evidence, .. } = FlaggedMembers::find(members, |member, speed| {
         let (slow, uptime) = (&speed.slow_applies, speed.uptime_seconds?);
         let is_often = slow.since_start >= MANY_SLOW_APPLIES.max(uptime / 60);
         (is_often && !is_lasting(slow, slow_applies_of_clients(seen, member)?))
@@ -167,7 +176,7 @@ fn slow_applies_of_clients(seen: &Examination, member: &ExaminedMember) -> Optio
 
 /// Estimates how many of etcdplan's reads the member counted as slow. The member's timing excludes the round trip from
 /// this machine.
-fn own_slow_reads(reads: &Reads) -> u64 {
+fn own_slow_reads(reads: &ReadLatencies) -> u64 {
     let limit = SLOW_APPLY + reads.serializable.shortest().unwrap_or_default() / 4 * 3;
     reads.linearizable.count_from(limit) + reads.serializable.count_from(limit)
 }
@@ -176,7 +185,7 @@ fn slow_reads(seen: &Examination, is_symptom: bool) -> Option<Finding> {
     let severity = if is_symptom { Severity::Warning } else { Severity::Error };
     let slow = seen.members.iter().filter(|member| read_severity(seen, member) == Some(severity));
     let waits = slow.filter_map(|member| Some((member, member.reads.as_ref()?.usual_wait()?)));
-    let affected = Affected::find(waits, |member, wait| {
+    let affected = FlaggedMembers::find(waits, |member, wait| {
         Some(format!(
             "{member}: a median of {}, excluding the round trip from this machine",
             latency(wait)
@@ -191,10 +200,11 @@ fn slow_reads(seen: &Examination, is_symptom: bool) -> Option<Finding> {
 }
 
 fn slow_watchers(seen: &Examination) -> Option<Finding> {
-    let Affected { names, evidence, .. } = Affected::find(seen.speeds(), |member, speed| {
-        let count = speed.slow_watchers.least();
-        (count > 0).then(|| format!("{member}: at least {count} throughout the window"))
-    })?;
+    let FlaggedMembers { names, evidence, .. } =
+        FlaggedMembers::find(seen.speeds(), |member, speed| {
+            let count = speed.slow_watchers.least();
+            (count > 0).then(|| format!("{member}: at least {count} throughout the window"))
+        })?;
 
     let finding = Finding::problem("W0716", format!("watchers fall behind on {names}"))
         .details(evidence)

@@ -1,6 +1,6 @@
 //! Checks whether clients can connect with neither a certificate nor a password.
 
-use super::Affected;
+use super::FlaggedMembers;
 use crate::base::finding::Finding;
 use crate::evidence::examination::Examination;
 
@@ -8,7 +8,7 @@ use crate::evidence::examination::Examination;
 /// `doctor` cannot see whom it lets through.
 pub(super) fn open_to_everybody(seen: &Examination) -> Option<Finding> {
     let urls = seen.members.iter().filter_map(|member| Some((member, member.open_url.as_ref()?)));
-    let Affected { names, evidence, .. } = Affected::find(urls, |member, url| {
+    let FlaggedMembers { names, evidence, .. } = FlaggedMembers::find(urls, |member, url| {
         Some(format!("{member}: `{url}` has served a read without a certificate and a password"))
     })?;
 

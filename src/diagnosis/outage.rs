@@ -21,19 +21,21 @@ use serde::{Deserialize, Serialize};
 use crate::base::finding::{Finding, Severity};
 use crate::cluster::member::{ClusterId, Health, MemberId};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::hosts::{HostReport, Owner, RunState, Seen, Site, Sites};
+use crate::evidence::hosts::{
+    EtcdProcessState, HostReport, MemberSite, MemberSites, SiteProbeResult, WalOwner,
+};
 use crate::evidence::recording::Evidence;
 use crate::plan::job::Job;
-use crate::plan::request::Request;
-use crate::plan::start_obstacles::Cause;
+use crate::plan::request::PlanRequest;
+use crate::plan::start_obstacles::FailureCause;
 use crate::topology::{MemberSpec, Topology};
 
 pub(crate) use crash::describe_crash;
-pub(crate) use fault::Fault;
+pub(crate) use fault::MemberFault;
 pub(crate) use main_cause::MemberOnHost;
-use place::Place;
-use remedy::Remedies;
-pub(crate) use remedy::{Incident, Remedy};
+use place::DiagnosedHost;
+use remedy::RemedyPlanner;
+pub(crate) use remedy::{Incident, IncidentRemedy};
 
 /// An observation of the cluster, with a report from each host.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -58,9 +60,9 @@ pub(crate) struct HostVerdict {
 
 /// The inputs for planning remedies, other than the host reports.
 #[derive(Clone, Copy)]
-pub(crate) struct PlanInput<'a> {
+pub(crate) struct RemedyPlanInput<'a> {
     pub topology: &'a Topology,
-    pub request: &'a Request,
+    pub request: &'a PlanRequest,
     /// Whether a topology file exists. If not, `topology` is what `adopt` would write, possibly with entries for other
     /// hosts that were read.
     pub exists: bool,
@@ -69,33 +71,34 @@ pub(crate) struct PlanInput<'a> {
 }
 
 /// The hosts and members under diagnosis, and the cluster that they should belong to.
-struct Outage<'a> {
-    file: PlanInput<'a>,
+struct OutageContext<'a> {
+    file: RemedyPlanInput<'a>,
     reports: &'a [HostReport],
     live: Option<&'a Observation>,
     cluster: Option<ClusterId>,
     /// The reference host: its data counts as the cluster's, and all other data is compared with it.
-    anchor: Option<&'a Site>,
+    anchor: Option<&'a MemberSite>,
     /// Whether most hosts have a different cluster id than the serving cluster, and the file does not say which is
     /// right.
     is_contested: bool,
-    places: Vec<Place<'a>>,
+    places: Vec<DiagnosedHost<'a>>,
     members: Vec<LiveMember>,
 }
 
 impl HostEvidence {
-    pub(crate) fn sites(&self) -> Sites {
-        Sites(self.reports.iter().map(|report| report.site.clone()).collect())
+    pub(crate) fn sites(&self) -> MemberSites {
+        MemberSites(self.reports.iter().map(|report| report.site.clone()).collect())
     }
 
     /// Diagnoses every host, and plans a remedy for each incident.
-    pub(crate) fn verdict(&self, file: PlanInput<'_>) -> HostVerdict {
+    pub(crate) fn verdict(&self, file: RemedyPlanInput<'_>) -> HostVerdict {
         let evidence = self.with_unread_joins(file.topology).without_copies();
-        let outage = Outage::new(&evidence, file);
+        let outage = OutageContext::new(&evidence, file);
         let (mut faults, waiting) = outage.faults();
         let crash_loops = outage.report_crash_loops(&mut faults);
 
-        let known = faults.iter().filter(|(_, fault)| !fault.runs || fault.cause != Cause::Unknown);
+        let known =
+            faults.iter().filter(|(_, fault)| !fault.runs || fault.cause != FailureCause::Unknown);
         let explained = known
             .chain(&waiting)
             .filter_map(|(place, _)| Some(place.member.as_ref()?.id))
@@ -115,7 +118,7 @@ impl HostEvidence {
         }
 
         let is_quiet =
-            |place: &&Place<'_>| faults.iter().all(|(other, _)| other.site != place.site);
+            |place: &&DiagnosedHost<'_>| faults.iter().all(|(other, _)| other.site != place.site);
         risks.extend(outage.risks(&outage.places.iter().filter(is_quiet).collect::<Vec<_>>()));
         risks.extend(outage.missing_member());
         risks.extend(outage.never_clustered());
@@ -126,7 +129,7 @@ impl HostEvidence {
         let mut incidents = if faults.is_empty() {
             Vec::new()
         } else {
-            Remedies::new(&outage, &faults).incidents()
+            RemedyPlanner::new(&outage, &faults).incidents()
         };
         incidents.splice(0..0, outage.unused_data());
         HostVerdict { incidents, has_a_cause, explained, risks }
@@ -166,9 +169,9 @@ impl HostEvidence {
         let reports = unread.map(|member| {
             let host = member.peer_urls.first_host().to_owned();
             let why = Finding::error("E0510", format!("`{host}` was not read: the file lacks it"));
-            let seen = Seen::Failure(why.into());
+            let seen = SiteProbeResult::Failure(why.into());
             HostReport {
-                site: Site { host, entry: None, member_id: Some(member.id), seen },
+                site: MemberSite { host, entry: None, member_id: Some(member.id), seen },
                 last_start: None,
             }
         });
@@ -181,9 +184,9 @@ impl HostEvidence {
 
 /// The problems that `doctor --hosts` finds on the hosts, for the tests.
 pub fn host_problems(evidence: &HostEvidence, topology: &Topology) -> Vec<Finding> {
-    let file = PlanInput {
+    let file = RemedyPlanInput {
         topology,
-        request: &Request::default(),
+        request: &PlanRequest::default(),
         exists: true,
         evidence: &Evidence::default(),
     };
@@ -196,16 +199,16 @@ pub fn host_problems(evidence: &HostEvidence, topology: &Topology) -> Vec<Findin
     all
 }
 
-type Faults<'a> = Vec<(&'a Place<'a>, Fault)>;
+type HostFaults<'a> = Vec<(&'a DiagnosedHost<'a>, MemberFault)>;
 
-impl<'a> Outage<'a> {
+impl<'a> OutageContext<'a> {
     /// Decides which cluster the hosts should belong to, and which host has the reference data.
-    fn new(evidence: &'a HostEvidence, file: PlanInput<'a>) -> Self {
+    fn new(evidence: &'a HostEvidence, file: RemedyPlanInput<'a>) -> Self {
         let (live, topology) = (evidence.live.as_ref(), file.topology);
         let sites = || evidence.reports.iter().map(|report| &report.site);
 
         // After `force-new-cluster`, a copy answers in the name of the member whose data it has.
-        let is_impostor = |site: &Site| {
+        let is_impostor = |site: &MemberSite| {
             site.facts().is_ok_and(|facts| facts.process.is_some() && facts.is_forced())
                 && !site.is_home_of_its_data(topology)
                 && sites().any(|other| {
@@ -217,7 +220,7 @@ impl<'a> Outage<'a> {
         let mut owners: Vec<_> = sites().filter_map(|site| site.data()?.owner).collect();
         let named = live.map(|live| live.cluster_id).or(topology.cluster.id);
         owners.sort_by_key(|owner| Some(owner.cluster) != named);
-        let most = Owner::commonest_cluster(&owners)
+        let most = WalOwner::commonest_cluster(&owners)
             .filter(|(_, members)| *members > 1 || named.is_none());
         let most = most.map(|(id, _)| id);
         // Without a quorum, the member that answers may itself be left over from before a recovery.
@@ -225,7 +228,7 @@ impl<'a> Outage<'a> {
         let cluster = if serving.is_some() { named } else { most.or(named) };
         let is_contested = topology.cluster.id.is_none() && most.is_some() && most != cluster;
 
-        let is_candidate = |site: &&Site| {
+        let is_candidate = |site: &&MemberSite| {
             site.owner().is_some_and(|it| Some(it.cluster) == cluster)
                 && serving.is_none_or(|live| !site.has_idle_data(live))
                 && !is_impostor(site)
@@ -240,7 +243,7 @@ impl<'a> Outage<'a> {
         });
 
         let is_stale = |live: &Observation| {
-            let answers = |site: &&Site| {
+            let answers = |site: &&MemberSite| {
                 site.member_id
                     .and_then(|id| live.member(id))
                     .is_some_and(|it| it.endpoint.is_some())
@@ -254,7 +257,7 @@ impl<'a> Outage<'a> {
     }
 
     /// Returns a view of the same hosts in which the data on `anchor` counts as the cluster's.
-    fn as_seen_from(&self, anchor: &'a Site) -> Self {
+    fn as_seen_from(&self, anchor: &'a MemberSite) -> Self {
         let cluster = anchor.owner().map(|owner| owner.cluster);
         Self::of_cluster(self.reports, self.file, None, cluster, Some(anchor))
     }
@@ -262,18 +265,20 @@ impl<'a> Outage<'a> {
     /// Pairs each host with its member, and builds the member list of the given cluster.
     fn of_cluster(
         reports: &'a [HostReport],
-        file: PlanInput<'a>,
+        file: RemedyPlanInput<'a>,
         live: Option<&'a Observation>,
         cluster: Option<ClusterId>,
-        anchor: Option<&'a Site>,
+        anchor: Option<&'a MemberSite>,
     ) -> Self {
-        let mut places: Vec<_> =
-            reports.iter().map(|report| Place::new(report, file.topology, live, anchor)).collect();
-        Place::merge_doubles(&mut places);
+        let mut places: Vec<_> = reports
+            .iter()
+            .map(|report| DiagnosedHost::new(report, file.topology, live, anchor))
+            .collect();
+        DiagnosedHost::merge_doubles(&mut places);
         places.sort_by_key(|place| (place.name.len(), place.name.clone()));
 
         // A member may have ended since the cluster was observed, and then refuses the connections of its peers.
-        let as_it_is = |place: &Place<'_>| {
+        let as_it_is = |place: &DiagnosedHost<'_>| {
             let member = place.member.clone()?;
             let has_ended = (member.health == Health::Healthy || live.is_none())
                 && !place.is_unstarted()
@@ -285,7 +290,7 @@ impl<'a> Outage<'a> {
         let mut members: Vec<_> = places.iter().filter_map(as_it_is).collect();
 
         let stored = anchor
-            .and_then(Site::history)
+            .and_then(MemberSite::history)
             .iter()
             .flat_map(|it| &it.members)
             .map(LiveMember::from)
@@ -304,15 +309,17 @@ impl<'a> Outage<'a> {
     }
 
     /// Returns two lists: the members' own faults, and the faults of members that only wait for the others.
-    fn faults(&'a self) -> (Faults<'a>, Faults<'a>) {
+    fn faults(&'a self) -> (HostFaults<'a>, HostFaults<'a>) {
         let mut faults: Vec<_> =
             self.places.iter().filter_map(|place| Some((place, self.fault(place)?))).collect();
         let mut waiting = Vec::new();
 
         // Without a quorum every member that runs complains of the others, and so do both ends of a broken link.
-        let is_apart = faults.iter().any(|(_, it)| it.runs && it.cause == Cause::Certificates);
+        let is_apart =
+            faults.iter().any(|(_, it)| it.runs && it.cause == FailureCause::Certificates);
         // A start that waits for a quorum also times out.
-        let waits = |it: &Fault| it.is_vague() || (it.runs && it.cause == Cause::StartTimeout);
+        let waits =
+            |it: &MemberFault| it.is_vague() || (it.runs && it.cause == FailureCause::StartTimeout);
         if (!self.has_quorum() || is_apart) && faults.iter().any(|(_, fault)| !waits(fault)) {
             waiting.extend(faults.extract_if(.., |(_, fault)| waits(fault)));
         }
@@ -320,7 +327,7 @@ impl<'a> Outage<'a> {
     }
 
     /// Diagnoses one host. Returns `None` if it shows no fault, or if the cluster's own findings say all that is known.
-    fn fault(&self, place: &Place<'a>) -> Option<Fault> {
+    fn fault(&self, place: &DiagnosedHost<'a>) -> Option<MemberFault> {
         let health = place.member.as_ref().map(|member| member.health);
         if place.serves() || health == Some(Health::Corrupt) {
             return self.rejected_by_peers(place);
@@ -336,42 +343,46 @@ impl<'a> Outage<'a> {
                 .member
                 .iter()
                 .any(is_silent)
-                .then(|| Fault::new(Cause::UnseenHost, evidence));
+                .then(|| MemberFault::new(FailureCause::UnseenHost, evidence));
         };
-        if place.is_unstarted() && last.state != RunState::Failed {
+        if place.is_unstarted() && last.state != EtcdProcessState::Failed {
             return None;
         }
 
         let mut fault = self.on_host(place)?.fault();
         let was_forced_out = || {
-            let is_forced = |other: &Place<'_>| other.seen.is_some_and(|(it, _)| it.is_forced());
+            let is_forced =
+                |other: &DiagnosedHost<'_>| other.seen.is_some_and(|(it, _)| it.is_forced());
             self.places.iter().any(|other| other.site.has_removed(place.site) || is_forced(other))
         };
         let is_copied = place.member.iter().any(|member| member.is_impersonated(&self.members));
         match fault.cause {
             // The member panics if the leader mistakes the copy's log for the member's. A new leader no longer does.
-            Cause::Stopped | Cause::Unknown | Cause::MissingData | Cause::DamagedData
+            FailureCause::Stopped
+            | FailureCause::Unknown
+            | FailureCause::MissingData
+            | FailureCause::DamagedData
                 if is_copied
                     && !fault.runs
                     && !self.has_quorum()
                     && self.on_host(place)?.certain_obstacles().next().is_none() =>
             {
                 let why = "a copy of its data has voted in its place; without that copy, writes pause until it starts";
-                fault = Fault::new(Cause::Stopped, vec![why.into()]);
+                fault = MemberFault::new(FailureCause::Stopped, vec![why.into()]);
             }
             // Its log repeats what a member that has left the cluster told it.
-            Cause::Removed if was_forced_out() => fault.cause = Cause::Stopped,
+            FailureCause::Removed if was_forced_out() => fault.cause = FailureCause::Stopped,
             // The DNS name of a lost host may have been deleted with the host.
-            Cause::Names
+            FailureCause::Names
                 if self.places.iter().any(|it| it.member.is_some() && it.seen.is_none()) =>
             {
                 fault.is_from_facts = false;
             }
             // After a restart, it would have the same backlog.
-            Cause::Unknown if place.member.as_ref().is_some_and(LiveMember::is_too_slow) => {
+            FailureCause::Unknown if place.member.as_ref().is_some_and(LiveMember::is_too_slow) => {
                 return None;
             }
-            Cause::Unknown => fault.evidence.extend(self.words_of_peers(place)),
+            FailureCause::Unknown => fault.evidence.extend(self.words_of_peers(place)),
             _ => {}
         }
 
@@ -379,7 +390,7 @@ impl<'a> Outage<'a> {
     }
 
     /// Collects what is known about a host's member. Returns `None` if the host was not read, or has no member.
-    fn on_host<'s>(&'s self, place: &Place<'a>) -> Option<MemberOnHost<'s>> {
+    fn on_host<'s>(&'s self, place: &DiagnosedHost<'a>) -> Option<MemberOnHost<'s>> {
         let ((facts, last_start), topology) = (place.seen?, self.file.topology);
         let (entry, member) = (place.entry(topology), place.member.clone()?);
         let at = entry.map_or_else(|| topology.place_of(&member), MemberSpec::place);
@@ -396,7 +407,7 @@ impl<'a> Outage<'a> {
         job.entry.iter_mut().for_each(|entry| entry.host.env.clear());
 
         // With a quorum, a member that does not serve proves nothing about the others.
-        let is_witness = |other: &&Place<'_>| {
+        let is_witness = |other: &&DiagnosedHost<'_>| {
             other.site != place.site && other.runs() && (other.serves() || !self.has_quorum())
         };
         let peers = self.places.iter().filter(is_witness);

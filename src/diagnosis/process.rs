@@ -2,12 +2,12 @@
 
 use std::fmt::Display;
 
-use super::{Affected, cpu, listed};
+use super::{FlaggedMembers, cpu, listed};
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::help::Hint;
 use crate::evidence::examination::{Contact, Examination, ExaminedMember};
-use crate::evidence::speed::Process;
+use crate::evidence::speed::ProcessMetrics;
 
 /// The number of file descriptors that etcd reserves for itself. Clients get only the rest (`reservedInternalFDNum` in
 /// `embed`).
@@ -63,7 +63,7 @@ pub(super) const fn lacks_files(open: u64, limit: u64) -> bool {
     open >= usable - usable / 5
 }
 
-fn is_short_of_files(process: &Process) -> bool {
+fn is_short_of_files(process: &ProcessMetrics) -> bool {
     process
         .open_files
         .zip(process.open_files_limit)
@@ -71,13 +71,16 @@ fn is_short_of_files(process: &Process) -> bool {
 }
 
 fn open_files(seen: &Examination) -> Option<Finding> {
-    let Affected { names, evidence, .. } = Affected::find(seen.processes(), |member, process| {
-        let (open, limit) = (process.open_files?, process.open_files_limit?);
-        let usable = limit.saturating_sub(RESERVED_FILES);
-        lacks_files(open, limit).then(|| {
+    let FlaggedMembers { names, evidence, .. } = FlaggedMembers::find(
+        seen.processes(),
+        |member, process| {
+            let (open, limit) = (process.open_files?, process.open_files_limit?);
+            let usable = limit.saturating_sub(RESERVED_FILES);
+            lacks_files(open, limit).then(|| {
             format!("{member} has {open} of {limit} files open, and serves no new client beyond {usable} connections")
         })
-    })?;
+        },
+    )?;
 
     let finding =
         Finding::problem("W0719", format!("etcd is running out of open files on {names}"))
@@ -89,8 +92,8 @@ fn open_files(seen: &Examination) -> Option<Finding> {
 /// Warns about memory use far above the database size. This is not an error, because the metrics do not show how much
 /// memory the host has.
 fn memory(seen: &Examination) -> Option<Finding> {
-    let Affected { members, names, evidence } =
-        Affected::find(seen.processes(), |member, process| {
+    let FlaggedMembers { members, names, evidence } =
+        FlaggedMembers::find(seen.processes(), |member, process| {
             let (used, file) = (process.resident_bytes?, member.database?.file_bytes);
             (used.saturating_sub(SPARE_MEMORY) / 2 > file)
                 .then(|| format!("{member}: {} for a database of {}", Size(used), Size(file)))
@@ -110,7 +113,7 @@ fn memory(seen: &Examination) -> Option<Finding> {
 }
 
 /// Names the likely largest use of a process's memory, if its rough estimate is at least a tenth of the total.
-fn use_of_memory(process: &Process) -> Option<String> {
+fn use_of_memory(process: &ProcessMetrics) -> Option<String> {
     let value = process.mean_value_bytes();
     let (files, sent) = (process.open_files.unwrap_or_default(), process.per_second.sent_bytes);
     let estimates = [
@@ -132,9 +135,9 @@ fn use_of_memory(process: &Process) -> Option<String> {
 }
 
 fn watchers(seen: &Examination) -> Option<Finding> {
-    let Affected { members, names, evidence } =
-        Affected::find(seen.processes(), |member, process| {
-            let Process { watchers, watch_streams, .. } = process;
+    let FlaggedMembers { members, names, evidence } =
+        FlaggedMembers::find(seen.processes(), |member, process| {
+            let ProcessMetrics { watchers, watch_streams, .. } = process;
             (*watchers >= MANY_WATCHERS).then(|| {
                 format!("{member}: {watchers} watchers; streams that carry them: {watch_streams}")
             })
@@ -148,8 +151,8 @@ fn watchers(seen: &Examination) -> Option<Finding> {
 }
 
 fn traffic(seen: &Examination) -> Option<Finding> {
-    let Affected { members, names, evidence } =
-        Affected::find(seen.processes(), |member, process| {
+    let FlaggedMembers { members, names, evidence } =
+        FlaggedMembers::find(seen.processes(), |member, process| {
             cpu::work(member).filter(|_| process.per_second.sent_bytes >= MUCH_TRAFFIC)
         })?;
 
@@ -158,7 +161,7 @@ fn traffic(seen: &Examination) -> Option<Finding> {
     Some(Finding::warning("W0714", message).details(evidence).help(clients_hint()))
 }
 
-fn sum(members: &[&ExaminedMember], figure: impl Fn(&Process) -> u64) -> u64 {
+fn sum(members: &[&ExaminedMember], figure: impl Fn(&ProcessMetrics) -> u64) -> u64 {
     members
         .iter()
         .filter_map(|member| member.process.as_ref())

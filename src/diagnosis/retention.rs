@@ -1,11 +1,11 @@
 //! Checks whether auto-compaction takes effect with the members' retention settings.
 
-use super::{Affected, finding, harmful_settings};
+use super::{FlaggedMembers, finding, harmful_settings};
 use crate::base::finding::Finding;
 use crate::base::help::Hint;
 use crate::base::text::Text;
-use crate::config::{Retention, SettingEffect};
-use crate::evidence::examination::{Examination, Tuning};
+use crate::config::{CompactionRetention, SettingEffect};
+use crate::evidence::examination::{Examination, ExaminedSettings};
 
 /// The interval between auto-compactions in `revision` mode.
 const REVISION_PERIOD_SECONDS: u64 = 5 * 60;
@@ -13,9 +13,9 @@ const REVISION_PERIOD_SECONDS: u64 = 5 * 60;
 pub(super) const COMPACT_HELP: &str = "unless kube-apiserver compacts, write `ETCD_AUTO_COMPACTION_MODE: periodic` and \
     `ETCD_AUTO_COMPACTION_RETENTION: 1h` into `host.env`";
 
-fn retention(settings: &Tuning) -> Option<Retention> {
+fn retention(settings: &ExaminedSettings) -> Option<CompactionRetention> {
     let mode = settings.auto_compaction_mode.as_ref().map(Text::as_str);
-    Retention::parse(mode, settings.auto_compaction_retention.as_ref()?.as_str())
+    CompactionRetention::parse(mode, settings.auto_compaction_retention.as_ref()?.as_str())
 }
 
 pub(super) fn is_same_everywhere(seen: &Examination) -> bool {
@@ -26,11 +26,12 @@ pub(super) fn is_same_everywhere(seen: &Examination) -> bool {
 pub(super) fn endless(seen: &Examination, is_urgent: bool) -> Option<Finding> {
     let problems =
         seen.members.iter().map(|member| (member, harmful_settings::problems(seen, member)));
-    let Affected { names, evidence, .. } = Affected::find(problems, |member, problems| {
-        let endless =
-            problems.iter().find(|found| found.effect == SettingEffect::EndlessRetention)?;
-        Some(format!("{member}: {}", endless.mistake.problem))
-    })?;
+    let FlaggedMembers { names, evidence, .. } =
+        FlaggedMembers::find(problems, |member, problems| {
+            let endless =
+                problems.iter().find(|found| found.effect == SettingEffect::EndlessRetention)?;
+            Some(format!("{member}: {}", endless.mistake.problem))
+        })?;
 
     let message = format!("the retention on {names} is too long for its compaction mode");
     Some(
@@ -48,8 +49,8 @@ pub(super) fn is_overdue(seen: &Examination) -> bool {
 
     let kept = database.revision.saturating_sub(database.compacted_revision.unwrap_or_default());
     let period = match retention(&leader.settings) {
-        Some(Retention::Seconds(seconds)) => seconds,
-        Some(Retention::Revisions(count)) if kept / 2 > count => REVISION_PERIOD_SECONDS,
+        Some(CompactionRetention::Seconds(seconds)) => seconds,
+        Some(CompactionRetention::Revisions(count)) if kept / 2 > count => REVISION_PERIOD_SECONDS,
         _ => return false,
     };
 

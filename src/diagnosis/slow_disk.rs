@@ -6,13 +6,13 @@
 
 use std::time::Duration;
 
-use super::{Affected, cpu, figures, finding, listed};
+use super::{FlaggedMembers, cpu, figures, finding, listed};
 use crate::base::amount::{Size, latency};
 use crate::base::finding::{Finding, Severity};
-use crate::base::help::{Hint, Verb};
+use crate::base::help::{Hint, HintSubcommand};
 use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
-use crate::evidence::speed::{Latency, Speed};
+use crate::evidence::speed::{Latency, SpeedMetrics};
 
 /// A sync that takes this many times its limit is a stall.
 const STALL: u32 = 5;
@@ -38,7 +38,7 @@ pub(crate) enum DiskOperation {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Verdict {
+enum DiskVerdict {
     Fine,
     MissesLimit,
     WasSlow,
@@ -63,7 +63,7 @@ impl DiskOperation {
         })
     }
 
-    pub(crate) const fn of(self, speed: &Speed) -> &Latency {
+    pub(crate) const fn of(self, speed: &SpeedMetrics) -> &Latency {
         match self {
             Self::WalFsync => &speed.wal_fsync,
             Self::BackendCommit => &speed.backend_commit,
@@ -73,35 +73,36 @@ impl DiskOperation {
     /// Returns how severe this operation's latency is on a member, or `None` if it is fine.
     pub(crate) fn severity(self, seen: &Examination, member: &ExaminedMember) -> Option<Severity> {
         match self.verdict(seen, member) {
-            Verdict::Fine => None,
-            Verdict::MissesLimit | Verdict::WasSlow => Some(Severity::Warning),
-            Verdict::IsSlow => Some(Severity::Error),
+            DiskVerdict::Fine => None,
+            DiskVerdict::MissesLimit | DiskVerdict::WasSlow => Some(Severity::Warning),
+            DiskVerdict::IsSlow => Some(Severity::Error),
         }
     }
 
     /// Rates this operation on a member. Members with nearly the same figures get the same verdict, even if a limit
     /// lies between them.
-    fn verdict(self, seen: &Examination, member: &ExaminedMember) -> Verdict {
-        let Some(own) = &member.speed else { return Verdict::Fine };
+    fn verdict(self, seen: &Examination, member: &ExaminedMember) -> DiskVerdict {
+        let Some(own) = &member.speed else { return DiskVerdict::Fine };
 
         // CPU stalls delay some syncs, but not most of them.
         let is_of_disk = |member, speed| {
             !cpu::is_stalled(seen, member) || self.is_usually_slow(&self.of(speed).in_window)
         };
         if !is_of_disk(member, own) {
-            return Verdict::Fine;
+            return DiskVerdict::Fine;
         }
 
         let alike = seen.speeds().filter(|&(other, speed)| {
             is_of_disk(other, speed) && self.is_about_as_slow(self.of(own), self.of(speed))
         });
-        let verdict =
-            alike.map(|(_, speed)| self.verdict_on(self.of(speed))).fold(Verdict::Fine, Ord::max);
+        let verdict = alike
+            .map(|(_, speed)| self.verdict_on(self.of(speed)))
+            .fold(DiskVerdict::Fine, Ord::max);
 
         if large_values(member).is_some()
-            && Self::WalFsync.verdict_on(&own.wal_fsync) == Verdict::Fine
+            && Self::WalFsync.verdict_on(&own.wal_fsync) == DiskVerdict::Fine
         {
-            return verdict.min(Verdict::MissesLimit);
+            return verdict.min(DiskVerdict::MissesLimit);
         }
         verdict
     }
@@ -118,7 +119,7 @@ impl DiskOperation {
     }
 
     /// Rates latencies against this operation's limit, without regard to CPU stalls or other members.
-    fn verdict_on(self, Latency { since_start, in_window }: &Latency) -> Verdict {
+    fn verdict_on(self, Latency { since_start, in_window }: &Latency) -> DiskVerdict {
         let is_slow = |times, critical| {
             self.is_usually_slow(times)
                 || is_frequent(times, self.limit() * STALL, RECURRING)
@@ -128,10 +129,10 @@ impl DiskOperation {
         let is_over = in_window.count() >= 3 && in_window.mean() <= Some(self.limit());
 
         match (is_slow(in_window, 1), is_slow(since_start, 2)) {
-            (false, true) if is_over => Verdict::WasSlow,
-            (true, _) | (_, true) => Verdict::IsSlow,
-            _ if misses(in_window) || misses(since_start) => Verdict::MissesLimit,
-            _ => Verdict::Fine,
+            (false, true) if is_over => DiskVerdict::WasSlow,
+            (true, _) | (_, true) => DiskVerdict::IsSlow,
+            _ if misses(in_window) || misses(since_start) => DiskVerdict::MissesLimit,
+            _ => DiskVerdict::Fine,
         }
     }
 
@@ -155,15 +156,15 @@ fn is_frequent(times: &Histogram, limit: Duration, least: u64) -> bool {
     slow >= least && slow > times.count() / 100
 }
 
-fn verdict(seen: &Examination, member: &ExaminedMember) -> Verdict {
+fn verdict(seen: &Examination, member: &ExaminedMember) -> DiskVerdict {
     DiskOperation::ALL
         .map(|operation| operation.verdict(seen, member))
         .into_iter()
-        .fold(Verdict::Fine, Ord::max)
+        .fold(DiskVerdict::Fine, Ord::max)
 }
 
 pub(super) fn is_slow(seen: &Examination, member: &ExaminedMember) -> bool {
-    verdict(seen, member) == Verdict::IsSlow || sync_hangs(seen, member)
+    verdict(seen, member) == DiskVerdict::IsSlow || sync_hangs(seen, member)
 }
 
 /// Whether a member seems stuck in a WAL fsync.
@@ -185,25 +186,28 @@ fn sync_hangs(seen: &Examination, member: &ExaminedMember) -> bool {
 
 /// Reports hung and slow disks. Members with the same verdict share one finding.
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
-    let verdicts = [Verdict::IsSlow, Verdict::WasSlow, Verdict::MissesLimit];
+    let verdicts = [DiskVerdict::IsSlow, DiskVerdict::WasSlow, DiskVerdict::MissesLimit];
     let measured = verdicts.into_iter().filter_map(|verdict| with_verdict(seen, verdict));
     hanging(seen).into_iter().chain(measured).collect()
 }
 
 fn hanging(seen: &Examination) -> Option<Finding> {
     let all = seen.members.iter().map(|member| (member, member.contact));
-    let Affected { members, names, evidence } = Affected::find(all, |member, contact| {
-        let sign = match contact {
-            Contact::Blocked => {
-                "does not send its metrics, as when a compaction or a defragmentation cannot finish"
-            }
-            _ if sync_hangs(seen, member) => {
-                "has finished no WAL fsync in the window, while its peers have written"
-            }
-            _ => return None,
-        };
-        Some(format!("{member} answers simple requests, but {sign}"))
-    })?;
+    let FlaggedMembers { members, names, evidence } = FlaggedMembers::find(
+        all,
+        |member, contact| {
+            let sign = match contact {
+                Contact::Blocked => {
+                    "does not send its metrics, as when a compaction or a defragmentation cannot finish"
+                }
+                _ if sync_hangs(seen, member) => {
+                    "has finished no WAL fsync in the window, while its peers have written"
+                }
+                _ => return None,
+            };
+            Some(format!("{member} answers simple requests, but {sign}"))
+        },
+    )?;
 
     let finding = Finding::problem("W0710", format!("the disk of {names} is probably hung"));
     Some(with_help(finding.details(evidence), members))
@@ -218,7 +222,7 @@ fn with_help<'m>(
 }
 
 /// Builds the finding for all members whose disk has this verdict.
-fn with_verdict(seen: &Examination, verdict: Verdict) -> Option<Finding> {
+fn with_verdict(seen: &Examination, verdict: DiskVerdict) -> Option<Finding> {
     let members: Vec<_> =
         seen.speeds().filter(|(member, _)| self::verdict(seen, member) == verdict).collect();
     let [disk, is, was] = match members.len() {
@@ -228,13 +232,13 @@ fn with_verdict(seen: &Examination, verdict: Verdict) -> Option<Finding> {
     };
     let subject = format!("the {disk} of {}", listed(members.iter().map(|(member, _)| member)));
     let message = match verdict {
-        Verdict::Fine => return None,
-        Verdict::MissesLimit => format!("{subject} {is} slow at times"),
-        Verdict::WasSlow => format!("{subject} {was} slow earlier, but not now"),
-        Verdict::IsSlow => format!("{subject} {is} slow"),
+        DiskVerdict::Fine => return None,
+        DiskVerdict::MissesLimit => format!("{subject} {is} slow at times"),
+        DiskVerdict::WasSlow => format!("{subject} {was} slow earlier, but not now"),
+        DiskVerdict::IsSlow => format!("{subject} {is} slow"),
     };
 
-    let mut finding = finding(verdict == Verdict::IsSlow, "W0710", message);
+    let mut finding = finding(verdict == DiskVerdict::IsSlow, "W0710", message);
     for operation in DiskOperation::ALL {
         let affected =
             members.iter().filter(|(member, _)| operation.verdict(seen, member) == verdict);
@@ -253,7 +257,7 @@ fn with_verdict(seen: &Examination, verdict: Verdict) -> Option<Finding> {
     }
 
     let mut finding = with_help(finding, members.iter().map(|(member, _)| *member));
-    if verdict != Verdict::IsSlow {
+    if verdict != DiskVerdict::IsSlow {
         return Some(finding);
     }
 
@@ -264,14 +268,14 @@ fn with_verdict(seen: &Examination, verdict: Verdict) -> Option<Finding> {
         finding.help(
             Hint::when("if the disk itself is too slow")
                 .say("give the member another host in the topology file")
-                .run(Verb::Plan),
+                .run(HintSubcommand::Plan),
         ),
     )
 }
 
 /// Describes an operation's latency: in the window if it was slow or slower than usual, and otherwise since the
 /// member's start.
-fn evidence(operation: DiskOperation, member: &ExaminedMember, speed: &Speed) -> String {
+fn evidence(operation: DiskOperation, member: &ExaminedMember, speed: &SpeedMetrics) -> String {
     let (name, Latency { since_start, in_window }) = (operation.name(), operation.of(speed));
     if in_window.mean() > since_start.mean().min(Some(operation.limit())) {
         return format!("{name} on {member} in the window: {}", figures(in_window));

@@ -12,10 +12,10 @@ use super::differing_settings::DEFAULT_HEARTBEAT_MILLISECONDS;
 use super::{cpu, finding, listed, slow_disk};
 use crate::base::amount::latency;
 use crate::base::finding::{Finding, Severity};
-use crate::base::help::{Flag, Hint, Verb};
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::evidence::examination::{Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
-use crate::evidence::speed::{Latency, Reads, Speed};
+use crate::evidence::speed::{Latency, ReadLatencies, SpeedMetrics};
 
 /// The number of probes that etcd records at a time: one on a connection that stays open, and one on a new connection.
 const PAIR: u64 = 2;
@@ -24,7 +24,7 @@ const PAIR: u64 = 2;
 /// quarter of that limit.
 const NOTABLE: u32 = 10;
 
-pub(crate) struct Link<'e> {
+pub(crate) struct MeasuredLink<'e> {
     pub ends: [&'e ExaminedMember; 2],
     /// The round trip measured with linearizable reads, if one end is the leader and nothing else delays the reads.
     by_reads: Option<Duration>,
@@ -35,14 +35,15 @@ pub(crate) struct Link<'e> {
 /// Returns one finding for all slow links, or else for links that are slow at times or far slower than the others.
 pub(super) fn slow_links(seen: &Examination) -> Option<Finding> {
     let links = links(seen);
-    let quickest = links.iter().filter_map(Link::round_trip).min().unwrap_or_default();
-    let is_notable =
-        |link: &Link<'_>| link.round_trip() > Some((link.limit() / 4).max(quickest * NOTABLE));
-    let those = |is_meant: &dyn Fn(&Link<'_>) -> bool| -> Vec<_> {
+    let quickest = links.iter().filter_map(MeasuredLink::round_trip).min().unwrap_or_default();
+    let is_notable = |link: &MeasuredLink<'_>| {
+        link.round_trip() > Some((link.limit() / 4).max(quickest * NOTABLE))
+    };
+    let those = |is_meant: &dyn Fn(&MeasuredLink<'_>) -> bool| -> Vec<_> {
         links.iter().filter(|link| is_meant(link)).collect()
     };
 
-    let is_urgent = links.iter().any(Link::is_slow);
+    let is_urgent = links.iter().any(MeasuredLink::is_slow);
     let verdicts = [
         ("slow", those(&|link| link.is_slow())),
         ("slow at times", those(&|link| link.was_slow())),
@@ -86,13 +87,13 @@ pub(super) fn slow_links(seen: &Examination) -> Option<Finding> {
                     "write a longer `ETCD_HEARTBEAT_INTERVAL` and ten times that as \
          `ETCD_ELECTION_TIMEOUT` into `host.env`",
                 )
-                .run(Verb::Apply.with([Flag::RESTART_ALL])),
+                .run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL])),
         ),
     )
 }
 
-pub(crate) fn links(seen: &Examination) -> Vec<Link<'_>> {
-    let link = |(one, other)| Link {
+pub(crate) fn links(seen: &Examination) -> Vec<MeasuredLink<'_>> {
+    let link = |(one, other)| MeasuredLink {
         ends: [one, other],
         by_reads: by_reads(seen, one, other).or_else(|| by_reads(seen, other, one)),
         has_stalled_end: cpu::is_stalled(seen, one) || cpu::is_stalled(seen, other),
@@ -102,15 +103,16 @@ pub(crate) fn links(seen: &Examination) -> Vec<Link<'_>> {
 
 pub(super) fn is_slow_to_leader(seen: &Examination, member: &ExaminedMember) -> bool {
     let is_its_way =
-        |link: &Link<'_>| link.ends.iter().all(|end| end.leader || end.id == member.id);
+        |link: &MeasuredLink<'_>| link.ends.iter().all(|end| end.leader || end.id == member.id);
     links(seen).iter().any(|link| is_its_way(link) && link.is_slow())
 }
 
 /// Estimates the network latency in a member's linearizable read: to the leader, and from there to a quorum.
 pub(super) fn distance(seen: &Examination, member: &ExaminedMember) -> Duration {
     // Even the quickest read may have waited for something else, so it counts only as far as two links can explain it.
-    let longest = links(seen).iter().map(Link::longest_healthy_trip).max().unwrap_or_default();
-    let quickest = member.reads.as_ref().and_then(Reads::least_wait);
+    let longest =
+        links(seen).iter().map(MeasuredLink::longest_healthy_trip).max().unwrap_or_default();
+    let quickest = member.reads.as_ref().and_then(ReadLatencies::least_wait);
     quickest.unwrap_or_default().min(longest * 2)
 }
 
@@ -122,7 +124,7 @@ fn by_reads(
     follower: &ExaminedMember,
 ) -> Option<Duration> {
     let wait = |member: &ExaminedMember| {
-        let Speed { leader_changes, unapplied_entries, .. } = member.speed.as_ref()?;
+        let SpeedMetrics { leader_changes, unapplied_entries, .. } = member.speed.as_ref()?;
         let is_calm = leader_changes.in_window() == 0
             && unapplied_entries.least() == 0
             && cpu::is_steady(seen, member)
@@ -137,7 +139,7 @@ fn by_reads(
     Some(if has_readers { extra * 2 / 3 } else { extra })
 }
 
-impl Link<'_> {
+impl MeasuredLink<'_> {
     /// Returns the longest acceptable round trip: the heartbeat interval, as etcd's tuning guide recommends.
     pub(crate) fn limit(&self) -> Duration {
         let known = self.ends.iter().filter_map(|end| end.settings.heartbeat_milliseconds).max();

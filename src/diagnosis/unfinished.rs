@@ -1,12 +1,12 @@
 //! Reports unfinished work beside the diagnosis. `plan/unfinished.rs` decides what is left, and what to run.
 
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::help::{Check, Step};
+use crate::base::help::{HintCheckStatus, HintStep};
 use crate::base::text::Text;
 use crate::cluster::member::Name;
 use crate::diagnosis::listed;
-use crate::diagnosis::outage::{HostVerdict, Remedy};
-use crate::plan::start_obstacles::Cause;
+use crate::diagnosis::outage::{HostVerdict, IncidentRemedy};
+use crate::plan::start_obstacles::FailureCause;
 use crate::plan::unfinished::{RestoreStage, UnfinishedWork};
 
 /// Unfinished work, and what this machine remembers of its run.
@@ -48,13 +48,16 @@ impl UnfinishedApply {
 
             // A full disk still needs its repair.
             let needs_repair = !is_side_effect(incident.cause);
-            let is_repair = |help: &Text| !matches!(help.hint().step, Step::Run(_) | Step::Edit);
+            let is_repair =
+                |help: &Text| !matches!(help.hint().step, HintStep::Run(_) | HintStep::Edit);
             incident.finding.help.retain(|help| needs_repair && is_repair(help));
             incident.finding.details.clone_from(&incident.evidence);
-            incident.remedy = if needs_repair { Remedy::Repair } else { Remedy::Choose };
+            incident.remedy =
+                if needs_repair { IncidentRemedy::Repair } else { IncidentRemedy::Choose };
 
             // Data that a restore has renamed only looks lost or foreign.
-            let is_about_data = matches!(incident.cause, Cause::MissingData | Cause::OtherCluster);
+            let is_about_data =
+                matches!(incident.cause, FailureCause::MissingData | FailureCause::OtherCluster);
             if is_about_data
                 && incident.members.iter().all(|name| self.work.has_renamed_data_of(name))
             {
@@ -172,22 +175,22 @@ impl UnfinishedApply {
 }
 
 /// Whether a half-done move or restore can produce this cause on a host.
-const fn is_side_effect(cause: Cause) -> bool {
+const fn is_side_effect(cause: FailureCause) -> bool {
     matches!(
         cause,
-        Cause::Stopped
-            | Cause::Killed
-            | Cause::Unknown
-            | Cause::UnseenHost
-            | Cause::MissingData
-            | Cause::OldData
-            | Cause::OtherCluster
-            | Cause::OwnCluster
-            | Cause::CopiedData
-            | Cause::NotAdded
-            | Cause::NotJoined
-            | Cause::OtherAddress
-            | Cause::Removed
+        FailureCause::Stopped
+            | FailureCause::Killed
+            | FailureCause::Unknown
+            | FailureCause::UnseenHost
+            | FailureCause::MissingData
+            | FailureCause::OldData
+            | FailureCause::OtherCluster
+            | FailureCause::OwnCluster
+            | FailureCause::CopiedData
+            | FailureCause::NotAdded
+            | FailureCause::NotJoined
+            | FailureCause::OtherAddress
+            | FailureCause::Removed
     )
 }
 
@@ -196,7 +199,7 @@ fn mark_planned(finding: &mut Finding, others: &[Finding]) {
     for help in &mut finding.help {
         let hint = help.hint();
         let mut known = others.iter().flat_map(Finding::hints);
-        if known.any(|other| other.check == Check::Planned && other.step == hint.step) {
+        if known.any(|other| other.check == HintCheckStatus::Planned && other.step == hint.step) {
             *help = hint.planned().into();
         }
     }

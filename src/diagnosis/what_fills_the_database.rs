@@ -4,7 +4,7 @@ use super::retention::{self, COMPACT_HELP};
 use super::{finding, listed};
 use crate::base::amount::{Size, age};
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, Hint, Verb};
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::evidence::examination::{DatabaseState, Examination};
 use crate::evidence::keyspace::{Keyspace, NamedUsage};
 
@@ -28,7 +28,7 @@ const MANY_LEASES: u64 = 50 * REVOKE_RATE;
 const LARGE_DATABASE: u64 = 100 << 20;
 
 fn free_space_hint() -> Hint {
-    Hint::new("drop the history now").run(Verb::Apply.with([Flag::FreeSpace]))
+    Hint::new("drop the history now").run(HintSubcommand::Apply.with([HintFlag::FreeSpace]))
 }
 
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
@@ -53,14 +53,14 @@ pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
 }
 
 /// The extent of the revision history, from a snapshot or else from the metrics, which give only a lower bound.
-struct History {
+struct RevisionHistory {
     revision: u64,
     compacted: Option<u64>,
     is_large: bool,
     evidence: String,
 }
 
-impl History {
+impl RevisionHistory {
     fn of_snapshot(keys: &Keyspace) -> Self {
         let (revisions, bytes, live) =
             (keys.total.history_revisions, keys.total.history_bytes, keys.total.live_bytes);
@@ -97,8 +97,11 @@ impl History {
 fn uncompacted(seen: &Examination) -> Option<Finding> {
     let newest =
         seen.databases().map(|(_, database)| database).max_by_key(|database| database.revision);
-    let history =
-        seen.keyspace.as_ref().map(History::of_snapshot).or(newest.map(History::of_metrics))?;
+    let history = seen
+        .keyspace
+        .as_ref()
+        .map(RevisionHistory::of_snapshot)
+        .or(newest.map(RevisionHistory::of_metrics))?;
 
     let idle =
         seen.databases().filter_map(|(_, database)| database.seconds_without_compaction).max();
@@ -166,7 +169,7 @@ fn long_history(seen: &Examination) -> Option<Finding> {
 
     let finding =
         finding(limit.is_reached(bytes), "W0720", format!("the history takes {}", Size(bytes)))
-            .detail(History::of_snapshot(keys).evidence)
+            .detail(RevisionHistory::of_snapshot(keys).evidence)
             .details(most_history(keys))
             .detail(limit.described);
     Some(finding.help(free_space_hint()))
@@ -285,6 +288,6 @@ fn free_pages(seen: &Examination) -> Option<Finding> {
             "limit: half of the file is free, and either {} are in use (etcd's mixin) or the file has reached half of the quota",
             Size(LARGE_DATABASE)
         ))
-        .help(Hint::new("shrink the files").run(Verb::Apply.with([Flag::Defragment { percent: 40 }])));
+        .help(Hint::new("shrink the files").run(HintSubcommand::Apply.with([HintFlag::Defragment { percent: 40 }])));
     Some(finding)
 }

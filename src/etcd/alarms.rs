@@ -10,7 +10,7 @@ use crate::cluster::observation::{Disturbance, Observation};
 
 /// An active alarm.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Alarm {
+pub(crate) struct MemberAlarm {
     /// `NoSpace` or `Corrupt`.
     pub kind: Disturbance,
     /// The member that the alarm names, or `None` if that member is not listed or etcd did not name one.
@@ -19,7 +19,7 @@ pub(crate) struct Alarm {
 
 impl Cluster {
     /// The alarms that an observation has found.
-    pub(crate) async fn alarms(&self, live: &Observation) -> Vec<Alarm> {
+    pub(crate) async fn alarms(&self, live: &Observation) -> Vec<MemberAlarm> {
         let mut alarms = Vec::new();
         for disturbance in live.disturbances.keys() {
             let kind = match disturbance {
@@ -29,8 +29,8 @@ impl Cluster {
             };
             let mut named = self.named_by_alarm(kind).await;
             named.retain(|id| live.member(*id).is_some());
-            alarms.extend(named.iter().map(|id| Alarm { kind, member: Some(*id) }));
-            alarms.extend(named.is_empty().then_some(Alarm { kind, member: None }));
+            alarms.extend(named.iter().map(|id| MemberAlarm { kind, member: Some(*id) }));
+            alarms.extend(named.is_empty().then_some(MemberAlarm { kind, member: None }));
         }
         alarms
     }

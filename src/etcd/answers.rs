@@ -6,14 +6,14 @@ use etcd_client::proto::{PbMember, PbResponseHeader, PbStatusResponse};
 
 use super::endpoint_error::EndpointError;
 use super::metrics::{Metrics, NO_LEADER};
-use super::peer_traffic::Traffic;
+use super::peer_traffic::PeerTraffic;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::LastApply;
 
 /// All answers collected for one observation.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Answers {
+pub(super) struct ClusterAnswers {
     /// The id of the target cluster, if known.
     pub(super) cluster: Option<ClusterId>,
     /// The configured endpoints. They identify the target cluster if its id is unknown.
@@ -21,18 +21,18 @@ pub(super) struct Answers {
     /// Whether the connections go through ssh.
     pub(super) is_tunnelled: bool,
     /// What each client URL answered.
-    pub(super) clients: BTreeMap<Url, Result<Answer, EndpointError>>,
+    pub(super) clients: BTreeMap<Url, Result<MemberAnswer, EndpointError>>,
     /// The peer URLs that accept connections. Only members that need more evidence are probed.
     pub(super) open_ports: BTreeSet<Url>,
     /// The members of the last observation. They supply names that no current member list has.
     pub(super) earlier: Vec<PbMember>,
     /// The members' counters of received bytes, and how long each has been unchanged.
-    pub(super) traffic: Traffic,
+    pub(super) traffic: PeerTraffic,
 }
 
 /// One member's answer.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Answer {
+pub(super) struct MemberAnswer {
     /// The response header, with the member and cluster ids. The cluster id is 0 for a learner whose status we may not
     /// read.
     pub(super) from: PbResponseHeader,
@@ -46,7 +46,7 @@ pub(super) struct Answer {
     pub(super) metrics: Option<Metrics>,
 }
 
-impl Answer {
+impl MemberAnswer {
     pub(super) const fn cluster(&self) -> ClusterId {
         ClusterId(self.from.cluster_id)
     }

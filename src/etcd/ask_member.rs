@@ -8,8 +8,8 @@ use etcd_client::{Client, Error, GetOptions, MemberListResponse};
 use futures_util::future::join;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::answers::Answer;
-use super::connect::Encoding;
+use super::answers::MemberAnswer;
+use super::connect::PageEncoding;
 use super::endpoint_error::{EndpointError, no_connection, not_etcd, rejected};
 use super::login::is_auth_error;
 use super::metrics::{Metrics, NO_LEADER};
@@ -44,14 +44,14 @@ struct VoterAnswer {
 
 impl Cluster {
     /// Queries one endpoint for its status, its metrics, the record of the last apply and the member list.
-    pub(super) async fn ask_member(&self, endpoint: &Url) -> Result<Answer, EndpointError> {
+    pub(super) async fn ask_member(&self, endpoint: &Url) -> Result<MemberAnswer, EndpointError> {
         if self.silent.is_silent(endpoint).await {
             return Err(no_connection(endpoint));
         }
 
         let mut status = Box::pin(self.timed_status(endpoint));
         let early = timeout(NEAR, &mut status).await.ok();
-        let encoding = if early.is_some() { Encoding::Identity } else { Encoding::Gzip };
+        let encoding = if early.is_some() { PageEncoding::Identity } else { PageEncoding::Gzip };
         let queried = async {
             let status = if let Some(early) = early { early? } else { status.await? };
             let leaderless = tokio::select! {
@@ -94,7 +94,7 @@ impl Cluster {
         // Behind a load balancer, the page may come from a different member.
         let is_page_of = |page: &Metrics, id| page.owner().is_none_or(|owner| owner.0 == id);
         let metrics = metrics.filter(|page| is_page_of(page, from.member_id));
-        let mut answer = Answer { from, status, metrics, ..Answer::default() };
+        let mut answer = MemberAnswer { from, status, metrics, ..MemberAnswer::default() };
 
         let past = &self.settings.lost;
         let is_lost = past.member(MemberId(from.member_id)).is_some();
@@ -194,8 +194,11 @@ impl Cluster {
     ) -> Option<PbStatusResponse> {
         let mut status = metrics?.status().filter(|_| is_auth_error(&error_message(refusal)))?;
         // `{"health":"false","reason":"ALARM NOSPACE"}`
-        let health =
-            self.connector.page(endpoint, "/health", Encoding::Identity).await.unwrap_or_default();
+        let health = self
+            .connector
+            .page(endpoint, "/health", PageEncoding::Identity)
+            .await
+            .unwrap_or_default();
         let alarms = ["NOSPACE", "CORRUPT"].into_iter().filter(|alarm| health.contains(alarm));
         status.errors.extend(alarms.map(|alarm| format!("alarm:{alarm}")));
         Some(status)

@@ -100,7 +100,7 @@ impl Cluster {
     /// Writes a member's database to `out`, verifies its digest on the way, and returns its size in bytes.
     async fn stream(&self, endpoint: &Url, out: &mut File) -> Result<u64> {
         let mut snapshot = self.snapshot(endpoint).await?;
-        let (mut out, mut end) = (BufWriter::with_capacity(1 << 20, out), HeldBack::default());
+        let (mut out, mut end) = (BufWriter::with_capacity(1 << 20, out), BackupTail::default());
         while let Some(message) = self.next_part(endpoint, &mut snapshot).await? {
             out.write_all(&end.pass(message.blob())).await?;
         }
@@ -138,7 +138,7 @@ impl Cluster {
 
 /// The last bytes of a backup stream, which are written only once the digest matches.
 #[derive(Default)]
-struct HeldBack {
+struct BackupTail {
     bytes: Vec<u8>,
     /// The digest of the bytes that were passed on.
     digest: Sha256,
@@ -146,7 +146,7 @@ struct HeldBack {
     size: u64,
 }
 
-impl HeldBack {
+impl BackupTail {
     /// How many bytes are held back: the 32 of the digest, and the last 32 of the database.
     ///
     /// Holding back only the digest would not be enough: a database without a digest can still be restored, as the
@@ -198,7 +198,7 @@ mod tests {
         let database: Vec<u8> = (0..=255).cycle().take(1024).collect();
         let mut whole = [database.as_slice(), &Sha256::digest(&database)].concat();
         let written = |stream: &[u8], size| {
-            let mut end = HeldBack::default();
+            let mut end = BackupTail::default();
             let passed: Vec<u8> = stream.chunks(size).flat_map(|chunk| end.pass(chunk)).collect();
             [passed, end.verified().unwrap_or_default()].concat()
         };

@@ -19,10 +19,12 @@ use super::{Cluster, timeouts};
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::config::Key;
-use crate::evidence::certificates::{Certificates, Kind, NextStart, Validity};
+use crate::config::SettingName;
+use crate::evidence::certificates::{
+    CertificateRole, CertificateValidity, Certificates, NextStartCertificate,
+};
 use crate::evidence::hosts::{Certificate, variables};
-use crate::evidence::peer_certificates::Lack;
+use crate::evidence::peer_certificates::PeerCertificateDefect;
 use crate::topology::{MemberSpec, Topology};
 
 /// The minimum and maximum time to wait for a port to accept a connection. A firewall often hides the peer
@@ -59,14 +61,18 @@ impl Cluster {
                     Some(HandshakeResult::Chain(chain)) => {
                         let chain = parsed(&chain);
                         found.add(kind, Some(member.id), url.as_str(), &chain, &named);
-                        if let Some(shown) = chain.first().filter(|_| kind == Kind::Peer) {
+                        if let Some(shown) = chain.first().filter(|_| kind == CertificateRole::Peer)
+                        {
                             add_lacks(&mut found, member, shown, topology);
                         }
                     }
-                    Some(HandshakeResult::InternalError) if kind == Kind::Peer => {
+                    Some(HandshakeResult::InternalError) if kind == CertificateRole::Peer => {
                         found.unusable.insert(member.id, url.clone());
                     }
-                    None if kind == Kind::Peer && url.is_https() && member.endpoint.is_some() => {
+                    None if kind == CertificateRole::Peer
+                        && url.is_https()
+                        && member.endpoint.is_some() =>
+                    {
                         found.unreached.insert(url.clone());
                     }
                     Some(HandshakeResult::InternalError) | None => {}
@@ -74,7 +80,13 @@ impl Cluster {
             }
         }
 
-        found.add(Kind::Client, None, &path(self.settings.cert_file.as_ref()), &tls.own, &named);
+        found.add(
+            CertificateRole::Client,
+            None,
+            &path(self.settings.cert_file.as_ref()),
+            &tls.own,
+            &named,
+        );
         let local = topology.iter().filter(|file| file.driver.capabilities().runs_locally);
         for entry in local.flat_map(|file| &file.members) {
             add_next_start(&mut found, entry);
@@ -120,10 +132,11 @@ pub(crate) fn fault_of_key_pair(certificate: &Path, key: &Path) -> Option<Findin
 }
 
 /// The URLs at which a member may have shown a certificate.
-fn ports(member: &LiveMember) -> impl Iterator<Item = (Kind, &Url)> {
+fn ports(member: &LiveMember) -> impl Iterator<Item = (CertificateRole, &Url)> {
     let advertised = member.client_urls.iter().filter(|_| member.endpoint.is_none());
-    let clients = member.endpoint.iter().chain(advertised).map(|url| (Kind::Server, url));
-    clients.chain(member.peer_urls.iter().map(|url| (Kind::Peer, url)))
+    let clients =
+        member.endpoint.iter().chain(advertised).map(|url| (CertificateRole::Server, url));
+    clients.chain(member.peer_urls.iter().map(|url| (CertificateRole::Peer, url)))
 }
 
 /// Records the requirements that a member's peer certificate does not meet, now and at its next start.
@@ -137,11 +150,15 @@ fn add_lacks(
     let names =
         |key| entry.and_then(|entry| entry.host.env.get(key)).is_some_and(|path| !path.is_empty());
     let as_client = Some(shown).filter(|_| !names("ETCD_PEER_CLIENT_CERT_FILE"));
-    found.lacking.insert(member.id, Lack::all(&member.peer_urls, shown, as_client));
+    found
+        .lacking
+        .insert(member.id, PeerCertificateDefect::all(&member.peer_urls, shown, as_client));
     // The topology file may name a corrected certificate. A separate peer client certificate is never seen in a
     // handshake.
     if let Some(entry) = entry.filter(|_| !names("ETCD_PEER_CERT_FILE")) {
-        found.lacking_next.insert(entry.name.clone(), Lack::all(&member.peer_urls, shown, None));
+        found
+            .lacking_next
+            .insert(entry.name.clone(), PeerCertificateDefect::all(&member.peer_urls, shown, None));
     }
 }
 
@@ -160,21 +177,28 @@ fn add_next_start(found: &mut Certificates, entry: &MemberSpec) -> Option<()> {
     let next = match load("ETCD_PEER")? {
         Ok(shown) => {
             let is_asked_for = get("ETCD_PEER_TRUSTED_CA_FILE").is_some()
-                || get("ETCD_PEER_CLIENT_CERT_AUTH").is_some_and(|value| Key::is_true(value));
+                || get("ETCD_PEER_CLIENT_CERT_AUTH")
+                    .is_some_and(|value| SettingName::is_true(value));
             let as_client = match get("ETCD_PEER_CLIENT_CERT_FILE") {
                 Some(_) => load("ETCD_PEER_CLIENT").and_then(Result::ok),
                 None => Some(shown.clone()),
             };
-            let lacks =
-                Lack::all(&entry.peer_urls, &shown, as_client.as_ref().filter(|_| is_asked_for));
+            let lacks = PeerCertificateDefect::all(
+                &entry.peer_urls,
+                &shown,
+                as_client.as_ref().filter(|_| is_asked_for),
+            );
             found.lacking_next.extend(
                 entry.peer_urls.iter().any(Url::is_https).then(|| (entry.name.clone(), lacks)),
             );
-            NextStart::Certificate(Validity::new(&shown, get("ETCD_PEER_CERT_FILE")?))
+            NextStartCertificate::Certificate(CertificateValidity::new(
+                &shown,
+                get("ETCD_PEER_CERT_FILE")?,
+            ))
         }
         // etcd supports more key types than etcdplan does.
         Err(why) if why.code == UNSUPPORTED_KEY => return None,
-        Err(why) => NextStart::Unusable(why.message),
+        Err(why) => NextStartCertificate::Unusable(why.message),
     };
     found.at_next_start.insert(entry.name.clone(), next);
     Some(())

@@ -12,7 +12,7 @@ use etcd_client::Client;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use super::connect::Encoding;
+use super::connect::PageEncoding;
 use super::login::is_auth_error;
 use super::metrics::Metrics;
 use super::{Cluster, error_message, timeouts};
@@ -21,8 +21,8 @@ use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::comparison::{Comparison, DataGroup, Verification};
 use divergence::{
-    FEWEST_SAMPLES, Hash, Replica, Sample, agreement, are_hashed, are_level, groups, matched,
-    suspects,
+    FEWEST_SAMPLES, KeyspaceHash, Replica, RevisionSample, agreement, are_hashed, are_level,
+    groups, matched, suspects,
 };
 
 /// Up to this size a database is always hashed.
@@ -46,7 +46,7 @@ const ATTEMPTS_TO_VERIFY: usize = 6;
 
 /// When a comparison requests the members' hashes.
 #[derive(Clone, Copy, PartialEq)]
-enum Hashing {
+enum HashPolicy {
     IfCheapOrSuspect,
     Always,
 }
@@ -54,17 +54,17 @@ enum Hashing {
 impl Cluster {
     /// Compares the data of the members that answered in an observation, at little cost to them.
     pub(crate) async fn compare(&self, live: &Observation) -> Comparison {
-        self.compare_until_sure(live, Hashing::IfCheapOrSuspect).await.comparison
+        self.compare_until_sure(live, HashPolicy::IfCheapOrSuspect).await.comparison
     }
 
     /// Compares the hashes of all voters at one revision.
     pub(crate) async fn verify(&self, live: &Observation) -> Verification {
-        Box::pin(self.compare_until_sure(live, Hashing::Always)).await
+        Box::pin(self.compare_until_sure(live, HashPolicy::Always)).await
     }
 
     /// Compares the members' data, and retries to confirm a difference or to complete a partial result.
-    async fn compare_until_sure(&self, live: &Observation, hashing: Hashing) -> Verification {
-        let verifies = hashing == Hashing::Always;
+    async fn compare_until_sure(&self, live: &Observation, hashing: HashPolicy) -> Verification {
+        let verifies = hashing == HashPolicy::Always;
         let mut last = self.compare_once(live, hashing).await;
         for _ in 1..if verifies { ATTEMPTS_TO_VERIFY } else { ATTEMPTS } {
             let Comparison { groups, unchecked, by_revision_only } = &last.comparison;
@@ -75,7 +75,8 @@ impl Cluster {
             }
 
             sleep(PAUSE).await;
-            last = self.compare_once(live, if differs { Hashing::Always } else { hashing }).await;
+            last =
+                self.compare_once(live, if differs { HashPolicy::Always } else { hashing }).await;
             if differs && !last.comparison.groups.is_empty() {
                 return last;
             }
@@ -90,11 +91,11 @@ impl Cluster {
         last
     }
 
-    async fn compare_once(&self, live: &Observation, hashing: Hashing) -> Verification {
+    async fn compare_once(&self, live: &Observation, hashing: HashPolicy) -> Verification {
         let follows = |member: &&LiveMember| {
             matches!(member.health, Health::Healthy | Health::Isolated | Health::Behind)
                 // An alarm may name the wrong members.
-                || (member.health == Health::Corrupt && hashing == Hashing::Always)
+                || (member.health == Health::Corrupt && hashing == HashPolicy::Always)
         };
         let mut replicas: Vec<_> =
             live.members.iter().filter(follows).filter_map(Replica::new).collect();
@@ -106,8 +107,8 @@ impl Cluster {
         let is_small = live.db_size() <= Some(SMALL);
         let is_suspect =
             suspects(&replicas).any(|pair| pair.iter().all(|member| member.role == Role::Voter));
-        if is_small || is_suspect || hashing == Hashing::Always {
-            let at_once = is_small && hashing != Hashing::Always;
+        if is_small || is_suspect || hashing == HashPolicy::Always {
+            let at_once = is_small && hashing != HashPolicy::Always;
             Box::pin(self.hash_all(&mut replicas, is_small, at_once)).await;
         }
 
@@ -147,17 +148,18 @@ impl Cluster {
         }
     }
 
-    async fn sample(&self, replica: &Replica<'_>) -> Result<Sample, String> {
+    async fn sample(&self, replica: &Replica<'_>) -> Result<RevisionSample, String> {
         let (status, is_from_metrics) = match self.status(replica.endpoint).await {
             Ok(status) => (status, false),
             Err(error) if is_auth_error(&error_message(&error)) => {
-                let page = self.connector.page(replica.endpoint, "/metrics", Encoding::Gzip).await;
+                let page =
+                    self.connector.page(replica.endpoint, "/metrics", PageEncoding::Gzip).await;
                 let status = page.ok().and_then(|page| Metrics::read(&page)?.status());
                 (status.ok_or_else(|| error_message(&error))?, true)
             }
             Err(error) => return Err(error_message(&error)),
         };
-        Ok(Sample {
+        Ok(RevisionSample {
             revision: replica.revision_in(status.header)?,
             applied: status.raft_applied_index,
             committed: status.raft_index.max(status.raft_applied_index),
@@ -198,7 +200,7 @@ impl Cluster {
         replica: &Replica<'_>,
         revision: u64,
         is_small: bool,
-    ) -> Result<Hash, String> {
+    ) -> Result<KeyspaceHash, String> {
         // After a linearizable read, a correct member has every revision that another member had before the
         // read.
         self.read(replica.endpoint, true).await;
@@ -222,7 +224,7 @@ impl Cluster {
                 .0;
             let current = replica.revision_in(answer.header)?;
             let revision = if asked == 0 { current } else { asked };
-            Ok::<_, String>(Hash {
+            Ok::<_, String>(KeyspaceHash {
                 revision,
                 compacted: answer.compact_revision,
                 value: answer.hash,

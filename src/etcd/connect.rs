@@ -20,13 +20,13 @@ use tower::util::BoxCloneSyncService;
 use tower::{BoxError, ServiceExt as _, service_fn};
 
 use super::connection_settings::Settings;
-use super::login::Login;
+use super::login::EtcdLogin;
 use super::network::Network;
 use super::timeouts;
 use super::tls::{PemFiles, Tls};
 use crate::base::finding::Finding;
 use crate::base::url::Url;
-use crate::evidence::debug_log::Logged;
+use crate::evidence::debug_log::LoggedOperation;
 
 /// The size limit for a page. A large member's page is about 200 KB.
 const PAGE_LIMIT: usize = 8 << 20;
@@ -34,7 +34,7 @@ const PAGE_LIMIT: usize = 8 << 20;
 /// How a member should send a page: HTTP's `Accept-Encoding`.
 #[derive(Clone, Copy, Debug, strum::AsRefStr)]
 #[strum(serialize_all = "lowercase")]
-pub(super) enum Encoding {
+pub(super) enum PageEncoding {
     Identity,
     Gzip,
 }
@@ -73,7 +73,7 @@ impl Connector {
     pub(super) async fn client(
         &self,
         endpoint: &Url,
-        login: Option<Arc<Login>>,
+        login: Option<Arc<EtcdLogin>>,
     ) -> Result<Client, etcd_client::Error> {
         let grpc = https(&self.network, self.tls.config(b"h2", Some(endpoint)), self.is_https_only);
         let channel =
@@ -93,14 +93,14 @@ impl Connector {
         &self,
         endpoint: &Url,
         path: &str,
-        encoding: Encoding,
+        encoding: PageEncoding,
     ) -> Result<String, BoxError> {
         timeout(timeouts::ANSWER, self.read_page(endpoint, path, encoding)).await?
     }
 
     /// Fetches one response header of a page, without a time limit.
     pub(super) async fn header(&self, url: &Url, path: &str, name: &str) -> Option<String> {
-        let page = self.get(url, path, Encoding::Identity).await.ok()?;
+        let page = self.get(url, path, PageEncoding::Identity).await.ok()?;
         Some(page.headers().get(name)?.to_str().ok()?.to_owned())
     }
 
@@ -109,7 +109,7 @@ impl Connector {
         &self,
         endpoint: &Url,
         path: &str,
-        encoding: Encoding,
+        encoding: PageEncoding,
     ) -> Result<String, BoxError> {
         let page = self.get(endpoint, path, encoding).await?;
         let is_compressed =
@@ -130,10 +130,10 @@ impl Connector {
         &self,
         url: &Url,
         path: &str,
-        encoding: Encoding,
+        encoding: PageEncoding,
     ) -> Result<Response<Body>, BoxError> {
         let url = format!("{}{path}", url.as_str().trim_end_matches('/'));
-        let mut logged = Logged::begin(format!("GET {url}"));
+        let mut logged = LoggedOperation::begin(format!("GET {url}"));
         let request = Request::get(url).header(ACCEPT_ENCODING, encoding.as_ref());
         let page = self.pages.request(request.body(Empty::new())?).await;
         let page = page.inspect_err(|error| logged.end(format_args!("{error:?}")))?;
@@ -150,7 +150,7 @@ async fn call(
     request: Request<Body>,
 ) -> Result<Response<Body>, transport::Error> {
     let method = request.uri().path().trim_start_matches("/etcdserverpb.");
-    let mut logged = Logged::begin(format!("gRPC {endpoint} {method}"));
+    let mut logged = LoggedOperation::begin(format!("gRPC {endpoint} {method}"));
     let response = channel.oneshot(request).await;
     let response = response.inspect_err(|error| logged.end(format_args!("{error:?}")))?;
 

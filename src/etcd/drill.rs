@@ -68,7 +68,7 @@ const START_LIMIT: Duration = Duration::from_secs(300);
 /// The result of a successful restore drill.
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Drill {
+pub(crate) struct DrillResult {
     /// The version that was started.
     pub etcd_version: Version,
     pub revision: u64,
@@ -85,7 +85,7 @@ impl EtcdPrograms {
         backup: &UnpackedBackup,
         facts: &BackupFacts,
         keys: u64,
-    ) -> Result<Drill, Finding> {
+    ) -> Result<DrillResult, Finding> {
         self.check_version(backup.source(), facts.version)?;
         let folder = PrivateFolder::with_room(Size(facts.size.0 + WAL_SIZE))?;
         let began = Instant::now();
@@ -103,7 +103,7 @@ impl EtcdPrograms {
             return Err(failed(&format!("etcd serves {served} keys, and the file has {keys}")));
         }
 
-        Ok(Drill {
+        Ok(DrillResult {
             etcd_version: self.version,
             revision: facts.revision,
             keys: served,

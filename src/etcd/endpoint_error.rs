@@ -6,26 +6,26 @@ use std::{io, iter};
 use etcd_client::Error as ClientError;
 use hyper_util::client::legacy::Error as HttpError;
 
-use super::connect::Encoding;
+use super::connect::PageEncoding;
 use super::login::is_auth_error;
 use super::metrics::{Metrics, NO_LEADER};
 use super::network::CONNECT_ERROR;
 use super::{Cluster, error_message, is_late, timeouts, with_timeout};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, code};
-use crate::base::help::Remedy;
+use crate::base::help::StockHint;
 use crate::base::url::{Scheme, Url};
 
 /// Why an endpoint cannot be used.
 #[derive(Clone, Debug)]
 pub(super) struct EndpointError {
-    pub(super) presence: Presence,
+    pub(super) presence: EndpointPresence,
     pub(super) finding: Finding,
 }
 
 /// What a failed request shows about the process at an endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Presence {
+pub(super) enum EndpointPresence {
     /// There was no response.
     Unknown,
     /// etcd serves its metrics there, so the network works, but it has not answered the request in time.
@@ -43,7 +43,7 @@ pub(super) enum Presence {
 impl EndpointError {
     /// Whether the request got no response, so that it may have timed out.
     pub(super) const fn is_unanswered(&self) -> bool {
-        matches!(self.presence, Presence::Unknown | Presence::Stalled)
+        matches!(self.presence, EndpointPresence::Unknown | EndpointPresence::Stalled)
     }
 }
 
@@ -63,7 +63,7 @@ impl Cluster {
             return no_connection(endpoint);
         }
 
-        match self.connector.page(endpoint, "/version", Encoding::Identity).await {
+        match self.connector.page(endpoint, "/version", PageEncoding::Identity).await {
             // The member has started between the two requests.
             Ok(_) if message.contains(CONNECT_ERROR) => unreachable(endpoint, &message),
             Ok(page) if page.contains("etcdserver") => rejected(
@@ -90,13 +90,13 @@ impl Cluster {
     /// its tunnel breaks. A new connection shows whether that is the cause.
     pub(super) async fn blame_tunnel(&self, endpoint: &Url, error: EndpointError) -> EndpointError {
         let network = &self.connector.network;
-        if !network.is_tunnelled() || error.presence == Presence::Refused {
+        if !network.is_tunnelled() || error.presence == EndpointPresence::Refused {
             return error;
         }
         self.silent.try_port(endpoint).await;
         network
             .broken_tunnel(endpoint)
-            .map_or(error, |finding| EndpointError { presence: Presence::Hidden, finding })
+            .map_or(error, |finding| EndpointError { presence: EndpointPresence::Hidden, finding })
     }
 
     /// Diagnoses a failed status request that the metrics page could not replace.
@@ -144,7 +144,7 @@ impl Cluster {
                     let limit = TimeSpan(timeouts::LOGIN);
                     Finding::not_yet("E0435", format!("{problem} within {limit}: {cause}"))
                 }
-                Some(false) => finding.help(help).help(Remedy::Recover),
+                Some(false) => finding.help(help).help(StockHint::Recover),
                 None => finding.help(help),
             }
         } else if user.is_empty() {
@@ -163,7 +163,7 @@ impl Cluster {
     /// Whether the member has a leader according to its metrics, which need no login. Returns `None` if they are
     /// unavailable.
     async fn has_leader(&self, endpoint: &Url) -> Option<bool> {
-        let page = async { Ok(self.read_metrics(endpoint, Encoding::Identity).await) };
+        let page = async { Ok(self.read_metrics(endpoint, PageEncoding::Identity).await) };
         let status = with_timeout(self.limit(endpoint), page).await.ok()??.status()?;
         Some(!status.errors.iter().any(|error| error == NO_LEADER))
     }
@@ -175,14 +175,14 @@ impl Cluster {
         if !has_certificate || !is_hang_up(first) {
             return false;
         }
-        let second = self.connector.page(endpoint, "/version", Encoding::Identity).await;
+        let second = self.connector.page(endpoint, "/version", PageEncoding::Identity).await;
         second.is_err_and(|error| is_hang_up(&*error))
     }
 
     /// Probes with TLS, because etcd silently closes a plaintext connection to its TLS port.
     async fn speaks_tls(&self, endpoint: &Url) -> bool {
         let https = endpoint.with_scheme(Scheme::Https);
-        match self.connector.page(&https, "/version", Encoding::Identity).await {
+        match self.connector.page(&https, "/version", PageEncoding::Identity).await {
             Ok(_) => true,
             Err(error) => tls_error(&*error)
                 .is_some_and(|cause| !matches!(cause, rustls::Error::InvalidMessage(_))),
@@ -211,7 +211,7 @@ impl Cluster {
 
 /// The error for a process that answers, but rejects us.
 pub(super) fn rejected(finding: Finding) -> EndpointError {
-    EndpointError { presence: Presence::Answers, finding }
+    EndpointError { presence: EndpointPresence::Answers, finding }
 }
 
 /// The error for a host that accepts no connection in time.
@@ -230,20 +230,26 @@ fn stalled(endpoint: &Url, page: &Metrics) -> EndpointError {
     let problem = format!(
         "`{endpoint}` serves its metrics, but did not answer a status request in time: {cause}"
     );
-    EndpointError { presence: Presence::Stalled, finding: Finding::not_yet("E0410", problem) }
+    EndpointError {
+        presence: EndpointPresence::Stalled,
+        finding: Finding::not_yet("E0410", problem),
+    }
 }
 
 fn unreachable(endpoint: &Url, message: &str) -> EndpointError {
     let (presence, help) = if message.contains("failed to lookup") {
-        (Presence::Unasked, "check the host name, and this machine's DNS")
+        (EndpointPresence::Unasked, "check the host name, and this machine's DNS")
     } else if message.contains("unsupported scheme") {
         (
-            Presence::Unasked,
+            EndpointPresence::Unasked,
             "https is set (see ETCDCTL_ENDPOINTS too): to use http, give an http:// URL and no password",
         )
     } else {
-        let presence =
-            if message.contains("refused") { Presence::Refused } else { Presence::Unknown };
+        let presence = if message.contains("refused") {
+            EndpointPresence::Refused
+        } else {
+            EndpointPresence::Unknown
+        };
         (
             presence,
             "check that etcd is running there, that its --listen-client-urls has this address, and that no firewall blocks it",

@@ -12,19 +12,21 @@ use futures_util::future::{join, join_all, join4};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tonic::Code;
 
-use self::http::{HttpPort, PING_PATH, PINGS, Readings};
-use super::connect::Encoding;
+use self::http::{HttpPort, MetricsReadings, PING_PATH, PINGS};
+use super::connect::PageEncoding;
 use super::login::is_auth_error;
-use super::network::Port;
+use super::network::PortState;
 use super::{Cluster, error_message, timeouts};
 use crate::base::url::Url;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::config::Values;
-use crate::evidence::examination::{ApplyState, Contact, Examination, ExaminedMember, Leases};
+use crate::config::SettingValues;
+use crate::evidence::examination::{
+    Contact, Examination, ExaminedMember, LastApplyStatus, LeaseCount,
+};
 use crate::evidence::histogram::Histogram;
 use crate::evidence::hosts::variables;
-use crate::evidence::speed::{Process, Reads};
+use crate::evidence::speed::{ProcessMetrics, ReadLatencies};
 use crate::topology::{DriverKind, Topology};
 
 /// The number of intervals in the window. The metrics are read at the start and end of each.
@@ -42,10 +44,10 @@ const SLOW_FAILURE: Duration = Duration::from_secs(1);
 const MOST_LEASES: u64 = 300_000;
 
 /// A member to examine, with its configured settings and its HTTP port.
-struct Target<'l> {
+struct MemberToExamine<'l> {
     member: &'l LiveMember,
     /// The member's `host.env` in the topology file.
-    variables: Values,
+    variables: SettingValues,
     /// Whether etcd has no settings besides those in the file, as with the `process` driver.
     file_has_all_settings: bool,
     http: Option<HttpPort>,
@@ -53,12 +55,12 @@ struct Target<'l> {
 
 /// A span of time in which all members are measured together.
 #[derive(Clone, Copy)]
-struct Window {
+struct MeasurementWindow {
     start: Instant,
     length: Duration,
 }
 
-impl Window {
+impl MeasurementWindow {
     fn at(self, part: u32, parts: u32) -> Instant {
         self.start + self.length / parts * part
     }
@@ -86,16 +88,18 @@ impl Cluster {
         let targets =
             join_all(live.members.iter().map(|member| self.target(member, topology))).await;
 
-        let window = Window { start: Instant::now(), length: Duration::from_secs(window_seconds) };
+        let window = MeasurementWindow {
+            start: Instant::now(),
+            length: Duration::from_secs(window_seconds),
+        };
         let members = targets.iter().map(|target| self.examine_member(target, live, window));
         let (mut members, own_delays) = join(join_all(members), window.own_delays()).await;
         // As in a plan: m2 before m10.
         members.sort_by_key(|member| (member.name.as_str().len(), member.name.clone()));
 
-        let last_apply = live
-            .last_apply
-            .as_ref()
-            .map(|last| if last.finished { ApplyState::Finished } else { ApplyState::Unfinished });
+        let last_apply = live.last_apply.as_ref().map(|last| {
+            if last.finished { LastApplyStatus::Finished } else { LastApplyStatus::Unfinished }
+        });
         let mut examination = Examination {
             window_seconds: Some(window_seconds),
             members,
@@ -115,16 +119,16 @@ impl Cluster {
     }
 
     /// How many leases exist, or why that is not known.
-    pub(crate) async fn count_leases(&self) -> Result<Leases, String> {
+    pub(crate) async fn count_leases(&self) -> Result<LeaseCount, String> {
         let leases =
             self.ask_any(timeouts::ANSWER, async |mut client: Client| client.leases().await);
         match leases.await {
-            Ok(list) => Ok(Leases {
+            Ok(list) => Ok(LeaseCount {
                 count: list.leases().len().try_into().unwrap_or(u64::MAX),
                 exact: true,
             }),
             Err(Error::GRpcStatus(status)) if status.code() == Code::OutOfRange => {
-                Ok(Leases { count: MOST_LEASES, exact: false })
+                Ok(LeaseCount { count: MOST_LEASES, exact: false })
             }
             Err(error) => Err(with_needed_role(&error_message(&error))),
         }
@@ -149,10 +153,11 @@ impl Cluster {
     }
 
     async fn ping(&self, url: &Url, limit: Duration) -> Contact {
-        if self.connector.network.try_port(url).await != Port::Open {
+        if self.connector.network.try_port(url).await != PortState::Open {
             return Contact::Fails;
         }
-        match timeout(limit, self.connector.read_page(url, PING_PATH, Encoding::Identity)).await {
+        match timeout(limit, self.connector.read_page(url, PING_PATH, PageEncoding::Identity)).await
+        {
             Ok(_) => Contact::Answers,
             Err(_) => Contact::Hangs,
         }
@@ -166,9 +171,13 @@ impl Cluster {
         }
     }
 
-    async fn target<'l>(&self, member: &'l LiveMember, topology: Option<&Topology>) -> Target<'l> {
+    async fn target<'l>(
+        &self,
+        member: &'l LiveMember,
+        topology: Option<&Topology>,
+    ) -> MemberToExamine<'l> {
         let entry = topology.and_then(|topology| topology.member(member.name.as_ref()?));
-        let mut target = Target {
+        let mut target = MemberToExamine {
             member,
             variables: entry.map(variables).unwrap_or_default(),
             file_has_all_settings: topology
@@ -184,9 +193,9 @@ impl Cluster {
 
     async fn examine_member(
         &self,
-        target: &Target<'_>,
+        target: &MemberToExamine<'_>,
         live: &Observation,
-        window: Window,
+        window: MeasurementWindow,
     ) -> ExaminedMember {
         let (member, http) = (target.member, target.http.as_ref());
         let (readings, pings, reads, contact) = join4(
@@ -197,7 +206,7 @@ impl Cluster {
         )
         .await;
 
-        let Readings { pages, span, missed } = readings.unwrap_or_default();
+        let MetricsReadings { pages, span, missed } = readings.unwrap_or_default();
         let is_prompt = pings.as_ref().is_some_and(|pings| pings.count() > u64::from(PINGS / 2));
         // If the member has sent its status, its metrics are late because the link from this machine is slow.
         let is_blocked = pages.is_empty() && missed > 0 && member.endpoint.is_none();
@@ -228,7 +237,7 @@ impl Cluster {
             database: pages.last().and_then(|page| pages::database(page, now)),
             speed: pages::speed(&pages, live, now),
             reads,
-            process: pages::process(&pages, span, own_reads).map(|process| Process {
+            process: pages::process(&pages, span, own_reads).map(|process| ProcessMetrics {
                 pings: pings.unwrap_or_default(),
                 clock_ahead_seconds: clock.map(|clock| clock.ahead_seconds),
                 ..process
@@ -237,7 +246,11 @@ impl Cluster {
     }
 
     /// Measures the latency of serializable and linearizable reads on a voter during the window.
-    async fn time_reads(&self, member: &LiveMember, window: Window) -> Option<Reads> {
+    async fn time_reads(
+        &self,
+        member: &LiveMember,
+        window: MeasurementWindow,
+    ) -> Option<ReadLatencies> {
         let endpoint = member.endpoint.as_ref().filter(|_| member.role == Role::Voter)?;
         let (mut serializable, mut linearizable) = (Vec::new(), Vec::new());
         let (end, mut unanswered) = (window.at(1, 1), 0);
@@ -261,7 +274,7 @@ impl Cluster {
             sleep_until(end.min(Instant::now() + between.elapsed() * (3 - round % 4) / 7)).await;
         }
 
-        (!linearizable.is_empty()).then(|| Reads {
+        (!linearizable.is_empty()).then(|| ReadLatencies {
             serializable: Histogram::from_times(serializable),
             linearizable: Histogram::from_times(linearizable),
             unanswered,

@@ -6,7 +6,7 @@ use etcd_client::Client;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 
-use super::network::Port;
+use super::network::PortState;
 use super::{Cluster, timeouts};
 use crate::base::finding::{Finding, code};
 use crate::base::url::{Url, Urls};
@@ -48,7 +48,7 @@ impl Cluster {
     }
 
     pub(crate) async fn accepts_connections(&self, url: &Url) -> bool {
-        self.connector.network.try_port(url).await == Port::Open
+        self.connector.network.try_port(url).await == PortState::Open
     }
 
     /// The addresses of a host name.

@@ -11,10 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_client::proto::{PbMember, PbResponseHeader};
 
-use super::answers::{Answer, Answers};
-use super::endpoint_error::Presence;
+use super::answers::{ClusterAnswers, MemberAnswer};
+use super::endpoint_error::EndpointPresence;
 use super::metrics::Metrics;
-use super::peer_traffic::{Flow, received};
+use super::peer_traffic::{TrafficFlow, received};
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::json::FORMAT_VERSION;
@@ -28,7 +28,7 @@ use crate::evidence::v2::WITHOUT_V2;
 
 use target_cluster::{cluster, no_members};
 
-pub(super) fn observation(answers: &Answers) -> Result<Observation, Vec<Finding>> {
+pub(super) fn observation(answers: &ClusterAnswers) -> Result<Observation, Vec<Finding>> {
     let cluster_id = cluster(answers)?;
     let view = ClusterView::new(answers, cluster_id).ok_or_else(|| no_members(answers))?;
     let members: Vec<_> = view.listed.iter().map(|listed| view.member(listed)).collect();
@@ -55,7 +55,7 @@ pub(super) fn observation(answers: &Answers) -> Result<Observation, Vec<Finding>
 
 /// The members whose health needs more evidence: those that have started but did not answer, and learners,
 /// which must be reachable before they may vote.
-pub(super) fn undecided(answers: &Answers) -> Vec<PbMember> {
+pub(super) fn undecided(answers: &ClusterAnswers) -> Vec<PbMember> {
     let Some(view) = target_view(answers) else { return Vec::new() };
     let is_undecided = |member: &&&PbMember| {
         let has_answered = view.by_member.contains_key(&MemberId(member.id));
@@ -65,16 +65,18 @@ pub(super) fn undecided(answers: &Answers) -> Vec<PbMember> {
 }
 
 /// Whether a member will count as silent if its peers' traffic counters stay unchanged a little longer.
-pub(super) fn awaits_silence(answers: &Answers) -> bool {
+pub(super) fn awaits_silence(answers: &ClusterAnswers) -> bool {
     let view = target_view(answers);
-    view.is_some_and(|view| view.listed.iter().any(|member| view.flow(member) == Flow::Undecided))
+    view.is_some_and(|view| {
+        view.listed.iter().any(|member| view.flow(member) == TrafficFlow::Undecided)
+    })
 }
 
 /// Returns how many bytes each answering member has received, as evidence that another member is silent. The result is
 /// empty if there is a leader, or no member is silent.
-pub(super) fn silence(answers: &Answers) -> Silence {
+pub(super) fn silence(answers: &ClusterAnswers) -> Silence {
     let Some(view) = target_view(answers) else { return Silence::default() };
-    let is_silent = |member: &&PbMember| view.flow(member) == Flow::Silent;
+    let is_silent = |member: &&PbMember| view.flow(member) == TrafficFlow::Silent;
     if view.leader.is_some() || !view.listed.iter().any(is_silent) {
         return Silence::default();
     }
@@ -83,26 +85,26 @@ pub(super) fn silence(answers: &Answers) -> Silence {
 }
 
 /// The pairs of followers that cannot reach each other.
-pub(super) fn broken_links(answers: &Answers) -> Vec<BrokenLink> {
+pub(super) fn broken_links(answers: &ClusterAnswers) -> Vec<BrokenLink> {
     target_view(answers).map(|view| view.broken_links()).unwrap_or_default()
 }
 
 /// How many members have no name in any list.
-pub(super) fn nameless(answers: &Answers) -> usize {
+pub(super) fn nameless(answers: &ClusterAnswers) -> usize {
     let view = target_view(answers);
     view.iter().flat_map(|view| &view.listed).filter(|member| member.name.is_empty()).count()
 }
 
-fn target_view(answers: &Answers) -> Option<ClusterView<'_>> {
+fn target_view(answers: &ClusterAnswers) -> Option<ClusterView<'_>> {
     ClusterView::new(answers, cluster(answers).ok()?)
 }
 
-fn answered(answers: &Answers) -> impl Iterator<Item = (&Url, &Answer)> {
+fn answered(answers: &ClusterAnswers) -> impl Iterator<Item = (&Url, &MemberAnswer)> {
     answers.clients.iter().filter_map(|(url, answer)| Some((url, answer.as_ref().ok()?)))
 }
 
 /// The leader that a member follows, and in which term.
-struct Following {
+struct FollowedLeader {
     member: MemberId,
     leader: MemberId,
     term: u64,
@@ -110,11 +112,11 @@ struct Following {
 
 /// The answers of one cluster's members.
 struct ClusterView<'a> {
-    answers: &'a Answers,
+    answers: &'a ClusterAnswers,
     /// The members, sorted by id, as listed by the most up-to-date member.
     listed: Vec<&'a PbMember>,
     /// The answer of each listed member.
-    by_member: BTreeMap<MemberId, &'a Answer>,
+    by_member: BTreeMap<MemberId, &'a MemberAnswer>,
     /// The URL at which each listed member answered.
     endpoints: BTreeMap<MemberId, &'a Url>,
     /// The leader, if all members that serve reads agree on it.
@@ -122,8 +124,8 @@ struct ClusterView<'a> {
 }
 
 impl<'a> ClusterView<'a> {
-    fn new(answers: &'a Answers, cluster: ClusterId) -> Option<Self> {
-        let is_ours = |answer: &Answer| !answer.cluster().is_other_than(cluster);
+    fn new(answers: &'a ClusterAnswers, cluster: ClusterId) -> Option<Self> {
+        let is_ours = |answer: &MemberAnswer| !answer.cluster().is_other_than(cluster);
         let ours = || answered(answers).filter(|(_, answer)| is_ours(answer));
 
         // Applied entries are committed, so the highest applied index has the latest member list. The term is
@@ -143,7 +145,7 @@ impl<'a> ClusterView<'a> {
 
         // Ignore answers from removed members.
         let is_listed =
-            |answer: &Answer| listed.iter().any(|member| member.id == answer.from.member_id);
+            |answer: &MemberAnswer| listed.iter().any(|member| member.id == answer.from.member_id);
         let mut answered: Vec<_> = ours().filter(|(_, answer)| is_listed(answer)).collect();
         // Prefer a URL that exactly one member advertises. Any other may reach a different member next time.
         // At a URL that several advertise, a copy of the member may answer.
@@ -152,7 +154,7 @@ impl<'a> ClusterView<'a> {
             (owners == 1, owners == 0)
         });
 
-        let id = |answer: &Answer| MemberId(answer.from.member_id);
+        let id = |answer: &MemberAnswer| MemberId(answer.from.member_id);
         let mut view = Self {
             answers,
             by_member: answered.iter().map(|(_, answer)| (id(answer), *answer)).collect(),
@@ -180,7 +182,7 @@ impl<'a> ClusterView<'a> {
         let is_advertised = |url| self.listed.iter().any(|member| advertises(member, url));
         let strangers = self.answers.clients.iter().filter_map(|(url, answer)| match answer {
             Ok(answer) if !is_expected(url, &answer.from) => Some((url, answer.cluster())),
-            Err(error) if error.presence == Presence::Answers && !is_advertised(url) => {
+            Err(error) if error.presence == EndpointPresence::Answers && !is_advertised(url) => {
                 Some((url, ClusterId::unknown()))
             }
             _ => None,
@@ -189,11 +191,11 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Members that serve reads, with the leader and the term that they follow.
-    fn followed(&self) -> impl Iterator<Item = Following> {
+    fn followed(&self) -> impl Iterator<Item = FollowedLeader> {
         // If we lack permission for `Status`, followers report no leader. The leader still reports itself.
         let reporting =
             self.by_member.iter().filter(|(_, answer)| answer.reads && answer.status.leader != 0);
-        reporting.map(|(id, answer)| Following {
+        reporting.map(|(id, answer)| FollowedLeader {
             member: *id,
             leader: MemberId(answer.status.leader),
             term: answer.from.raft_term,
@@ -270,7 +272,7 @@ impl<'a> ClusterView<'a> {
 }
 
 /// The member's database quota. `Status` reports it only from 3.6 on, so the metrics are preferred.
-fn quota(answer: &Answer) -> Option<Size> {
+fn quota(answer: &MemberAnswer) -> Option<Size> {
     let in_status = u64::try_from(answer.status.db_size_quota).ok().filter(|bytes| *bytes > 0);
     answer.metrics.as_ref().map_or(in_status.map(Size), Metrics::quota)
 }
@@ -282,7 +284,7 @@ fn quota(answer: &Answer) -> Option<Size> {
 /// member's own list is correct, and is therefore preferred.
 fn as_published<'a>(
     member: &'a PbMember,
-    answers: &[&'a Answer],
+    answers: &[&'a MemberAnswer],
     earlier: &'a [PbMember],
 ) -> &'a PbMember {
     let own = answers.iter().filter(|answer| answer.reads && answer.from.member_id == member.id);

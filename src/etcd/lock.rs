@@ -20,7 +20,7 @@ use super::login::is_auth_error;
 use super::{Cluster, error_message, timeouts};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::help::Remedy;
+use crate::base::help::StockHint;
 use crate::cluster::member::ClusterId;
 
 /// The lock's key. The etcd user that applies a plan needs read and write permission on it.
@@ -47,12 +47,12 @@ pub const LOCK_IS_LOST: &str = "this run has lost its lock";
 /// When a renewal was sent, by both the monotonic and the wall clock. The monotonic clock stops while a laptop sleeps,
 /// but the lease still expires.
 #[derive(Clone, Copy, Debug)]
-struct Sent {
+struct RenewalTime {
     instant: Instant,
     date: SystemTime,
 }
 
-impl Sent {
+impl RenewalTime {
     #[expect(clippy::disallowed_methods, reason = "only a run has a lock")]
     fn now() -> Self {
         Self { instant: Instant::now(), date: SystemTime::now() }
@@ -64,7 +64,7 @@ impl Sent {
 pub struct Lock {
     cluster: Arc<Cluster>,
     lease: i64,
-    renewed: watch::Receiver<Sent>,
+    renewed: watch::Receiver<RenewalTime>,
     keeper: AbortHandle,
 }
 
@@ -122,7 +122,7 @@ impl Lock {
 
     /// Returns the time since the last acknowledged renewal was sent.
     pub(crate) fn age(&self) -> Duration {
-        let Sent { instant, date } = *self.renewed.borrow();
+        let RenewalTime { instant, date } = *self.renewed.borrow();
         instant.elapsed().max(date.elapsed().unwrap_or_default())
     }
 
@@ -139,7 +139,7 @@ impl Lock {
 
     async fn try_take(cluster: &Arc<Cluster>, holder: &str) -> Result<LockAttempt, Error> {
         match find_holder(cluster).await? {
-            Some(Holder { lease, is_restored: true, .. }) => {
+            Some(LockHolder { lease, is_restored: true, .. }) => {
                 let revoke = async |mut client: Client| client.lease_revoke(lease).await;
                 // If that fails, the lease has expired or will expire.
                 let _ = cluster.ask_any(timeouts::KEY, revoke).await;
@@ -151,7 +151,7 @@ impl Lock {
             None => {}
         }
 
-        let sent = Sent::now();
+        let sent = RenewalTime::now();
         let grant =
             async |mut client: Client| client.lease_grant(TTL.as_secs().cast_signed(), None).await;
         let granted = cluster.ask_any(timeouts::KEY, grant).await?;
@@ -179,7 +179,7 @@ impl Lock {
         &self,
         holder: &str,
         cluster: Option<ClusterId>,
-    ) -> Result<Option<Holder>, Error> {
+    ) -> Result<Option<LockHolder>, Error> {
         let value = cluster.map_or(holder.to_owned(), |id| format!("{holder}{IN_CLUSTER}{id}"));
         let put = TxnOp::put(KEY, value, Some(PutOptions::new().with_lease(self.lease)));
         let is_free = Compare::create_revision(KEY, CompareOp::Equal, 0);
@@ -187,7 +187,7 @@ impl Lock {
 
         let written = async |mut client: Client| client.txn(txn.clone()).await;
         if self.cluster.ask_any(timeouts::KEY, written).await?.succeeded() {
-            return Ok(Some(Holder {
+            return Ok(Some(LockHolder {
                 name: holder.to_owned(),
                 lease: self.lease,
                 is_restored: false,
@@ -242,13 +242,13 @@ pub(crate) fn check_lock_age(age: Duration, most: Duration) -> Result<(), Findin
 }
 
 /// Renews the lease, and confirms that the key is still there and ours.
-async fn keep_alive(cluster: Arc<Cluster>, lease: i64, renew: watch::Sender<Sent>) {
+async fn keep_alive(cluster: Arc<Cluster>, lease: i64, renew: watch::Sender<RenewalTime>) {
     loop {
         // The lock's age counts from when a renewal was sent, so a slow answer must not delay the next one.
         let due = renew.borrow().instant + RENEWAL;
         sleep_until(due).await;
 
-        let sent = Sent::now();
+        let sent = RenewalTime::now();
         // Opening the keep-alive stream renews the lease.
         let renewed = cluster.ask_any(timeouts::KEY, async |mut client: Client| {
             client.lease_keep_alive(lease).await.map(drop)
@@ -273,14 +273,14 @@ async fn discover_members(cluster: &Cluster) -> Result<(), Finding> {
 }
 
 /// The run that holds the lock.
-struct Holder {
+struct LockHolder {
     name: String,
     lease: i64,
     /// Whether the lock was restored from a backup of another cluster.
     is_restored: bool,
 }
 
-impl Holder {
+impl LockHolder {
     /// Whether its lease has expired, and etcd has failed to revoke it. The lease's TTL then keeps falling below zero,
     /// whereas that of an unknown lease is -1.
     async fn is_overdue(&self, cluster: &Cluster) -> bool {
@@ -289,7 +289,7 @@ impl Holder {
     }
 }
 
-async fn find_holder(cluster: &Cluster) -> Result<Option<Holder>, Error> {
+async fn find_holder(cluster: &Cluster) -> Result<Option<LockHolder>, Error> {
     let found = cluster
         .ask_any(timeouts::KEY, async |mut client: Client| client.get(KEY, None).await)
         .await?;
@@ -299,7 +299,7 @@ async fn find_holder(cluster: &Cluster) -> Result<Option<Holder>, Error> {
     let (name, taken_in) = value.rsplit_once(IN_CLUSTER).unwrap_or((&value, ""));
     let ids = taken_in.parse::<ClusterId>().ok().zip(found.header().map(cluster_id));
     let is_restored = ids.is_some_and(|(then, now)| then.is_other_than(now));
-    Ok(Some(Holder { name: name.to_owned(), lease: key.lease(), is_restored }))
+    Ok(Some(LockHolder { name: name.to_owned(), lease: key.lease(), is_restored }))
 }
 
 const fn cluster_id(header: &ResponseHeader) -> ClusterId {
@@ -353,7 +353,7 @@ async fn stuck(cluster: &Cluster, holder: &str) -> Finding {
     let message = "the lock is stuck: its lease has expired, but etcd has not removed it";
     let finding = Finding::not_yet(code::STUCK_LOCK, message)
         .detail(format!("it was taken by {holder}"))
-        .help(Remedy::SkipLock);
+        .help(StockHint::SkipLock);
 
     // This write has no effect, but must pass each member's limits.
     let never = Compare::mod_revision(KEY, CompareOp::Less, 0);
@@ -381,7 +381,7 @@ pub(crate) fn key_unavailable(message: String) -> Finding {
         )
         .detail(message)
         .detail(format!("`{setting}` is too low"))
-        .help(Remedy::SkipLock);
+        .help(StockHint::SkipLock);
     }
 
     let finding = if is_auth_error(&message) {

@@ -20,16 +20,16 @@ use crate::evidence::debug_log;
 pub(super) const HEAD_START: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
-pub(super) struct Login {
+pub(super) struct EtcdLogin {
     user: String,
     password: Password,
-    session: watch::Sender<Session>,
+    session: watch::Sender<LoginSession>,
     /// When the last attempt ended, and its error if the password was wrong. Locked during an attempt.
     last: Mutex<Option<(Instant, Result<(), Status>)>>,
 }
 
 #[derive(Clone, Debug, Default)]
-enum Session {
+enum LoginSession {
     #[default]
     LoggedOut,
     /// Authentication is disabled.
@@ -37,7 +37,7 @@ enum Session {
     Token(HeaderValue),
 }
 
-impl Login {
+impl EtcdLogin {
     /// Creates a login if the settings name a user.
     pub(super) fn new(settings: &Settings) -> Result<Option<Self>, Finding> {
         let Some(user) = settings.user.clone() else { return Ok(None) };
@@ -55,7 +55,7 @@ impl Login {
     /// Adds the token to a request, if there is one. A login carries none, because etcd 3.4 refuses a login with an
     /// expired token, and this endpoint may be asked to log in for another.
     pub(super) fn sign<B>(&self, mut request: Request<B>) -> Request<B> {
-        if let Session::Token(token) = &*self.session.borrow()
+        if let LoginSession::Token(token) = &*self.session.borrow()
             && request.uri().path() != "/etcdserverpb.Auth/Authenticate"
         {
             request.headers_mut().insert("token", token.clone());
@@ -66,12 +66,12 @@ impl Login {
     /// Whether to log in before a call. Waiting for a refusal is not enough: without a token, etcd uses the
     /// name in the client certificate as the user.
     pub(super) fn is_logged_out(&self) -> bool {
-        matches!(*self.session.borrow(), Session::LoggedOut)
+        matches!(*self.session.borrow(), LoginSession::LoggedOut)
     }
 
     /// The user, if its calls carry a token.
     pub(super) fn user_of_token(&self) -> Option<&str> {
-        matches!(*self.session.borrow(), Session::Token(_)).then_some(&self.user)
+        matches!(*self.session.borrow(), LoginSession::Token(_)).then_some(&self.user)
     }
 
     /// Logs in at this endpoint's `member`, unless `timeout` ends first. Reuses an attempt that ended after `since`.
@@ -92,10 +92,10 @@ impl Login {
         // Keep the old token during the attempt. A call that fails with it waits for this attempt, and is sent again.
         let session = tokio::select! {
             session = self.authenticate(member) => session,
-            () = timeout => Ok(Session::LoggedOut),
+            () = timeout => Ok(LoginSession::LoggedOut),
         };
 
-        self.session.send_replace(session.clone().unwrap_or(Session::LoggedOut));
+        self.session.send_replace(session.clone().unwrap_or(LoginSession::LoggedOut));
         let result = session.map(drop);
         *last = Some((Instant::now(), result.clone()));
         result
@@ -109,19 +109,21 @@ impl Login {
 
     /// Logs in through one member. An error applies to the whole cluster. Returns `LoggedOut` if this member could not
     /// check the password.
-    async fn authenticate(&self, member: Client) -> Result<Session, Status> {
+    async fn authenticate(&self, member: Client) -> Result<LoginSession, Status> {
         let mut member = member.auth_client();
         match member.authenticate(self.user.clone(), self.password.0.clone()).await {
             Ok(answer) => {
                 let token = HeaderValue::try_from(answer.token());
-                token.map(Session::Token).map_err(|_| Status::internal("odd token"))
+                token.map(LoginSession::Token).map_err(|_| Status::internal("odd token"))
             }
             Err(Error::GRpcStatus(status)) => match status.message() {
-                message if message.contains("authentication is not enabled") => Ok(Session::Open),
+                message if message.contains("authentication is not enabled") => {
+                    Ok(LoginSession::Open)
+                }
                 message if message.contains("authentication failed") => Err(status),
-                _ => Ok(Session::LoggedOut),
+                _ => Ok(LoginSession::LoggedOut),
             },
-            Err(_) => Ok(Session::LoggedOut),
+            Err(_) => Ok(LoginSession::LoggedOut),
         }
     }
 }
@@ -151,9 +153,9 @@ mod tests {
 
     #[test]
     fn a_login_carries_no_token() {
-        let session = watch::Sender::new(Session::Token(HeaderValue::from_static("expired")));
+        let session = watch::Sender::new(LoginSession::Token(HeaderValue::from_static("expired")));
         let (user, password) = ("root".to_owned(), Password(String::new()));
-        let login = Login { user, password, session, last: Mutex::default() };
+        let login = EtcdLogin { user, password, session, last: Mutex::default() };
         let is_signed = |call: &str| {
             let request = Request::post(format!("/etcdserverpb.{call}")).body(()).unwrap();
             login.sign(request).headers().contains_key("token")

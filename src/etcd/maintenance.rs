@@ -9,7 +9,7 @@ use etcd_client::{
 use futures_util::future::join_all;
 use tonic::Code;
 
-use super::connect::Encoding;
+use super::connect::PageEncoding;
 use super::login::is_auth_error;
 use super::membership_calls::not_done_yet;
 use super::metrics::Metrics;
@@ -34,7 +34,8 @@ impl Cluster {
         self.forget_pages();
         let urls: BTreeSet<_> =
             self.settings.endpoints.iter().chain(&self.settings.members).collect();
-        let pages = join_all(urls.into_iter().map(|url| self.metrics(url, Encoding::Gzip))).await;
+        let pages =
+            join_all(urls.into_iter().map(|url| self.metrics(url, PageEncoding::Gzip))).await;
         pages.iter().flatten().any(Metrics::is_defragmenting)
     }
 
@@ -80,7 +81,7 @@ impl Cluster {
         let Err(error) = self.ask(endpoint, limit, defragment).await else { return Ok(()) };
 
         // The backup may have begun after the last observation.
-        let page = self.metrics(endpoint, Encoding::Gzip).await;
+        let page = self.metrics(endpoint, PageEncoding::Gzip).await;
         let cause = page.filter(Metrics::streams_backup).map(|_| {
             format!(
                 "a client is reading a backup from {}, which blocks the defragmentation",

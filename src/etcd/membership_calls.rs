@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::login::is_auth_error;
 use super::{Cluster, error_message, is_late, timeouts};
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, Hint, Members};
+use crate::base::help::{Hint, HintFlag, HintMembers};
 use crate::cluster::action::MemberCall;
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -120,7 +120,7 @@ impl Cluster {
                 .help(
                     Hint::when("if this lasts (`etcdserver: unhealthy cluster`)")
                         .say("restart the voter that has lost a peer")
-                        .run(Flag::Restart(Members::NAME)),
+                        .run(HintFlag::Restart(HintMembers::NAME)),
                 )
             } else {
                 not_done_yet(&message)

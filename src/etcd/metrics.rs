@@ -10,7 +10,7 @@ use etcd_client::proto::{PbResponseHeader, PbStatusResponse};
 use tokio::time::{Instant, timeout};
 
 use super::Cluster;
-use super::connect::Encoding;
+use super::connect::PageEncoding;
 use crate::base::amount::{Size, latency};
 use crate::base::url::Url;
 use crate::base::version::Version;
@@ -90,7 +90,7 @@ pub(super) struct Metrics(BTreeMap<String, f64>);
 
 impl Cluster {
     /// A member's metrics, from the cache if they are recent.
-    pub(super) async fn metrics(&self, endpoint: &Url, encoding: Encoding) -> Option<Metrics> {
+    pub(super) async fn metrics(&self, endpoint: &Url, encoding: PageEncoding) -> Option<Metrics> {
         let leads = self.state().endpoints.first() == Some(endpoint);
         let max_age = if leads { LEADER_MAX_AGE } else { MAX_AGE };
         let cached = self.state().pages.get(endpoint).cloned();
@@ -101,7 +101,11 @@ impl Cluster {
     }
 
     /// Reads a member's metrics, without a timeout.
-    pub(super) async fn read_metrics(&self, endpoint: &Url, encoding: Encoding) -> Option<Metrics> {
+    pub(super) async fn read_metrics(
+        &self,
+        endpoint: &Url,
+        encoding: PageEncoding,
+    ) -> Option<Metrics> {
         let read_at = Instant::now();
         let page = self.connector.read_page(endpoint, "/metrics", encoding).await.ok()?;
         let metrics = Metrics::read(&page)?;

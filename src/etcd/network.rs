@@ -27,9 +27,9 @@ use crate::base::url::Url;
 /// The prefix of hyper's error message for a failed connection attempt.
 pub(super) const CONNECT_ERROR: &str = "tcp connect error";
 
-pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
 
 /// Carries connections to ports that this machine cannot reach.
 pub(crate) trait Tunnels: fmt::Debug + Send + Sync {
@@ -42,7 +42,7 @@ pub(crate) trait Tunnels: fmt::Debug + Send + Sync {
         &'a self,
         url: &'a Url,
         limit: Duration,
-    ) -> BoxFuture<'a, Result<Box<dyn Stream>, TunnelError>>;
+    ) -> BoxFuture<'a, Result<Box<dyn ByteStream>, TunnelError>>;
 
     /// Resolves a host name at the far end of a tunnel. Returns `None` if its addresses are unknown.
     fn resolve<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Option<BTreeSet<IpAddr>>>;
@@ -59,7 +59,7 @@ pub(crate) enum TunnelError {
 
 /// The result of a connection attempt. For a host with several addresses, the latest variant in this order wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Port {
+pub(super) enum PortState {
     /// Nothing has answered in time, or the tunnel is broken.
     Silent,
     /// The connection was refused, or could not be tried.
@@ -96,17 +96,21 @@ impl Network {
         self.broken().get(url).cloned()
     }
 
-    pub(super) async fn try_port(&self, url: &Url) -> Port {
-        self.open(url, CONNECT).await.err().unwrap_or(Port::Open)
+    pub(super) async fn try_port(&self, url: &Url) -> PortState {
+        self.open(url, CONNECT).await.err().unwrap_or(PortState::Open)
     }
 
     /// Opens a connection without TLS. `wait` limits only a direct connection, which a firewall may silently drop. A
     /// tunnel bypasses the firewall.
-    pub(super) async fn open(&self, url: &Url, wait: Duration) -> Result<Box<dyn Stream>, Port> {
+    pub(super) async fn open(
+        &self,
+        url: &Url,
+        wait: Duration,
+    ) -> Result<Box<dyn ByteStream>, PortState> {
         let Some(tunnels) = &self.tunnels else { return open_directly(url, wait).await };
         self.open_through(&**tunnels, url).await.map_err(|error| match error {
-            TunnelError::Refused => Port::Closed,
-            TunnelError::Broken(_) => Port::Silent,
+            TunnelError::Refused => PortState::Closed,
+            TunnelError::Broken(_) => PortState::Silent,
         })
     }
 
@@ -122,7 +126,7 @@ impl Network {
         &self,
         tunnels: &dyn Tunnels,
         url: &Url,
-    ) -> Result<Box<dyn Stream>, TunnelError> {
+    ) -> Result<Box<dyn ByteStream>, TunnelError> {
         let opened = tunnels.open(url, CONNECT).await;
         match &opened {
             Err(TunnelError::Broken(why)) => self.broken().insert(url.clone(), why.clone()),
@@ -132,7 +136,7 @@ impl Network {
     }
 
     /// Opens a connection for gRPC or HTTP requests.
-    async fn connect(self, uri: Uri) -> Result<Box<dyn Stream>, BoxError> {
+    async fn connect(self, uri: Uri) -> Result<Box<dyn ByteStream>, BoxError> {
         if let Some(tunnels) = &self.tunnels {
             let opened = self.open_through(&**tunnels, &Url::observed(&uri.to_string())).await;
             return Ok(opened.map_err(NotConnected::from)?);
@@ -160,20 +164,22 @@ pub(crate) fn no_tunnel(causes: impl IntoIterator<Item = Finding>) -> Finding {
     Finding::not_yet(code::NO_TUNNEL, message).with_causes(causes)
 }
 
-async fn open_directly(url: &Url, wait: Duration) -> Result<Box<dyn Stream>, Port> {
-    let port = url.port().ok_or(Port::Closed)?;
+async fn open_directly(url: &Url, wait: Duration) -> Result<Box<dyn ByteStream>, PortState> {
+    let port = url.port().ok_or(PortState::Closed)?;
     let Ok(Ok(addresses)) = timeout(CONNECT, lookup_host((url.host(), port))).await else {
-        return Err(Port::Closed);
+        return Err(PortState::Closed);
     };
 
     let mut attempts: FuturesUnordered<_> =
         addresses.map(|address| timeout(wait, TcpStream::connect(address))).collect();
-    let mut port = if attempts.is_empty() { Port::Closed } else { Port::Silent };
+    let mut port = if attempts.is_empty() { PortState::Closed } else { PortState::Silent };
     while let Some(attempt) = attempts.next().await {
         match attempt {
             Ok(Ok(stream)) => return Ok(Box::new(stream)),
             // On the local network, the kernel gives up on a host that is off after three seconds.
-            Ok(Err(error)) if error.kind() != ErrorKind::HostUnreachable => port = Port::Closed,
+            Ok(Err(error)) if error.kind() != ErrorKind::HostUnreachable => {
+                port = PortState::Closed
+            }
             Ok(Err(_)) | Err(_) => {}
         }
     }
@@ -181,7 +187,7 @@ async fn open_directly(url: &Url, wait: Duration) -> Result<Box<dyn Stream>, Por
 }
 
 impl Service<Uri> for Network {
-    type Response = TokioIo<Box<dyn Stream>>;
+    type Response = TokioIo<Box<dyn ByteStream>>;
     type Error = BoxError;
     type Future = BoxFuture<'static, Result<Self::Response, BoxError>>;
 
@@ -195,7 +201,7 @@ impl Service<Uri> for Network {
     }
 }
 
-impl Connection for Box<dyn Stream> {
+impl Connection for Box<dyn ByteStream> {
     fn connected(&self) -> Connected {
         Connected::new()
     }

@@ -7,11 +7,11 @@ use etcd_client::proto::PbMember;
 use futures_util::future::{join, join_all};
 use tokio::time::timeout;
 
-use super::answers::{Answer, Answers};
+use super::answers::{ClusterAnswers, MemberAnswer};
 use super::ask_member::listed;
 use super::endpoint_error::EndpointError;
 use super::metrics::Metrics;
-use super::network::Port;
+use super::network::PortState;
 use super::{Cluster, Settings, interpret, timeouts};
 use crate::base::amount::{Size, now};
 use crate::base::finding::Finding;
@@ -46,7 +46,8 @@ impl Cluster {
 
         let (cluster, endpoints) = (*cluster, endpoints.clone());
         let earlier = self.state().members.clone();
-        let mut answers = Answers { cluster, endpoints, clients, earlier, ..Answers::default() };
+        let mut answers =
+            ClusterAnswers { cluster, endpoints, clients, earlier, ..ClusterAnswers::default() };
         answers.is_tunnelled = self.connector.network.is_tunnelled();
 
         let nameless = interpret::nameless(&answers);
@@ -123,7 +124,7 @@ impl Cluster {
     }
 
     /// Queries the client URLs and probes the peer ports of the members whose health needs more evidence.
-    async fn ask_undecided(&self, answers: &mut Answers) {
+    async fn ask_undecided(&self, answers: &mut ClusterAnswers) {
         let undecided = self.undecided(answers);
         let urls = |urls: fn(&PbMember) -> &Vec<String>| -> BTreeSet<Url> {
             undecided.iter().flat_map(urls).map(|url| Url::observed(url)).collect()
@@ -140,12 +141,12 @@ impl Cluster {
     async fn open_ports(&self, urls: BTreeSet<Url>) -> BTreeSet<Url> {
         let attempts = urls
             .into_iter()
-            .map(async |url| (self.silent.try_port(&url).await == Port::Open).then_some(url));
+            .map(async |url| (self.silent.try_port(&url).await == PortState::Open).then_some(url));
         join_all(attempts).await.into_iter().flatten().collect()
     }
 
     /// The members that need more evidence, except removed ones, which a lagging member may still list.
-    fn undecided(&self, answers: &Answers) -> Vec<PbMember> {
+    fn undecided(&self, answers: &ClusterAnswers) -> Vec<PbMember> {
         let state = self.state();
         let mut members = interpret::undecided(answers);
         members.retain(|member| !state.removed.contains_key(&MemberId(member.id)));
@@ -153,7 +154,7 @@ impl Cluster {
     }
 
     /// Updates the client's connections, caches and timeouts after an observation.
-    fn remember(&self, answers: &Answers, seen: Option<&Observation>) {
+    fn remember(&self, answers: &ClusterAnswers, seen: Option<&Observation>) {
         let answered = |url: &Url| answers.clients.get(url).is_some_and(Result::is_ok);
         let mut state = self.state();
         let is_in_order =
@@ -187,7 +188,7 @@ impl Cluster {
     async fn ask_all(
         &self,
         endpoints: BTreeSet<Url>,
-    ) -> BTreeMap<Url, Result<Answer, EndpointError>> {
+    ) -> BTreeMap<Url, Result<MemberAnswer, EndpointError>> {
         let questions =
             endpoints.into_iter().filter(|url| !url.is_socket()).map(async |endpoint| {
                 self.connector.network.prepare(&endpoint).await;
@@ -202,7 +203,7 @@ impl Cluster {
 }
 
 /// Logs each endpoint whose answer the observation did not use, and why.
-fn log_dropped(answers: &Answers, seen: Option<&Observation>) {
+fn log_dropped(answers: &ClusterAnswers, seen: Option<&Observation>) {
     let members = || seen.iter().flat_map(|seen| &seen.members);
     for (url, answer) in &answers.clients {
         let why = match answer {
@@ -219,16 +220,16 @@ fn log_dropped(answers: &Answers, seen: Option<&Observation>) {
 }
 
 /// Whether a request to an endpoint may have timed out.
-fn is_late(answer: &Result<Answer, EndpointError>) -> bool {
+fn is_late(answer: &Result<MemberAnswer, EndpointError>) -> bool {
     match answer {
         Ok(answer) => !answer.reads && !answer.status.is_learner,
         Err(error) => error.is_unanswered(),
     }
 }
 
-fn databases(answers: &Answers, seen: &Observation) -> Databases {
+fn databases(answers: &ClusterAnswers, seen: &Observation) -> Databases {
     let database = |member: &LiveMember| {
-        let Answer { status, metrics, .. } =
+        let MemberAnswer { status, metrics, .. } =
             answers.clients.get(member.endpoint.as_ref()?)?.as_ref().ok()?;
         let page = metrics.as_ref();
         let database = Database {
@@ -245,7 +246,10 @@ fn databases(answers: &Answers, seen: &Observation) -> Databases {
     Databases(seen.members.iter().filter_map(database).collect())
 }
 
-fn process_counters(answers: &Answers, seen: &Observation) -> BTreeMap<MemberId, ProcessCounters> {
+fn process_counters(
+    answers: &ClusterAnswers,
+    seen: &Observation,
+) -> BTreeMap<MemberId, ProcessCounters> {
     let counters = |member: &LiveMember| {
         let answer = answers.clients.get(member.endpoint.as_ref()?)?.as_ref().ok()?;
         Some((member.id, answer.metrics.as_ref()?.process_counters()))

@@ -17,7 +17,7 @@ use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use super::Cluster;
-use super::connect::Encoding;
+use super::connect::PageEncoding;
 use super::metrics::Metrics;
 use crate::cluster::member::MemberId;
 use crate::evidence::silence::{Received, Silence};
@@ -28,16 +28,16 @@ pub(super) const SILENCE: Duration = Duration::from_secs(5);
 
 /// The history of the members' counters of received bytes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Traffic {
+pub(super) struct PeerTraffic {
     /// The counters of each member whose metrics were read.
-    members: BTreeMap<MemberId, Counters>,
+    members: BTreeMap<MemberId, TrafficCounters>,
     /// The counter values from an earlier command that already waited for them to stay unchanged.
     pub(super) earlier: Silence,
 }
 
 /// Whether a counter of received bytes still grows. For several counters, the latest variant in this order wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Flow {
+pub(super) enum TrafficFlow {
     /// The counter has been unchanged for [`SILENCE`].
     Silent,
     /// The counter is unchanged, but was not watched for long enough.
@@ -48,26 +48,26 @@ pub(super) enum Flow {
 
 /// The counters of one process, while it keeps its role.
 #[derive(Clone, Debug)]
-struct Counters {
-    tenure: Tenure,
+struct TrafficCounters {
+    tenure: CounterEpoch,
     /// When the first page arrived.
     began: Instant,
     /// When the last page was requested. Its values are at least that new.
     read_at: Instant,
-    by_sender: BTreeMap<MemberId, Counter>,
+    by_sender: BTreeMap<MemberId, TrafficCounter>,
 }
 
 /// Identifies a process and its period under one leader. Readings are compared only within such a period: a new process
 /// counts from zero, and only a leader gets answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Tenure {
+struct CounterEpoch {
     started_at: u64,
     leads: bool,
     leader_changes: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Counter {
+struct TrafficCounter {
     bytes: u64,
     /// When the first page with this value arrived.
     since: Instant,
@@ -78,7 +78,7 @@ impl Cluster {
     pub(crate) async fn count_traffic(&self) {
         let named = self.settings.endpoints.iter().chain(&self.settings.members);
         let pages = named.filter(|url| !url.is_socket());
-        join_all(pages.map(|url| self.read_metrics(url, Encoding::Gzip))).await;
+        join_all(pages.map(|url| self.read_metrics(url, PageEncoding::Gzip))).await;
     }
 
     /// Whether a member of the last observation will count as silent if the counters stay unchanged a little longer.
@@ -99,44 +99,45 @@ impl Cluster {
     }
 }
 
-impl Traffic {
+impl PeerTraffic {
     /// Records a page that was `requested`, and has `arrived`, at these times.
     pub(super) fn record(&mut self, page: &Metrics, requested: Instant, arrived: Instant) {
-        let Some((owner, tenure)) = page.owner().zip(Tenure::of(page)) else { return };
+        let Some((owner, tenure)) = page.owner().zip(CounterEpoch::of(page)) else { return };
         let earlier = self.members.remove(&owner).filter(|earlier| earlier.tenure == tenure);
         let by_sender = page.received_bytes().map(|(sender, bytes)| {
             let known = earlier.as_ref().and_then(|earlier| earlier.by_sender.get(&sender));
             let unchanged = known.copied().filter(|known| known.bytes == bytes);
-            (sender, unchanged.unwrap_or(Counter { bytes, since: arrived }))
+            (sender, unchanged.unwrap_or(TrafficCounter { bytes, since: arrived }))
         });
         let by_sender = by_sender.collect();
 
         let began = earlier.map_or(arrived, |earlier| earlier.began);
-        self.members.insert(owner, Counters { tenure, began, read_at: requested, by_sender });
+        self.members
+            .insert(owner, TrafficCounters { tenure, began, read_at: requested, by_sender });
     }
 
     /// Whether the member with this page still receives any peer traffic, including the links' heartbeats.
-    pub(super) fn in_all(&self, page: &Metrics) -> Flow {
+    pub(super) fn in_all(&self, page: &Metrics) -> TrafficFlow {
         let earlier = page.owner().and_then(|owner| self.earlier.0.get(&owner));
         if earlier.is_some_and(|earlier| Some(*earlier) == received(page)) {
-            return Flow::Silent;
+            return TrafficFlow::Silent;
         }
 
         let flows = self
             .counters(page)
             .and_then(|all| all.by_sender.values().map(|counter| all.flow(*counter)).max());
-        flows.unwrap_or(Flow::NotSilent)
+        flows.unwrap_or(TrafficFlow::NotSilent)
     }
 
     /// Whether the member with this page still receives raft messages from a peer. Returns `None` if it has no counter
     /// for that peer.
-    pub(super) fn of_peer(&self, page: &Metrics, peer: MemberId) -> Option<Flow> {
+    pub(super) fn of_peer(&self, page: &Metrics, peer: MemberId) -> Option<TrafficFlow> {
         let all = self.counters(page)?;
         Some(all.flow(*all.by_sender.get(&peer)?))
     }
 
-    fn counters(&self, page: &Metrics) -> Option<&Counters> {
-        self.members.get(&page.owner()?).filter(|all| Some(all.tenure) == Tenure::of(page))
+    fn counters(&self, page: &Metrics) -> Option<&TrafficCounters> {
+        self.members.get(&page.owner()?).filter(|all| Some(all.tenure) == CounterEpoch::of(page))
     }
 }
 
@@ -146,19 +147,19 @@ pub(super) fn received(page: &Metrics) -> Option<Received> {
     Some(Received { started_at: page.started_at()?, bytes })
 }
 
-impl Counters {
-    fn flow(&self, counter: Counter) -> Flow {
+impl TrafficCounters {
+    fn flow(&self, counter: TrafficCounter) -> TrafficFlow {
         if self.read_at.saturating_duration_since(counter.since) >= SILENCE {
-            Flow::Silent
+            TrafficFlow::Silent
         } else if counter.since == self.began {
-            Flow::Undecided
+            TrafficFlow::Undecided
         } else {
-            Flow::NotSilent
+            TrafficFlow::NotSilent
         }
     }
 }
 
-impl Tenure {
+impl CounterEpoch {
     fn of(page: &Metrics) -> Option<Self> {
         Some(Self {
             started_at: page.started_at()?,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use super::network::{Network, Port};
+use super::network::{Network, PortState};
 use super::timeouts::CONNECT;
 use crate::base::url::Url;
 
@@ -18,13 +18,13 @@ const RECENT: Duration = CONNECT.saturating_mul(2).saturating_add(Duration::from
 #[derive(Debug, Default)]
 pub(super) struct SilentPorts {
     network: Network,
-    polls: Mutex<BTreeMap<Url, watch::Receiver<Option<Attempt>>>>,
+    polls: Mutex<BTreeMap<Url, watch::Receiver<Option<ConnectionAttempt>>>>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Attempt {
+struct ConnectionAttempt {
     began: Instant,
-    port: Port,
+    port: PortState,
 }
 
 impl SilentPorts {
@@ -40,22 +40,22 @@ impl SilentPorts {
     /// Begins to poll a port at which a connection has just timed out.
     pub(super) fn record_timeout(&self, url: &Url) {
         let began = Instant::now().checked_sub(CONNECT);
-        self.start(url, began.map(|began| Attempt { began, port: Port::Silent }));
+        self.start(url, began.map(|began| ConnectionAttempt { began, port: PortState::Silent }));
     }
 
     /// Whether a recent attempt has timed out, and none has had an answer since. A port that is not polled is not tried.
     pub(super) async fn is_silent(&self, url: &Url) -> bool {
-        self.latest(url).await == Some(Port::Silent)
+        self.latest(url).await == Some(PortState::Silent)
     }
 
     /// Tries a port, unless it is known to be silent.
-    pub(super) async fn try_port(&self, url: &Url) -> Port {
+    pub(super) async fn try_port(&self, url: &Url) -> PortState {
         if self.is_silent(url).await {
-            return Port::Silent;
+            return PortState::Silent;
         }
 
         let port = self.network.try_port(url).await;
-        if port == Port::Silent {
+        if port == PortState::Silent {
             self.record_timeout(url);
         }
         port
@@ -63,19 +63,21 @@ impl SilentPorts {
 
     /// Returns the latest result for a polled port. Waits for the current attempt if the previous one is too old, as
     /// after this process was suspended.
-    async fn latest(&self, url: &Url) -> Option<Port> {
+    async fn latest(&self, url: &Url) -> Option<PortState> {
         let mut attempts = self.polls().get(url)?.clone();
-        let counts = |last: &Option<Attempt>| {
-            last.is_some_and(|last| last.port != Port::Silent || last.began.elapsed() <= RECENT)
+        let counts = |last: &Option<ConnectionAttempt>| {
+            last.is_some_and(|last| {
+                last.port != PortState::Silent || last.began.elapsed() <= RECENT
+            })
         };
         let port = attempts.wait_for(counts).await.ok().and_then(|last| Some((*last)?.port));
-        if port != Some(Port::Silent) {
+        if port != Some(PortState::Silent) {
             self.polls().remove(url);
         }
         port
     }
 
-    fn start(&self, url: &Url, last: Option<Attempt>) {
+    fn start(&self, url: &Url, last: Option<ConnectionAttempt>) {
         self.polls().entry(url.clone()).or_insert_with(|| {
             let (sender, receiver) = watch::channel(last);
             tokio::spawn(poll(self.network.clone(), url.clone(), sender));
@@ -83,19 +85,21 @@ impl SilentPorts {
         });
     }
 
-    fn polls(&self) -> MutexGuard<'_, BTreeMap<Url, watch::Receiver<Option<Attempt>>>> {
+    fn polls(&self) -> MutexGuard<'_, BTreeMap<Url, watch::Receiver<Option<ConnectionAttempt>>>> {
         self.polls.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-async fn poll(network: Network, url: Url, attempts: watch::Sender<Option<Attempt>>) {
+async fn poll(network: Network, url: Url, attempts: watch::Sender<Option<ConnectionAttempt>>) {
     network.prepare(&url).await;
     loop {
         let began = Instant::now();
         let port = network.try_port(&url).await;
         // An attempt that ends too late to count would keep an observation waiting for ever.
-        let port = if began.elapsed() < RECENT { port } else { port.max(Port::Closed) };
-        if attempts.send(Some(Attempt { began, port })).is_err() || port != Port::Silent {
+        let port = if began.elapsed() < RECENT { port } else { port.max(PortState::Closed) };
+        if attempts.send(Some(ConnectionAttempt { began, port })).is_err()
+            || port != PortState::Silent
+        {
             return;
         }
         sleep_until(began + CONNECT).await;
@@ -113,14 +117,14 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = Url::observed(&format!("http://{}", listener.local_addr().unwrap()));
         let ports = SilentPorts::default();
-        let timeout_at = |began| Some(Attempt { began, port: Port::Silent });
+        let timeout_at = |began| Some(ConnectionAttempt { began, port: PortState::Silent });
 
         // This beginning stays recent however slow the test is.
         ports.start(&url, timeout_at(Instant::now() + 1000 * RECENT));
         assert!(ports.is_silent(&url).await);
         let mut attempts = ports.polls()[&url].clone();
         attempts.changed().await.unwrap();
-        assert_eq!(ports.try_port(&url).await, Port::Open);
+        assert_eq!(ports.try_port(&url).await, PortState::Open);
 
         ports.start(&url, timeout_at(Instant::now() - 2 * RECENT));
         assert!(!ports.is_silent(&url).await);

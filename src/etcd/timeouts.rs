@@ -36,14 +36,14 @@ const NEW_CHANCE: u32 = 8;
 /// How long an observation waits for each endpoint. A member that hangs seldom gets the full [`ANSWER`], or it would hold
 /// up every observation of a run.
 #[derive(Debug, Default)]
-pub(super) struct Patience {
+pub(super) struct AdaptiveTimeouts {
     /// The shortest response time of each endpoint, which is at least one round trip.
     quickest: BTreeMap<Url, Duration>,
     /// For how many observations in a row each endpoint has let a request time out.
     late: BTreeMap<Url, u32>,
 }
 
-impl Patience {
+impl AdaptiveTimeouts {
     pub(super) fn limit(&self, endpoint: &Url) -> Duration {
         let is_late =
             self.late.get(endpoint).is_some_and(|count| !count.is_multiple_of(NEW_CHANCE));
@@ -79,7 +79,7 @@ mod tests {
     #[test]
     fn a_late_member_gets_a_second_and_its_round_trips() {
         let [late, other] = ["http://a:2379", "http://b:2379"].map(Url::observed);
-        let mut patience = Patience::default();
+        let mut patience = AdaptiveTimeouts::default();
         patience.record_late([&late].into_iter());
         assert_eq!((patience.limit(&late), patience.limit(&other)), (ANSWER_AGAIN, ANSWER));
         patience.record_answer(&other, Duration::from_millis(1200));

@@ -15,7 +15,7 @@ use rustls::{ClientConfig, RootCertStore};
 
 use super::Settings;
 use crate::base::finding::Finding;
-use crate::base::help::Remedy;
+use crate::base::help::StockHint;
 use crate::base::p521;
 use crate::base::url::Url;
 use crate::evidence::hosts::Certificate;
@@ -23,7 +23,7 @@ use crate::evidence::hosts::Certificate;
 pub(crate) use files::PemFiles;
 pub(super) use files::UNSUPPORTED_KEY;
 pub(super) use verifier::{HandshakeResult, Handshakes};
-use verifier::{TrustStore, Verifier};
+use verifier::{RecordingCertVerifier, TrustStore};
 
 /// The CAs that this client trusts, its own certificate, and the certificates that servers have presented.
 #[derive(Clone, Debug)]
@@ -46,7 +46,7 @@ impl Tls {
             .with_safe_default_protocol_versions()
             .map_err(|error| Finding::error("E0450", format!("TLS is not available: {error}")))?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(Verifier::new(&trust, None)));
+            .with_custom_certificate_verifier(Arc::new(RecordingCertVerifier::new(&trust, None)));
 
         let (config, own) = match (&settings.cert_file, &settings.key_file) {
             (None, None) => (config.with_no_client_auth(), Vec::new()),
@@ -58,7 +58,7 @@ impl Tls {
             (one, _) => {
                 let missing = if one.is_some() { "key" } else { "certificate" };
                 return Err(Finding::error("E0455", format!("the client {missing} is missing"))
-                    .help(Remedy::NameKeyPair));
+                    .help(StockHint::NameKeyPair));
             }
         };
 
@@ -90,7 +90,9 @@ impl Tls {
     fn trusting(&self, trust: &Arc<TrustStore>, url: Option<&Url>) -> ClientConfig {
         let mut config = self.config.clone();
         let log = url.map(|url| (url.clone(), Arc::clone(&self.handshakes)));
-        config.dangerous().set_certificate_verifier(Arc::new(Verifier::new(trust, log)));
+        config
+            .dangerous()
+            .set_certificate_verifier(Arc::new(RecordingCertVerifier::new(trust, log)));
         config
     }
 }

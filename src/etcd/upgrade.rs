@@ -5,7 +5,7 @@ use std::time::Duration;
 use etcd_client::{AlarmAction, AlarmType, Client, Error};
 use futures_util::future::join_all;
 
-use super::connect::Encoding;
+use super::connect::PageEncoding;
 use super::{Cluster, error_message, timeouts, with_timeout};
 use crate::base::finding::Finding;
 use crate::base::version::Version;
@@ -129,7 +129,7 @@ impl Cluster {
 
     /// How many raft snapshots a member's process has written.
     async fn raft_snapshots(&self, member: &LiveMember) -> Option<u64> {
-        let page = self.read_metrics(member.endpoint.as_ref()?, Encoding::Gzip);
+        let page = self.read_metrics(member.endpoint.as_ref()?, PageEncoding::Gzip);
         with_timeout(LIMIT, async { Ok(page.await) }).await.ok()??.raft_snapshots()
     }
 }

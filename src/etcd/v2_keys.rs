@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 use serde_json::Value;
 
 use super::Cluster;
-use super::connect::Encoding;
+use super::connect::PageEncoding;
 use crate::cluster::observation::Observation;
 use crate::evidence::v2::{V2Keys, V2KeysReport, WITHOUT_V2};
 
@@ -16,7 +16,7 @@ impl Cluster {
             let keys = if member.version >= Some(WITHOUT_V2) {
                 V2Keys::Absent
             } else {
-                let page = self.connector.page(endpoint, "/v2/keys/", Encoding::Identity).await;
+                let page = self.connector.page(endpoint, "/v2/keys/", PageEncoding::Identity).await;
                 page.map_or(V2Keys::Unknown, |page| in_listing(&page))
             };
             Some(V2KeysReport { name: format!("`{member}`"), keys })

@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::amount::{date, seconds};
 use crate::base::finding::Finding;
-use crate::base::help::Remedy;
+use crate::base::help::StockHint;
 use crate::base::json::is_default;
 use crate::base::text::Text;
 use crate::base::url::Url;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::Certificate;
-use crate::evidence::peer_certificates::Lack;
+use crate::evidence::peer_certificates::PeerCertificateDefect;
 
 const DAY: i64 = 24 * 60 * 60;
 
@@ -31,7 +31,7 @@ pub(crate) const AFTER_THE_CA: &str =
 #[serde(rename_all = "camelCase", default)]
 pub struct Certificates {
     /// The certificates in use, and the CAs that have signed them.
-    pub(crate) in_use: Vec<InUse>,
+    pub(crate) in_use: Vec<CertificateInUse>,
     /// The members whose peer URL answers a handshake with an error instead of a certificate.
     #[serde(skip_serializing_if = "is_default")]
     pub unusable: BTreeMap<MemberId, Url>,
@@ -40,29 +40,31 @@ pub struct Certificates {
     pub unreached: BTreeSet<Url>,
     /// The peer certificate that the topology file names for a member, if the file is on this machine.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) at_next_start: BTreeMap<Name, NextStart>,
+    pub(crate) at_next_start: BTreeMap<Name, NextStartCertificate>,
     /// The names and key usages that each member's current peer certificate lacks.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) lacking: BTreeMap<MemberId, BTreeSet<Lack>>,
+    pub(crate) lacking: BTreeMap<MemberId, BTreeSet<PeerCertificateDefect>>,
     /// The names and key usages that each member's certificates are certain to lack at its next start.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) lacking_next: BTreeMap<Name, BTreeSet<Lack>>,
+    pub(crate) lacking_next: BTreeMap<Name, BTreeSet<PeerCertificateDefect>>,
 }
 
 /// The state of the certificate files that a member will load at its next start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum NextStart {
+#[schemars(rename = "NextStart")]
+pub(crate) enum NextStartCertificate {
     /// The files hold this certificate and its key.
-    Certificate(Validity),
+    Certificate(CertificateValidity),
     /// The files cannot be loaded, for this reason.
     Unusable(Text),
 }
 
 /// A certificate, and who uses it for what.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct InUse {
-    pub kind: Kind,
+#[schemars(rename = "InUse")]
+pub(crate) struct CertificateInUse {
+    pub kind: CertificateRole,
     /// The member that presented the certificate. Absent for a CA, and for etcdplan's client certificate.
     #[serde(rename = "memberID", default, skip_serializing_if = "Option::is_none")]
     pub member_id: Option<MemberId>,
@@ -70,7 +72,7 @@ pub(crate) struct InUse {
     #[serde(rename = "signsPeers", default, skip_serializing_if = "is_default")]
     pub signs_peers: bool,
     #[serde(flatten)]
-    pub validity: Validity,
+    pub validity: CertificateValidity,
 }
 
 /// What a certificate is used for.
@@ -90,7 +92,7 @@ pub(crate) struct InUse {
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 #[schemars(rename = "CertificateKind")]
-pub(crate) enum Kind {
+pub(crate) enum CertificateRole {
     /// A certificate that a member presents to clients.
     Server,
     /// A certificate that a member presents to other members.
@@ -103,7 +105,8 @@ pub(crate) enum Kind {
 
 /// The dates of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct Validity {
+#[schemars(rename = "Validity")]
+pub(crate) struct CertificateValidity {
     /// The URL or file where the certificate was found.
     pub source: Text,
     pub subject: Text,
@@ -118,19 +121,19 @@ impl Certificates {
     /// with its file. Other CAs in a bundle are ignored. If a CA was renewed, only its newest certificate is added.
     pub(crate) fn add(
         &mut self,
-        kind: Kind,
+        kind: CertificateRole,
         member_id: Option<MemberId>,
         source: &str,
         chain: &[Certificate],
         named: &[(Certificate, &str)],
     ) {
         let Some((mut last, sent)) = chain.split_first() else { return };
-        if kind == Kind::Peer && last.is_automatic() {
+        if kind == CertificateRole::Peer && last.is_automatic() {
             return;
         }
 
-        let validity = Validity::new(last, source);
-        self.in_use.push(InUse { kind, member_id, signs_peers: false, validity });
+        let validity = CertificateValidity::new(last, source);
+        self.in_use.push(CertificateInUse { kind, member_id, signs_peers: false, validity });
 
         let mut pool: Vec<_> = sent.iter().map(|candidate| (candidate, source)).collect();
         pool.extend(named.iter().map(|(candidate, file)| (candidate, *file)));
@@ -143,7 +146,7 @@ impl Certificates {
                 return;
             };
 
-            self.add_ca(Validity::new(issuer, source), kind == Kind::Peer);
+            self.add_ca(CertificateValidity::new(issuer, source), kind == CertificateRole::Peer);
             if issuer.is_issued_by(issuer) {
                 return;
             }
@@ -151,22 +154,29 @@ impl Certificates {
         }
     }
 
-    fn add_ca(&mut self, validity: Validity, signs_peers: bool) {
-        let is_same = |known: &&mut InUse| {
-            let Validity { subject, expires, .. } = &known.validity;
-            known.kind == Kind::Ca && *subject == validity.subject && *expires == validity.expires
+    fn add_ca(&mut self, validity: CertificateValidity, signs_peers: bool) {
+        let is_same = |known: &&mut CertificateInUse| {
+            let CertificateValidity { subject, expires, .. } = &known.validity;
+            known.kind == CertificateRole::Ca
+                && *subject == validity.subject
+                && *expires == validity.expires
         };
 
         match self.in_use.iter_mut().find(is_same) {
             Some(known) => known.signs_peers |= signs_peers,
             None => {
-                self.in_use.push(InUse { kind: Kind::Ca, member_id: None, signs_peers, validity });
+                self.in_use.push(CertificateInUse {
+                    kind: CertificateRole::Ca,
+                    member_id: None,
+                    signs_peers,
+                    validity,
+                });
             }
         }
     }
 
     /// Returns a CA of the peer certificates that has expired.
-    pub(crate) fn expired_peer_ca(&self, now: i64) -> Option<&Validity> {
+    pub(crate) fn expired_peer_ca(&self, now: i64) -> Option<&CertificateValidity> {
         self.in_use
             .iter()
             .find(|authority| authority.signs_peers && authority.validity.expires < now)
@@ -174,9 +184,9 @@ impl Certificates {
     }
 
     /// Returns the certificates that a member shows to its peers.
-    pub(crate) fn of_peer(&self, id: MemberId) -> impl Iterator<Item = &Validity> {
+    pub(crate) fn of_peer(&self, id: MemberId) -> impl Iterator<Item = &CertificateValidity> {
         let own = self.in_use.iter().filter(move |certificate| certificate.member_id == Some(id));
-        own.filter(|certificate| certificate.kind == Kind::Peer)
+        own.filter(|certificate| certificate.kind == CertificateRole::Peer)
             .map(|certificate| &certificate.validity)
     }
 
@@ -184,13 +194,13 @@ impl Certificates {
     pub(crate) fn forget_peer(&mut self, id: MemberId) {
         self.unusable.remove(&id);
         self.lacking.remove(&id);
-        self.in_use.retain(|used| used.kind != Kind::Peer || used.member_id != Some(id));
+        self.in_use.retain(|used| used.kind != CertificateRole::Peer || used.member_id != Some(id));
     }
 
     /// Forgets that a member's peer certificate lacks the host of its peer URL.
     pub(crate) fn forget_peer_name(&mut self, id: MemberId) {
         self.lacking.retain(|owner, lacks| {
-            lacks.retain(|lack| (*owner, *lack) != (id, Lack::Name));
+            lacks.retain(|lack| (*owner, *lack) != (id, PeerCertificateDefect::Name));
             !lacks.is_empty()
         });
     }
@@ -201,7 +211,7 @@ impl Certificates {
         let Some(now) = seconds(&live.observed_at) else { return Vec::new() };
 
         let mut groups = BTreeMap::<_, Vec<_>>::new();
-        let expires_soon = |used: &&InUse| used.validity.days_left(now) < WARNING_DAYS;
+        let expires_soon = |used: &&CertificateInUse| used.validity.days_left(now) < WARNING_DAYS;
         for certificate in self.in_use.iter().filter(expires_soon) {
             let expires = certificate.validity.expires;
             groups
@@ -217,9 +227,13 @@ impl Certificates {
                 .help("check that its certificate and key are readable, and belong together");
             Some(finding)
         });
-        let unfit = [Lack::Name, Lack::ServerAuth, Lack::ClientAuth]
-            .into_iter()
-            .filter_map(|lack| self.warning_of(lack, live));
+        let unfit = [
+            PeerCertificateDefect::Name,
+            PeerCertificateDefect::ServerAuth,
+            PeerCertificateDefect::ClientAuth,
+        ]
+        .into_iter()
+        .filter_map(|lack| self.warning_of(lack, live));
 
         unusable
             .chain(unfit)
@@ -228,7 +242,7 @@ impl Certificates {
     }
 
     /// Returns one warning for all members whose peer certificate has this defect.
-    fn warning_of(&self, lack: Lack, live: &Observation) -> Option<Finding> {
+    fn warning_of(&self, lack: PeerCertificateDefect, live: &Observation) -> Option<Finding> {
         let members = self.lacking.iter().filter(|(_, lacks)| lacks.contains(&lack));
         let mut names: Vec<_> =
             members.filter_map(|(id, _)| Some(live.member(*id)?.to_string())).collect();
@@ -240,14 +254,14 @@ impl Certificates {
         )
         .detail("open connections keep working, but a member that restarts may be unable to rejoin")
         .help(lack.remedy());
-        if lack == Lack::ClientAuth {
+        if lack == PeerCertificateDefect::ClientAuth {
             finding = finding.help("if the members connect with a second certificate, name it in `host.env`: `ETCD_PEER_CLIENT_CERT_FILE`");
         }
         (!names.is_empty()).then_some(finding)
     }
 }
 
-impl Validity {
+impl CertificateValidity {
     pub(crate) fn new(certificate: &Certificate, source: &str) -> Self {
         let Certificate { begins, expires, ref subject, .. } = *certificate;
         Self { source: source.into(), subject: subject.name.as_str().into(), begins, expires }
@@ -268,7 +282,7 @@ impl Validity {
 }
 
 /// Builds the warning for certificates of one kind that expire on the same day.
-fn warning(group: &[&InUse], live: &Observation, now: i64) -> Option<Finding> {
+fn warning(group: &[&CertificateInUse], live: &Observation, now: i64) -> Option<Finding> {
     let first = group.iter().min_by_key(|certificate| certificate.validity.expires)?;
     let members = group
         .iter()
@@ -278,15 +292,17 @@ fn warning(group: &[&InUse], live: &Observation, now: i64) -> Option<Finding> {
     members.dedup();
 
     let (what, help) = match first.kind {
-        Kind::Server | Kind::Peer => {
-            let help = Text::from(Remedy::RenewInPlace);
+        CertificateRole::Server | CertificateRole::Peer => {
+            let help = Text::from(StockHint::RenewInPlace);
             (format!("the {} certificate of {}", first.kind, members.join(", ")), help)
         }
-        Kind::Client => ("the client certificate".to_owned(), Remedy::RenewOwn.into()),
-        Kind::Ca if first.validity.expires < now => {
+        CertificateRole::Client => {
+            ("the client certificate".to_owned(), StockHint::RenewOwn.into())
+        }
+        CertificateRole::Ca if first.validity.expires < now => {
             ("a CA certificate".to_owned(), AFTER_THE_CA.into())
         }
-        Kind::Ca => {
+        CertificateRole::Ca => {
             let help = "add a new CA to the trusted files, restart all members, then renew their certificates";
             ("a CA certificate".to_owned(), help.into())
         }
@@ -303,9 +319,10 @@ fn warning(group: &[&InUse], live: &Observation, now: i64) -> Option<Finding> {
 
     let mut evidence: Vec<_> = group.iter().map(|certificate| &certificate.validity).collect();
     evidence.sort_by_key(|validity| validity.source.as_str());
-    let evidence = evidence.into_iter().map(|Validity { source, subject, expires, .. }| {
-        format!("`{}`: {}, until {}", source.as_str(), subject.as_str(), date(*expires))
-    });
+    let evidence =
+        evidence.into_iter().map(|CertificateValidity { source, subject, expires, .. }| {
+            format!("`{}`: {}, until {}", source.as_str(), subject.as_str(), date(*expires))
+        });
     Some(finding.details(evidence).help(help))
 }
 
@@ -325,7 +342,13 @@ mod tests {
         let (own, ca) = (named("own", 10), named("ca", 5));
         for (trusted, end) in [(ca, Some(5)), (own.clone(), None)] {
             let mut seen = Certificates::default();
-            seen.add(Kind::Peer, None, "url", std::slice::from_ref(&own), &[(trusted, "ca.crt")]);
+            seen.add(
+                CertificateRole::Peer,
+                None,
+                "url",
+                std::slice::from_ref(&own),
+                &[(trusted, "ca.crt")],
+            );
             assert_eq!(seen.expired_peer_ca(20).map(|ca| ca.expires), end);
         }
     }

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Flag, Hint, Members};
+use crate::base::help::{Hint, HintFlag, HintMembers};
 use crate::base::json;
 use crate::base::text::Text;
 use crate::cluster::member::{Health, MemberId, Role};
@@ -215,7 +215,7 @@ impl Divergence {
             .details(self.evidence(live))
             .help(
                 Hint::new("name the member with the right data, and replace the others")
-                    .run(Flag::Trust.and(Flag::Replace(Members::OTHERS))),
+                    .run(HintFlag::Trust.and(HintFlag::Replace(HintMembers::OTHERS))),
             );
         }
 
@@ -226,7 +226,7 @@ impl Divergence {
             Hint::new(
                 "replace the differing members while they are running, so that their data is kept",
             )
-            .run(Flag::Replace(Members::named(differing))),
+            .run(HintFlag::Replace(HintMembers::named(differing))),
         );
 
         if has_alarm {
@@ -238,7 +238,7 @@ impl Divergence {
         }
         finding.help(
             Hint::when("if the majority has the wrong data")
-                .run(Flag::Trust.and(Flag::Replace(Members::OTHERS))),
+                .run(HintFlag::Trust.and(HintFlag::Replace(HintMembers::OTHERS))),
         )
     }
 

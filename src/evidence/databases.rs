@@ -15,11 +15,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
-use crate::base::help::{Hint, Remedy};
+use crate::base::help::{Hint, StockHint};
 use crate::base::json;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
-use crate::config::Key;
+use crate::config::SettingName;
 
 /// From this share of the quota on, in percent, a database is nearly full.
 pub(crate) const NEARLY_FULL: u64 = 80;
@@ -182,7 +182,7 @@ pub(crate) fn nearly_full(live: &Observation) -> Option<Finding> {
     let percent = full().filter_map(LiveMember::percent_of_quota).max()?;
     let finding = Finding::warning("W0383", format!("the database is at {percent} % of its quota"))
         .details(full().filter_map(LiveMember::fullness))
-        .help(Remedy::FreeSpace);
+        .help(StockHint::FreeSpace);
 
     // If the NOSPACE alarm is active, it already reports the problem.
     (!live.disturbances.contains_key(&Disturbance::NoSpace)).then_some(finding)
@@ -204,7 +204,10 @@ pub(crate) const DEFAULT_QUOTA: Size = Size(2 << 30);
 /// Returns the quota that this value of [`QUOTA`] gives. Returns `None` if etcd rejects the value, or if it is
 /// negative, which means no limit.
 pub(crate) fn quota_setting(value: Option<&String>) -> Option<Size> {
-    match value.filter(|bytes| !bytes.is_empty()).map_or(Some(0), |bytes| Key::number(bytes))? {
+    match value
+        .filter(|bytes| !bytes.is_empty())
+        .map_or(Some(0), |bytes| SettingName::number(bytes))?
+    {
         0 => Some(DEFAULT_QUOTA),
         bytes => Some(Size(bytes)),
     }

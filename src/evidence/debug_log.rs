@@ -19,7 +19,7 @@ static SECRETS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 /// A call or a command that is under way. Its beginning is logged too, because it may never end.
 #[derive(Debug)]
-pub(crate) struct Logged {
+pub(crate) struct LoggedOperation {
     subject: String,
     /// The start time, or `None` once the end has been logged.
     began: Option<Instant>,
@@ -52,7 +52,7 @@ pub(crate) fn reason(why: &Finding) -> String {
     [&why.message].into_iter().chain(&why.details).map(Text::as_str).collect::<Vec<_>>().join("; ")
 }
 
-impl Logged {
+impl LoggedOperation {
     pub(crate) fn begin(subject: String) -> Self {
         note(format_args!("{subject}: begins"));
         Self { subject, began: Some(Instant::now()), is_in_private_key: false }
@@ -83,7 +83,7 @@ impl Logged {
     }
 }
 
-impl Drop for Logged {
+impl Drop for LoggedOperation {
     fn drop(&mut self) {
         self.end("no longer waited for");
     }

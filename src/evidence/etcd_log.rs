@@ -10,7 +10,7 @@ use crate::base::amount::seconds;
 use crate::base::text::Text;
 use crate::evidence::secret_values;
 
-pub(crate) use callers::Callers;
+pub(crate) use callers::RejectedCallers;
 
 /// How many messages are kept. A member that lacks its peers repeats a handful of them.
 const KEPT: usize = 8;
@@ -97,12 +97,12 @@ pub(crate) struct EtcdLog {
     pub earlier: Vec<Text>,
     /// Recent warnings and errors about peers and clients, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<LogComplaint>,
 }
 
 /// A warning or an error about a peer or a client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Complaint {
+pub(crate) struct LogComplaint {
     pub text: Text,
     /// The member ids, addresses and host names that the message mentions.
     pub about: BTreeSet<String>,
@@ -111,8 +111,8 @@ pub(crate) struct Complaint {
 }
 
 #[derive(Clone)]
-struct Line {
-    weight: Weight,
+struct EtcdLogLine {
+    weight: LogSeverity,
     text: String,
     /// The values of its fields in [`REMOTE`].
     remote: String,
@@ -135,7 +135,7 @@ struct JsonLine {
 
 /// The severity of a log line.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Weight {
+enum LogSeverity {
     /// A line that etcd logs at the info or debug level, without an error.
     Routine,
     Remark,
@@ -158,7 +158,7 @@ impl EtcdLog {
 
         let shown =
             |text: &str| Text::from(secret_values::hidden_in(text, secrets).replace('`', "'"));
-        let is_past = |line: &Line| {
+        let is_past = |line: &EtcdLogLine| {
             line.time.zip(runs_at).is_some_and(|(time, now)| now - time > CURRENT_SECONDS)
         };
 
@@ -166,9 +166,9 @@ impl EtcdLog {
         let complaints = if was_asked_to_stop { Vec::new() } else { complaints(recent, shown) };
 
         all.retain(|line| {
-            line.weight == Weight::Fatal || (!was_asked_to_stop && line.is_telling())
+            line.weight == LogSeverity::Fatal || (!was_asked_to_stop && line.is_telling())
         });
-        let distinct = |is_chosen: &dyn Fn(&Line) -> bool| {
+        let distinct = |is_chosen: &dyn Fn(&EtcdLogLine) -> bool| {
             let mut messages = Vec::new();
             for text in all.iter().rev().filter(|it| is_chosen(it)).map(|it| shown(&it.text)) {
                 if messages.len() < KEPT && !messages.contains(&text) {
@@ -179,10 +179,11 @@ impl EtcdLog {
         };
 
         let gravest = all.iter().filter(|line| !is_past(line)).map(|line| line.weight).max();
-        let is_fatal = gravest == Some(Weight::Fatal);
-        let is_gravest = |line: &Line| Some(line.weight) == gravest && !is_past(line);
+        let is_fatal = gravest == Some(LogSeverity::Fatal);
+        let is_gravest = |line: &EtcdLogLine| Some(line.weight) == gravest && !is_past(line);
         let messages = distinct(&is_gravest);
-        let mut earlier = distinct(&|line| line.weight == Weight::Failure && !is_gravest(line));
+        let mut earlier =
+            distinct(&|line| line.weight == LogSeverity::Failure && !is_gravest(line));
         earlier.retain(|text| !messages.contains(text));
 
         let was_asked_to_stop = was_asked_to_stop && !is_fatal;
@@ -218,10 +219,10 @@ impl EtcdLog {
     }
 }
 
-impl Line {
+impl EtcdLogLine {
     /// Whether this line may explain a problem, as opposed to routine output or noise.
     fn is_telling(&self) -> bool {
-        self.weight > Weight::Routine
+        self.weight > LogSeverity::Routine
             && !self.text.is_empty()
             && !has_any(&self.text, &NOISE)
             && !has_any(&self.text, &USUAL)
@@ -249,19 +250,19 @@ impl Line {
 /// Groups the lines about peers and clients into complaints. Lines that differ only in a port or a count are one
 /// complaint.
 fn complaints<'l>(
-    newest_first: impl Iterator<Item = &'l Line>,
+    newest_first: impl Iterator<Item = &'l EtcdLogLine>,
     shown: impl Fn(&str) -> Text,
-) -> Vec<Complaint> {
+) -> Vec<LogComplaint> {
     let gist = |text: &Text| text.as_str().replace(|it: char| it.is_ascii_digit(), "");
 
-    let mut all = Vec::<Complaint>::new();
+    let mut all = Vec::<LogComplaint>::new();
     for line in newest_first {
         let (text, about) = (shown(&line.text), line.subjects());
         match all.iter_mut().find(|known| known.about == about && gist(&known.text) == gist(&text))
         {
             Some(known) => known.times += 1,
             None if about.is_empty() => {}
-            None => all.push(Complaint { text, about, times: 1 }),
+            None => all.push(LogComplaint { text, about, times: 1 }),
         }
     }
 
@@ -273,38 +274,38 @@ fn has_any(text: &str, words: &[&str]) -> bool {
     words.iter().any(|words| text.contains(words))
 }
 
-fn read_line(line: &str) -> Line {
+fn read_line(line: &str) -> EtcdLogLine {
     let (mut remote, mut time) = (String::new(), None);
     let (weight, text) = match (structured(line), line.split_once(" | ")) {
         (Some(JsonLine { level, msg, error, ts, fields }), _) => {
             time = ts.as_str().and_then(time_of);
             remote.extend(REMOTE.iter().filter_map(|name| Some(fields.get(*name)?.to_string())));
             let weight = match (&*level, &error) {
-                ("fatal" | "panic", _) => Weight::Fatal,
-                ("error", _) | ("warn", Some(_)) => Weight::Failure,
-                ("info" | "debug", None) => Weight::Routine,
-                _ => Weight::Remark,
+                ("fatal" | "panic", _) => LogSeverity::Fatal,
+                ("error", _) | ("warn", Some(_)) => LogSeverity::Failure,
+                ("info" | "debug", None) => LogSeverity::Routine,
+                _ => LogSeverity::Remark,
             };
             (weight, [msg].into_iter().chain(error).collect::<Vec<_>>().join(": "))
         }
         // etcd 3.4: `2026-01-02 03:04:05.678901 W | rafthttp: ...`
-        (None, Some((head, text))) if head.ends_with(" C") => (Weight::Fatal, text.to_owned()),
+        (None, Some((head, text))) if head.ends_with(" C") => (LogSeverity::Fatal, text.to_owned()),
         (None, Some((head, text))) if head.ends_with(" E") || head.ends_with(" W") => {
-            (Weight::Failure, text.to_owned())
+            (LogSeverity::Failure, text.to_owned())
         }
         // etcd 3.4 logs this at the info level. Drop the timestamp, so that repetitions are recognized.
         (None, Some((_, text))) if text.contains("rejected connection") => {
-            (Weight::Remark, text.to_owned())
+            (LogSeverity::Remark, text.to_owned())
         }
-        _ => (Weight::Remark, line.trim().to_owned()),
+        _ => (LogSeverity::Remark, line.trim().to_owned()),
     };
 
     let ends_etcd = ["panic: ", "fatal error: ", "SIGABRT: ", "SIGBUS: ", "SIGILL: ", "SIGSEGV: "]
         .iter()
         .any(|words| text.starts_with(words))
         || text.contains("permanently removed");
-    let weight = if ends_etcd || has_any(&text, &REJECTIONS) { Weight::Fatal } else { weight };
-    Line { weight, text, remote, time }
+    let weight = if ends_etcd || has_any(&text, &REJECTIONS) { LogSeverity::Fatal } else { weight };
+    EtcdLogLine { weight, text, remote, time }
 }
 
 /// Reads `2026-01-02T03:04:05.678Z`, or the same with an offset such as `+0100`.

@@ -11,7 +11,7 @@ use crate::cluster::member::MemberId;
 use crate::config::SettingProblem;
 use crate::evidence::histogram::Histogram;
 use crate::evidence::keyspace::Keyspace;
-use crate::evidence::speed::{Latency, Process, Reads, Speed};
+use crate::evidence::speed::{Latency, ProcessMetrics, ReadLatencies, SpeedMetrics};
 
 /// The measurements of a live cluster, or of a backup.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -22,13 +22,13 @@ pub struct Examination {
     /// The measurements of each member, sorted by name.
     pub(crate) members: Vec<ExaminedMember>,
     pub(crate) keyspace: Option<Keyspace>,
-    pub(crate) leases: Option<Leases>,
+    pub(crate) leases: Option<LeaseCount>,
     pub(crate) not_measured: Vec<NotMeasured>,
     /// How late the timers of this machine were during the window.
     #[serde(default)]
     pub(crate) own_delays: Histogram,
     /// Whether the last apply finished. Absent if etcdplan has never changed this cluster.
-    pub(crate) last_apply: Option<ApplyState>,
+    pub(crate) last_apply: Option<LastApplyStatus>,
     /// What the rules found in the settings of each member whose host was read.
     #[serde(skip)]
     pub(crate) setting_problems: BTreeMap<MemberId, Vec<SettingProblem>>,
@@ -36,7 +36,7 @@ pub struct Examination {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum ApplyState {
+pub(crate) enum LastApplyStatus {
     Unfinished,
     Finished,
 }
@@ -75,17 +75,17 @@ pub(crate) struct ExaminedMember {
     /// A URL at which the member served a read without a client certificate or a login.
     #[serde(default, rename = "openURL", skip_serializing_if = "Option::is_none")]
     pub open_url: Option<Url>,
-    pub settings: Tuning,
+    pub settings: ExaminedSettings,
     pub database: Option<DatabaseState>,
-    pub speed: Option<Speed>,
-    pub reads: Option<Reads>,
-    pub process: Option<Process>,
+    pub speed: Option<SpeedMetrics>,
+    pub reads: Option<ReadLatencies>,
+    pub process: Option<ProcessMetrics>,
 }
 
 /// Settings that no metric shows. They are known only from etcd's command line or the topology file.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Tuning {
+pub(crate) struct ExaminedSettings {
     pub heartbeat_milliseconds: Option<u64>,
     pub auto_compaction_retention: Option<Text>,
     pub auto_compaction_mode: Option<Text>,
@@ -116,7 +116,7 @@ pub(crate) struct DatabaseState {
 
 /// How many leases exist.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Leases {
+pub(crate) struct LeaseCount {
     pub count: u64,
     /// Whether `count` is exact. It is only a lower bound if the list of leases was too long to receive.
     pub exact: bool,
@@ -138,11 +138,11 @@ impl Examination {
     }
 
     /// Returns the members whose metrics were read.
-    pub(crate) fn speeds(&self) -> impl Iterator<Item = (&ExaminedMember, &Speed)> {
+    pub(crate) fn speeds(&self) -> impl Iterator<Item = (&ExaminedMember, &SpeedMetrics)> {
         self.members.iter().filter_map(|member| Some((member, member.speed.as_ref()?)))
     }
 
-    pub(crate) fn processes(&self) -> impl Iterator<Item = (&ExaminedMember, &Process)> {
+    pub(crate) fn processes(&self) -> impl Iterator<Item = (&ExaminedMember, &ProcessMetrics)> {
         self.members.iter().filter_map(|member| Some((member, member.process.as_ref()?)))
     }
 
@@ -167,7 +167,7 @@ impl Examination {
 
     pub(crate) fn set_keyspace(&mut self, keys: Keyspace) {
         (self.leases, self.keyspace) =
-            (Some(Leases { count: keys.leases, exact: true }), Some(keys));
+            (Some(LeaseCount { count: keys.leases, exact: true }), Some(keys));
     }
 
     /// Returns each unordered pair of members.
@@ -203,7 +203,7 @@ impl ExaminedMember {
     }
 }
 
-impl fmt::Display for Leases {
+impl fmt::Display for LeaseCount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (more, plural) =
             (if self.exact { "" } else { "more than " }, if self.count == 1 { "" } else { "s" });

@@ -7,19 +7,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
-use crate::config::{Key, Values};
+use crate::config::{SettingName, SettingValues};
 use crate::evidence::hosts::{covers, listeners_of, variables};
 use crate::evidence::secret_values;
 use crate::topology::{MemberSpec, identity};
 
 /// The settings by member id. A value is `null` if it is unknown, because a start that changes it was not seen to succeed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct GivenSettings(pub BTreeMap<MemberId, BTreeMap<Key, Option<String>>>);
+pub(crate) struct GivenSettings(pub BTreeMap<MemberId, BTreeMap<SettingName, Option<String>>>);
 
 /// A setting that differs between the record and the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ChangedSetting {
-    pub key: Key,
+    pub key: SettingName,
     /// The recorded value, or `None` if it is unknown.
     pub from: Option<String>,
     /// The value in the file. An empty value removes the setting, as it does in `host.env`.
@@ -27,34 +27,36 @@ pub(crate) struct ChangedSetting {
 }
 
 /// Returns the settings of an entry, without the values of its secrets.
-pub(crate) fn settings_of(entry: &MemberSpec) -> Values {
+pub(crate) fn settings_of(entry: &MemberSpec) -> SettingValues {
     let mut values = variables(entry);
-    values.extend(entry.own_listeners().map(|(name, urls)| (Key::named(name), urls.to_string())));
+    values.extend(
+        entry.own_listeners().map(|(name, urls)| (SettingName::named(name), urls.to_string())),
+    );
     secret_values::withhold(&mut values);
     values
 }
 
 impl GivenSettings {
     /// Returns the value that a member was last given, if it is known.
-    pub(crate) fn get(&self, id: MemberId, key: &Key) -> Option<&str> {
+    pub(crate) fn get(&self, id: MemberId, key: &SettingName) -> Option<&str> {
         self.0.get(&id)?.get(key)?.as_deref()
     }
 
-    pub(crate) fn contains(&self, id: MemberId, key: &Key) -> bool {
+    pub(crate) fn contains(&self, id: MemberId, key: &SettingName) -> bool {
         self.0.get(&id).is_some_and(|given| given.contains_key(key))
     }
 
     /// Whether a setting is on record, and is not known to have been removed.
-    pub(crate) fn may_be_set(&self, id: MemberId, key: &Key) -> bool {
+    pub(crate) fn may_be_set(&self, id: MemberId, key: &SettingName) -> bool {
         self.contains(id, key) && self.get(id, key) != Some("")
     }
 
     /// Records a value. `None` marks it as unknown.
-    pub(crate) fn insert(&mut self, id: MemberId, key: &Key, value: Option<&str>) {
+    pub(crate) fn insert(&mut self, id: MemberId, key: &SettingName, value: Option<&str>) {
         self.0.entry(id).or_default().insert(key.clone(), value.map(str::to_owned));
     }
 
-    pub(crate) fn remove(&mut self, id: MemberId, key: &Key) {
+    pub(crate) fn remove(&mut self, id: MemberId, key: &SettingName) {
         if let Some(given) = self.0.get_mut(&id) {
             given.remove(key);
         }
@@ -111,7 +113,7 @@ impl GivenSettings {
     }
 
     /// Returns the URLs recorded under `key` that the entry no longer listens on.
-    fn dropped(&self, id: Option<MemberId>, key: &Key, entry: &MemberSpec) -> Urls {
+    fn dropped(&self, id: Option<MemberId>, key: &SettingName, entry: &MemberSpec) -> Urls {
         let recorded = id.and_then(|id| self.get(id, key));
         let recorded: Urls =
             recorded.iter().flat_map(|it| it.split(',')).map(Url::observed).collect();
@@ -160,7 +162,12 @@ impl GivenSettings {
     }
 
     /// Marks settings as unknown if the record says that they match the entry, but they have `drifted` on the host.
-    pub(crate) fn disprove(&mut self, id: MemberId, entry: &MemberSpec, drifted: &BTreeSet<Key>) {
+    pub(crate) fn disprove(
+        &mut self,
+        id: MemberId,
+        entry: &MemberSpec,
+        drifted: &BTreeSet<SettingName>,
+    ) {
         let changes = self.changes(Some(id), entry);
         for (key, value) in self.0.get_mut(&id).into_iter().flatten() {
             value.take_if(|_| drifted.contains(key) && changes.iter().all(|it| it.key != *key));
@@ -197,7 +204,7 @@ impl GivenSettings {
 
 /// Whether a recorded setting may be removed from a host. Others can write the record, so only names that are valid in
 /// `host.env` qualify.
-pub(super) fn may_be_removed(key: &Key) -> bool {
+pub(super) fn may_be_removed(key: &SettingName) -> bool {
     let name = key.as_str();
     name.starts_with(|first: char| !first.is_ascii_digit())
         && name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_')

@@ -12,16 +12,16 @@ const SAMPLES_FOR_P99: u64 = 100;
 
 /// Durations, counted by range.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", into = "Summary")]
+#[serde(rename_all = "camelCase", into = "HistogramSummary")]
 pub(crate) struct Histogram {
     #[serde(rename = "sumSeconds", with = "in_seconds")]
     sum: Duration,
     /// The non-empty buckets, in ascending order.
-    buckets: Vec<Bucket>,
+    buckets: Vec<HistogramBucket>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Bucket {
+struct HistogramBucket {
     #[serde(rename = "fromSeconds", with = "in_seconds")]
     from: Duration,
     #[serde(rename = "toSeconds", with = "in_seconds")]
@@ -32,12 +32,12 @@ struct Bucket {
 /// The JSON form of a histogram, with its count, median and 99th percentile.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Summary {
+struct HistogramSummary {
     count: u64,
     median_seconds: Option<f64>,
     p99_seconds: Option<f64>,
     sum_seconds: f64,
-    buckets: Vec<Bucket>,
+    buckets: Vec<HistogramBucket>,
 }
 
 impl Histogram {
@@ -50,7 +50,7 @@ impl Histogram {
         for (bound, up_to) in bounds {
             let to = bound.unwrap_or(from);
             if up_to > below {
-                buckets.push(Bucket { from, to, count: up_to - below });
+                buckets.push(HistogramBucket { from, to, count: up_to - below });
             }
             (from, below) = (to, up_to.max(below));
         }
@@ -60,7 +60,7 @@ impl Histogram {
 
     pub(crate) fn from_times(mut times: Vec<Duration>) -> Self {
         times.sort();
-        let buckets = times.iter().map(|time| Bucket { from: *time, to: *time, count: 1 });
+        let buckets = times.iter().map(|time| HistogramBucket { from: *time, to: *time, count: 1 });
         Self { sum: times.iter().sum(), buckets: buckets.collect() }
     }
 
@@ -69,7 +69,7 @@ impl Histogram {
         let added = self.buckets.iter().map(|bucket| {
             let before = earlier.buckets.iter().find(|before| before.from == bucket.from);
             let before = before.map_or(0, |before| before.count);
-            Bucket { count: bucket.count.saturating_sub(before), ..*bucket }
+            HistogramBucket { count: bucket.count.saturating_sub(before), ..*bucket }
         });
         let buckets = added.filter(|bucket| bucket.count > 0).collect();
         Self { sum: self.sum.saturating_sub(earlier.sum), buckets }
@@ -124,7 +124,7 @@ impl Histogram {
     fn percentile(&self, percent: u128) -> Option<Duration> {
         // In hundredths, so that no rank is rounded.
         let mut rank = u128::from(self.count()) * percent;
-        for Bucket { from, to, count } in &self.buckets {
+        for HistogramBucket { from, to, count } in &self.buckets {
             let count = u128::from(*count) * 100;
             if rank <= count {
                 return from.checked_add(share(to.saturating_sub(*from), rank, count)?);
@@ -141,7 +141,7 @@ fn share(span: Duration, part: u128, whole: u128) -> Option<Duration> {
     nanoseconds.try_into().ok().map(Duration::from_nanos)
 }
 
-impl From<Histogram> for Summary {
+impl From<Histogram> for HistogramSummary {
     fn from(histogram: Histogram) -> Self {
         Self {
             count: histogram.count(),

@@ -33,25 +33,28 @@ pub use api_server::{ApiReadiness, ApiServer, ControlPlane};
 pub(crate) use boot::BootFacts;
 pub(crate) use certificate::Certificate;
 pub(crate) use changes::{MemberChanges, SettingChange};
-pub(crate) use container::{Compose, Container, Recreation, Standalone, Unsupported};
+pub(crate) use container::{
+    ComposeServiceRef, Container, ContainerRecreation, StandaloneContainer, UnsupportedContainer,
+};
 pub(crate) use crashes::{CRASH_WINDOW, Crash, CrashHistory, CrashLoop, ExitReason};
-pub(crate) use disks::{AtBoot, FileSystem, ListedMount};
-pub(crate) use drift::{Drift, covers, has_other_scheme, listeners_of, variables};
+pub(crate) use disks::{FileSystem, ListedMount, MountAtBoot};
+pub(crate) use drift::{MemberDrift, covers, has_other_scheme, listeners_of, variables};
 pub(crate) use facts::{
-    DataDirectory, DataState, Difference, History, HostFacts, HostIdentity, LackingTools,
-    LocationField, Owner, Relocation, RunningEtcd,
+    DataDirectory, DataState, DatabaseHistory, HostFacts, HostIdentity, LackingTools,
+    LocationField, LocationMismatch, Relocation, RunningEtcd, WalOwner,
 };
 pub(crate) use kubespray::{KubesprayFile, MemberCertificate};
 pub use last_start::HostReport;
-pub(crate) use last_start::{LastStart, OpenFiles, RunState, UnusedData};
+pub(crate) use last_start::{EtcdProcessState, LastStart, OpenFiles, UnusedData};
 pub(crate) use readiness::{
-    FileState, KeyPair, Listener, Reach, Readiness, RejectedSettings, image_version,
+    CheckedKeyPair, FileState, HostReadiness, ListeningSocket, PeerReachability, RejectedSettings,
+    image_version,
 };
-pub(crate) use selinux::{Denial, FileAccess, Selinux};
+pub(crate) use selinux::{FileAccess, Selinux, SelinuxDenial};
 pub(crate) use stored_members::{StoredCluster, StoredMembers, advertised_client_urls};
-pub(crate) use supervisor::{Kubelet, ManifestState, Starter, Supervisor, Unit};
+pub(crate) use supervisor::{EtcdStarter, Kubelet, ManifestState, SupervisingUnit, Supervisor};
 pub(crate) use tls_files::{CertificateFile, TlsFiles};
-pub(crate) use unpublished::Unpublished;
+pub(crate) use unpublished::UnpublishedMember;
 
 /// Turns the failure to probe a host into a warning, for a plan that does not depend on that host.
 pub(crate) fn unchecked(why: &Finding) -> Finding {
@@ -61,13 +64,14 @@ pub(crate) fn unchecked(why: &Finding) -> Finding {
 /// Every location where a member runs or will run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Hosts")]
-pub struct Sites(pub(crate) Vec<Site>);
+pub struct MemberSites(pub(crate) Vec<MemberSite>);
 
 /// The location of one member on a host. It belongs to a live member, to an entry of the topology file, or to
 /// both.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Site {
+#[schemars(rename = "Site")]
+pub(crate) struct MemberSite {
     /// The host, as the driver reaches it.
     pub host: String,
     /// The entry of the topology file that runs or will run here.
@@ -77,13 +81,14 @@ pub(crate) struct Site {
     #[serde(rename = "memberID", default, skip_serializing_if = "Option::is_none")]
     pub member_id: Option<MemberId>,
     #[serde(flatten)]
-    pub seen: Seen,
+    pub seen: SiteProbeResult,
 }
 
 /// The result of probing a site.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum Seen {
+#[schemars(rename = "Seen")]
+pub(crate) enum SiteProbeResult {
     /// What the probe found.
     Facts(Box<HostFacts>),
     /// Why the probe failed.
@@ -94,17 +99,17 @@ pub(crate) enum Seen {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct HostSection {
     /// The state of the hosts when the plan was made.
-    pub(crate) sites: Sites,
+    pub(crate) sites: MemberSites,
     /// The settings that `apply` writes, before it starts or restarts each of these members.
     pub(crate) settings: Vec<MemberChanges>,
 }
 
-impl Sites {
-    pub(crate) fn of_entry(&self, name: &Name) -> Option<&Site> {
+impl MemberSites {
+    pub(crate) fn of_entry(&self, name: &Name) -> Option<&MemberSite> {
         self.0.iter().find(|site| site.entry.as_ref() == Some(name))
     }
 
-    pub(crate) fn of_member(&self, id: MemberId) -> Option<&Site> {
+    pub(crate) fn of_member(&self, id: MemberId) -> Option<&MemberSite> {
         self.0.iter().find(|site| site.member_id == Some(id))
     }
 
@@ -114,16 +119,16 @@ impl Sites {
     }
 }
 
-impl Site {
+impl MemberSite {
     pub(crate) fn facts(&self) -> Result<&HostFacts, &Finding> {
         match &self.seen {
-            Seen::Facts(facts) => Ok(facts),
-            Seen::Failure(why) => Err(why),
+            SiteProbeResult::Facts(facts) => Ok(facts),
+            SiteProbeResult::Failure(why) => Err(why),
         }
     }
 }
 
-impl From<Result<HostFacts, Finding>> for Seen {
+impl From<Result<HostFacts, Finding>> for SiteProbeResult {
     fn from(seen: Result<HostFacts, Finding>) -> Self {
         seen.map_or_else(|why| Self::Failure(why.into()), |facts| Self::Facts(facts.into()))
     }

@@ -16,12 +16,14 @@ use crate::cluster::observation::{LiveMember, Observation};
 
 /// The last call of the `install` hook for each host, by the host's address.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct Installs(pub BTreeMap<String, Install>);
+#[schemars(rename = "Installs")]
+pub(crate) struct InstallRecords(pub BTreeMap<String, InstallRecord>);
 
 /// A call of the `install` hook. It may have taken effect fully, partly, or not at all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Install {
+#[schemars(rename = "Install")]
+pub(crate) struct InstallRecord {
     /// The version that the hook was asked for.
     pub version: Version,
     /// The member that the hook ran for.
@@ -33,7 +35,7 @@ pub(crate) struct Install {
     pub was_running: bool,
 }
 
-impl Install {
+impl InstallRecord {
     pub(crate) fn new(version: Version, member: &LiveMember) -> Self {
         let (started_at, was_running) = (member.started_at, member.health.may_run());
         Self { version, member: member.id, started_at, was_running }
@@ -48,7 +50,7 @@ impl Install {
     }
 }
 
-impl Installs {
+impl InstallRecords {
     /// Returns the calls whose member has not yet started with the installed version.
     pub(crate) fn unproven(&self, live: &Observation) -> Self {
         let mut unproven = self.clone();
@@ -57,8 +59,8 @@ impl Installs {
     }
 
     /// Finds the call for a member, by its id or its host. After a restore, the member on that host has a different id.
-    pub(crate) fn of(&self, member: &LiveMember) -> Option<Install> {
-        let is_its = |(host, install): &(&String, &Install)| {
+    pub(crate) fn of(&self, member: &LiveMember) -> Option<InstallRecord> {
+        let is_its = |(host, install): &(&String, &InstallRecord)| {
             install.member == member.id || member.peer_urls.iter().any(|url| url.host() == *host)
         };
         self.0.iter().find(is_its).map(|(_, install)| *install)

@@ -16,7 +16,7 @@ use crate::cluster::op::Op;
 use crate::evidence::comparison::Divergence;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::reboots::Reboots;
-use crate::evidence::reviewed_scope::Scope;
+use crate::evidence::reviewed_scope::ReviewedScope;
 use crate::evidence::settings_record::RecordedOriginals;
 
 /// The key that records the last apply. Every observation reads it.
@@ -72,7 +72,7 @@ pub struct Intent {
     pub(crate) new_names: BTreeMap<Name, MemberId>,
     /// The changes that this apply finishes: its own, and those of the interrupted applies that it continues.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) scopes: Vec<Scope>,
+    pub(crate) scopes: Vec<ReviewedScope>,
     /// With `--reboot`: the state of each host's reboot.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) reboots: Reboots,
@@ -110,12 +110,15 @@ impl Intent {
     }
 
     /// Returns the changes of this apply that cover `rest`, so that `rest` only continues them.
-    pub(crate) fn continued_by(&self, rest: &Scope) -> impl Iterator<Item = &Scope> {
+    pub(crate) fn continued_by(
+        &self,
+        rest: &ReviewedScope,
+    ) -> impl Iterator<Item = &ReviewedScope> {
         self.scopes.iter().filter(move |begun| {
             // etcdplan 0.2 has the old values only in the intent.
             let old_values =
                 if begun.old_values.0.is_empty() { &self.settings } else { &begun.old_values };
-            Scope { old_values: old_values.clone(), ..(*begun).clone() }.covers(rest)
+            ReviewedScope { old_values: old_values.clone(), ..(*begun).clone() }.covers(rest)
         })
     }
 

@@ -23,7 +23,7 @@ pub(crate) struct Keyspace {
     pub file_bytes: u64,
     /// The total size of the file's unused pages.
     pub free_bytes: u64,
-    pub total: Usage,
+    pub total: SpaceUsage,
     /// The prefixes that take the most space, sorted by name. Each includes the longer ones that begin with it.
     pub prefixes: Vec<NamedUsage>,
     pub largest_keys: Vec<NamedUsage>,
@@ -37,13 +37,13 @@ pub(crate) struct Keyspace {
 pub(crate) struct NamedUsage {
     pub name: Text,
     #[serde(flatten)]
-    pub usage: Usage,
+    pub usage: SpaceUsage,
 }
 
 /// The space that some keys take. Bytes are those of names and values, without etcd's own overhead.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Usage {
+pub(crate) struct SpaceUsage {
     pub keys: u64,
     /// The size of the keys with their current values.
     pub live_bytes: u64,
@@ -53,13 +53,13 @@ pub(crate) struct Usage {
     pub keys_with_lease: u64,
 }
 
-impl Usage {
+impl SpaceUsage {
     pub(crate) const fn bytes(self) -> u64 {
         self.live_bytes + self.history_bytes
     }
 }
 
-impl AddAssign for Usage {
+impl AddAssign for SpaceUsage {
     fn add_assign(&mut self, more: Self) {
         self.keys += more.keys;
         self.live_bytes += more.live_bytes;
@@ -74,7 +74,7 @@ impl NamedUsage {
     ///
     /// Unprintable bytes are written as `\xNN`, and so are the backslash and the backtick, which would end the name in
     /// a message. A password is written as `***`.
-    pub(crate) fn new(key: &[u8], usage: Usage) -> Self {
+    pub(crate) fn new(key: &[u8], usage: SpaceUsage) -> Self {
         let mut key = key.to_vec();
         if let Some(password) = password_in(&key) {
             key.splice(password, *b"***");
@@ -182,7 +182,8 @@ mod tests {
 
     #[test]
     fn a_name_is_visible_text() {
-        let name = |key: &[u8]| NamedUsage::new(key, Usage::default()).name.as_str().to_owned();
+        let name =
+            |key: &[u8]| NamedUsage::new(key, SpaceUsage::default()).name.as_str().to_owned();
         assert_eq!(name("/größe/<b> a".as_bytes()), "/größe/<b> a");
         assert_eq!(name(b"\x1b[2J\n\xff`\\"), r"\x1b[2J\x0a\xff\x60\x5c");
         assert_eq!(name("\u{202e}".as_bytes()), r"\xe2\x80\xae");
@@ -215,7 +216,7 @@ mod tests {
             ("/registry/secrets/a=b", "/registry/secrets/a=b"),
             ("/users/ann@example.com/port:80", "/users/ann@example.com/port:80"),
         ] {
-            assert_eq!(NamedUsage::new(key.as_bytes(), Usage::default()).name.as_str(), shown);
+            assert_eq!(NamedUsage::new(key.as_bytes(), SpaceUsage::default()).name.as_str(), shown);
         }
     }
 }

@@ -10,16 +10,16 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::json;
-use crate::config::{Key, Values};
+use crate::config::{SettingName, SettingValues};
 use crate::evidence::secret_values::{self, OTHER, WITHHELD};
 
 /// The values that one member's settings had before etcdplan wrote them, as stored on its host. They may be secret.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OriginalsFile(BTreeMap<Key, Override>);
+pub struct OriginalsFile(BTreeMap<SettingName, OverriddenSetting>);
 
 /// A setting that etcdplan has written.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Override {
+struct OverriddenSetting {
     original: String,
     /// The value that etcdplan wrote. During a write, it has both the old and the new one.
     written: BTreeSet<String>,
@@ -38,24 +38,24 @@ pub(crate) struct HostOriginal {
 /// The settings of a member's host and their originals, without secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct HostSettings {
-    pub(crate) current: Values,
-    pub(crate) originals: BTreeMap<Key, HostOriginal>,
+    pub(crate) current: SettingValues,
+    pub(crate) originals: BTreeMap<SettingName, HostOriginal>,
 }
 
 /// Which of a start's settings come from the topology file, and which go back to their originals.
 #[derive(Clone, Debug, Default)]
 pub struct ManagedSettings {
     /// The settings that the file names, without the values of secrets.
-    pub(crate) named: Values,
+    pub(crate) named: SettingValues,
     /// The settings that the file has dropped.
-    pub(crate) dropped: BTreeSet<Key>,
+    pub(crate) dropped: BTreeSet<SettingName>,
     /// The originals in the cluster's record.
-    pub(crate) recorded: Values,
+    pub(crate) recorded: SettingValues,
 }
 
 /// The original of each setting that the file names for a start, without secrets.
 #[derive(Clone, Debug, Default)]
-pub struct StartOriginals(pub(crate) Values);
+pub struct StartOriginals(pub(crate) SettingValues);
 
 impl OriginalsFile {
     /// Parses the file. A damaged one has no originals, so the settings that it covered are left alone.
@@ -71,17 +71,17 @@ impl OriginalsFile {
     /// Returns the originals that are yet to be restored. `running` has the settings of the process, if they are known.
     pub(crate) fn pending(
         &self,
-        current: &Values,
-        running: Option<&Values>,
-    ) -> BTreeMap<Key, HostOriginal> {
+        current: &SettingValues,
+        running: Option<&SettingValues>,
+    ) -> BTreeMap<SettingName, HostOriginal> {
         let mut pending = BTreeMap::new();
         for (key, entry) in &self.0 {
-            let has_original = |values: &Values| has_value(values, key, &entry.original);
+            let has_original = |values: &SettingValues| has_value(values, key, &entry.original);
             if has_original(current) && running.is_none_or(has_original) {
                 continue;
             }
 
-            let value = secret_values::redacted(key, &entry.original, &Values::new());
+            let value = secret_values::redacted(key, &entry.original, &SettingValues::new());
             let is_overwritten = !has_original(current) && !entry.is_in(key, current);
             pending.insert(key.clone(), HostOriginal { value, is_overwritten });
         }
@@ -89,18 +89,18 @@ impl OriginalsFile {
     }
 
     /// Returns the originals, with their secrets.
-    pub(crate) fn values(&self) -> Values {
+    pub(crate) fn values(&self) -> SettingValues {
         self.0.iter().map(|(key, entry)| (key.clone(), entry.original.clone())).collect()
     }
 
     /// Returns the values that etcdplan wrote last.
-    pub(crate) fn written(&self) -> Values {
+    pub(crate) fn written(&self) -> SettingValues {
         let written = self.0.iter().filter_map(|(key, entry)| Some((key, entry.written.first()?)));
         written.map(|(key, value)| (key.clone(), value.clone())).collect()
     }
 
     /// Fills in the secrets that a start restores. A plan has only a placeholder for them.
-    pub(crate) fn reveal(&self, wanted: &mut Values, current: &Values) {
+    pub(crate) fn reveal(&self, wanted: &mut SettingValues, current: &SettingValues) {
         for (key, value) in wanted.iter_mut().filter(|(_, value)| *value == WITHHELD) {
             let original = self.0.get(key).map(|entry| &entry.original);
             *value = original.or(current.get(key)).cloned().unwrap_or_default();
@@ -112,8 +112,8 @@ impl OriginalsFile {
         &self,
         managed: &ManagedSettings,
         StartOriginals(originals): &StartOriginals,
-        current: &Values,
-        next: &Values,
+        current: &SettingValues,
+        next: &SettingValues,
     ) -> Self {
         let mut file = self.clone();
         file.0.retain(|key, entry| {
@@ -135,14 +135,14 @@ impl OriginalsFile {
             if old != original {
                 written.insert(old);
             }
-            file.0.insert(key.clone(), Override { original, written });
+            file.0.insert(key.clone(), OverriddenSetting { original, written });
         }
 
         file
     }
 
     /// Returns the file as it must be after the `next` settings are written, without the values that they replaced.
-    pub(crate) fn after_write(mut self, managed: &ManagedSettings, next: &Values) -> Self {
+    pub(crate) fn after_write(mut self, managed: &ManagedSettings, next: &SettingValues) -> Self {
         for (key, entry) in self.0.iter_mut().filter(|(key, _)| managed.named.contains_key(*key)) {
             entry.written.retain(|value| has_value(next, key, value));
         }
@@ -151,7 +151,7 @@ impl OriginalsFile {
 
     /// Drops the settings that etcdplan has never changed, such as those that `adopt` copied.
     pub(crate) fn without_unchanged(mut self) -> Self {
-        self.0.retain(|key, Override { original, written }| {
+        self.0.retain(|key, OverriddenSetting { original, written }| {
             written.iter().any(|value| !key.is_same(Some(value), Some(original)))
         });
         self
@@ -184,9 +184,9 @@ impl OriginalsFile {
     }
 }
 
-impl Override {
+impl OverriddenSetting {
     /// Whether these settings still have a value that etcdplan wrote.
-    fn is_in(&self, key: &Key, values: &Values) -> bool {
+    fn is_in(&self, key: &SettingName, values: &SettingValues) -> bool {
         self.written.iter().any(|written| has_value(values, key, written))
     }
 }
@@ -198,7 +198,7 @@ impl HostSettings {
     /// record, so it never supplies a value that the host does not confirm.
     pub(crate) fn value_to_restore<'a>(
         &'a self,
-        key: &Key,
+        key: &SettingName,
         recorded: Option<&'a str>,
         given: Option<&str>,
     ) -> Option<&'a str> {
@@ -223,7 +223,12 @@ impl HostSettings {
 
     /// Returns the value that a setting had before the file named it. `recorded` is the original in the cluster's
     /// record, and `named` the file's value.
-    pub(crate) fn original(&self, key: &Key, recorded: Option<&String>, named: &str) -> String {
+    pub(crate) fn original(
+        &self,
+        key: &SettingName,
+        recorded: Option<&String>,
+        named: &str,
+    ) -> String {
         // While the file names a setting, an edit on the host is only drift.
         if let Some(original) = self.originals.get(key)
             && (!original.is_overwritten || recorded.is_some())
@@ -251,7 +256,7 @@ pub(crate) fn is_placeholder(value: &str) -> bool {
     value == WITHHELD || value == OTHER
 }
 
-fn has_value(values: &Values, key: &Key, value: &str) -> bool {
+fn has_value(values: &SettingValues, key: &SettingName, value: &str) -> bool {
     key.is_same(values.get(key).map(String::as_str), Some(value))
 }
 

@@ -23,7 +23,8 @@ use crate::evidence::hosts::Certificate;
     strum::Display,
 )]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum Lack {
+#[schemars(rename = "Lack")]
+pub(crate) enum PeerCertificateDefect {
     /// The host of the member's peer URL.
     #[strum(to_string = "is not for the host of its peer URL")]
     Name,
@@ -35,7 +36,7 @@ pub(crate) enum Lack {
     ClientAuth,
 }
 
-impl Lack {
+impl PeerCertificateDefect {
     /// Returns everything that a member's peer certificates lack. `shown` is the certificate at its peer URLs, and
     /// `as_client` the one that it connects with, if known.
     pub(crate) fn all(

@@ -10,12 +10,13 @@ use crate::cluster::member::MemberId;
 
 /// The reboots of an apply and of the interrupted applies that it continues, by the member on each host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct Reboots(pub BTreeMap<MemberId, Reboot>);
+pub(crate) struct Reboots(pub BTreeMap<MemberId, HostRebootState>);
 
 /// The state of one host's reboot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
-pub(crate) enum Reboot {
+#[schemars(rename = "Reboot")]
+pub(crate) enum HostRebootState {
     /// The reboot is planned, and has not been requested yet.
     Due,
     /// The hook has succeeded, and the request may have reached the host.
@@ -35,11 +36,11 @@ pub struct BootId(pub String);
 
 impl Reboots {
     pub(crate) fn is_requested(&self, member: MemberId) -> bool {
-        matches!(self.0.get(&member), Some(Reboot::Requested { .. }))
+        matches!(self.0.get(&member), Some(HostRebootState::Requested { .. }))
     }
 
     pub(crate) fn is_done(&self, member: MemberId) -> bool {
-        self.0.get(&member) == Some(&Reboot::Done)
+        self.0.get(&member) == Some(&HostRebootState::Done)
     }
 
     pub(crate) fn has_begun(&self, member: MemberId) -> bool {

@@ -17,8 +17,8 @@ use crate::evidence::comparison::Comparison;
 use crate::evidence::databases::Databases;
 use crate::evidence::features::Features;
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::Sites;
-use crate::evidence::installs::Installs;
+use crate::evidence::hosts::MemberSites;
+use crate::evidence::installs::InstallRecords;
 use crate::evidence::intent::Intent;
 use crate::evidence::links::BrokenLink;
 use crate::evidence::originals::HostSettings;
@@ -84,10 +84,10 @@ pub struct Evidence {
     pub out_of_service: BTreeSet<MemberId>,
     /// The hosts on which the `install` hook may have left an etcd that has not run there yet.
     #[serde(skip_serializing_if = "json::is_default")]
-    pub(crate) installs: Installs,
+    pub(crate) installs: InstallRecords,
     /// What `--check-hosts` has seen on the hosts.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub hosts: Option<Sites>,
+    pub hosts: Option<MemberSites>,
     /// The features in use that affect an upgrade to the file's version.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) features: Features,

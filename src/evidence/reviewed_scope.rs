@@ -16,7 +16,8 @@ pub(crate) const CHANGE_ID_LENGTH: usize = 32;
 /// The part of a plan that a reviewer approves. It omits the time, the leader, and the order of the steps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Scope {
+#[schemars(rename = "Scope")]
+pub(crate) struct ReviewedScope {
     /// The cluster that is changed. Absent for a new cluster, whose id depends on the time.
     #[serde(rename = "clusterID")]
     pub(crate) cluster: Option<ClusterId>,
@@ -31,7 +32,7 @@ pub(crate) struct Scope {
     pub(crate) old_values: GivenSettings,
 }
 
-impl Scope {
+impl ReviewedScope {
     pub(crate) fn id(&self) -> String {
         sha256(json::write(self).as_bytes()).chars().take(CHANGE_ID_LENGTH).collect()
     }

@@ -14,7 +14,7 @@ use std::fmt;
 use crate::base::text::{Text, without_userinfo};
 use crate::cluster::member::Name;
 use crate::cluster::observation::BOOTSTRAP_TOKEN;
-use crate::config::{Key, Values};
+use crate::config::{SettingName, SettingValues};
 use crate::topology::{MemberSpec, Topology};
 
 /// The placeholder for a secret whose value is in the topology file.
@@ -29,7 +29,7 @@ pub(crate) fn is_secret(name: &str, value: &str) -> bool {
     let words = || value.split([',', ' ']);
     let has_flag = words()
         .filter_map(|word| word.strip_prefix('-')?.split('=').next())
-        .any(|flag| is_secret_name(Key::from_flag(flag.trim_start_matches('-')).as_str()));
+        .any(|flag| is_secret_name(SettingName::from_flag(flag.trim_start_matches('-')).as_str()));
     let has_password =
         words().any(|word| without_userinfo(word) != word && !word.contains("@sha256:"));
     // etcdctl takes `name:password`.
@@ -49,7 +49,7 @@ pub(super) fn is_secret_name(name: &str) -> bool {
 }
 
 /// Replaces each secret of the topology file by [`WITHHELD`].
-pub(crate) fn withhold(values: &mut Values) {
+pub(crate) fn withhold(values: &mut SettingValues) {
     for (_, value) in values.iter_mut().filter(|(key, value)| is_secret(key.as_str(), value)) {
         WITHHELD.clone_into(value);
     }
@@ -57,7 +57,7 @@ pub(crate) fn withhold(values: &mut Values) {
 
 /// Returns a host's value as it is recorded in the facts. For a secret, the result reveals only whether it equals the
 /// value in the topology file.
-pub(crate) fn redacted(key: &Key, value: &str, of_the_file: &Values) -> String {
+pub(crate) fn redacted(key: &SettingName, value: &str, of_the_file: &SettingValues) -> String {
     match of_the_file.get(key) {
         _ if !is_secret(key.as_str(), value) => value,
         Some(wanted) if wanted == value => WITHHELD,
@@ -68,7 +68,7 @@ pub(crate) fn redacted(key: &Key, value: &str, of_the_file: &Values) -> String {
 
 /// Redacts a variable that neither etcd nor the topology file names. More of these count as secrets, such as the
 /// headers of a trace exporter.
-pub(crate) fn redacted_foreign(key: &Key, value: &str) -> String {
+pub(crate) fn redacted_foreign(key: &SettingName, value: &str) -> String {
     let name = key.as_str().to_uppercase();
     let may_hold_credentials = ["AUTH", "DSN", "HEADER"].iter().any(|word| name.contains(word));
     if may_hold_credentials || is_secret(&name, value) { OTHER } else { value }.to_owned()
@@ -109,12 +109,12 @@ fn without<'a>(line: &str, secrets: impl Iterator<Item = &'a String>) -> String 
 /// The secret values that were removed from a topology, by member.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct Secrets {
-    members: BTreeMap<Name, Variables>,
-    defaults: Variables,
+    members: BTreeMap<Name, SecretVariables>,
+    defaults: SecretVariables,
 }
 
 #[derive(Clone, Default, PartialEq, Eq)]
-struct Variables {
+struct SecretVariables {
     env: BTreeMap<String, String>,
     vars: BTreeMap<String, String>,
 }
@@ -123,10 +123,13 @@ impl Secrets {
     /// Replaces what looks secret in `host.env` and `host.vars` by [`WITHHELD`].
     pub(crate) fn withhold(topology: &mut Topology) -> Self {
         let members = topology.members.iter_mut().map(|entry| {
-            (entry.name.clone(), Variables::take(&mut entry.host.env, &mut entry.host.vars))
+            (entry.name.clone(), SecretVariables::take(&mut entry.host.env, &mut entry.host.vars))
         });
         let members = members.collect();
-        Self { members, defaults: Variables::take(&mut topology.host.env, &mut topology.host.vars) }
+        Self {
+            members,
+            defaults: SecretVariables::take(&mut topology.host.env, &mut topology.host.vars),
+        }
     }
 
     /// Returns the entry with its secrets put back.
@@ -166,7 +169,7 @@ pub(crate) fn first_withheld(topology: &Topology) -> Option<&str> {
     variables.find(|(_, value)| *value == WITHHELD).map(|(name, _)| name.as_str())
 }
 
-impl Variables {
+impl SecretVariables {
     fn take(env: &mut BTreeMap<String, String>, vars: &mut BTreeMap<String, String>) -> Self {
         Self { env: take(env), vars: take(vars) }
     }
@@ -224,7 +227,10 @@ mod tests {
         assert!(is_secret("ETCDCTL_USER", "root:hunter2") && !is_secret("ETCDCTL_USER", "root"));
         assert!(is_secret("ETCD_OPTS", "--debug --discovery-password hunter2"));
         assert!(!is_secret("ETCD_OPTS", "--key-file=/pki/key"));
-        assert_eq!(redacted_foreign(&Key::named("OTEL_EXPORTER_OTLP_HEADERS"), "a=b"), OTHER);
+        assert_eq!(
+            redacted_foreign(&SettingName::named("OTEL_EXPORTER_OTLP_HEADERS"), "a=b"),
+            OTHER
+        );
         assert!(!is_secret("image", "registry.k8s.io/etcd:3.5.21-0@sha256:d58c"));
     }
 }

@@ -9,17 +9,17 @@ use serde::{Deserialize, Serialize};
 use crate::base::json;
 use crate::base::url::Url;
 use crate::cluster::member::MemberId;
-use crate::config::{Key, Values};
+use crate::config::{SettingName, SettingValues};
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings, may_be_removed, settings_of};
-use crate::evidence::hosts::Sites;
+use crate::evidence::hosts::MemberSites;
 use crate::evidence::originals::{ManagedSettings, is_placeholder};
 use crate::evidence::secret_values::WITHHELD;
 use crate::topology::MemberSpec;
 
 /// The value that each setting had before the file named it, by member id. An empty value means that it was not set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct RecordedOriginals(pub BTreeMap<MemberId, Values>);
+pub(crate) struct RecordedOriginals(pub BTreeMap<MemberId, SettingValues>);
 
 /// The settings in the cluster's record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub struct SettingsBase {
     pub(crate) corrected: BTreeSet<MemberId>,
     /// The settings that the file has dropped, and that stay as they are. `apply` takes them out of the record.
     #[serde(default, skip_serializing_if = "json::is_default")]
-    pub(crate) left_alone: BTreeMap<MemberId, BTreeMap<Key, WhyLeftAlone>>,
+    pub(crate) left_alone: BTreeMap<MemberId, BTreeMap<SettingName, WhyLeftAlone>>,
     /// The quotas that a start in an outage keeps, although the file has dropped them.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) kept_quotas: BTreeMap<MemberId, String>,
@@ -65,19 +65,19 @@ pub(crate) enum WhyLeftAlone {
 }
 
 impl RecordedOriginals {
-    pub(crate) fn get(&self, id: MemberId, key: &Key) -> Option<&str> {
+    pub(crate) fn get(&self, id: MemberId, key: &SettingName) -> Option<&str> {
         Some(self.0.get(&id)?.get(key)?)
     }
 
-    pub(crate) fn insert(&mut self, id: MemberId, key: &Key, value: &str) {
+    pub(crate) fn insert(&mut self, id: MemberId, key: &SettingName, value: &str) {
         self.0.entry(id).or_default().insert(key.clone(), value.to_owned());
     }
 
-    pub(crate) fn remove(&mut self, id: MemberId, key: &Key) {
+    pub(crate) fn remove(&mut self, id: MemberId, key: &SettingName) {
         self.retain(|member, name| (member, name) != (id, key));
     }
 
-    pub(crate) fn retain(&mut self, keeps: impl Fn(MemberId, &Key) -> bool) {
+    pub(crate) fn retain(&mut self, keeps: impl Fn(MemberId, &SettingName) -> bool) {
         self.0.retain(|id, values| {
             values.retain(|key, _| keeps(*id, key));
             !values.is_empty()
@@ -87,7 +87,7 @@ impl RecordedOriginals {
 
 impl SettingsRecord {
     /// Records whether kubespray manages the hosts, if they show that.
-    pub(crate) fn note_installer(&mut self, hosts: &Sites) {
+    pub(crate) fn note_installer(&mut self, hosts: &MemberSites) {
         if let Some(is_managed) = hosts.are_managed_by_kubespray() {
             self.is_managed_by_kubespray = is_managed;
         }
@@ -95,7 +95,7 @@ impl SettingsRecord {
 
     /// Records the originals of a start, which must not be in `given` yet. A setting that a release before 0.6 has
     /// recorded gets none, because the host no longer has its own value.
-    pub(crate) fn add_originals(&mut self, id: MemberId, originals: &Values) {
+    pub(crate) fn add_originals(&mut self, id: MemberId, originals: &SettingValues) {
         for (key, value) in originals {
             if !self.given.may_be_set(id, key) || self.originals.get(id, key).is_some() {
                 self.originals.insert(id, key, value);
@@ -104,7 +104,7 @@ impl SettingsRecord {
     }
 
     /// Forgets the dropped settings that a member was seen to run without.
-    pub(crate) fn forget_reverted(&mut self, id: MemberId, dropped: &BTreeSet<Key>) {
+    pub(crate) fn forget_reverted(&mut self, id: MemberId, dropped: &BTreeSet<SettingName>) {
         forget_reverted(&mut self.given, &mut self.originals, id, dropped);
     }
 
@@ -112,7 +112,7 @@ impl SettingsRecord {
     pub(crate) fn update_from(&mut self, base: &SettingsBase) {
         for id in &base.found {
             // With `host.settings: check` the plan has no originals, but a later revert needs the recorded ones.
-            let is_still_managed = |key: &Key| {
+            let is_still_managed = |key: &SettingName| {
                 base.given.may_be_set(*id, key)
                     || base
                         .given
@@ -145,8 +145,8 @@ impl SettingsBase {
     }
 
     /// Returns the settings that a member was given, and that its entry no longer names.
-    pub(crate) fn dropped(&self, id: MemberId, entry: &MemberSpec) -> BTreeSet<Key> {
-        let is_dropped = |key: &&Key| {
+    pub(crate) fn dropped(&self, id: MemberId, entry: &MemberSpec) -> BTreeSet<SettingName> {
+        let is_dropped = |key: &&SettingName| {
             let is_kept = key.as_str() == QUOTA && self.kept_quotas.contains_key(&id);
             let needs_revert =
                 self.given.may_be_set(id, key) || self.originals.get(id, key).is_some();
@@ -167,8 +167,8 @@ impl SettingsBase {
     }
 
     /// Returns the dropped settings that have an original to restore, with that value.
-    pub(crate) fn restored(&self, id: MemberId, entry: &MemberSpec) -> Values {
-        let mut restored = Values::new();
+    pub(crate) fn restored(&self, id: MemberId, entry: &MemberSpec) -> SettingValues {
+        let mut restored = SettingValues::new();
         for key in self.dropped(id, entry) {
             if let Some(value) = self.originals.get(id, &key).filter(|value| !value.is_empty()) {
                 let value = if is_placeholder(value) { WITHHELD } else { value };
@@ -185,15 +185,17 @@ impl SettingsBase {
         entry: &'e MemberSpec,
     ) -> Cow<'e, MemberSpec> {
         let mut values = self.restored(id, entry);
-        values.extend(self.kept_quotas.get(&id).map(|quota| (Key::named(QUOTA), quota.clone())));
+        values.extend(
+            self.kept_quotas.get(&id).map(|quota| (SettingName::named(QUOTA), quota.clone())),
+        );
 
         let mut entry = Cow::Borrowed(entry);
         for (key, value) in values {
             let host = &mut entry.to_mut().host;
             let urls = || value.split(',').map(|url| Url::observed(url.trim())).collect();
-            if key == Key::LISTEN_PEER_URLS {
+            if key == SettingName::LISTEN_PEER_URLS {
                 host.listen_peer_urls = urls();
-            } else if key == Key::LISTEN_CLIENT_URLS {
+            } else if key == SettingName::LISTEN_CLIENT_URLS {
                 host.listen_client_urls = urls();
             } else {
                 host.env.insert(key.to_string(), value);
@@ -222,12 +224,14 @@ impl SettingsBase {
     /// Returns the settings that a member's start writes or reverts, with their recorded originals.
     pub(crate) fn managed(&self, id: MemberId, entry: &MemberSpec) -> ManagedSettings {
         let mut named = settings_of(entry);
-        named.extend(self.kept_quotas.get(&id).map(|quota| (Key::named(QUOTA), quota.clone())));
+        named.extend(
+            self.kept_quotas.get(&id).map(|quota| (SettingName::named(QUOTA), quota.clone())),
+        );
         ManagedSettings { named, dropped: self.dropped(id, entry), recorded: self.originals_of(id) }
     }
 
     /// Returns a member's recorded originals. A setting that an earlier release has recorded counts as not set.
-    pub(crate) fn originals_of(&self, id: MemberId) -> Values {
+    pub(crate) fn originals_of(&self, id: MemberId) -> SettingValues {
         let mut originals = self.originals.0.get(&id).cloned().unwrap_or_default();
         for key in self.given.0.get(&id).into_iter().flat_map(BTreeMap::keys) {
             if self.given.may_be_set(id, key) {
@@ -246,7 +250,7 @@ impl SettingsBase {
     }
 
     /// Stops managing a dropped setting, without a revert.
-    pub(crate) fn leave_alone(&mut self, id: MemberId, key: &Key, why: WhyLeftAlone) {
+    pub(crate) fn leave_alone(&mut self, id: MemberId, key: &SettingName, why: WhyLeftAlone) {
         self.given.remove(id, key);
         self.originals.remove(id, key);
         self.left_alone.entry(id).or_default().insert(key.clone(), why);
@@ -259,7 +263,7 @@ fn forget_reverted(
     given: &mut GivenSettings,
     originals: &mut RecordedOriginals,
     id: MemberId,
-    dropped: &BTreeSet<Key>,
+    dropped: &BTreeSet<SettingName>,
 ) {
     for key in dropped {
         originals.remove(id, key);
@@ -270,14 +274,14 @@ fn forget_reverted(
 }
 
 /// Whether an entry gives a setting a value.
-pub(crate) fn is_named(entry: &MemberSpec, key: &Key) -> bool {
+pub(crate) fn is_named(entry: &MemberSpec, key: &SettingName) -> bool {
     entry.host.env.contains_key(key.as_str())
         || (is_listener(key) && entry.own_listeners().any(|(name, _)| name == key.as_str()))
 }
 
 /// Whether a setting is that of `listenPeerURLs` or `listenClientURLs`.
-pub(crate) fn is_listener(key: &Key) -> bool {
-    *key == Key::LISTEN_PEER_URLS || *key == Key::LISTEN_CLIENT_URLS
+pub(crate) fn is_listener(key: &SettingName) -> bool {
+    *key == SettingName::LISTEN_PEER_URLS || *key == SettingName::LISTEN_CLIENT_URLS
 }
 
 #[cfg(test)]
@@ -287,7 +291,7 @@ mod tests {
     #[test]
     fn a_plan_without_originals_keeps_those_of_the_managed_settings() {
         let id = MemberId(1);
-        let [named, reverted] = ["ETCD_CERT_FILE", "ETCD_LOG_LEVEL"].map(Key::named);
+        let [named, reverted] = ["ETCD_CERT_FILE", "ETCD_LOG_LEVEL"].map(SettingName::named);
         let mut record = SettingsRecord::default();
         for key in [&named, &reverted] {
             record.given.insert(id, key, Some("new"));

@@ -11,7 +11,7 @@ use crate::evidence::histogram::Histogram;
 /// A member's performance metrics. They are read several times, which divides the measurement window into intervals.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Speed {
+pub(crate) struct SpeedMetrics {
     /// How long the process has run, by the member's own clock.
     pub uptime_seconds: Option<u64>,
     /// Whether it was the leader at any reading.
@@ -42,7 +42,7 @@ pub(crate) struct Speed {
 /// The resource usage and client load of a member's process.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct Process {
+pub(crate) struct ProcessMetrics {
     /// The CPU usage during the measurement window. 100 is one core.
     pub cpu_percent: Option<u64>,
     /// How many cores Go may use. Older versions do not say.
@@ -95,7 +95,7 @@ pub(crate) struct Gauge(pub Vec<u64>);
 
 /// The times of reads that etcdplan has sent to a member during the window.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Reads {
+pub(crate) struct ReadLatencies {
     /// The times of serializable reads. They need no peer, so they measure the network path from this machine.
     pub serializable: Histogram,
     /// The times of linearizable reads, for which the member asks the leader, and the leader asks a quorum.
@@ -105,7 +105,7 @@ pub(crate) struct Reads {
     pub unanswered: u64,
 }
 
-impl Process {
+impl ProcessMetrics {
     pub(crate) fn mean_value_bytes(&self) -> u64 {
         self.put_bytes / self.puts.max(1)
     }
@@ -134,7 +134,7 @@ impl Gauge {
     }
 }
 
-impl Reads {
+impl ReadLatencies {
     /// How many linearizable reads the member has served.
     pub(crate) fn answered(&self) -> u64 {
         self.linearizable.count().saturating_sub(self.unanswered)

@@ -1,23 +1,23 @@
 //! Hints for a `plan` or `apply` that finds an outage: they name the command that ends it.
 
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, Hint, Members, Verb};
+use crate::base::help::{Hint, HintFlag, HintMembers, HintSubcommand};
 use crate::evidence::recording::Recording;
 use crate::gather::look::is_no_answer;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::recovery::stopped_members;
-use crate::plan::request::{ChangeRequest, Request, Task};
+use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
 use crate::topology::{MemberSpec, Topology};
 
 /// A plan, or why there is none.
-type PlanResult = Result<Document, Vec<Finding>>;
+type PlanResult = Result<PlanDocument, Vec<Finding>>;
 
 /// The request for `--restart all`, if a plain apply has found too many members down, and would not start them.
 pub(super) fn request_to_start(
     made: &PlanResult,
     topology: &Topology,
-    request: &Request,
-) -> Option<Request> {
+    request: &PlanRequest,
+) -> Option<PlanRequest> {
     let change = request.change()?;
     let names_members = !change.members.restart.is_empty() || !change.members.replace.is_empty();
     if names_members || change.continues_bootstrap || !topology.driver.reads_disks() {
@@ -26,7 +26,7 @@ pub(super) fn request_to_start(
 
     let mut all = ChangeRequest::default();
     all.members.restart = topology.members.iter().map(|entry| entry.name.clone()).collect();
-    let start = Request { task: Task::Change(all), allow_outage: false, ..request.clone() };
+    let start = PlanRequest { task: PlanTask::Change(all), allow_outage: false, ..request.clone() };
 
     let stays_down = match made {
         Ok(plan) if plan.applyable && !plan.steps.is_empty() => false,
@@ -39,7 +39,7 @@ pub(super) fn request_to_start(
 /// Adds `apply --restart all` as the first hint. The caller has checked that its plan is accepted.
 pub(super) fn advise_start(made: PlanResult) -> PlanResult {
     let help = Hint::new("start the stopped members with the file's settings");
-    with_first_hint(made, help.run(Verb::Apply.with([Flag::RESTART_ALL])).planned())
+    with_first_hint(made, help.run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL])).planned())
 }
 
 /// Returns a hint to use `apply` if `plan --restart` could not read a disk over ssh. Reading a disk needs etcdplan on
@@ -47,7 +47,7 @@ pub(super) fn advise_start(made: PlanResult) -> PlanResult {
 pub(super) fn hint_for_unread_disks(
     seen: &Recording,
     topology: &Topology,
-    request: &Request,
+    request: &PlanRequest,
 ) -> Option<Hint> {
     let asked = stopped_members::asked_for(request, &seen.live)?;
     let remains = &seen.evidence.remains;
@@ -60,12 +60,12 @@ pub(super) fn hint_for_unread_disks(
     }
 
     let is_all = topology.members.iter().all(|entry| asked.restart.contains(&entry.name));
-    let members = if is_all { Members::All } else { Members::named(&asked.restart) };
+    let members = if is_all { HintMembers::All } else { HintMembers::named(&asked.restart) };
     let help = Hint::new(
         "only `apply` uploads the helper that reads the disks, and it shows the plan before it asks",
     );
     // An unchecked hint would be turned into the `plan` that has just failed.
-    Some(help.run(Verb::Apply.with([Flag::Restart(members)])).planned())
+    Some(help.run(HintSubcommand::Apply.with([HintFlag::Restart(members)])).planned())
 }
 
 /// Puts a hint before all others.
@@ -77,7 +77,7 @@ pub(super) fn with_first_hint(made: PlanResult, hint: Hint) -> PlanResult {
 
     if let Some(first) = why.first_mut() {
         // The new hint replaces the guess that a start may help.
-        first.help.retain(|help| !help.hint().runs(Verb::Plan));
+        first.help.retain(|help| !help.hint().runs(HintSubcommand::Plan));
         first.help.insert(0, hint.into());
     }
     Err(why)

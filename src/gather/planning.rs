@@ -5,24 +5,24 @@ use std::time::Duration;
 
 use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, Hint, Remedy, Verb};
+use crate::base::help::{Hint, HintFlag, HintSubcommand, StockHint};
 use crate::base::json;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::hosts::{HostFacts, Sites};
+use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::recording::Recording;
 use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::settings_record::SettingsBase;
 use crate::gather::look::is_no_answer;
 use crate::gather::remains::survey;
-use crate::gather::{self, TopologyFile, outage};
+use crate::gather::{self, TopologyWithHosts, outage};
 use crate::plan::advice::make_with_advice;
 use crate::plan::diff::ChangeKind;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::make::make;
 use crate::plan::recovery::stopped_members;
 use crate::plan::repairs;
-use crate::plan::request::{ChangeRequest, Request, Task};
+use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
 use crate::topology::Topology;
 
 /// The flags that control how much evidence is gathered.
@@ -38,7 +38,7 @@ pub struct EvidenceFlags {
 
 impl EvidenceFlags {
     /// Whether all hosts are read before the first plan is made.
-    fn reads_hosts(self, request: &Request) -> bool {
+    fn reads_hosts(self, request: &PlanRequest) -> bool {
         self.checks_hosts
             || request.refreshes
             || request.change().is_some_and(|it| it.sync_settings)
@@ -48,11 +48,11 @@ impl EvidenceFlags {
 /// Gathers the evidence that a request needs from the live cluster and its hosts, and makes the plan.
 pub async fn plan_live(
     topology: &Topology,
-    request: &Request,
+    request: &PlanRequest,
     mut flags: EvidenceFlags,
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
-) -> Result<Document, Vec<Finding>> {
+) -> Result<PlanDocument, Vec<Finding>> {
     let mut made = Box::pin(gather_and_plan(topology, request, flags, cluster, hosts)).await;
     if !flags.is_for_apply {
         return made;
@@ -80,8 +80,8 @@ pub async fn plan_live(
 
 /// Whether the hosts show crashes that a plan without their facts did not know of.
 async fn has_missed_crashes(
-    plan: &Document,
-    request: &Request,
+    plan: &PlanDocument,
+    request: &PlanRequest,
     hosts: &impl HostOperations,
 ) -> bool {
     let Some(change) = request.change() else { return false };
@@ -92,8 +92,9 @@ async fn has_missed_crashes(
         return false;
     }
 
-    let has_crashes =
-        |sites: &Sites| sites.0.iter().any(|site| site.facts().is_ok_and(HostFacts::has_crashed));
+    let has_crashes = |sites: &MemberSites| {
+        sites.0.iter().any(|site| site.facts().is_ok_and(HostFacts::has_crashed))
+    };
     if let Some(sites) = plan.sites() {
         return has_crashes(sites);
     }
@@ -106,11 +107,11 @@ async fn has_missed_crashes(
 /// One round of gathering evidence and planning from it.
 async fn gather_and_plan(
     topology: &Topology,
-    request: &Request,
+    request: &PlanRequest,
     flags: EvidenceFlags,
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
-) -> Result<Document, Vec<Finding>> {
+) -> Result<PlanDocument, Vec<Finding>> {
     let probes_hosts = topology.driver.capabilities().probes_hosts;
     let change = request.change();
     let syncs_settings = change.is_some_and(|change| change.sync_settings);
@@ -126,15 +127,16 @@ async fn gather_and_plan(
         hosts.log_in_ahead().await;
     }
 
-    let file = TopologyFile { topology, hooks: &request.hooks, hosts: &*hosts };
+    let file = TopologyWithHosts { topology, hooks: &request.hooks, hosts: &*hosts };
     let mut seen = match gather::recording(Some(file), cluster).await {
         Err(why)
             if change.is_some_and(|change| change.continues_bootstrap) && is_no_answer(&why) =>
         {
-            let request = Request { task: Task::Bootstrap, allow_outage: false, ..request.clone() };
+            let request =
+                PlanRequest { task: PlanTask::Bootstrap, allow_outage: false, ..request.clone() };
             return Ok(plan_bootstrap(topology, &request, flags, cluster, hosts).await);
         }
-        Err(why) if matches!(request.task, Task::Destroy) && is_no_answer(&why) => {
+        Err(why) if matches!(request.task, PlanTask::Destroy) && is_no_answer(&why) => {
             let disks = hosts.inspect_disks(topology).await;
             let mut seen = without_answer(cluster);
             seen.evidence.checks.extend(disks.unchecked(topology, &[], "whose data is there"));
@@ -169,7 +171,7 @@ async fn gather_and_plan(
         Err(why) if is_no_answer(&why) && change.is_some() && topology.driver.reads_disks() => {
             let help = Hint::when("if its members are only stopped")
                 .say("start them first")
-                .run(Verb::Apply.with([Flag::RESTART_ALL]));
+                .run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL]));
             return Err(before_recovery(why, &help));
         }
         seen => seen?,
@@ -222,10 +224,10 @@ async fn gather_and_plan(
 async fn plan_and_check(
     topology: &Topology,
     mut seen: Recording,
-    request: &Request,
+    request: &PlanRequest,
     flags: EvidenceFlags,
     hosts: &mut impl HostOperations,
-) -> Document {
+) -> PlanDocument {
     let plan = make_with_advice(topology, &seen, request);
     let lacks_probes = flags.checks_hosts && !topology.driver.capabilities().probes_hosts;
     let has_checks = plan.needs_run() || lacks_probes;
@@ -242,7 +244,7 @@ async fn plan_and_check(
 }
 
 /// Checks the hosts of a preliminary `plan`, and adds the results to `seen` as evidence for the final plan.
-async fn add_checks(seen: &mut Recording, plan: &Document, hosts: &mut impl HostOperations) {
+async fn add_checks(seen: &mut Recording, plan: &PlanDocument, hosts: &mut impl HostOperations) {
     let (Ok(findings) | Err(findings)) = hosts.check(&plan.left_to_check(seen)).await;
     seen.evidence.checks.extend(findings);
     seen.evidence.hosts =
@@ -253,8 +255,8 @@ async fn add_checks(seen: &mut Recording, plan: &Document, hosts: &mut impl Host
 /// that advice, as when members are known to run, is unchanged.
 fn before_recovery(mut silence: Vec<Finding>, hint: &Hint) -> Vec<Finding> {
     for finding in &mut silence {
-        if finding.withdraw(Remedy::Recover) {
-            finding.help.extend([hint.clone().unchecked().into(), Remedy::Recover.into()]);
+        if finding.withdraw(StockHint::Recover) {
+            finding.help.extend([hint.clone().unchecked().into(), StockHint::Recover.into()]);
         }
     }
     silence
@@ -280,7 +282,7 @@ pub(crate) fn needs_ssh(flag: &str) -> Finding {
         .help("write `driver: { kind: ssh }` into the file")
         .help(
             Hint::when("to give every member the file's settings with this driver")
-                .run(Flag::RESTART_ALL),
+                .run(HintFlag::RESTART_ALL),
         )
 }
 
@@ -289,12 +291,12 @@ pub(crate) fn needs_ssh(flag: &str) -> Finding {
 /// A member continues to defragment after its apply is killed, and the plan would treat it as down. Calls `on_wait` if
 /// there is such a member.
 pub async fn wait_for_defragmentation(
-    request: &Request,
+    request: &PlanRequest,
     limit: Duration,
     cluster: &impl Etcd,
     on_wait: impl FnOnce(),
 ) {
-    if !matches!(request.task, Task::Upkeep(_)) || !cluster.is_defragmenting().await {
+    if !matches!(request.task, PlanTask::Upkeep(_)) || !cluster.is_defragmenting().await {
         return;
     }
 
@@ -309,11 +311,11 @@ pub async fn wait_for_defragmentation(
 /// need.
 async fn plan_bootstrap(
     topology: &Topology,
-    request: &Request,
+    request: &PlanRequest,
     flags: EvidenceFlags,
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
-) -> Document {
+) -> PlanDocument {
     let mut seen = without_answer(cluster);
     let plan = make(topology, &seen, request);
     if !plan.applyable {

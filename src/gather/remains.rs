@@ -18,11 +18,11 @@ use crate::evidence::recording::Recording;
 use crate::evidence::remains::{HalfDoneRestore, RecoveryEvidence};
 use crate::evidence::v2::{Inspection, V2KeysReport};
 use crate::gather::look::{START, look_until_settled, while_counting_traffic};
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::make::make;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 use crate::plan::recovery::{loss, unconfigured_data};
-use crate::plan::request::{Request, Task};
+use crate::plan::request::{PlanRequest, PlanTask};
 use crate::topology::{MemberSpec, Topology};
 
 /// Inspects the disks and asks the members of a lost cluster, and adds the results to the `remains` that the operator
@@ -86,13 +86,13 @@ pub(crate) fn add_disks(remains: &mut RecoveryEvidence, disks: DiskInspections) 
 /// Returns a finding that says which writes a saved plan's restore would lose now. `remains` has its backup, unless
 /// that can no longer be read.
 pub(crate) async fn current_loss(
-    plan: &Document,
+    plan: &PlanDocument,
     mut remains: RecoveryEvidence,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
 ) -> Finding {
     // A recovery is not delayed by asking members that were down.
-    let is_roll_back = plan.purpose() == Purpose::RollBack;
+    let is_roll_back = plan.purpose() == PlanPurpose::RollBack;
     if is_roll_back
         && let Ok(live) = cluster.look().await
         && live.cluster_id == plan.base.cluster_id
@@ -189,7 +189,8 @@ async fn shows_majority_down(
 fn lost_cluster(topology: &Topology, survey: &Survey) -> Observation {
     let mut seen = Recording::default();
     seen.evidence.remains.survey = survey.clone();
-    let request = Request { task: Task::Recover { in_place: false }, ..Request::default() };
+    let request =
+        PlanRequest { task: PlanTask::Recover { in_place: false }, ..PlanRequest::default() };
     make(topology, &seen, &request).into_plan().base
 }
 

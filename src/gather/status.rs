@@ -10,7 +10,7 @@ use crate::base::finding::Finding;
 use crate::cluster::observation::Observation;
 use crate::diagnosis::members_differ;
 use crate::gather::look::{explain_silence, look};
-use crate::report::Status;
+use crate::report::ClusterStatus;
 use crate::topology::Topology;
 
 /// Observes the cluster, and returns its status with all problems found. `verifies` also compares the members' hashes.
@@ -18,7 +18,7 @@ pub(crate) async fn examine(
     cluster: &impl Etcd,
     file: Option<&Topology>,
     verifies: bool,
-) -> Result<Status, Vec<Finding>> {
+) -> Result<ClusterStatus, Vec<Finding>> {
     let began = cluster.now();
     let live = match look(cluster).await {
         Ok(live) => live,
@@ -35,10 +35,10 @@ pub(crate) async fn assess(
     took: Duration,
     file: Option<&Topology>,
     verifies: bool,
-) -> Status {
+) -> ClusterStatus {
     let named = file.map(|file| &file.cluster);
     let name = named.map(|named| named.name.as_str());
-    let mut status = Status::new(live.clone(), name).with_databases(cluster.databases());
+    let mut status = ClusterStatus::new(live.clone(), name).with_databases(cluster.databases());
     status.broken_links = cluster.broken_links();
     status.findings.splice(0..0, named.and_then(|named| named.check_id(live).err()));
 

@@ -14,19 +14,19 @@ use crate::cluster::survey::second_cluster;
 use crate::etcd::fault_of_key_pair;
 use crate::evidence::disks::HostStates;
 use crate::evidence::features::crosses;
-use crate::evidence::hosts::{HostSection, MemberChanges, Sites, Supervisor, variables};
+use crate::evidence::hosts::{HostSection, MemberChanges, MemberSites, Supervisor, variables};
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::secret_values::Secrets;
 use crate::evidence::v2::WITHOUT_V2;
 use crate::machines::ssh::SshDriver;
 use crate::machines::{HostDriver, Machines, data_owner};
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::key_pairs;
 use crate::plan::job::Job;
-use crate::plan::preflight::{Review, emptiness, review, set_aside};
-use crate::plan::purpose::Purpose;
+use crate::plan::preflight::{PreflightResult, emptiness, review, set_aside};
+use crate::plan::purpose::PlanPurpose;
 use crate::plan::upgrade;
-use crate::plan::wipe_or_keep_data::CannotKeep;
+use crate::plan::wipe_or_keep_data::UnverifiedWipeReason;
 use crate::topology::Topology;
 
 impl Machines {
@@ -34,7 +34,7 @@ impl Machines {
     /// the operator. If the plan already has `approved` settings, only those are written later.
     pub(crate) async fn check_hosts(
         &mut self,
-        plan: &Document,
+        plan: &PlanDocument,
         approved: Option<&[MemberChanges]>,
     ) -> Result<Vec<Finding>, Vec<Finding>> {
         let mut findings = match &mut self.driver {
@@ -64,7 +64,7 @@ impl Machines {
 
     /// Finds data that the plan would keep, but that must be deleted to make room for a new member. Records those
     /// members in `without_room`, and returns a warning for each.
-    fn check_room_to_keep_data(&mut self, plan: &Document) -> Vec<Finding> {
+    fn check_room_to_keep_data(&mut self, plan: &PlanDocument) -> Vec<Finding> {
         let mut warnings = Vec::new();
         self.without_room.clear();
         for job in Job::all(plan).iter().filter(|job| matches!(job.op(), Op::Wipe { .. })) {
@@ -81,7 +81,7 @@ impl Machines {
             };
             if lacks_room {
                 self.without_room.insert(member.id);
-                warnings.push(CannotKeep::NoRoom.warning(member));
+                warnings.push(UnverifiedWipeReason::NoRoom.warning(member));
             }
         }
 
@@ -89,7 +89,10 @@ impl Machines {
     }
 
     /// Checks what can be seen without a probe: data directories, and what this machine passes on to etcd.
-    async fn check_without_probes(&self, plan: &Document) -> Result<Vec<Finding>, Vec<Finding>> {
+    async fn check_without_probes(
+        &self,
+        plan: &PlanDocument,
+    ) -> Result<Vec<Finding>, Vec<Finding>> {
         if plan.reboots_hosts() {
             return Ok(self.check_reboots_without_probes(plan).await);
         }
@@ -102,7 +105,7 @@ impl Machines {
             second_cluster(&inspections.disks())?;
             findings.extend(inspections.unchecked(&plan.topology, &[], what));
         }
-        if plan.purpose() == Purpose::Bootstrap {
+        if plan.purpose() == PlanPurpose::Bootstrap {
             findings.extend(emptiness::of_disks(plan, &self.inspect_disks(&plan.topology).await));
         }
 
@@ -122,7 +125,7 @@ impl Machines {
         findings.extend(check_key_pairs(plan, &jobs));
         if let HostDriver::Process(process) = &self.driver {
             let sites = process.examine(&plan.base).await.into_iter().map(|report| report.site);
-            findings.extend(set_aside::warnings(plan, &jobs, &Sites(sites.collect())));
+            findings.extend(set_aside::warnings(plan, &jobs, &MemberSites(sites.collect())));
         }
 
         // Check the data's owner now. The script that removes data would do so only after the member's removal.
@@ -150,7 +153,7 @@ impl Machines {
 
     /// Checks the disks for stale members and v2 keys before an upgrade to etcd 3.6. Only the disks show stale members,
     /// or the keys of a disabled v2 API.
-    async fn check_data_for_upgrade(&self, plan: &Document) -> Vec<Finding> {
+    async fn check_data_for_upgrade(&self, plan: &PlanDocument) -> Vec<Finding> {
         if !plan.upgrade().is_some_and(|(from, to)| crosses(from, to, WITHOUT_V2)) {
             return Vec::new();
         }
@@ -193,7 +196,7 @@ impl Machines {
 
 /// Checks that the certificates in `host.env` match their keys. If the files are not on this machine, warns that they
 /// were not checked.
-fn check_key_pairs(plan: &Document, jobs: &[Job]) -> Vec<Finding> {
+fn check_key_pairs(plan: &PlanDocument, jobs: &[Job]) -> Vec<Finding> {
     let entries = jobs.iter().filter(|job| job.starts()).filter_map(|job| job.entry.as_ref());
     let pairs: BTreeSet<_> = entries
         .clone()
@@ -225,9 +228,9 @@ fn check_key_pairs(plan: &Document, jobs: &[Job]) -> Vec<Finding> {
 async fn review_probed_hosts(
     ssh: &mut SshDriver,
     secrets: &Secrets,
-    plan: &Document,
+    plan: &PlanDocument,
     approved: Option<&[MemberChanges]>,
-) -> Review {
+) -> PreflightResult {
     let (topology, live) = within_reach(plan);
     let hosts = ssh.probe_before_run(&secrets.reveal_all(&topology), &live, plan.sites()).await;
     let review = review(plan, hosts, approved);
@@ -247,7 +250,7 @@ async fn review_probed_hosts(
 ///
 /// A recovery skips the hosts of members that are confirmed lost, unless all members are lost: then only those hosts
 /// can show how etcd is set up.
-fn within_reach(plan: &Document) -> (Topology, Observation) {
+fn within_reach(plan: &PlanDocument) -> (Topology, Observation) {
     let (mut topology, mut live) = (plan.topology.clone(), plan.base.clone());
     for entry in &mut topology.members {
         let start = plan.steps_of(&entry.name).find(|step| step.op().starts());

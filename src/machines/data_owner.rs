@@ -2,7 +2,7 @@
 
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, Hint};
+use crate::base::help::{Hint, HintFlag};
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState};
@@ -15,7 +15,7 @@ pub(super) const WAL_SPACE: u64 = 4 * 64_000_000;
 
 /// What a driver finds in a data directory.
 #[derive(Debug)]
-pub enum Inspected {
+pub enum InspectedData {
     /// This driver cannot read data directories.
     NotPossible,
     /// The directory holds no data.
@@ -24,7 +24,7 @@ pub enum Inspected {
     Found(Box<Inspection>),
 }
 
-impl From<Option<Inspection>> for Inspected {
+impl From<Option<Inspection>> for InspectedData {
     fn from(inspection: Option<Inspection>) -> Self {
         inspection.map_or(Self::Empty, |inspection| Self::Found(inspection.into()))
     }
@@ -32,7 +32,7 @@ impl From<Option<Inspection>> for Inspected {
 
 /// Merges the inspection results of all members.
 pub(super) fn collect(
-    results: Vec<(Name, Result<Inspected, Finding>, HostStates)>,
+    results: Vec<(Name, Result<InspectedData, Finding>, HostStates)>,
 ) -> DiskInspections {
     let mut all = DiskInspections::default();
     for (name, inspected, states) in results {
@@ -48,9 +48,9 @@ pub(super) fn collect(
         all.hosts.awaiting_kubeadm.extend(states.awaiting_kubeadm);
 
         match inspected {
-            Ok(Inspected::NotPossible) => {}
-            Ok(Inspected::Empty) => drop(all.inspections.insert(name, None)),
-            Ok(Inspected::Found(disk)) => drop(all.inspections.insert(name, Some(*disk))),
+            Ok(InspectedData::NotPossible) => {}
+            Ok(InspectedData::Empty) => drop(all.inspections.insert(name, None)),
+            Ok(InspectedData::Found(disk)) => drop(all.inspections.insert(name, Some(*disk))),
             Err(finding) => drop(all.failures.insert(name, finding)),
         }
     }
@@ -64,14 +64,14 @@ pub(super) fn collect(
 /// the data of former members, which `check_disks` has compared.
 pub async fn check_owner(
     job: &Job,
-    inspection: impl Future<Output = Result<Inspected, Finding>>,
+    inspection: impl Future<Output = Result<InspectedData, Finding>>,
 ) -> Result<(), Finding> {
     let takes_data = matches!(job.op(), Op::Wipe { .. } | Op::PutAside { .. });
     let is_guarded = !job.replaces_cluster() && (takes_data || matches!(job.op(), Op::Stop { .. }));
     let Some(live) = job.live.as_ref().filter(|_| is_guarded) else { return Ok(()) };
 
     let Disk { member, cluster, state, .. } = match inspection.await {
-        Ok(Inspected::Found(found)) => found.disk,
+        Ok(InspectedData::Found(found)) => found.disk,
         Err(unread) if takes_data => {
             return Err(unread
                 .detail("the data was left in place, because the `check` program does not show which member owns it")
@@ -80,7 +80,7 @@ pub async fn check_owner(
                 ));
         }
         // A stop can be undone, so it does not wait for a host that cannot be inspected.
-        Ok(Inspected::NotPossible | Inspected::Empty) | Err(_) => return Ok(()),
+        Ok(InspectedData::NotPossible | InspectedData::Empty) | Err(_) => return Ok(()),
     };
 
     let is_harmed = state == DiskState::Runs || (takes_data && state == DiskState::Stopped);
@@ -103,7 +103,7 @@ pub async fn check_owner(
 /// `inspection` is awaited only for such a start.
 pub async fn check_before_start(
     job: &Job,
-    inspection: impl Future<Output = Result<Inspected, Finding>>,
+    inspection: impl Future<Output = Result<InspectedData, Finding>>,
 ) -> Result<(), Finding> {
     let Some(live) = job.live.as_ref().filter(|_| job.starts() && !job.is_new()) else {
         return Ok(());
@@ -116,9 +116,9 @@ pub async fn check_before_start(
         ),
     };
     let disk = match inspection.await.map_err(|error| error.help(help.clone()))? {
-        Inspected::NotPossible => return Ok(()),
-        Inspected::Empty => None,
-        Inspected::Found(found) => Some(found.disk),
+        InspectedData::NotPossible => return Ok(()),
+        InspectedData::Empty => None,
+        InspectedData::Found(found) => Some(found.disk),
     };
 
     let is_empty = disk.is_none();
@@ -134,7 +134,7 @@ pub async fn check_before_start(
 
     let moved = Hint::when("if an abandoned move left its data on another host")
         .say("replace it too")
-        .run(Flag::replace(&job.member));
+        .run(HintFlag::replace(&job.member));
     let refusal = Finding::refusal("E0342", format!("`{}` {problem}", job.member)).help(help);
     Err(if is_empty && !job.replaces_cluster() { refusal.help(moved) } else { refusal })
 }

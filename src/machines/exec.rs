@@ -12,9 +12,9 @@ use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::cluster::survey::DiskState;
 use crate::evidence::v2::Inspection;
-use crate::machines::data_owner::{self, Inspected};
-use crate::machines::run_hook_or_exec::{Call, environment, variables};
-use crate::machines::script::{Host, Runner, Script};
+use crate::machines::data_owner::{self, InspectedData};
+use crate::machines::run_hook_or_exec::{ProgramInvocation, environment, variables};
+use crate::machines::script::{Script, ScriptInputs, ScriptSupervisor};
 use crate::machines::subprocess::{OnLine, Pipe};
 use crate::machines::{force_new_cluster, local};
 use crate::plan::job::Job;
@@ -61,9 +61,9 @@ impl ExecDriver {
     }
 
     /// Inspects a data directory with the `check` program, if there is one.
-    pub(super) async fn inspect(&self, job: &Job) -> Result<Inspected, Finding> {
+    pub(super) async fn inspect(&self, job: &Job) -> Result<InspectedData, Finding> {
         let Some(Exec { check: Some(program), timeout, .. }) = &self.topology.driver.exec else {
-            return Ok(Inspected::NotPossible);
+            return Ok(InspectedData::NotPossible);
         };
 
         let (mut stdout, mut stderr) = (String::new(), Vec::new());
@@ -90,8 +90,8 @@ impl ExecDriver {
         }
 
         // Only the operator's program knows where etcd and its data are.
-        let host = Host {
-            runner: Some(Runner::Process),
+        let host = ScriptInputs {
+            runner: Some(ScriptSupervisor::Process),
             data_dir: Some("/no/data/here".to_owned()),
             etcd: Some(String::new()),
             ..self.host(job)
@@ -145,9 +145,9 @@ impl ExecDriver {
 
         let inspected = self.inspect(job).await;
         let is_gone = match &inspected {
-            Ok(Inspected::Empty) => true,
-            Ok(Inspected::Found(found)) => found.disk.state == DiskState::PutAside,
-            Ok(Inspected::NotPossible) | Err(_) => false,
+            Ok(InspectedData::Empty) => true,
+            Ok(InspectedData::Found(found)) => found.disk.state == DiskState::PutAside,
+            Ok(InspectedData::NotPossible) | Err(_) => false,
         };
         data_owner::check_owner(job, async { inspected }).await.map(|()| is_gone)
     }
@@ -160,7 +160,7 @@ impl ExecDriver {
         limit: Duration,
         on_line: &mut OnLine<'_>,
     ) -> Result<(), Finding> {
-        let call = Call {
+        let call = ProgramInvocation {
             program,
             folder: &self.folder,
             variables: variables(&self.topology, action, job),
@@ -173,9 +173,9 @@ impl ExecDriver {
     }
 
     /// Builds the inputs of a job's script. The `stop` program is trusted to have disabled the member's supervisor too.
-    fn host(&self, job: &Job) -> Host {
+    fn host(&self, job: &Job) -> ScriptInputs {
         let is_disabled = self.stopped().contains(&job.member);
-        Host { is_disabled, ..Host::from_topology(job, &self.topology) }
+        ScriptInputs { is_disabled, ..ScriptInputs::from_topology(job, &self.topology) }
     }
 
     fn stopped(&self) -> MutexGuard<'_, BTreeSet<Name>> {

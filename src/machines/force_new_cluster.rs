@@ -5,11 +5,11 @@
 
 use crate::base::finding::Finding;
 use crate::machines::local;
-use crate::machines::script::{Host, Script};
+use crate::machines::script::{Script, ScriptInputs};
 use crate::plan::job::Job;
 
 /// Refuses a start if etcd would get `force-new-cluster` from this machine, or has the wrong version.
-pub(super) async fn check(job: &Job, host: &Host) -> Result<(), Finding> {
+pub(super) async fn check(job: &Job, host: &ScriptInputs) -> Result<(), Finding> {
     let script = Script::check_not_forced(job, host);
     let output = local::output(&script).await?;
     let lines = output.strip_suffix("end\n").ok_or_else(|| {

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use crate::base::awaited::Awaited;
+use crate::base::awaited::AwaitedGuard;
 use crate::base::finding::{Finding, code};
 use crate::base::text::Say;
-use crate::machines::run_hook_or_exec::{Call, variables};
+use crate::machines::run_hook_or_exec::{ProgramInvocation, variables};
 use crate::machines::{HostDriver, Machines, local};
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
 use crate::topology::Hook;
@@ -16,7 +16,7 @@ impl Machines {
     /// Runs a hook of the plan for a member, and passes each line of its output to `say`.
     pub(crate) async fn run_hook(
         &self,
-        plan: &Document,
+        plan: &PlanDocument,
         HookCall { hook, version, start }: &HookCall,
         limit: Duration,
         say: &mut Say<'_>,
@@ -30,18 +30,19 @@ impl Machines {
 
         let (program, member) = (plan.hooks().program(hook).unwrap_or_default(), job.name());
         self.forget_answers();
-        let _awaited = Awaited::new(&format!("the {hook} hook"));
+        let _awaited = AwaitedGuard::new(&format!("the {hook} hook"));
         let on_line = &mut |_, line| say(self.secrets.hide(&format!("{member}: {line}").into()));
-        Call { program, folder: &self.folder, variables }.run(limit, on_line).await.map_err(
-            |problem| {
+        ProgramInvocation { program, folder: &self.folder, variables }
+            .run(limit, on_line)
+            .await
+            .map_err(|problem| {
                 Finding::error(code::HOOK_FAILED, format!("the `{hook}` hook failed for {member}"))
                     .detail(problem)
-            },
-        )
+            })
     }
 
     /// Refuses each hook whose program is not executable, so that it does not fail after a member is out of service.
-    pub(super) fn check_hooks(&self, plan: &Document) -> Vec<Finding> {
+    pub(super) fn check_hooks(&self, plan: &PlanDocument) -> Vec<Finding> {
         let mut refusals = Vec::new();
         for (hook, program) in plan.hooks().programs() {
             // The other hooks may also run for a member whose state has changed since the plan was made.

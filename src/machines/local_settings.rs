@@ -1,6 +1,6 @@
 //! The settings of a member that is started directly, without a settings file.
 
-use crate::config::{Key, Values};
+use crate::config::{SettingName, SettingValues};
 use crate::evidence::hosts::variables;
 use crate::evidence::originals::{HostSettings, OriginalsFile};
 use crate::evidence::secret_values;
@@ -9,7 +9,7 @@ use crate::plan::job::Job;
 /// A member's current settings and their saved original values, including secrets.
 #[expect(missing_debug_implementations, reason = "the values may be secret")]
 pub struct LocalSettings {
-    pub(super) current: Values,
+    pub(super) current: SettingValues,
     pub(super) file: OriginalsFile,
 }
 
@@ -19,13 +19,14 @@ impl LocalSettings {
         variables: impl Iterator<Item = (&'a str, String)>,
         file: OriginalsFile,
     ) -> Self {
-        let current = variables.map(|(name, value)| (Key::from_variable(name), value)).collect();
+        let current =
+            variables.map(|(name, value)| (SettingName::from_variable(name), value)).collect();
         Self { current, file }
     }
 
     /// Returns the settings with secrets redacted, so that a plan may contain them.
     pub fn redacted(&self) -> HostSettings {
-        self.redacted_against(&Values::new())
+        self.redacted_against(&SettingValues::new())
     }
 
     /// Returns the settings with secrets redacted. Each redacted value shows whether it equals the job's value.
@@ -36,7 +37,8 @@ impl LocalSettings {
     /// Returns the originals file to store before a start takes effect, and the one to store afterwards.
     pub fn originals_around(&self, start: &Job) -> [OriginalsFile; 2] {
         let settings = start.settings().into_iter();
-        let next = settings.map(|(name, value)| (Key::from_variable(&name), value)).collect();
+        let next =
+            settings.map(|(name, value)| (SettingName::from_variable(&name), value)).collect();
         let originals = self.without_secrets(start).originals_for(&start.managed);
 
         let mut before = self.file.before_write(&start.managed, &originals, &self.current, &next);
@@ -61,7 +63,7 @@ impl LocalSettings {
         start
     }
 
-    fn redacted_against(&self, wanted: &Values) -> HostSettings {
+    fn redacted_against(&self, wanted: &SettingValues) -> HostSettings {
         let mut current = self.current.clone();
         for (key, value) in &mut current {
             *value = secret_values::redacted(key, value, wanted);

@@ -5,7 +5,7 @@
 use crate::base::finding::Finding;
 use crate::base::text::Say;
 use crate::machines::local;
-use crate::machines::script::{Host, Script};
+use crate::machines::script::{Script, ScriptInputs};
 use crate::plan::job::Job;
 use crate::topology::Topology;
 
@@ -16,7 +16,7 @@ pub(super) struct ManualDriver {
 
 impl ManualDriver {
     pub(super) fn script(&self, job: &Job) -> Script {
-        Script::new(job, &Host::from_topology(job, &self.topology))
+        Script::new(job, &ScriptInputs::from_topology(job, &self.topology))
     }
 
     /// Runs the job's script on this machine. `apply` shows the script instead, but a user of the library may

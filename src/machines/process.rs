@@ -21,12 +21,12 @@ use crate::base::version::Version;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::cluster::survey::DiskState;
-use crate::config::Key;
-use crate::evidence::hosts::{Owner, RejectedSettings};
+use crate::config::SettingName;
+use crate::evidence::hosts::{RejectedSettings, WalOwner};
 use crate::evidence::remains::BackupFacts;
-use crate::machines::data_owner::{self, Inspected, WAL_SPACE};
+use crate::machines::data_owner::{self, InspectedData, WAL_SPACE};
 use crate::machines::local::{self, is_on_path, is_program};
-use crate::machines::script::{Host, MoveSource, Runner, Script};
+use crate::machines::script::{MoveSource, Script, ScriptInputs, ScriptSupervisor};
 use crate::machines::subprocess::{self, OnLine};
 use crate::machines::{force_new_cluster, trial_start};
 use crate::plan::job::Job;
@@ -43,7 +43,7 @@ pub(super) struct ProcessDriver {
 }
 
 /// Where the files of a member belong, and where its data is now.
-struct MemberFolders {
+struct MemberDirectories {
     /// The directory for the member's name and address in this job.
     current: PathBuf,
     /// The directory for an earlier name or address, if the data is still there.
@@ -85,18 +85,18 @@ impl ProcessDriver {
         say: &mut Say<'_>,
     ) -> Result<(), Finding> {
         // The start refuses data that cannot be read.
-        let Ok(Inspected::Found(found)) = self.inspect(start) else { return Ok(()) };
-        let owner = Owner { member: found.disk.member, cluster: found.disk.cluster };
+        let Ok(InspectedData::Found(found)) = self.inspect(start) else { return Ok(()) };
+        let owner = WalOwner { member: found.disk.member, cluster: found.disk.cluster };
         let job = start.put_aside_removed(owner, live);
         let Some(job) = job.filter(|_| found.disk.state != DiskState::PutAside) else {
             return Ok(());
         };
 
-        let host = Host { aside_suffix: Some(owner.removed_suffix()), ..self.host(start) };
+        let host = ScriptInputs { aside_suffix: Some(owner.removed_suffix()), ..self.host(start) };
         local::run(&Script::new(&job, &host), say).await
     }
 
-    pub(super) fn inspect(&self, job: &Job) -> Result<Inspected, Finding> {
+    pub(super) fn inspect(&self, job: &Job) -> Result<InspectedData, Finding> {
         let data_dir = self.host(job).data_dir.unwrap_or_default();
         Ok(storage::inspection(data_dir.as_ref(), None)?.into())
     }
@@ -119,7 +119,7 @@ impl ProcessDriver {
             .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
         let values = inherited
             .chain(job.settings())
-            .map(|(name, value)| (Key::from_variable(&name), value))
+            .map(|(name, value)| (SettingName::from_variable(&name), value))
             .collect();
 
         let asks = trial_start::command(self.etcd.to_str()?, &values)?;
@@ -218,7 +218,7 @@ impl ProcessDriver {
 
     /// After a change of name or address, stops the member and moves its data to the new directory.
     async fn move_to_current_folder(&self, job: &Job) -> Result<(), Finding> {
-        let MemberFolders { current, previous: Some(previous) } = self.folders(job) else {
+        let MemberDirectories { current, previous: Some(previous) } = self.folders(job) else {
             return Ok(());
         };
 
@@ -235,14 +235,14 @@ impl ProcessDriver {
     }
 
     /// The member's directories and programs, for the scripts.
-    fn host(&self, job: &Job) -> Host {
-        let MemberFolders { current, previous } = self.folders(job);
+    fn host(&self, job: &Job) -> ScriptInputs {
+        let MemberDirectories { current, previous } = self.folders(job);
         let data_dir = |folder: PathBuf| Some(folder.join("data").display().to_string());
         let is_move = matches!(job.op(), Op::MoveData { .. });
         let source = data_dir(previous.clone().unwrap_or_default());
 
-        Host {
-            runner: Some(Runner::Process),
+        ScriptInputs {
+            runner: Some(ScriptSupervisor::Process),
             data_dir: data_dir(previous.filter(|_| !is_move).unwrap_or(current)),
             wal_dir: None,
             move_source: is_move.then_some(MoveSource {
@@ -253,27 +253,27 @@ impl ProcessDriver {
             is_disabled: true,
             etcd: Some(self.etcd.display().to_string()),
             etcdplan: env::current_exe().ok().map(|path| path.display().to_string()),
-            ..Host::from_topology(job, &self.topology)
+            ..ScriptInputs::from_topology(job, &self.topology)
         }
     }
 
     /// Finds the member's directory for this job, and an earlier one that still holds its data. Except in a move, data
     /// in the current directory takes precedence, even if it is another member's.
-    fn folders(&self, job: &Job) -> MemberFolders {
+    fn folders(&self, job: &Job) -> MemberDirectories {
         let folder =
             |name: &str, host: &str| self.root.join(folder_name(name)).join(folder_name(host));
         let has_data = |folder: &PathBuf| folder.join("data/member").exists();
         let current = folder(job.name(), &job.place().host);
-        let Some(live) = &job.live else { return MemberFolders { current, previous: None } };
+        let Some(live) = &job.live else { return MemberDirectories { current, previous: None } };
 
         let hosts = match job.op() {
             Op::MoveData { from, .. } => [&*from.host; 2],
-            _ if has_data(&current) => return MemberFolders { current, previous: None },
+            _ if has_data(&current) => return MemberDirectories { current, previous: None },
             _ => [&live.client_urls, &live.peer_urls].map(Urls::first_host),
         };
         let name = live.name.as_ref().unwrap_or(job.name());
         let previous = hosts.map(|host| folder(name, host)).into_iter().find(has_data);
-        MemberFolders { current, previous: previous.or_else(|| self.after_failed_rename(live)) }
+        MemberDirectories { current, previous: previous.or_else(|| self.after_failed_rename(live)) }
     }
 
     /// Finds a member's data under a name that the cluster has never learned, because the start with that name failed.

@@ -8,16 +8,16 @@ use std::time::Duration;
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::Say;
 use crate::evidence::reboots::BootId;
-use crate::machines::run_hook_or_exec::{Call, variables};
+use crate::machines::run_hook_or_exec::{ProgramInvocation, variables};
 use crate::machines::{HostDriver, Machines};
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
 use crate::plan::preflight::reboots::own_host;
 use crate::plan::preflight::review;
 
 impl Machines {
     /// Checks again that the plan's hosts can be rebooted. Ignores warnings, which were shown before the first step.
-    pub(crate) async fn check_reboots(&self, plan: &Document) -> Result<(), Finding> {
+    pub(crate) async fn check_reboots(&self, plan: &PlanDocument) -> Result<(), Finding> {
         let findings = match &self.driver {
             HostDriver::Ssh(ssh) => review(plan, &ssh.fresh_facts(&plan.base).await, None).findings,
             HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {
@@ -36,7 +36,7 @@ impl Machines {
     /// Requests the reboot of a job's host, over ssh or by the plan's program.
     pub(crate) async fn reboot(
         &self,
-        plan: &Document,
+        plan: &PlanDocument,
         job: &Job,
         boot: Option<&BootId>,
         limit: Duration,
@@ -47,7 +47,7 @@ impl Machines {
             return ssh.reboot(job, boot).await;
         }
 
-        let call = Call {
+        let call = ProgramInvocation {
             program: plan.reboot_program().unwrap_or_default(),
             folder: &self.folder,
             variables: variables(&self.secrets.reveal_all(&plan.topology), "reboot", job),
@@ -57,7 +57,7 @@ impl Machines {
         call.run(limit, on_line).await.map_err(|problem| Finding::error("E0511", problem))
     }
 
-    pub(super) async fn check_reboots_without_probes(&self, plan: &Document) -> Vec<Finding> {
+    pub(super) async fn check_reboots_without_probes(&self, plan: &PlanDocument) -> Vec<Finding> {
         let mut findings = Vec::new();
         for job in Job::all(plan) {
             if plan.addresses_of(&job.place().host).into_iter().any(is_this_machine) {

@@ -19,7 +19,7 @@ use crate::plan::job::Job;
 use crate::topology::Topology;
 
 /// One invocation of a hook or of an `exec` driver's program.
-pub(super) struct Call<'a> {
+pub(super) struct ProgramInvocation<'a> {
     /// The program and its arguments.
     pub program: &'a [String],
     /// The directory of the topology file, in which the program runs.
@@ -27,7 +27,7 @@ pub(super) struct Call<'a> {
     pub variables: BTreeMap<String, String>,
 }
 
-impl Call<'_> {
+impl ProgramInvocation<'_> {
     /// Runs the program, and passes each line of its output to `on_line`. The error describes how it failed.
     pub(super) async fn run(self, limit: Duration, on_line: &mut OnLine<'_>) -> Result<(), String> {
         let [name, arguments @ ..] = self.program else { return Ok(()) };

@@ -18,9 +18,9 @@ use crate::evidence::hosts::{ApiServer, HostFacts};
 use crate::plan::job::Job;
 use crate::topology::Topology;
 
-use parts::{Part, Recipe};
+use parts::{ScriptRecipe, ShellFile};
 
-pub(super) use host::{FileWrite, Host, MoveSource, OriginalsWrite, Runner};
+pub(super) use host::{FileWrite, MoveSource, OriginalsWrite, ScriptInputs, ScriptSupervisor};
 pub(super) use run::{UNLIMITED, with_stderr};
 
 /// A shell script that runs on a host, as root.
@@ -39,61 +39,74 @@ pub struct Script {
 
 impl Script {
     /// Builds the script for a job on a host that was not probed. The operator runs it, or it runs on this machine.
-    pub(super) fn new(job: &Job, host: &Host) -> Self {
+    pub(super) fn new(job: &Job, host: &ScriptInputs) -> Self {
         let outline = outline::outline(job, host);
-        Self { outline, ..Self::assemble(&Recipe::by_hand(job, host), job, host) }
+        Self { outline, ..Self::assemble(&ScriptRecipe::by_hand(job, host), job, host) }
     }
 
     /// The script that performs a job on a host that was just probed.
-    pub(super) fn over_ssh(job: &Job, host: &Host) -> Self {
-        Self::assemble(&Recipe::over_ssh(job, host), job, host)
+    pub(super) fn over_ssh(job: &Job, host: &ScriptInputs) -> Self {
+        Self::assemble(&ScriptRecipe::over_ssh(job, host), job, host)
     }
 
     /// The script with which a person reboots the host of a job.
     pub(crate) fn reboot_by_hand(job: &Job, topology: &Topology) -> Self {
-        let mut host = Host::from_topology(job, topology);
+        let mut host = ScriptInputs::from_topology(job, topology);
         host.settings.clear();
         Self {
             outline: outline::of_reboot(job),
-            ..Self::assemble(&Recipe::reboot_by_hand(), job, &host)
+            ..Self::assemble(&ScriptRecipe::reboot_by_hand(), job, &host)
         }
     }
 
-    pub(super) fn reboot_over_ssh(job: &Job, host: &Host) -> Self {
-        Self::assemble(&Recipe::reboot_over_ssh(), job, host)
+    pub(super) fn reboot_over_ssh(job: &Job, host: &ScriptInputs) -> Self {
+        Self::assemble(&ScriptRecipe::reboot_over_ssh(), job, host)
     }
 
     /// A script that calls functions of `move_data/transfer_over_ssh.sh`, on either host of a move.
-    pub(super) fn of_transfer(job: &Job, host: &Host, main: &'static str) -> Self {
-        Self::assemble(&Recipe::of_transfer(job, host, main), job, host)
+    pub(super) fn of_transfer(job: &Job, host: &ScriptInputs, main: &'static str) -> Self {
+        Self::assemble(&ScriptRecipe::of_transfer(job, host, main), job, host)
     }
 
     /// A read-only script that searches this machine for `force-new-cluster`, and checks the version of etcd.
-    pub(super) fn check_not_forced(job: &Job, host: &Host) -> Self {
-        Self::assemble(&Recipe::check_not_forced(), job, host)
+    pub(super) fn check_not_forced(job: &Job, host: &ScriptInputs) -> Self {
+        Self::assemble(&ScriptRecipe::check_not_forced(), job, host)
     }
 
     /// Builds a read-only script that prints whether the member has installed the leader's snapshot: `true` or `false`.
     pub(super) fn has_installed_snapshot(job: &Job, data_dir: String) -> Self {
         let main = "if has_installed_snapshot; then echo true; else echo false; fi";
-        let recipe = Recipe { verb: "inspect", main, parts: vec![Part::MemberData] };
-        Self::assemble(&recipe, job, &Host { data_dir: Some(data_dir), ..Host::default() })
+        let recipe = ScriptRecipe { verb: "inspect", main, parts: vec![ShellFile::MemberData] };
+        Self::assemble(
+            &recipe,
+            job,
+            &ScriptInputs { data_dir: Some(data_dir), ..ScriptInputs::default() },
+        )
     }
 
     /// Builds a script that prints the id of each process that has the member's data open.
     pub(super) fn process_ids(job: &Job, data_dir: String) -> Self {
-        let recipe = Recipe { verb: "inspect", main: "processes", parts: vec![Part::MemberData] };
-        Self::assemble(&recipe, job, &Host { data_dir: Some(data_dir), ..Host::default() })
+        let recipe =
+            ScriptRecipe { verb: "inspect", main: "processes", parts: vec![ShellFile::MemberData] };
+        Self::assemble(
+            &recipe,
+            job,
+            &ScriptInputs { data_dir: Some(data_dir), ..ScriptInputs::default() },
+        )
     }
 
     /// Builds a script that replaces the saved original settings on a job's host.
     pub(super) fn store_originals(job: &Job, originals: OriginalsWrite) -> Self {
-        let recipe = Recipe {
+        let recipe = ScriptRecipe {
             verb: "store the original settings of",
             main: "store_originals \"$ORIGINALS_AFTER\"",
-            parts: vec![Part::MemberData, Part::LockHost, Part::Originals],
+            parts: vec![ShellFile::MemberData, ShellFile::LockHost, ShellFile::Originals],
         };
-        Self::assemble(&recipe, job, &Host { originals: Some(originals), ..Host::default() })
+        Self::assemble(
+            &recipe,
+            job,
+            &ScriptInputs { originals: Some(originals), ..ScriptInputs::default() },
+        )
     }
 
     /// Attaches a copy of the script without secrets. The journal records that copy, and the outline comes from it.
@@ -107,19 +120,20 @@ impl Script {
     }
 
     /// The script that a move runs on its source host, so that etcd does not start there again.
-    fn at_source(job: &Job, host: &Host) -> Option<Self> {
+    fn at_source(job: &Job, host: &ScriptInputs) -> Option<Self> {
         let MoveSource { data_dir, wal_dir, .. } =
             host.move_source.clone().filter(|_| !host.is_disabled)?;
         let stop = job.stop_before().filter(|_| matches!(job.op(), Op::MoveData { .. }))?;
-        let source = Host { data_dir, wal_dir, ..host.clone() };
-        Some(Self::assemble(&Recipe::leave_source(&source), &stop, &source))
+        let source = ScriptInputs { data_dir, wal_dir, ..host.clone() };
+        Some(Self::assemble(&ScriptRecipe::leave_source(&source), &stop, &source))
     }
 
     /// The script that prints the directories on the source host of a move, unless the file names them.
-    fn locate_source(job: &Job, host: &Host) -> Option<Self> {
+    fn locate_source(job: &Job, host: &ScriptInputs) -> Option<Self> {
         let origin = host.move_source.as_ref().filter(|origin| origin.data_dir.is_none())?;
-        let source = Host { data_dir: None, wal_dir: origin.wal_dir.clone(), ..host.clone() };
-        Some(Self::assemble(&Recipe::locate_source(&source), &job.stop_before()?, &source))
+        let source =
+            ScriptInputs { data_dir: None, wal_dir: origin.wal_dir.clone(), ..host.clone() };
+        Some(Self::assemble(&ScriptRecipe::locate_source(&source), &job.stop_before()?, &source))
     }
 
     /// Assembles a script from the variables that it uses, its main part, and the functions that it calls.
@@ -128,9 +142,9 @@ impl Script {
     /// The subshell has three purposes. The shell parses all of it before running any, so a script truncated
     /// by a lost connection does nothing. No command can consume the rest of the script as its input. And
     /// `exit` does not close the shell of an operator who pastes the script.
-    fn assemble(recipe: &Recipe, job: &Job, host: &Host) -> Self {
-        let mut functions = Part::joined(&recipe.parts);
-        if recipe.parts.contains(&Part::WriteSettingsOverSsh) {
+    fn assemble(recipe: &ScriptRecipe, job: &Job, host: &ScriptInputs) -> Self {
+        let mut functions = ShellFile::joined(&recipe.parts);
+        if recipe.parts.contains(&ShellFile::WriteSettingsOverSsh) {
             functions += &variables::each_file(&host.files);
         }
 
@@ -157,20 +171,24 @@ impl Script {
 
 /// The shell functions that a probe calls.
 pub(super) fn probe_functions() -> String {
-    Part::joined(&parts::PROBE)
+    ShellFile::joined(&parts::PROBE)
 }
 
 /// Builds a script that calls one function of `kubernetes/api_server.sh`.
 pub(super) fn for_api_server(function: &str, server: &ApiServer) -> String {
-    let functions =
-        Part::joined(&[Part::MemberData, Part::LockHost, Part::StopPod, Part::ApiServer]);
+    let functions = ShellFile::joined(&[
+        ShellFile::MemberData,
+        ShellFile::LockHost,
+        ShellFile::StopPod,
+        ShellFile::ApiServer,
+    ]);
     let manifests = shell_words::join(&server.manifests);
     format!("ADDRESS={}\n{functions}\n{function} {manifests} </dev/null", quote(&server.address))
 }
 
 /// Returns the shell variable assignments that a stop's safety checks need, so that a probe can run those checks.
 pub(super) fn guard_variables(facts: &HostFacts) -> String {
-    let mut all = variables::of_runner(Some(&Runner::of(&facts.supervisor, false)));
+    let mut all = variables::of_runner(Some(&ScriptSupervisor::of(&facts.supervisor, false)));
     all.push(("DATA_DIR", facts.data.path.clone()));
     all.iter().map(|(name, value)| format!("{name}={}", quote(value))).collect::<Vec<_>>().join(" ")
 }

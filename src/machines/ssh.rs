@@ -30,21 +30,21 @@ use crate::base::url::Url;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{HostReport, MemberChanges, Sites};
+use crate::evidence::hosts::{HostReport, MemberChanges, MemberSites};
 use crate::evidence::originals::StartOriginals;
 use crate::evidence::settings_record::SettingsBase;
-use crate::machines::{HostDriver, Machines, Terminal};
+use crate::machines::{HostDriver, LoginTerminal, Machines};
 use crate::plan::host_settings::recorded::with_reverts;
 use crate::plan::job::Job;
 use crate::topology::{MemberSpec, SshAccess, Topology};
 
-use host_program::Uploads;
-use login::Login;
-use probe::{Depth, Gathered, Probed, Target};
+use host_program::HostProgramUploads;
+use login::SshLogin;
+use probe::{ProbeDepth, ProbeResults, ProbeTarget, ProbedHost};
 use script_runner::SshClient;
 use transfer::DigestCache;
 
-pub(crate) use etcd_access::{Gateway, Reached, Route, needs_credentials};
+pub(crate) use etcd_access::{DiscoveredCluster, DiscoveredRoute, SshGateway, needs_credentials};
 pub use transfer::CopyProgress;
 pub(super) use transfer::{OnProgress, cannot_copy};
 
@@ -54,22 +54,22 @@ pub(super) struct SshDriver {
     /// The wrapper keeps the released `Machines` unwind safe, which tokio's `Child` is not.
     client: AssertUnwindSafe<SshClient>,
     /// The results of the probe before the first step.
-    gathered: Gathered,
+    gathered: ProbeResults,
     /// The results of the last probe during planning, which the run may reuse.
-    planned: Mutex<Option<Gathered>>,
+    planned: Mutex<Option<ProbeResults>>,
     /// The settings changes that the operator has seen, or `None` if the hosts were not checked before this run.
     approved: Option<Vec<MemberChanges>>,
     /// The original settings that each member's start saves, according to the check of the hosts.
     pub originals: BTreeMap<Name, StartOriginals>,
     /// The plan's restart jobs, in order. Empty in a recovery.
     pub rolling_restarts: Vec<Job>,
-    uploads: AssertUnwindSafe<Uploads>,
+    uploads: AssertUnwindSafe<HostProgramUploads>,
     digests: DigestCache,
 }
 
 impl Machines {
     /// Sets the terminal for prompts and warnings. Without one, a sudo password can only come from the environment.
-    pub(crate) fn with_terminal(mut self, terminal: impl Terminal + 'static) -> Self {
+    pub(crate) fn with_terminal(mut self, terminal: impl LoginTerminal + 'static) -> Self {
         if let HostDriver::Ssh(ssh) = &mut self.driver {
             ssh.client.login.terminal = Some(Arc::new(terminal));
         }
@@ -124,8 +124,8 @@ impl SshDriver {
         let settings = topology.driver.ssh.clone().unwrap_or_default();
         Self {
             topology: topology.clone(),
-            client: AssertUnwindSafe(SshClient::new(Login::new(settings, folder))),
-            gathered: Gathered::default(),
+            client: AssertUnwindSafe(SshClient::new(SshLogin::new(settings, folder))),
+            gathered: ProbeResults::default(),
             planned: Mutex::default(),
             approved: None,
             originals: BTreeMap::new(),
@@ -136,9 +136,13 @@ impl SshDriver {
     }
 
     /// Probes the hosts of all live members and all entries.
-    pub(super) async fn host_facts(&self, live: &Observation, recorded: &SettingsBase) -> Sites {
+    pub(super) async fn host_facts(
+        &self,
+        live: &Observation,
+        recorded: &SettingsBase,
+    ) -> MemberSites {
         let topology = with_reverts(self.topology.clone(), live, recorded);
-        let gathered = probe::gather(&self.client, &topology, live, Depth::Plan).await;
+        let gathered = probe::gather(&self.client, &topology, live, ProbeDepth::Plan).await;
         self.planned.lock().unwrap_or_else(PoisonError::into_inner).insert(gathered).hosts.clone()
     }
 
@@ -148,18 +152,18 @@ impl SshDriver {
         &mut self,
         topology: &Topology,
         live: &Observation,
-        sites: Option<&Sites>,
-    ) -> &Sites {
+        sites: Option<&MemberSites>,
+    ) -> &MemberSites {
         let planned = self.planned.get_mut().unwrap_or_else(PoisonError::into_inner).take();
         self.gathered = match planned.filter(|planned| Some(&planned.hosts) == sites) {
             Some(planned) => planned,
-            None => probe::gather(&self.client, topology, live, Depth::Run).await,
+            None => probe::gather(&self.client, topology, live, ProbeDepth::Run).await,
         };
         &self.gathered.hosts
     }
 
     /// The facts that were last gathered.
-    pub(super) const fn last_facts(&self) -> &Sites {
+    pub(super) const fn last_facts(&self) -> &MemberSites {
         &self.gathered.hosts
     }
 
@@ -190,12 +194,12 @@ impl SshDriver {
     }
 
     /// Probes the host of a job, and finds the job's member there.
-    async fn probe(&self, job: &Job) -> Result<Probed<'_>, Finding> {
+    async fn probe(&self, job: &Job) -> Result<ProbedHost<'_>, Finding> {
         let found = self.gathered.hosts.facts_of(job);
         let arrives = job.starts() || matches!(job.op(), Op::Restore { .. });
         let template = self.gathered.templates.get(&job.member).filter(|_| arrives);
-        let target = Target::of_job(job, &self.topology, found);
-        let mut probed = Box::pin(Probed::find(&self.client, target, template)).await?;
+        let target = ProbeTarget::of_job(job, &self.topology, found);
+        let mut probed = Box::pin(ProbedHost::find(&self.client, target, template)).await?;
 
         // The listeners were planned with these addresses.
         probed.facts.resolved = found.map(|found| found.resolved.clone()).unwrap_or_default();

@@ -9,7 +9,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
-use crate::evidence::debug_log::Logged;
+use crate::evidence::debug_log::LoggedOperation;
 
 /// How long a program has to end after TERM.
 const TERM_TO_KILL: Duration = Duration::from_secs(10);
@@ -47,11 +47,12 @@ pub(super) async fn run(
     let command = command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped());
 
     // The arguments are left out: those of a hook may be a script with a password.
-    let mut logged = Logged::begin(format!("run {}", command.as_std().get_program().display()));
+    let mut logged =
+        LoggedOperation::begin(format!("run {}", command.as_std().get_program().display()));
     let child = without_password(command).process_group(0).spawn();
     let mut child = child.inspect_err(|error| logged.end(error))?;
     let group = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
-    let mut running = Running(group);
+    let mut running = ProcessGroupGuard(group);
 
     if let Some(mut stdin) = child.stdin.take() {
         // The write fails if the program has exited. Its stderr and exit status report why.
@@ -79,9 +80,9 @@ pub(super) async fn run(
 
 /// A guard that terminates a process group if the wait for it is cancelled, so that the program cannot act after the
 /// run has released the lock.
-struct Running(Option<Pid>);
+struct ProcessGroupGuard(Option<Pid>);
 
-impl Drop for Running {
+impl Drop for ProcessGroupGuard {
     fn drop(&mut self) {
         if let Some(group) = self.0 {
             // A group that is gone already needs no signal.

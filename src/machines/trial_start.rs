@@ -6,7 +6,7 @@
 
 use serde_json::Value;
 
-use crate::config::Values;
+use crate::config::SettingValues;
 use crate::evidence::hosts::RejectedSettings;
 use crate::machines::script::quote;
 
@@ -15,7 +15,7 @@ use crate::machines::script::quote;
 ///
 /// A wrapper may add its own data directory or configuration file, and would then start a server. So only a program
 /// that contains etcd's message about that directory is run.
-pub(super) fn command(program: &str, values: &Values) -> Option<String> {
+pub(super) fn command(program: &str, values: &SettingValues) -> Option<String> {
     let tried = RejectedSettings::to_try(values)?;
     let variables: Vec<_> =
         tried.iter().map(|(key, value)| quote(&format!("{key}={value}"))).collect();
@@ -28,7 +28,7 @@ pub(super) fn command(program: &str, values: &Values) -> Option<String> {
 }
 
 /// Finds etcd's validation error in the output of [`command`]. Other failures say nothing about a real start.
-pub(super) fn rejection(output: &str, values: &Values) -> Option<RejectedSettings> {
+pub(super) fn rejection(output: &str, values: &SettingValues) -> Option<RejectedSettings> {
     let reason = output.lines().find_map(|line| match line.parse::<Value>() {
         Ok(entry) if entry.get("msg")? == "failed to verify flags" => {
             Some(entry.get("error")?.as_str()?.into())
@@ -48,11 +48,11 @@ mod tests {
     use std::process::Command;
 
     use super::*;
-    use crate::config::Key;
+    use crate::config::SettingName;
 
-    fn values(flags: &str) -> Values {
+    fn values(flags: &str) -> SettingValues {
         let pairs = flags.split(' ').filter_map(|flag| flag.split_once('='));
-        pairs.map(|(flag, value)| (Key::from_flag(flag), value.to_owned())).collect()
+        pairs.map(|(flag, value)| (SettingName::from_flag(flag), value.to_owned())).collect()
     }
 
     #[test]

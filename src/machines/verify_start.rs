@@ -1,7 +1,7 @@
 //! Checks that a newly started process has the settings that the plan showed.
 
 use crate::base::finding::{Finding, code};
-use crate::evidence::hosts::{Drift, HostFacts};
+use crate::evidence::hosts::{HostFacts, MemberDrift};
 use crate::plan::job::Job;
 
 /// Whether a start involves settings that can only be verified on the host.
@@ -19,7 +19,7 @@ pub(super) fn is_needed(start: &Job) -> bool {
 pub(super) fn compare(start: &Job, mut facts: HostFacts) -> Result<(), Finding> {
     let Some(entry) = &start.entry else { return Ok(()) };
     let unread = facts.process.take_if(|process| process.settings.is_none());
-    let drift = Drift::between(entry, &start.closes, &facts);
+    let drift = MemberDrift::between(entry, &start.closes, &facts);
     if drift.from_file.is_empty() {
         return unread.map_or(Ok(()), |_| Err(not_verified(start)));
     }

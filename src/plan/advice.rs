@@ -11,22 +11,22 @@ use std::collections::BTreeSet;
 use std::mem;
 
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::help::{Check, Command, Hint, Step, Verb};
+use crate::base::help::{Hint, HintCheckStatus, HintCommand, HintStep, HintSubcommand};
 use crate::base::text::Text;
 use crate::cluster::observation::Observation;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::diff::ChangeKind;
-use crate::plan::document::Document;
-use crate::plan::draft::Draft;
+use crate::plan::document::PlanDocument;
+use crate::plan::draft::PlanDraft;
 use crate::plan::make::make;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 use crate::plan::recovery::stopped_members;
 use crate::plan::repairs;
-use crate::plan::request::{Request, Task};
+use crate::plan::request::{PlanRequest, PlanTask};
 use crate::topology::Topology;
 
 pub(crate) use assumed_disks::assumed_remains;
-use offer::Offer;
+use offer::HintRequest;
 
 /// How many levels of remedies are followed, since the remedy for a refusal may be refused too. Deeper commands are
 /// omitted.
@@ -34,11 +34,11 @@ const DEPTH: usize = 2;
 
 /// Checks hints by planning their commands from the evidence that was already gathered.
 #[derive(Clone, Copy)]
-pub(crate) struct Advisor<'a> {
+pub(crate) struct HintChecker<'a> {
     pub topology: &'a Topology,
     pub seen: &'a Recording,
     /// The hooks and the policy of the file.
-    pub request: &'a Request,
+    pub request: &'a PlanRequest,
     /// Whether the hints belong to a refusal of `request`. If so, a hint with only flags means adding them to that
     /// request.
     pub is_refused: bool,
@@ -46,25 +46,29 @@ pub(crate) struct Advisor<'a> {
 
 /// Makes a plan for a person to read. Unlike [`make`], it counts members in a crash loop as dead, and checks the hints
 /// of refusals.
-pub fn make_with_advice(topology: &Topology, seen: &Recording, request: &Request) -> Document {
+pub fn make_with_advice(
+    topology: &Topology,
+    seen: &Recording,
+    request: &PlanRequest,
+) -> PlanDocument {
     // This is not part of `make`, because a diagnosis calls `make` for a cluster whose crashes it assumes to be over.
     let seen = &*repairs::with_crash_loops_down(topology, seen, request);
     let plan = make(topology, seen, request);
-    if plan.applyable || matches!(request.task, Task::Bootstrap | Task::Destroy) {
+    if plan.applyable || matches!(request.task, PlanTask::Bootstrap | PlanTask::Destroy) {
         return plan;
     }
 
-    let mut draft = Draft::of(plan);
-    let advisor = Advisor { topology, seen, request, is_refused: true };
+    let mut draft = PlanDraft::of(plan);
+    let advisor = HintChecker { topology, seen, request, is_refused: true };
     advisor.check(&mut draft.plan.findings, is_refusal);
     repairs::add_hint(&mut draft, seen, request, |command| advisor.obstacles(command).is_empty());
     draft.seal()
 }
 
-impl Document {
+impl PlanDocument {
     /// Returns this plan with `hint`, which says how to restore the quorum, placed before all other hints.
     pub(crate) fn with_way_to_quorum(self, hint: Hint) -> Self {
-        let mut draft = Draft::of(self);
+        let mut draft = PlanDraft::of(self);
         let says_so = draft.findings.iter().any(|it| code::NO_QUORUM.contains(&&*it.code));
         if draft.applyable && !says_so {
             let lost = draft.base_model().lost_quorum();
@@ -87,25 +91,28 @@ impl Document {
     /// Checks the hints of the errors that occurred while this plan was applied to the `live` cluster.
     pub(crate) fn check_advice(&self, live: &Observation, findings: &mut [Finding]) {
         // These plans create or end a cluster, so hints cannot be planned against `live`.
-        if self.new_cluster().is_some() || self.purpose() == Purpose::Destroy {
+        if self.new_cluster().is_some() || self.purpose() == PlanPurpose::Destroy {
             return;
         }
 
-        let request =
-            Request { allow_outage: self.limits.allow_outage, ..Request::with_policy_of(self) };
+        let request = PlanRequest {
+            allow_outage: self.limits.allow_outage,
+            ..PlanRequest::with_policy_of(self)
+        };
         let (topology, seen) = (&self.topology, &live.clone().into());
-        Advisor { topology, seen, request: &request, is_refused: true }.check(findings, is_refusal);
+        HintChecker { topology, seen, request: &request, is_refused: true }
+            .check(findings, is_refusal);
     }
 }
 
-impl Request {
-    fn with_policy_of(plan: &Document) -> Self {
+impl PlanRequest {
+    fn with_policy_of(plan: &PlanDocument) -> Self {
         let (hooks, allows_restart_outage) = (plan.hooks().clone(), plan.requires.restart_outage);
         Self { allows_restart_outage, hooks, ..Self::default() }
     }
 }
 
-impl Advisor<'_> {
+impl HintChecker<'_> {
     /// Checks and rewrites the hints of each finding that `is_chosen` selects. `findings` are all those that are shown
     /// together.
     pub(crate) fn check(self, findings: &mut [Finding], is_chosen: impl Fn(&Finding) -> bool) {
@@ -125,14 +132,14 @@ impl Advisor<'_> {
 
     /// Returns the refusals that a command would get. Empty if it is accepted, or cannot be planned from the available
     /// evidence.
-    pub(crate) fn obstacles(self, command: &Command) -> Vec<Finding> {
-        let plan = Offer::new(command, self).and_then(|offer| self.plan(&offer));
+    pub(crate) fn obstacles(self, command: &HintCommand) -> Vec<Finding> {
+        let plan = HintRequest::new(command, self).and_then(|offer| self.plan(&offer));
         plan.as_ref().map(|plan| self.refusals(plan)).unwrap_or_default()
     }
 
     /// The plan of a command. Returns `None` if it is refused, or cannot be planned from the evidence at hand.
-    pub(crate) fn accepted_plan(self, command: &Command) -> Option<Document> {
-        self.plan(&Offer::new(command, self)?).filter(|plan| self.refusals(plan).is_empty())
+    pub(crate) fn accepted_plan(self, command: &HintCommand) -> Option<PlanDocument> {
+        self.plan(&HintRequest::new(command, self)?).filter(|plan| self.refusals(plan).is_empty())
     }
 
     /// Plans the hint's command, and adds the hint to `finding`. Refusals that are not already `shown` are added as
@@ -140,11 +147,12 @@ impl Advisor<'_> {
     fn add_checked(self, finding: &mut Finding, hint: Hint, shown: &[Text], depth: usize) {
         let is_addition = hint.command().is_some_and(|command| command.verb.is_none());
         let hint = hint.fitted(|flags| self.is_refused && offer::accepts(self.request, flags));
-        let Some(command) = hint.command().filter(|_| hint.check == Check::Pending) else {
+        let Some(command) = hint.command().filter(|_| hint.check == HintCheckStatus::Pending)
+        else {
             return add_once(&mut finding.help, hint);
         };
 
-        let planned = Offer::new(command, self).and_then(|it| Some((self.plan(&it)?, it)));
+        let planned = HintRequest::new(command, self).and_then(|it| Some((self.plan(&it)?, it)));
         let Some((plan, offer)) = planned else {
             return add_once(&mut finding.help, hint.unchecked());
         };
@@ -154,7 +162,7 @@ impl Advisor<'_> {
         if new.iter().any(|obstacle| obstacle.code == code::NOT_LOST) && !offer.lost.is_empty() {
             // The condition of this hint is false. If it is the only way out, `recover` says which members are lost.
             if depth == DEPTH && !is_addition {
-                add_once(&mut finding.help, hint.run(Verb::Recover).unchecked());
+                add_once(&mut finding.help, hint.run(HintSubcommand::Recover).unchecked());
             }
             return;
         }
@@ -192,11 +200,12 @@ impl Advisor<'_> {
 
             for mut remedy in obstacle.hints() {
                 // Any other remedy only clears the way for the command.
-                leads_on |= remedy.step == Step::ChangeFlags || remedy.runs(Verb::Recover);
-                if let Step::Run(added @ Command { verb: None, .. }) = &mut remedy.step {
+                leads_on |=
+                    remedy.step == HintStep::ChangeFlags || remedy.runs(HintSubcommand::Recover);
+                if let HintStep::Run(added @ HintCommand { verb: None, .. }) = &mut remedy.step {
                     *added = mem::take(&mut added.flags)
                         .into_iter()
-                        .fold(command.clone(), Command::with);
+                        .fold(command.clone(), HintCommand::with);
                     leads_on = true;
                 }
                 remedy.conditions.splice(0..0, hint.conditions.first().cloned());
@@ -214,7 +223,7 @@ impl Advisor<'_> {
     }
 
     /// Plans a suggested command. Returns `None` if too little is known about the cluster.
-    fn plan(self, offer: &Offer) -> Option<Document> {
+    fn plan(self, offer: &HintRequest) -> Option<PlanDocument> {
         let Recording { live, evidence } = self.seen;
         let live = Some(live).filter(|live| !live.members.is_empty());
         let live = live.or(evidence.remains.survey.live.as_ref());
@@ -229,7 +238,7 @@ impl Advisor<'_> {
             Some(remains)
         };
 
-        let seen = if let Task::Recover { .. } = offer.request.task {
+        let seen = if let PlanTask::Recover { .. } = offer.request.task {
             let (remains, hosts) = (remains()?, evidence.hosts.clone());
             Recording { evidence: Evidence { hosts, remains, ..<_>::default() }, ..<_>::default() }
         } else {
@@ -250,7 +259,7 @@ impl Advisor<'_> {
     }
 
     /// Returns the plan's refusals, except those that may only be caused by missing evidence.
-    fn refusals(self, plan: &Document) -> Vec<Finding> {
+    fn refusals(self, plan: &PlanDocument) -> Vec<Finding> {
         let all = plan.findings.iter().filter(|finding| is_refusal(finding));
         all.filter(|refusal| !self.is_for_lack_of_evidence(refusal)).cloned().collect()
     }
@@ -276,7 +285,7 @@ fn is_refusal(finding: &Finding) -> bool {
 
 /// Describes the effects of an accepted command that its hint does not mention: other changes in the file, and weaker
 /// TLS.
-fn surprises(plan: &Document, command: &Command, offer: &Offer) -> Vec<String> {
+fn surprises(plan: &PlanDocument, command: &HintCommand, offer: &HintRequest) -> Vec<String> {
     let named = offer.request.change().map(|asked| &asked.members.restart | &asked.members.replace);
     let named = named.filter(|named| !named.is_empty() && command.verb.is_some());
     let unasked = plan.changes.iter().filter(|change| {

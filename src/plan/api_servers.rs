@@ -12,11 +12,11 @@ use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{Disturbance, Observation};
 use crate::evidence::disks::HostStates;
-use crate::evidence::hosts::{ApiServer, Site};
+use crate::evidence::hosts::{ApiServer, MemberSite};
 use crate::evidence::recording::Recording;
 use crate::plan::Step;
-use crate::plan::document::Document;
-use crate::plan::draft::Draft;
+use crate::plan::document::PlanDocument;
+use crate::plan::draft::PlanDraft;
 
 /// An API server that a plan starts, after this plan or an unfinished one stopped it.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +30,7 @@ pub(crate) struct PausedApiServer<'p> {
 
 /// Records the API servers that `apply` must stop for a restore, and warns of unreachable hosts. A plan that only
 /// starts members stops none.
-pub(super) fn require(draft: &mut Draft, hosts: &HostStates) {
+pub(super) fn require(draft: &mut PlanDraft, hosts: &HostStates) {
     if draft.first_start_of_restored().is_none() || hosts.api_servers.is_empty() {
         return;
     }
@@ -48,9 +48,9 @@ pub(super) fn require(draft: &mut Draft, hosts: &HostStates) {
 
 /// Records the API servers that an unfinished recovery left stopped, so that `apply` starts them. Applies only to a
 /// plan without a restore, and to members that serve at its end.
-pub(super) fn require_starts(draft: &mut Draft, seen: &Recording) {
+pub(super) fn require_starts(draft: &mut PlanDraft, seen: &Recording) {
     let sites = || seen.evidence.hosts.iter().flat_map(|sites| &sites.0);
-    let serves_other = |site: &Site| {
+    let serves_other = |site: &MemberSite| {
         site.facts().is_ok_and(|facts| facts.process.is_some())
             && site.owner().is_some_and(|owner| owner.cluster != draft.goal().id)
     };
@@ -81,14 +81,14 @@ impl PausedApiServer<'_> {
     ///
     /// After a restore it may, because the restore has stopped the old cluster. In any other plan, its member must
     /// serve, and no second cluster may be running.
-    pub(crate) fn may_start(&self, plan: &Document, live: &Observation) -> bool {
+    pub(crate) fn may_start(&self, plan: &PlanDocument, live: &Observation) -> bool {
         let is_alone = live.cluster_id == plan.goal().id && !has_second_cluster(live);
         plan.requires.api_servers.contains_key(self.member)
             || (is_alone && serves(&plan.observed(live), self.member))
     }
 }
 
-impl Document {
+impl PlanDocument {
     /// Returns the API servers that this plan starts, each with the step after which it starts.
     pub(crate) fn paused_api_servers(&self) -> impl Iterator<Item = PausedApiServer<'_>> {
         let all = self.requires.api_servers.iter().chain(&self.requires.start_api_servers);
@@ -113,15 +113,16 @@ impl Document {
 mod tests {
     use super::*;
     use crate::cluster::member::{ClusterId, MemberId};
-    use crate::evidence::hosts::{HostFacts, Owner, RunningEtcd, Sites};
+    use crate::evidence::hosts::{HostFacts, MemberSites, RunningEtcd, WalOwner};
     use crate::plan::make::make;
-    use crate::plan::request::Request;
+    use crate::plan::request::PlanRequest;
 
     #[test]
     fn no_api_server_starts_while_a_host_serves_a_different_cluster() {
         let live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
-        let plan = make(&"m1 m2 m3".parse().unwrap(), &live.clone().into(), &Request::default());
-        let site = |name: &str, facts| Site {
+        let plan =
+            make(&"m1 m2 m3".parse().unwrap(), &live.clone().into(), &PlanRequest::default());
+        let site = |name: &str, facts| MemberSite {
             host: name.into(),
             entry: Some(name.into()),
             member_id: None,
@@ -131,7 +132,7 @@ mod tests {
         let starts = |cluster, runs: bool| {
             let [mut parked, mut other]: [HostFacts; 2] = Default::default();
             parked.api_server = Some(ApiServer { is_stopped: true, ..ApiServer::default() });
-            other.data.owner = Some(Owner { member: MemberId(3), cluster });
+            other.data.owner = Some(WalOwner { member: MemberId(3), cluster });
             other.process = runs.then_some(RunningEtcd {
                 pid: 1,
                 settings: None,
@@ -139,8 +140,9 @@ mod tests {
                 has_deleted_database: false,
             });
 
-            let (mut draft, mut seen) = (Draft::of(plan.clone()), Recording::from(live.clone()));
-            seen.evidence.hosts = Some(Sites(vec![site("m1", parked), site("m3", other)]));
+            let (mut draft, mut seen) =
+                (PlanDraft::of(plan.clone()), Recording::from(live.clone()));
+            seen.evidence.hosts = Some(MemberSites(vec![site("m1", parked), site("m3", other)]));
             require_starts(&mut draft, &seen);
             draft.requires.start_api_servers.contains_key("m1")
         };

@@ -8,13 +8,13 @@ use crate::cluster::member::{Health, MemberId, Name, Role};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::quorum::Standing;
-use crate::evidence::hosts::{DataState, Owner};
+use crate::evidence::hosts::{DataState, WalOwner};
 use crate::evidence::links::{BrokenLink, stand_in};
 use crate::evidence::recording::Recording;
 use crate::plan::diff::ChangeKind;
 use crate::plan::diff::pair::fits;
-use crate::plan::document::Document;
-use crate::plan::purpose::Purpose;
+use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
 use crate::topology::{DataPolicy, Topology};
 
@@ -26,7 +26,7 @@ pub(super) fn stopped_if_data_was_seen(seen: &Recording, topology: &Topology) ->
     let mut live = seen.live.clone();
     for dead in dead_members_to_move(&seen.live, topology) {
         let site = seen.evidence.hosts.as_ref().and_then(|hosts| hosts.of_member(dead.id));
-        let own = Owner { member: dead.id, cluster: live.cluster_id };
+        let own = WalOwner { member: dead.id, cluster: live.cluster_id };
         let data = site.and_then(|site| site.facts().ok()).map(|facts| &facts.data);
         if data.is_some_and(|data| data.state == DataState::Whole && data.owner == Some(own)) {
             set(&mut live, &[dead.id].into(), Health::Stopped);
@@ -129,7 +129,7 @@ pub(super) fn count_the_ends_that_stay(plan: &mut Plan, links: &[BrokenLink]) {
 
 /// Returns the observation that a run assumes until the cluster first answers. The hosts have shown that the members in
 /// `down` serve nobody.
-pub(crate) fn before_first_answer(plan: &Document, down: &BTreeSet<Name>) -> Observation {
+pub(crate) fn before_first_answer(plan: &PlanDocument, down: &BTreeSet<Name>) -> Observation {
     let mut seen = plan.base.clone();
     for member in seen.members.iter_mut().filter(|member| member.health.may_run()) {
         if down.contains(&plan.name(member)) {
@@ -155,10 +155,10 @@ pub(super) fn after_silence(seen: &mut Observation) {
 ///
 /// A rollback stops the leader, and only a leader can show that a member is silent. The members that were silent when
 /// the plan was made are a minority, so they stay lost until they answer.
-pub(super) fn still_lost(plan: &Document, member: &LiveMember, observed: Health) -> Health {
+pub(super) fn still_lost(plan: &PlanDocument, member: &LiveMember, observed: Health) -> Health {
     let planned = plan.base.member(member.id);
     let was_silent =
-        plan.purpose() == Purpose::RollBack && planned.is_some_and(|lost| lost.connected);
+        plan.purpose() == PlanPurpose::RollBack && planned.is_some_and(|lost| lost.connected);
     let is_silent = matches!(observed, Health::Unknown | Health::Dead | Health::Unstarted)
         && (was_silent || !member.is_heard_of());
     planned

@@ -8,17 +8,17 @@ use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::plan::Step;
 use crate::plan::diff::{Change, ChangeKind};
-use crate::plan::draft::{Draft, Proposal};
+use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::plan::new_cluster_joins::joins;
 use crate::plan::order::outside_the_graph::one_by_one;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
 /// Proposes the steps of a bootstrap: the first voter of the file starts alone, and the other members join it.
-pub(super) fn propose(draft: &mut Draft) -> Result<Proposal, Vec<Finding>> {
+pub(super) fn propose(draft: &mut PlanDraft) -> Result<ProposedSteps, Vec<Finding>> {
     let topology = &draft.topology.clone();
     may_write_settings(topology)?;
-    let Some(first) = topology.voters().next() else { return Ok(Proposal::default()) };
+    let Some(first) = topology.voters().next() else { return Ok(ProposedSteps::default()) };
 
     let (id, cluster_id) = first_member(&first.peer_urls, &draft.base.bootstrap_token());
     let (peer_urls, health) = (first.peer_urls.clone(), Health::Unstarted);
@@ -37,7 +37,7 @@ pub(super) fn propose(draft: &mut Draft) -> Result<Proposal, Vec<Finding>> {
     let start = Op::Start { at: &first.place() }.on(&first.name);
     let start = Step::new(start, "it is the first member of the cluster");
     let steps = one_by_one([start].into_iter().chain(joins(topology, first, id, 1)?));
-    Ok(Proposal { purpose: Purpose::Bootstrap, steps, warnings: Vec::new() })
+    Ok(ProposedSteps { purpose: PlanPurpose::Bootstrap, steps, warnings: Vec::new() })
 }
 
 fn may_write_settings(topology: &Topology) -> Result<(), Finding> {

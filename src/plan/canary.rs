@@ -10,12 +10,12 @@ use crate::base::url::Urls;
 use crate::base::version::Version;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::evidence::given_settings::settings_of;
-use crate::evidence::hosts::Drift;
+use crate::evidence::hosts::MemberDrift;
 use crate::plan::Step;
-use crate::plan::document::Document;
-use crate::plan::purpose::Purpose;
+use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
 
 /// The default of `policy.minHealthyTime`, as in Nomad.
 const DEFAULT_MIN_HEALTHY_TIME: Duration = Duration::from_secs(10);
@@ -30,12 +30,12 @@ enum StartChange {
     Version(Version),
     PeerUrls,
     ClientUrls,
-    Setting(Key, String),
+    Setting(SettingName, String),
     /// Somebody has edited a setting on its host since it last started.
     HostEdit(String),
 }
 
-impl Document {
+impl PlanDocument {
     /// How long a canary must stay healthy.
     pub(crate) fn min_healthy_time(&self) -> Duration {
         self.min_healthy_time.map_or(DEFAULT_MIN_HEALTHY_TIME, |span| span.0)
@@ -64,7 +64,7 @@ impl Document {
     /// The starts that may wait for a canary. Bootstraps, recoveries and repairs have none.
     pub(crate) fn rolling_starts(&self) -> impl Iterator<Item = &Step> {
         self.steps.iter().filter(|step| {
-            self.purpose() == Purpose::Change && step.op().starts() && !self.is_repair(step)
+            self.purpose() == PlanPurpose::Change && step.op().starts() && !self.is_repair(step)
         })
     }
 
@@ -118,7 +118,7 @@ impl Document {
         if let Some(site) = start.member_id.and_then(|id| self.sites()?.of_member(id))
             && let Ok(facts) = site.facts()
         {
-            let edits = Drift::between(entry, &Urls::default(), facts).pending;
+            let edits = MemberDrift::between(entry, &Urls::default(), facts).pending;
             changes.extend(edits.iter().map(|edit| StartChange::HostEdit(generalize(edit))));
         }
 

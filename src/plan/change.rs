@@ -11,12 +11,12 @@ use crate::base::help::GROW_FIRST;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
-use crate::evidence::installs::Installs;
+use crate::evidence::installs::InstallRecords;
 use crate::evidence::recording::Recording;
 use crate::plan::diff::ChangeKind;
-use crate::plan::draft::{Draft, Proposal};
+use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::plan::order::{self, what_comes_first};
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 use crate::plan::request::ChangeRequest;
 use crate::plan::{Step, assumed_health, diff, divergence, install_hook, reboots};
 use crate::safety::NamedEvidence;
@@ -24,22 +24,22 @@ use crate::safety::NamedEvidence;
 /// The restarts that the evidence calls for, besides those that the file or a flag requests, and which restarts come
 /// first.
 #[derive(Clone, Copy)]
-pub(super) struct Restarts<'a> {
+pub(super) struct ImplicitRestarts<'a> {
     /// The members whose settings differ from the file.
     pub drifted: &'a BTreeSet<Name>,
     /// The hosts on which the `install` hook must run again.
-    pub untried: &'a Installs,
+    pub untried: &'a InstallRecords,
     /// The members that restart before the others, in their order.
     pub first: &'a [Name],
 }
 
 /// Finds each member's change, and the safest order of their steps.
 pub(super) fn propose(
-    draft: &mut Draft,
+    draft: &mut PlanDraft,
     seen: &Recording,
     asked: &ChangeRequest,
-    restarts: Restarts<'_>,
-) -> Result<Proposal, Vec<Finding>> {
+    restarts: ImplicitRestarts<'_>,
+) -> Result<ProposedSteps, Vec<Finding>> {
     draft.plan.base = assumed_health::stopped_if_data_was_seen(seen, &draft.topology);
     let first = downgrade::first_step(draft, asked.downgrade);
     if asked.reboots && first.is_some() {
@@ -67,17 +67,17 @@ pub(super) fn propose(
         corruption::disarm(&mut steps, draft, &seen.evidence.removed_corrupt);
     }
     let only_disarms = changes_nothing && !steps.is_empty();
-    let purpose = if only_disarms { Purpose::Upkeep } else { Purpose::Change };
-    Ok(Proposal { purpose, steps, warnings: Vec::new() })
+    let purpose = if only_disarms { PlanPurpose::Upkeep } else { PlanPurpose::Change };
+    Ok(ProposedSteps { purpose, steps, warnings: Vec::new() })
 }
 
 /// Records each member's change in the draft, and returns their steps in the safest order. `first` is the step that
 /// enables or cancels a downgrade before them, if any.
 fn steps_of_members(
-    draft: &mut Draft,
+    draft: &mut PlanDraft,
     seen: &Recording,
     asked: &ChangeRequest,
-    restarts: Restarts<'_>,
+    restarts: ImplicitRestarts<'_>,
     first: Option<Op<'_>>,
 ) -> Result<Vec<Step>, Vec<Finding>> {
     draft.plan.changes =
@@ -124,7 +124,7 @@ fn steps_of_members(
 ///
 /// Without a quorum, a refusal for an election becomes one for the lost quorum, because waiting would not help. With a
 /// quorum, refusals for a lost quorum are dropped if another refusal explains why no order is safe.
-fn without_future_outage(draft: &Draft, mut refusals: Vec<Finding>) -> Vec<Finding> {
+fn without_future_outage(draft: &PlanDraft, mut refusals: Vec<Finding>) -> Vec<Finding> {
     if let Some(lost) = draft.base_model().lost_quorum() {
         let election = Disturbance::Election.finding().code;
         refusals.iter_mut().filter(|it| it.code == election).for_each(|it| *it = lost.clone());
@@ -136,7 +136,7 @@ fn without_future_outage(draft: &Draft, mut refusals: Vec<Finding>) -> Vec<Findi
 
 /// Removes the hint to grow the cluster first if the file already has three voters and changes a peer URL. That URL
 /// must be corrected before any member can join.
-fn without_futile_growth(draft: &Draft, mut refusals: Vec<Finding>) -> Vec<Finding> {
+fn without_futile_growth(draft: &PlanDraft, mut refusals: Vec<Finding>) -> Vec<Finding> {
     let corrects = draft.changes.iter().any(|change| change.kind == ChangeKind::Readdress);
     if corrects && draft.topology.voters().count() >= 3 {
         for refusal in &mut refusals {

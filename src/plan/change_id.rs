@@ -10,18 +10,18 @@ use crate::base::json;
 use crate::base::text::sha256;
 use crate::cluster::member::MemberId;
 use crate::cluster::op::Op;
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings};
 use crate::evidence::last_change::{LastChange, RecordedStart};
-use crate::evidence::reviewed_scope::Scope;
+use crate::evidence::reviewed_scope::ReviewedScope;
 use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Step;
-use crate::plan::document::Document;
-use crate::plan::purpose::Purpose;
+use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
 use crate::topology::Topology;
 
-impl Document {
+impl PlanDocument {
     /// The id for `apply --expect`. A refused plan has none, and neither has a plan of an earlier release.
     pub fn change_id(&self) -> Option<&str> {
         self.change_id.as_deref()
@@ -54,7 +54,7 @@ impl Document {
 
     /// Returns everything that the change id covers. If the plan lowers a quota, the old quota is included even without
     /// a record, so that a reviewed increase cannot be applied as a decrease.
-    pub(crate) fn scope(&self) -> Scope {
+    pub(crate) fn scope(&self) -> ReviewedScope {
         let mut scope = self.scope_by_record();
         for step in &self.steps {
             let cut = self.changed_quota(step, &self.base).filter(|quota| quota.is_cut());
@@ -62,17 +62,17 @@ impl Document {
                 scope.effects.insert(format!("lower the quota with {}", step.action.member));
             } else if let Some((id, cut)) = step.member_id.zip(cut) {
                 let old = scope.old_values.0.entry(id).or_default();
-                old.insert(Key::named(QUOTA), Some(cut.from.0.to_string()));
+                old.insert(SettingName::named(QUOTA), Some(cut.from.0.to_string()));
             }
         }
         scope
     }
 
     /// Returns the scope with only the recorded old values. The change ids of etcdplan 0.3 cover no more than this.
-    pub(crate) fn scope_by_record(&self) -> Scope {
+    pub(crate) fn scope_by_record(&self) -> ReviewedScope {
         let steps = self.steps.iter().filter_map(effect);
-        Scope {
-            cluster: (self.purpose() != Purpose::Bootstrap).then_some(self.base.cluster_id),
+        ReviewedScope {
+            cluster: (self.purpose() != PlanPurpose::Bootstrap).then_some(self.base.cluster_id),
             file: file_digest(&self.topology, self.extras_digest.as_deref()),
             effects: steps.chain(self.effects_of_starts()).chain(self.permissions()).collect(),
             min_can_lose: self.summary.min_can_lose,
@@ -90,7 +90,7 @@ impl Document {
         started_now: &BTreeSet<MemberId>,
         finished: bool,
     ) -> Option<LastChange> {
-        if self.purpose() != Purpose::Change || self.leaves_file_out() || self.only_repairs() {
+        if self.purpose() != PlanPurpose::Change || self.leaves_file_out() || self.only_repairs() {
             return earlier.cloned();
         }
 

@@ -8,7 +8,7 @@ use crate::cluster::model::{ClusterModel, is_same_process};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::plan::diff::Change;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::{Plan, Step, assumed_health};
 use crate::safety::{NamedEvidence, judge};
 
@@ -104,7 +104,7 @@ impl Plan {
     }
 }
 
-impl Document {
+impl PlanDocument {
     /// The cluster before the first step.
     pub(super) fn first_stage(&self) -> ClusterModel {
         let mut cluster = self.observed(&self.base);

@@ -2,39 +2,39 @@
 //! addresses.
 
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Flag, Hint, Verb};
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::url::Url;
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::default_ids::{DEFAULT_IDS, is_described_by};
 use crate::plan::diff::{Change, ChangeKind};
-use crate::plan::draft::Draft;
-use crate::plan::request::Task;
+use crate::plan::draft::PlanDraft;
+use crate::plan::request::PlanTask;
 use crate::topology::{MemberSpec, Topology};
 
 /// Refuses a plan if the cluster is not the one that the file describes.
-pub(super) fn check(draft: &Draft, task: &Task) -> Result<(), Finding> {
+pub(super) fn check(draft: &PlanDraft, task: &PlanTask) -> Result<(), Finding> {
     match task {
-        Task::Change(asked) if asked.continues_bootstrap => {
+        PlanTask::Change(asked) if asked.continues_bootstrap => {
             is_this_cluster(&draft.topology, &draft.base)?;
             has_only_entries(draft)
         }
-        Task::Change(_) => is_this_cluster(&draft.topology, &draft.base),
-        Task::Upkeep(_) => {
+        PlanTask::Change(_) => is_this_cluster(&draft.topology, &draft.base),
+        PlanTask::Upkeep(_) => {
             is_this_cluster(&draft.topology, &draft.base)?;
             if is_tied_to_file(draft) { Ok(()) } else { Err(unrelated_cluster(draft)) }
         }
-        Task::Bootstrap => is_not_pinned(&draft.topology),
+        PlanTask::Bootstrap => is_not_pinned(&draft.topology),
         // The disks say which cluster was lost, so `recovery/blockers.rs` compares them with the file. `destroy.rs`
         // may need them too.
-        Task::Recover { .. } | Task::Destroy => Ok(()),
+        PlanTask::Recover { .. } | PlanTask::Destroy => Ok(()),
     }
 }
 
 /// Refuses a plan with `--bootstrap` that would take a member away from the cluster that answers.
-pub(super) fn check_changes(draft: &Draft, task: &Task) -> Result<(), Finding> {
-    let is_bootstrap = matches!(task, Task::Change(asked) if asked.continues_bootstrap);
+pub(super) fn check_changes(draft: &PlanDraft, task: &PlanTask) -> Result<(), Finding> {
+    let is_bootstrap = matches!(task, PlanTask::Change(asked) if asked.continues_bootstrap);
     let is_harmful = |change: &&Change| change.kind.removes() || change.kind == ChangeKind::Rename;
     let harmful = draft.changes.iter().filter(|change| is_bootstrap && is_harmful(change));
     refuse_bootstrap(harmful.map(|change| {
@@ -45,8 +45,8 @@ pub(super) fn check_changes(draft: &Draft, task: &Task) -> Result<(), Finding> {
 
 /// Warns if neither an id nor a peer URL ties the cluster to the file. A change may replace every member on purpose,
 /// but a file with another cluster's endpoints gives the same plan.
-pub(super) fn warning(draft: &Draft, task: &Task) -> Option<Finding> {
-    let is_unproven = matches!(task, Task::Change(_)) && !is_tied_to_file(draft);
+pub(super) fn warning(draft: &PlanDraft, task: &PlanTask) -> Option<Finding> {
+    let is_unproven = matches!(task, PlanTask::Change(_)) && !is_tied_to_file(draft);
     let Finding { message, details, help, .. } = is_unproven.then(|| unrelated_cluster(draft))?;
     Some(Finding { details, help, ..Finding::warning("W0544", message.as_str()) })
 }
@@ -55,11 +55,18 @@ pub(super) fn warning(draft: &Draft, task: &Task) -> Option<Finding> {
 ///
 /// This is usually a warning, because the process may be a proxy. A bootstrap is refused, because the process may be an
 /// etcd without a leader, which accepts connections but does not answer.
-pub(super) fn ports_in_use(draft: &Draft, task: &Task, listening: &[Url]) -> Option<Finding> {
-    let (finding, urls): (_, Vec<_>) = if matches!(task, Task::Bootstrap) {
+pub(super) fn ports_in_use(
+    draft: &PlanDraft,
+    task: &PlanTask,
+    listening: &[Url],
+) -> Option<Finding> {
+    let (finding, urls): (_, Vec<_>) = if matches!(task, PlanTask::Bootstrap) {
         let finding =
             Finding::refusal("E0542", "a process already listens at an address of the new cluster")
-                .help(Hint::when("if it is an etcd that has lost its quorum").run(Verb::Recover));
+                .help(
+                    Hint::when("if it is an etcd that has lost its quorum")
+                        .run(HintSubcommand::Recover),
+                );
         (finding, listening.iter().collect())
     } else {
         // A plan that continues an apply may still have to stop the process of a removed member.
@@ -115,19 +122,20 @@ pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result
 /// yet.
 pub(crate) fn offer_bootstrap(mut why: Vec<Finding>, topology: &Topology) -> Vec<Finding> {
     let silence = why.iter_mut().find(|finding| {
-        finding.code == code::NO_ANSWER && finding.hints().any(|hint| hint.runs(Verb::Recover))
+        finding.code == code::NO_ANSWER
+            && finding.hints().any(|hint| hint.runs(HintSubcommand::Recover))
     });
     if let Some(silence) = silence.filter(|_| is_not_pinned(topology).is_ok()) {
         let help = Hint::when("if this is a new cluster")
             .say("create it")
-            .run(Verb::Apply.with([Flag::Bootstrap]));
+            .run(HintSubcommand::Apply.with([HintFlag::Bootstrap]));
         silence.help.push(help.unchecked().into());
     }
     why
 }
 
 /// Whether the file has the cluster's id, or one of its peer URLs. A shared name proves nothing.
-fn is_tied_to_file(draft: &Draft) -> bool {
+fn is_tied_to_file(draft: &PlanDraft) -> bool {
     if is_lookalike(&draft.topology, &draft.base) {
         return false;
     }
@@ -145,7 +153,7 @@ pub(super) fn is_lookalike(topology: &Topology, live: &Observation) -> bool {
 }
 
 /// Builds the refusal for a cluster that nothing ties to the file.
-pub(super) fn unrelated_cluster(draft: &Draft) -> Finding {
+pub(super) fn unrelated_cluster(draft: &PlanDraft) -> Finding {
     if is_lookalike(&draft.topology, &draft.base) {
         return Finding::refusal(
             "E0544",
@@ -164,7 +172,7 @@ pub(super) fn unrelated_cluster(draft: &Draft) -> Finding {
 
 /// Refuses to continue a bootstrap if the cluster has a member that is not in the file. A bootstrap creates no such
 /// member.
-fn has_only_entries(draft: &Draft) -> Result<(), Finding> {
+fn has_only_entries(draft: &PlanDraft) -> Result<(), Finding> {
     let is_stranger = |member: &&LiveMember| {
         draft.topology.members.iter().all(|entry| entry.peer_urls != member.peer_urls)
     };
@@ -203,6 +211,6 @@ fn is_not_pinned(topology: &Topology) -> Result<(), Finding> {
         "the file names an existing cluster, but that cluster does not answer",
     )
     .details(ids)
-    .help(Hint::when("to bring that cluster back").run(Verb::Recover))
+    .help(Hint::when("to bring that cluster back").run(HintSubcommand::Recover))
     .help("if the cluster is gone and nobody needs its data: delete these ids from the file"))
 }

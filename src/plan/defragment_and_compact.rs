@@ -15,28 +15,32 @@ use crate::evidence::databases::{Database, Databases};
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Evidence;
 use crate::plan::diff::{self, Change, ChangeKind, Requests};
-use crate::plan::document::Document;
-use crate::plan::draft::{Draft, Proposal};
+use crate::plan::document::PlanDocument;
+use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::plan::order::what_comes_first;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 use crate::plan::request::UpkeepRequest;
 use crate::plan::{Dependency, Plan, Step};
 use crate::safety::NamedEvidence;
 
 /// Proposes the steps of `--defragment` or `--free-space`, for the members that have space to free.
 pub(super) fn propose(
-    draft: &mut Draft,
+    draft: &mut PlanDraft,
     evidence: &Evidence,
     request: &UpkeepRequest,
-) -> Result<Proposal, Vec<Finding>> {
+) -> Result<ProposedSteps, Vec<Finding>> {
     draft.add(changes_left_out(draft));
     draft.plan.changes = keep_all_members(draft);
 
     let (databases, earlier) = (&evidence.databases, evidence.intent.as_ref());
     let broken_links = draft.named_links(evidence, &draft.base);
     let links = &NamedEvidence { broken_links, ..NamedEvidence::default() };
-    let planner = Planner { plan: draft, request, databases, links, earlier };
-    Ok(Proposal { purpose: Purpose::Upkeep, steps: planner.steps()?, warnings: planner.warnings() })
+    let planner = UpkeepPlanner { plan: draft, request, databases, links, earlier };
+    Ok(ProposedSteps {
+        purpose: PlanPurpose::Upkeep,
+        steps: planner.steps()?,
+        warnings: planner.warnings(),
+    })
 }
 
 impl Plan {
@@ -83,8 +87,8 @@ fn keep_all_members(plan: &Plan) -> Vec<Change> {
     changes
 }
 
-struct Planner<'a> {
-    plan: &'a Document,
+struct UpkeepPlanner<'a> {
+    plan: &'a PlanDocument,
     request: &'a UpkeepRequest,
     databases: &'a Databases,
     links: &'a NamedEvidence,
@@ -92,7 +96,7 @@ struct Planner<'a> {
     earlier: Option<&'a Intent>,
 }
 
-impl Planner<'_> {
+impl UpkeepPlanner<'_> {
     fn steps(&self) -> Result<Vec<Step>, Finding> {
         let mut cluster = self.plan.first_stage();
         if let Some(lost) = self.plan.base.overload().or_else(|| cluster.lost_quorum()) {

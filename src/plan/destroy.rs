@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::finding::{Finding, code, permit};
-use crate::base::help::{Flag, Hint};
+use crate::base::help::{Hint, HintFlag};
 use crate::base::url::Urls;
 use crate::cluster::member::{ClusterId, Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -12,18 +12,18 @@ use crate::cluster::survey::{Disk, DiskState};
 use crate::plan::Step;
 use crate::plan::cluster_identity::{is_lookalike, is_this_cluster, unrelated_cluster};
 use crate::plan::diff::{Change, ChangeKind};
-use crate::plan::document::Document;
-use crate::plan::draft::{Draft, Proposal};
+use crate::plan::document::PlanDocument;
+use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::plan::order::outside_the_graph::one_by_one;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 use crate::safety::Limits;
 use crate::topology::{MemberSpec, MinCanLose, Topology};
 
 /// Proposes a stop for every member of the cluster. If no member has answered, the member list is taken from `disks`.
 pub(super) fn propose(
-    draft: &mut Draft,
+    draft: &mut PlanDraft,
     disks: &BTreeMap<Name, Option<Disk>>,
-) -> Result<Proposal, Vec<Finding>> {
+) -> Result<ProposedSteps, Vec<Finding>> {
     let topology = &draft.topology.clone();
     let id = check_request(draft)?;
     if draft.base.members.is_empty() {
@@ -59,15 +59,15 @@ pub(super) fn propose(
     let stop = |(entry, _): (&MemberSpec, _)| {
         Step::new(Op::Stop { at: &entry.place() }.on(&entry.name), "the cluster is destroyed")
     };
-    Ok(Proposal {
-        purpose: Purpose::Destroy,
+    Ok(ProposedSteps {
+        purpose: PlanPurpose::Destroy,
         steps: one_by_one(running.into_iter().map(stop)),
         warnings: Vec::new(),
     })
 }
 
 /// Checks that the file has `cluster.id`, no member is protected, and the outage is allowed. Returns the cluster id.
-fn check_request(draft: &Draft) -> Result<ClusterId, Vec<Finding>> {
+fn check_request(draft: &PlanDraft) -> Result<ClusterId, Vec<Finding>> {
     let Topology { cluster, members, .. } = &draft.topology;
     let (name, answering) = (&cluster.name, draft.base.cluster_id.known());
     let id = cluster.id.ok_or_else(|| {
@@ -85,7 +85,7 @@ fn check_request(draft: &Draft) -> Result<ClusterId, Vec<Finding>> {
         });
     let outage = (!draft.limits.allow_outage).then(|| {
         Finding::refusal("E0311", format!("destroying `{name}` stops all reads and writes"))
-            .help(Hint::new("accept the outage").run(Flag::AllowOutage))
+            .help(Hint::new("accept the outage").run(HintFlag::AllowOutage))
     });
 
     permit(id.clone().err().into_iter().chain(protected).chain(outage).collect())?;
@@ -154,7 +154,7 @@ fn on_disks(
     Ok(members)
 }
 
-impl Document {
+impl PlanDocument {
     /// Returns an error that names the members whose stop has `failed`, if there are any and this plan destroys its
     /// cluster.
     pub(crate) fn not_destroyed<'p>(
@@ -173,6 +173,6 @@ impl Document {
                 entry.address()
             )
         }));
-        (self.purpose() == Purpose::Destroy && !finding.details.is_empty()).then_some(finding)
+        (self.purpose() == PlanPurpose::Destroy && !finding.details.is_empty()).then_some(finding)
     }
 }

@@ -3,24 +3,24 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, Hint};
+use crate::base::help::{Hint, HintFlag};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::comparison::{Comparison, DataGroup, Divergence, names};
 use crate::plan::diff::{Change, Requests};
-use crate::plan::document::Document;
-use crate::plan::draft::Draft;
+use crate::plan::document::PlanDocument;
+use crate::plan::draft::PlanDraft;
 use crate::plan::order::what_comes_first::Graph;
-use crate::plan::request::Request;
+use crate::plan::request::PlanRequest;
 use crate::plan::{Plan, Step};
-use crate::safety::Trust;
+use crate::safety::DataTrust;
 
 /// Records in the plan which members have different data, which are trusted, and what could not be compared.
 pub(super) fn choose_trusted_data(
-    draft: &mut Draft,
+    draft: &mut PlanDraft,
     data: &Comparison,
-    request: &Request,
+    request: &PlanRequest,
 ) -> Result<(), Finding> {
     draft.add(data.warning());
     let trusted = request.change().and_then(|change| change.trust.as_deref());
@@ -30,7 +30,7 @@ pub(super) fn choose_trusted_data(
 
 /// Refuses to remove a member whose data differs, unless `--trust` is given or `--replace` names it. The minority may
 /// have the right data, so an edit of the file alone does not remove it.
-pub(super) fn check_consent(plan: &Document, asked: &Requests) -> Result<(), Finding> {
+pub(super) fn check_consent(plan: &PlanDocument, asked: &Requests) -> Result<(), Finding> {
     let Some(divergence) = &plan.requires.divergence else { return Ok(()) };
     let differing = divergence.differing(&plan.base);
     let is_unasked = |change: &Change| {
@@ -44,12 +44,12 @@ pub(super) fn check_consent(plan: &Document, asked: &Requests) -> Result<(), Fin
 
     let help = Hint::when("to remove the differing members as the file says")
         .say("name a member that has the correct data")
-        .run(Flag::Trust);
+        .run(HintFlag::Trust);
     Err(divergence.finding(&plan.base).help(help))
 }
 
 /// Warns which members' data the plan discards, or that the data will still differ afterwards.
-pub(super) fn warning(plan: &Document) -> Option<Finding> {
+pub(super) fn warning(plan: &PlanDocument) -> Option<Finding> {
     let (divergence, live) = (plan.requires.divergence.as_ref()?, &plan.base);
     let differing = divergence.differing(live);
     if differing.iter().any(|member| plan.goal().members.contains_key(&plan.name(member))) {
@@ -64,13 +64,13 @@ pub(super) fn warning(plan: &Document) -> Option<Finding> {
         .into()
 }
 
-impl Document {
+impl PlanDocument {
     /// Which members' data was trusted when the plan was made.
-    pub(super) fn planned_trust(&self) -> Trust {
-        let Some(divergence) = &self.requires.divergence else { return Trust::default() };
+    pub(super) fn planned_trust(&self) -> DataTrust {
+        let Some(divergence) = &self.requires.divergence else { return DataTrust::default() };
         let named =
             |members: Vec<&LiveMember>| members.iter().map(|member| self.name(member)).collect();
-        Trust {
+        DataTrust {
             trusted: named(divergence.trusted(&self.base)),
             differing: named(divergence.differing(&self.base)),
             refusal: Some(divergence.finding(&self.base)),
@@ -79,9 +79,9 @@ impl Document {
 
     /// Which members' data is trusted now. If the data differs in a way that the plan does not record, nobody has
     /// reviewed the difference, so no member is trusted.
-    pub(super) fn trust_now(&self, data: &Comparison, live: &Observation) -> Trust {
+    pub(super) fn trust_now(&self, data: &Comparison, live: &Observation) -> DataTrust {
         let Some(found) = self.unplanned_divergence(data) else { return self.planned_trust() };
-        Trust {
+        DataTrust {
             trusted: BTreeSet::new(),
             differing: live.members.iter().map(|member| self.name(member)).collect(),
             refusal: Some(found.finding(live)),
@@ -103,7 +103,7 @@ impl Document {
 /// A member whose data differs is removed without waiting for its replacement. Data that may be the only copy of some
 /// keys is renamed instead of wiped. This applies to a member that may be alive but gives no hash, to one that is only
 /// silent and, once a difference or an alarm is known, to a dead member.
-pub(super) fn adapt(graph: &mut Graph<'_>, plan: &Plan, trust: &Trust) {
+pub(super) fn adapt(graph: &mut Graph<'_>, plan: &Plan, trust: &DataTrust) {
     graph.retain_edges(|graph, edge| {
         let waiting = graph.edge_endpoints(edge).map(|(_, waiting)| &graph[waiting]);
         !waiting.is_some_and(|sequence| {
@@ -136,7 +136,7 @@ pub(super) fn adapt(graph: &mut Graph<'_>, plan: &Plan, trust: &Trust) {
 }
 
 /// Makes the backup step read from a member whose data is trusted.
-pub(super) fn back_up_trusted(steps: &mut [Step], trust: &Trust) {
+pub(super) fn back_up_trusted(steps: &mut [Step], trust: &DataTrust) {
     let backup = steps.iter_mut().find(|step| matches!(step.op(), Op::Backup { .. }));
     if let (Some(backup), Some(trusted)) = (backup, trust.trusted.first()) {
         backup.action.member = trusted.clone();

@@ -13,18 +13,18 @@ use crate::cluster::action::Origin;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::evidence::comparison::Divergence;
-use crate::evidence::hosts::{ApiServer, HostSection, MemberChanges, Sites};
+use crate::evidence::hosts::{ApiServer, HostSection, MemberChanges, MemberSites};
 use crate::evidence::intent::{Intent, Restarted, is_upkeep};
 use crate::evidence::settings_record::SettingsBase;
 use crate::evidence::silence::Silence;
 use crate::plan::Plan;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 use crate::topology::{Hooks, SshAccess};
 
 /// What will be done to a cluster, and everything that people need to judge it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, JsonSchema)]
 #[schemars(rename = "Plan")]
-pub struct Document {
+pub struct PlanDocument {
     #[serde(flatten)]
     pub(super) plan: Plan,
     /// The id for `apply --expect`, which is the same in all plans of one change. A refused plan has none.
@@ -50,7 +50,7 @@ pub struct Document {
     pub(super) silence: Silence,
     /// What the plan is for. It is not saved, but derived from the requirements and steps when a plan is read.
     #[serde(skip)]
-    pub(super) purpose: Purpose,
+    pub(super) purpose: PlanPurpose,
 }
 
 /// The features that a program must support to apply the plan. It must refuse a plan with a requirement that it does
@@ -126,7 +126,7 @@ pub(crate) struct RebootMethod {
     pub program: Option<Vec<String>>,
 }
 
-impl Document {
+impl PlanDocument {
     /// Assembles a document from its saved parts, and derives its purpose.
     pub(super) fn new(mut plan: Plan, requires: Requirements, hosts: Option<HostSection>) -> Self {
         if requires.reboot.is_some() {
@@ -146,13 +146,13 @@ impl Document {
     }
 
     /// What the plan is for.
-    pub const fn purpose(&self) -> Purpose {
+    pub const fn purpose(&self) -> PlanPurpose {
         self.purpose
     }
 
     /// Whether the plan begins without a quorum, or deliberately ends the quorum.
     pub(crate) const fn is_recovery(&self) -> bool {
-        matches!(self.purpose, Purpose::Recovery | Purpose::RollBack)
+        matches!(self.purpose, PlanPurpose::Recovery | PlanPurpose::RollBack)
     }
 
     /// Returns the inner `Plan`, which is the part that formats 2 and 3 have in common.
@@ -206,7 +206,7 @@ impl Document {
     }
 
     /// Returns the facts of the hosts, or `None` if the hosts were not read.
-    pub(crate) fn sites(&self) -> Option<&Sites> {
+    pub(crate) fn sites(&self) -> Option<&MemberSites> {
         Some(&self.hosts.as_ref()?.sites)
     }
 
@@ -259,13 +259,13 @@ impl Document {
 
 impl Requirements {
     /// The purpose of a saved plan. It has no field of its own, because that would change the ids of stored plans.
-    fn purpose(&self, plan: &Plan) -> Purpose {
+    fn purpose(&self, plan: &Plan) -> PlanPurpose {
         let purpose = match self {
-            Self { destroy: true, .. } => Purpose::Destroy,
-            Self { bootstrap: true, .. } if !plan.steps.is_empty() => Purpose::Bootstrap,
-            Self { roll_back: true, .. } => Purpose::RollBack,
-            _ if is_upkeep(plan.steps.iter().map(|step| &step.action)) => Purpose::Upkeep,
-            _ => Purpose::Change,
+            Self { destroy: true, .. } => PlanPurpose::Destroy,
+            Self { bootstrap: true, .. } if !plan.steps.is_empty() => PlanPurpose::Bootstrap,
+            Self { roll_back: true, .. } => PlanPurpose::RollBack,
+            _ if is_upkeep(plan.steps.iter().map(|step| &step.action)) => PlanPurpose::Upkeep,
+            _ => PlanPurpose::Change,
         };
         purpose.for_cluster(&plan.base)
     }
@@ -275,13 +275,13 @@ impl Requirements {
     }
 }
 
-impl From<Plan> for Document {
+impl From<Plan> for PlanDocument {
     fn from(plan: Plan) -> Self {
         Self::new(plan, Requirements::default(), None)
     }
 }
 
-impl Deref for Document {
+impl Deref for PlanDocument {
     type Target = Plan;
 
     fn deref(&self) -> &Plan {

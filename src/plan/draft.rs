@@ -4,32 +4,32 @@ use std::ops::{Deref, DerefMut};
 
 use crate::base::finding::{Finding, code, permit};
 use crate::cluster::observation::Observation;
-use crate::cluster::op::{Channel, Op};
+use crate::cluster::op::{Op, StepChannel};
 use crate::evidence::hosts::HostSection;
 use crate::evidence::secret_values;
-use crate::plan::document::{Document, RebootMethod, Requirements};
-use crate::plan::purpose::Purpose;
-use crate::plan::request::{Request, Task};
+use crate::plan::document::{PlanDocument, RebootMethod, Requirements};
+use crate::plan::purpose::PlanPurpose;
+use crate::plan::request::{PlanRequest, PlanTask};
 use crate::plan::{Plan, Step, invalid_settings, restart_outage};
 use crate::safety::{Limits, NamedEvidence, missed_floor};
 use crate::topology::Topology;
 
 /// A plan under construction. This is the only form in which a plan can be edited.
 #[derive(Debug)]
-pub(crate) struct Draft(Document);
+pub(crate) struct PlanDraft(PlanDocument);
 
 /// The steps that a planner proposes, before the safety rules have judged them.
 #[derive(Debug, Default)]
-pub(super) struct Proposal {
-    pub purpose: Purpose,
+pub(super) struct ProposedSteps {
+    pub purpose: PlanPurpose,
     pub steps: Vec<Step>,
     /// Warnings that are added to the plan only if the safety rules allow the steps.
     pub warnings: Vec<Finding>,
 }
 
-impl Draft {
+impl PlanDraft {
     /// A plan without steps for this cluster.
-    pub(super) fn new(topology: &Topology, base: &Observation, request: &Request) -> Self {
+    pub(super) fn new(topology: &Topology, base: &Observation, request: &PlanRequest) -> Self {
         let plan = Plan {
             source: request.source.clone(),
             topology: topology.clone(),
@@ -39,7 +39,7 @@ impl Draft {
             ..Plan::default()
         };
 
-        let bootstrap = matches!(request.task, Task::Bootstrap);
+        let bootstrap = matches!(request.task, PlanTask::Bootstrap);
         let reboot =
             request.reboots().then(|| RebootMethod { program: request.reboot_program.clone() });
         let requires = Requirements {
@@ -49,20 +49,20 @@ impl Draft {
             ..Requirements::default()
         };
 
-        Self(Document {
+        Self(PlanDocument {
             extras_digest: request.extras_digest(),
             min_healthy_time: request.min_healthy_time,
-            ..Document::new(plan, requires, None)
+            ..PlanDocument::new(plan, requires, None)
         })
     }
 
     /// Turns a plan back into a draft, so that its findings can be edited.
-    pub(super) const fn of(plan: Document) -> Self {
+    pub(super) const fn of(plan: PlanDocument) -> Self {
         Self(plan)
     }
 
     /// A saved plan without its findings, so that it can be judged again.
-    pub(super) fn reopen(saved: &Document) -> Self {
+    pub(super) fn reopen(saved: &PlanDocument) -> Self {
         let mut draft = Self(saved.clone());
         draft.plan.findings.clear();
         draft
@@ -71,11 +71,11 @@ impl Draft {
     /// Sets the steps, and judges each against the cluster that precedes it.
     pub(super) fn set_steps(
         &mut self,
-        purpose: Purpose,
+        purpose: PlanPurpose,
         steps: Vec<Step>,
     ) -> Result<(), Vec<Finding>> {
         // A saved plan without steps cannot say what it was for.
-        self.begin(if steps.is_empty() { Purpose::Change } else { purpose });
+        self.begin(if steps.is_empty() { PlanPurpose::Change } else { purpose });
         let evidence = self.planned_evidence();
         for step in steps {
             self.plan.push_judged(step, &evidence)?;
@@ -84,7 +84,7 @@ impl Draft {
 
         // Upkeep ends with the members that it began with.
         let floor = missed_floor(&self.first_stage(), self.goal(), &self.limits)
-            .filter(|_| self.purpose() != Purpose::Upkeep);
+            .filter(|_| self.purpose() != PlanPurpose::Upkeep);
         let warnings = permit(floor.into_iter().chain(invalid_settings::refusals(self)).collect())?;
         self.warn(warnings);
         Ok(())
@@ -101,7 +101,7 @@ impl Draft {
 
     /// Drops all steps, and puts the refusals before the other findings.
     pub(super) fn refuse(&mut self, refusals: Vec<Finding>) {
-        self.begin(Purpose::Change);
+        self.begin(PlanPurpose::Change);
         self.plan.findings.splice(0..0, refusals);
     }
 
@@ -116,17 +116,18 @@ impl Draft {
     }
 
     /// Finishes the plan: derives its summary and requirements from the steps and findings, and computes its ids.
-    pub(super) fn seal(mut self) -> Document {
+    pub(super) fn seal(mut self) -> PlanDocument {
         self.derive_fields();
 
-        let is_new_maintenance =
-            |op: Op<'_>| op.channel() == Channel::Maintenance && !matches!(op, Op::Backup { .. });
+        let is_new_maintenance = |op: Op<'_>| {
+            op.channel() == StepChannel::Maintenance && !matches!(op, Op::Backup { .. })
+        };
         self.requires = Requirements {
             maintenance: self.has_step(is_new_maintenance),
             downgrade: self.controls_downgrade(),
-            destroy: self.purpose() == Purpose::Destroy,
+            destroy: self.purpose() == PlanPurpose::Destroy,
             force_new_cluster: self.survivor().is_some(),
-            roll_back: self.purpose() == Purpose::RollBack,
+            roll_back: self.purpose() == PlanPurpose::RollBack,
             withheld_values: secret_values::first_withheld(&self.topology).is_some(),
             restart_outage: self.requires.restart_outage && restart_outage::is_needed(&self),
             ..self.requires.clone()
@@ -138,18 +139,18 @@ impl Draft {
     }
 
     /// Sets the purpose, clears the steps, and resets the first stage, which depends on the purpose.
-    fn begin(&mut self, purpose: Purpose) {
+    fn begin(&mut self, purpose: PlanPurpose) {
         self.purpose = purpose.for_cluster(&self.base);
         self.plan.steps.clear();
         self.plan.stages = vec![self.first_stage()];
     }
 }
 
-impl Document {
+impl PlanDocument {
     /// Returns this plan with one more finding and a new id. Used for findings that are known only once all clusters
     /// are planned.
     pub(crate) fn with_finding(self, finding: Finding) -> Self {
-        let mut draft = Draft(self);
+        let mut draft = PlanDraft(self);
         draft.add([finding]);
         draft.seal()
     }
@@ -167,16 +168,16 @@ impl Document {
     }
 }
 
-impl Deref for Draft {
-    type Target = Document;
+impl Deref for PlanDraft {
+    type Target = PlanDocument;
 
-    fn deref(&self) -> &Document {
+    fn deref(&self) -> &PlanDocument {
         &self.0
     }
 }
 
-impl DerefMut for Draft {
-    fn deref_mut(&mut self) -> &mut Document {
+impl DerefMut for PlanDraft {
+    fn deref_mut(&mut self) -> &mut PlanDocument {
         &mut self.0
     }
 }

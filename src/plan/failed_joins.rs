@@ -3,14 +3,14 @@
 use crate::base::finding::Finding;
 use crate::cluster::member::Role;
 use crate::cluster::op::Op;
-use crate::plan::document::Document;
-use crate::plan::draft::Draft;
-use crate::plan::request::Request;
+use crate::plan::document::PlanDocument;
+use crate::plan::draft::PlanDraft;
+use crate::plan::request::PlanRequest;
 use crate::plan::{Plan, Step};
 
 /// Records `policy.onFailedJoin: remove` as a requirement for `apply`. A plan in which no learner joins is left
 /// unchanged.
-pub(super) fn require_removal(draft: &mut Draft, request: &Request) {
+pub(super) fn require_removal(draft: &mut PlanDraft, request: &PlanRequest) {
     if !request.removes_failed_joins || !draft.steps.iter().any(|step| draft.is_join(step)) {
         return;
     }
@@ -35,7 +35,7 @@ impl Plan {
     }
 }
 
-impl Document {
+impl PlanDocument {
     /// Whether the plan has announced that this start may be followed by a restart.
     pub(crate) fn may_restart_learner(&self, step: &Step) -> bool {
         self.restarts_stalled_learners && self.is_first_start_of_learner(step)

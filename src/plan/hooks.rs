@@ -15,10 +15,10 @@ use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::evidence::recording::Evidence;
 use crate::plan::Step;
-use crate::plan::document::Document;
-use crate::plan::draft::Draft;
+use crate::plan::document::PlanDocument;
+use crate::plan::draft::PlanDraft;
 use crate::plan::job::Job;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 use crate::topology::{Hook, Hooks};
 
 /// One call of a hook.
@@ -34,12 +34,12 @@ pub struct HookCall {
 
 /// Records the hooks as a requirement for `apply`. A plan that can run none is left unchanged, and so is one that
 /// recovers or destroys a cluster: a hook may depend on that very cluster.
-pub(super) fn require(draft: &mut Draft, hooks: &Hooks, evidence: &Evidence) {
+pub(super) fn require(draft: &mut PlanDraft, hooks: &Hooks, evidence: &Evidence) {
     if draft.is_recovery() && !draft.steps.is_empty() && hooks.program(Hook::AfterStart).is_some() {
         draft.add([Finding::warning("W0426", "this plan runs no hooks, because they may need the cluster")
             .help("if an earlier apply has left a member out of service, run `afterStart` for it manually afterwards")]);
     }
-    if draft.is_recovery() || draft.purpose() == Purpose::Destroy {
+    if draft.is_recovery() || draft.purpose() == PlanPurpose::Destroy {
         return;
     }
 
@@ -65,7 +65,7 @@ pub(super) fn require(draft: &mut Draft, hooks: &Hooks, evidence: &Evidence) {
     draft.add(waiting);
 }
 
-impl Document {
+impl PlanDocument {
     /// The operator's programs that run around the steps.
     pub(crate) const fn hooks(&self) -> &Hooks {
         &self.requires.hooks

@@ -16,9 +16,9 @@ use std::collections::BTreeSet;
 use crate::base::version::Version;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::op::Op;
-use crate::config::{Key, Mount, Syntax, Values};
+use crate::config::{BindMount, SettingName, SettingSyntax, SettingValues};
 use crate::evidence::hosts::{
-    HostFacts, SettingChange, Sites, Supervisor, image_version, variables,
+    HostFacts, MemberSites, SettingChange, Supervisor, image_version, variables,
 };
 use crate::evidence::originals::StartOriginals;
 use crate::evidence::secret_values;
@@ -27,14 +27,14 @@ use crate::plan::job::Job;
 
 pub(crate) use inheritance::SettingsSource;
 pub(crate) use listeners::{LISTENERS, urls};
-pub(crate) use renaming::Renaming;
+pub(crate) use renaming::HostRenaming;
 
 /// The settings that etcd reads only at a member's first start. `ETCD_INITIAL_ELECTION_TICK_ADVANCE` has the
 /// same prefix, but is read at every start.
 pub(crate) const FIRST_START: [&str; 3] =
     ["ETCD_INITIAL_ADVERTISE_PEER_URLS", "ETCD_INITIAL_CLUSTER", "ETCD_INITIAL_CLUSTER_STATE"];
 
-pub(crate) const CLUSTER_STATE: Key = Key::named("ETCD_INITIAL_CLUSTER_STATE");
+pub(crate) const CLUSTER_STATE: SettingName = SettingName::named("ETCD_INITIAL_CLUSTER_STATE");
 
 /// The `failureThreshold` of a new member's startup probe: one day, at one probe every 10 seconds. A learner
 /// never reports ready, so kubeadm's default would kill it after 24 failures.
@@ -44,11 +44,11 @@ const KUBEADM_STARTUP_FAILURES: u32 = 24;
 /// The settings that a member needs for a start. An empty value removes a setting.
 #[derive(Clone, Debug)]
 pub(crate) struct StartSettings {
-    pub values: Values,
+    pub values: SettingValues,
     /// The settings that `host.env` sets.
-    pub asked: BTreeSet<Key>,
+    pub asked: BTreeSet<SettingName>,
     /// The syntax in which the peer of a new member stores its settings. New settings use it too, if possible.
-    peer_syntax: Option<Syntax>,
+    peer_syntax: Option<SettingSyntax>,
 }
 
 impl StartSettings {
@@ -56,8 +56,8 @@ impl StartSettings {
     /// host.
     pub(crate) fn new(job: &Job, facts: &HostFacts, model: Option<&SettingsSource<'_>>) -> Self {
         let settings = job.settings().into_iter();
-        let mut values: Values =
-            settings.map(|(name, value)| (Key::from_variable(&name), value)).collect();
+        let mut values: SettingValues =
+            settings.map(|(name, value)| (SettingName::from_variable(&name), value)).collect();
         if job.begins_a_cluster() || (job.is_restored() && !has_had_peers(&values, facts)) {
             // With `existing`, a member that loses its data cannot bootstrap an empty cluster.
             values.insert(CLUSTER_STATE, "existing".to_owned());
@@ -69,7 +69,9 @@ impl StartSettings {
 
         let model = model.filter(|_| job.arrives());
         let inherited = match model {
-            Some(model) => model.reverting(&job.managed.dropped, &Values::new()).inherited(facts),
+            Some(model) => {
+                model.reverting(&job.managed.dropped, &SettingValues::new()).inherited(facts)
+            }
             None => facts.defaults.clone(),
         };
         values.extend(listeners::merged(job, facts, &inherited));
@@ -95,7 +97,7 @@ impl StartSettings {
     }
 
     /// All settings that etcd will start with: those of the host, overridden by these.
-    pub(crate) fn effective(&self, facts: &HostFacts) -> Values {
+    pub(crate) fn effective(&self, facts: &HostFacts) -> SettingValues {
         let mut values = facts.settings().unwrap_or_default();
         values.extend(self.values.clone());
         values.retain(|_, value| !value.is_empty());
@@ -152,7 +154,12 @@ impl StartSettings {
     ///
     /// The probe that it got as a learner would hide a hanging start for a day. No start depends on this, so a plan
     /// without it is not stale.
-    pub(crate) fn restore_startup_probe(&mut self, job: &Job, facts: &HostFacts, hosts: &Sites) {
+    pub(crate) fn restore_startup_probe(
+        &mut self,
+        job: &Job,
+        facts: &HostFacts,
+        hosts: &MemberSites,
+    ) {
         let failures = |facts: &HostFacts| startup_failures(&facts.settings()?);
         let votes =
             job.live.iter().any(|it| it.role == Role::Voter && it.health == Health::Healthy);
@@ -160,7 +167,7 @@ impl StartSettings {
             let all = hosts.0.iter().filter_map(|site| failures(site.facts().ok()?));
             let usual = all.filter(|failures| *failures < STARTUP_FAILURES).max();
             let usual = usual.unwrap_or(KUBEADM_STARTUP_FAILURES);
-            self.values.insert(Key::STARTUP_FAILURES, usual.to_string());
+            self.values.insert(SettingName::STARTUP_FAILURES, usual.to_string());
         }
     }
 
@@ -169,32 +176,32 @@ impl StartSettings {
         let effective = self.effective(facts);
         let failures = startup_failures(&effective);
         if job.is_new() && failures.is_some_and(|failures| failures < STARTUP_FAILURES) {
-            self.values.insert(Key::STARTUP_FAILURES, STARTUP_FAILURES.to_string());
+            self.values.insert(SettingName::STARTUP_FAILURES, STARTUP_FAILURES.to_string());
         }
 
         let (Op::Restart { version: Some(version), .. }, Some(image)) =
-            (job.op(), effective.get(&Key::IMAGE))
+            (job.op(), effective.get(&SettingName::IMAGE))
         else {
             return;
         };
         let is_upgrade = job.live.as_ref().is_some_and(|live| live.version != Some(version));
         if is_upgrade && image_version(image) != Some(version) {
             let present = facts.readiness.images.as_deref().unwrap_or_default();
-            self.values.insert(Key::IMAGE, image_for(image, version, present));
+            self.values.insert(SettingName::IMAGE, image_for(image, version, present));
         }
     }
 }
 
-fn startup_failures(values: &Values) -> Option<u32> {
-    values.get(&Key::STARTUP_FAILURES)?.parse().ok()
+fn startup_failures(values: &SettingValues) -> Option<u32> {
+    values.get(&SettingName::STARTUP_FAILURES)?.parse().ok()
 }
 
 /// Whether the host is already configured for a member at these peer URLs, in a way that cannot bootstrap a new
 /// cluster with that member alone.
-fn has_had_peers(values: &Values, facts: &HostFacts) -> bool {
+fn has_had_peers(values: &SettingValues, facts: &HostFacts) -> bool {
     let own = facts.settings().unwrap_or_default();
     let is_same = |name| {
-        let key = Key::named(name);
+        let key = SettingName::named(name);
         key.is_same(own.get(&key).map(String::as_str), values.get(&key).map(String::as_str))
     };
     let joins = own.get(&CLUSTER_STATE).is_some_and(|state| state == "existing");
@@ -203,34 +210,36 @@ fn has_had_peers(values: &Values, facts: &HostFacts) -> bool {
 
 /// The host path of the data directory that these settings select. `None`: the directory is in no volume of the
 /// pod.
-pub(crate) fn data_dir(values: &Values, supervisor: &Supervisor) -> Option<String> {
-    let default = || format!("{}.etcd", values.get(&Key::NAME).map_or("default", String::as_str));
-    supervisor.host_path(&values.get(&Key::DATA_DIR).cloned().unwrap_or_else(default))
+pub(crate) fn data_dir(values: &SettingValues, supervisor: &Supervisor) -> Option<String> {
+    let default =
+        || format!("{}.etcd", values.get(&SettingName::NAME).map_or("default", String::as_str));
+    supervisor.host_path(&values.get(&SettingName::DATA_DIR).cloned().unwrap_or_else(default))
 }
 
 /// Like [`data_dir`], for a separate WAL directory.
-pub(crate) fn wal_dir(values: &Values, supervisor: &Supervisor) -> Option<String> {
-    supervisor.host_path(values.get(&Key::WAL_DIR)?)
+pub(crate) fn wal_dir(values: &SettingValues, supervisor: &Supervisor) -> Option<String> {
+    supervisor.host_path(values.get(&SettingName::WAL_DIR)?)
 }
 
 /// Converts the data and WAL directories into the paths that etcd must be given. The topology file has host
 /// paths, but the stored settings may spell the same path differently, and a pod needs the path inside its
 /// container.
-fn translate_directories(values: &mut Values, facts: &HostFacts) {
+fn translate_directories(values: &mut SettingValues, facts: &HostFacts) {
     let stored = facts.settings().unwrap_or_default();
     if data_dir(&stored, &facts.supervisor).as_ref() == Some(&facts.data.path)
-        && let Some((path, own)) = values.get_mut(&Key::DATA_DIR).zip(stored.get(&Key::DATA_DIR))
+        && let Some((path, own)) =
+            values.get_mut(&SettingName::DATA_DIR).zip(stored.get(&SettingName::DATA_DIR))
     {
         path.clone_from(own);
     }
 
     let Some(mounts) = facts.supervisor.mounts() else { return };
-    for key in [Key::DATA_DIR, Key::WAL_DIR] {
+    for key in [SettingName::DATA_DIR, SettingName::WAL_DIR] {
         let Some(path) = values.get_mut(&key).filter(|value| Some(&**value) != stored.get(&key))
         else {
             continue;
         };
-        if let Some(inside) = Mount::in_container(mounts, path) {
+        if let Some(inside) = BindMount::in_container(mounts, path) {
             *path = inside;
         }
     }
@@ -268,50 +277,53 @@ pub(crate) fn is_same_image(listed: &str, named: &str) -> bool {
 
 /// The files that etcd reads at its start, with their host paths. Files inside a container image are omitted.
 pub(crate) fn files<'a>(
-    values: &'a Values,
+    values: &'a SettingValues,
     supervisor: &'a Supervisor,
-) -> impl Iterator<Item = (&'a Key, String)> {
+) -> impl Iterator<Item = (&'a SettingName, String)> {
     let files = values.iter().filter(|(key, _)| names_a_file(key));
     files.filter_map(|(key, path)| Some((key, supervisor.host_path(path)?)))
 }
 
 /// The paths on the host of each certificate and its key.
-pub(crate) fn key_pairs(values: &Values, supervisor: &Supervisor) -> BTreeSet<(String, String)> {
+pub(crate) fn key_pairs(
+    values: &SettingValues,
+    supervisor: &Supervisor,
+) -> BTreeSet<(String, String)> {
     let path = |name: String| supervisor.host_path(values.get(&*name)?);
     let uses = ["ETCD", "ETCD_CLIENT", "ETCD_PEER", "ETCD_PEER_CLIENT"].into_iter();
     uses.filter_map(|of| path(format!("{of}_CERT_FILE")).zip(path(format!("{of}_KEY_FILE"))))
         .collect()
 }
 
-pub(crate) fn names_a_file(key: &Key) -> bool {
+pub(crate) fn names_a_file(key: &SettingName) -> bool {
     let endings = ["CERT_FILE", "KEY_FILE", "CA_FILE", "CRL_FILE"];
     key.flag().is_some() && endings.iter().any(|ending| key.as_str().ends_with(ending))
 }
 
 /// Whether etcd receives the setting as a flag. etcd exits on an unknown flag, but ignores an unknown variable.
-pub(crate) const fn is_flag(syntax: &Syntax) -> bool {
-    use Syntax::{Assignment, ConfigFile, Environment, EnvironmentFile, ManifestVariable};
+pub(crate) const fn is_flag(syntax: &SettingSyntax) -> bool {
+    use SettingSyntax::{Assignment, ConfigFile, Environment, EnvironmentFile, ManifestVariable};
     match syntax {
-        Syntax::EnvFile
-        | Syntax::EnvOption
-        | Syntax::ScriptEnvOption
-        | Syntax::QuadletEnvironment
-        | Syntax::Image
-        | Syntax::QuadletImage
-        | Syntax::ImageTag { .. }
+        SettingSyntax::EnvFile
+        | SettingSyntax::EnvOption
+        | SettingSyntax::ScriptEnvOption
+        | SettingSyntax::QuadletEnvironment
+        | SettingSyntax::Image
+        | SettingSyntax::QuadletImage
+        | SettingSyntax::ImageTag { .. }
         | EnvironmentFile
         | Environment
         | Assignment
         | ConfigFile
-        | Syntax::ComposeVariable
-        | Syntax::ComposeEnvFile
-        | Syntax::Engine
+        | SettingSyntax::ComposeVariable
+        | SettingSyntax::ComposeEnvFile
+        | SettingSyntax::Engine
         | ManifestVariable => false,
-        Syntax::ExecStart
-        | Syntax::Script
-        | Syntax::Variable { .. }
-        | Syntax::FlagInVariable { .. }
-        | Syntax::Compose
-        | Syntax::Manifest => true,
+        SettingSyntax::ExecStart
+        | SettingSyntax::Script
+        | SettingSyntax::Variable { .. }
+        | SettingSyntax::FlagInVariable { .. }
+        | SettingSyntax::Compose
+        | SettingSyntax::Manifest => true,
     }
 }

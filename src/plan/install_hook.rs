@@ -7,18 +7,18 @@ use crate::base::version::Version;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
-use crate::evidence::installs::Installs;
+use crate::evidence::installs::InstallRecords;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
-use crate::plan::document::Document;
-use crate::plan::draft::Draft;
+use crate::plan::document::PlanDocument;
+use crate::plan::draft::PlanDraft;
 use crate::plan::job::Job;
 use crate::topology::Hook;
 
 /// Adds a restart for each unchanged member on whose host the hook may have installed an etcd that has never run.
 ///
 /// A plan that removes a member is left as it is, so that no hook can block that removal.
-pub(super) fn restart_where_untried(draft: &mut Draft, untried: &Installs) {
+pub(super) fn restart_where_untried(draft: &mut PlanDraft, untried: &InstallRecords) {
     if draft.topology.cluster.version.is_none()
         || draft.changes.iter().any(|change| change.kind.removes())
     {
@@ -37,7 +37,7 @@ pub(super) fn restart_where_untried(draft: &mut Draft, untried: &Installs) {
 
 /// Requires the `install` hook before each start on a host whose installed etcd may never have run. Warns of the
 /// members that the plan leaves in that state.
-pub(super) fn require(draft: &mut Draft, untried: &Installs) {
+pub(super) fn require(draft: &mut PlanDraft, untried: &InstallRecords) {
     let is_untried = |step: &&Step| match step.op() {
         Op::Start { at } | Op::Restart { at, .. } => untried.0.contains_key(&at.host),
         _ => false,
@@ -59,7 +59,7 @@ pub(super) fn require(draft: &mut Draft, untried: &Installs) {
     draft.add(warnings);
 }
 
-impl Document {
+impl PlanDocument {
     /// Returns the version that the `install` hook installs before this step, or `None` if the hook does not run there.
     pub(crate) fn version_to_install(&self, step: &Step) -> Option<Version> {
         if self.hooks().program(Hook::Install).is_none() || !step.op().applies_settings() {

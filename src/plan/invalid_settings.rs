@@ -6,11 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::version::Version;
-use crate::config::{Key, MemberSettings, Mistake, SettingEffect, SettingProblem, Values};
+use crate::config::{
+    MemberSettings, SettingEffect, SettingMistake, SettingName, SettingProblem, SettingValues,
+};
 use crate::evidence::hosts::{listeners_of, variables};
 use crate::evidence::secret_values;
-use crate::plan::document::Document;
-use crate::plan::purpose::Purpose;
+use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
 use crate::topology::{MemberSpec, Topology};
 
 /// Problems with the names of the members that have them, so that each problem is reported once.
@@ -73,7 +75,7 @@ pub(crate) fn problems_in(topology: &Topology) -> Vec<Finding> {
 }
 
 /// Refuses the starts that would fail, and warns of those that depend on a setting which the driver cannot see.
-pub(super) fn refusals(plan: &Document) -> Vec<Finding> {
+pub(super) fn refusals(plan: &PlanDocument) -> Vec<Finding> {
     let findings = PlannedStarts::judge(plan).failing.findings(|problem, members| {
         if problem.effect == SettingEffect::BlocksRequests {
             let message = format!("{members} would reject requests with the settings of the file");
@@ -93,8 +95,8 @@ pub(super) fn refusals(plan: &Document) -> Vec<Finding> {
 }
 
 /// Adds to a refusal which original settings the plan restores, and a hint to override them in case they are the cause.
-pub(super) fn advise_explicit_value(finding: Finding, restored: &Values) -> Finding {
-    let names: Vec<_> = restored.keys().map(Key::as_str).collect();
+pub(super) fn advise_explicit_value(finding: Finding, restored: &SettingValues) -> Finding {
+    let names: Vec<_> = restored.keys().map(SettingName::as_str).collect();
     if names.is_empty() || finding.severity == Severity::Warning {
         return finding;
     }
@@ -104,7 +106,7 @@ pub(super) fn advise_explicit_value(finding: Finding, restored: &Values) -> Find
 }
 
 /// Warns of the problems with settings that do not make a start fail. Used if the hosts were not read.
-pub(super) fn warnings(plan: &Document) -> Vec<Finding> {
+pub(super) fn warnings(plan: &PlanDocument) -> Vec<Finding> {
     PlannedStarts::judge(plan).tolerated.findings(warning)
 }
 
@@ -116,7 +118,7 @@ struct PlannedStarts {
 }
 
 impl PlannedStarts {
-    fn judge(plan: &Document) -> Self {
+    fn judge(plan: &PlanDocument) -> Self {
         let mut starts = Self::default();
         for entry in &plan.topology.members {
             let start = plan.steps_of(&entry.name).find(|step| step.op().applies_settings());
@@ -130,7 +132,7 @@ impl PlannedStarts {
     }
 
     /// Records each problem with a member's settings as failing or tolerated.
-    fn add(&mut self, plan: &Document, entry: &MemberSpec) {
+    fn add(&mut self, plan: &PlanDocument, entry: &MemberSpec) {
         let running_version = plan.base.members.iter().filter_map(|member| member.version).max();
         let version = plan.topology.cluster.version.or(running_version);
         let settings = MemberSettings { running_version, ..file_settings(entry, version) };
@@ -168,7 +170,7 @@ fn file_settings(entry: &MemberSpec, version: Option<Version>) -> MemberSettings
     values.retain(|_, value| value != secret_values::WITHHELD);
     let requested = values.keys().cloned().collect();
 
-    values.insert(Key::ADVERTISE_CLIENT_URLS, entry.client_urls.to_string());
+    values.insert(SettingName::ADVERTISE_CLIENT_URLS, entry.client_urls.to_string());
     values.extend(listeners_of(entry).map(|(key, urls)| (key, urls.to_string())));
     MemberSettings { values, requested, version, ..MemberSettings::default() }
 }
@@ -186,26 +188,26 @@ fn file_problems(topology: &Topology, settings: &MemberSettings) -> Vec<SettingP
 
 fn wrong_types(settings: &MemberSettings) -> impl Iterator<Item = SettingProblem> {
     settings.requested.iter().filter_map(|key| {
-        let mistake = Mistake::in_value(key, settings.values.get(key)?, settings.version)?;
+        let mistake = SettingMistake::in_value(key, settings.values.get(key)?, settings.version)?;
         Some(SettingProblem { effect: SettingEffect::Exits, mistake, assumed: None })
     })
 }
 
 /// Whether the plan gives a member a problem that its recorded settings lack. A recovery is never held up for one.
 fn is_introduced(
-    plan: &Document,
+    plan: &PlanDocument,
     entry: &MemberSpec,
     settings: &MemberSettings,
     problem: &SettingProblem,
 ) -> bool {
-    if matches!(plan.purpose(), Purpose::Recovery | Purpose::RollBack) {
+    if matches!(plan.purpose(), PlanPurpose::Recovery | PlanPurpose::RollBack) {
         return false;
     }
 
     // Without a record, only the host can tell.
     if plan.settings_base().is_none() {
         return !plan.topology.driver.capabilities().probes_hosts
-            || plan.purpose() == Purpose::Bootstrap;
+            || plan.purpose() == PlanPurpose::Bootstrap;
     }
 
     let mut before = settings.clone();
@@ -216,7 +218,7 @@ fn is_introduced(
 }
 
 /// Whether the plan stops this running member to give it settings that may be new. Always false in a recovery.
-fn stops_for_new_settings(plan: &Document, entry: &MemberSpec) -> bool {
+fn stops_for_new_settings(plan: &PlanDocument, entry: &MemberSpec) -> bool {
     !plan.is_recovery()
         && plan.steps_of(&entry.name).any(|step| {
             let live = step.member_id.and_then(|id| plan.base.member(id));

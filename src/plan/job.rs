@@ -9,13 +9,13 @@ use crate::cluster::action::{Action, DataLocation, HostTask};
 use crate::cluster::member::{ClusterId, Health, MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{Owner, variables};
+use crate::evidence::hosts::{WalOwner, variables};
 use crate::evidence::originals::ManagedSettings;
 use crate::evidence::restored_data::RestoreMarker;
 use crate::plan::Step;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::host_names::keeping_addresses;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 use crate::topology::MemberSpec;
 
 /// The work on a host for one step. The released type of this name is in `compat/job.rs`.
@@ -67,7 +67,7 @@ pub enum JobKind {
 
 impl Job {
     /// The job for a step, based on the last observation of the cluster. `None`: the step uses etcd's API.
-    pub(crate) fn for_step(plan: &Document, step: &Step, live: &Observation) -> Option<Self> {
+    pub(crate) fn for_step(plan: &PlanDocument, step: &Step, live: &Observation) -> Option<Self> {
         let task = step.action.host_task()?;
         let member = &step.action.member;
         let entry = plan.topology.member(member);
@@ -104,7 +104,11 @@ impl Job {
     }
 
     /// The job for an action: a step of the plan, or the rollback of a member's join or move.
-    pub(crate) fn for_action(plan: &Document, action: &Action, live: &Observation) -> Option<Self> {
+    pub(crate) fn for_action(
+        plan: &PlanDocument,
+        action: &Action,
+        live: &Observation,
+    ) -> Option<Self> {
         if let Some(step) = plan.steps.iter().find(|step| step.action == *action) {
             return Self::for_step(plan, step, live);
         }
@@ -126,7 +130,7 @@ impl Job {
     /// The job that would start a member where it runs now. A hook gets the variables of this job. `step` is the one
     /// that the hook precedes or follows, if there is one.
     pub(crate) fn start_of(
-        plan: &Document,
+        plan: &PlanDocument,
         step: Option<&Step>,
         member: &LiveMember,
         live: &Observation,
@@ -151,7 +155,7 @@ impl Job {
     }
 
     /// All jobs of a plan, each with the member list expected at its step.
-    pub fn all(plan: &Document) -> Vec<Self> {
+    pub fn all(plan: &PlanDocument) -> Vec<Self> {
         let steps = plan.steps.iter().zip(&plan.stages);
         let jobs = steps.filter_map(|(step, before)| {
             let members = before.members.iter();
@@ -293,7 +297,7 @@ impl Job {
 
     /// Returns the job that renames the data of `owner` before this job's new member starts in its place. Returns
     /// `None` unless `live` shows that `owner` was removed from the cluster.
-    pub(crate) fn put_aside_removed(&self, owner: Owner, live: &Observation) -> Option<Self> {
+    pub(crate) fn put_aside_removed(&self, owner: WalOwner, live: &Observation) -> Option<Self> {
         // Only a quorum knows all members.
         let is_removed = live.standing().has_quorum() && live.member(owner.member).is_none();
         self.put_aside_before_join(owner).filter(|_| is_removed)
@@ -301,7 +305,7 @@ impl Job {
 
     /// Like `put_aside_removed`, for an `owner` that is already known not to be a member. Data of another cluster is
     /// never renamed.
-    pub(crate) fn put_aside_before_join(&self, owner: Owner) -> Option<Self> {
+    pub(crate) fn put_aside_before_join(&self, owner: WalOwner) -> Option<Self> {
         let joins = self.starts() && self.is_new() && !self.replaces_cluster();
         (joins && self.cluster == Some(owner.cluster)).then(|| Self {
             member: owner.member.to_string().into(),
@@ -396,21 +400,23 @@ impl Job {
 }
 
 impl JobKind {
-    fn of_step(plan: &Document, step: &Step) -> Self {
+    fn of_step(plan: &PlanDocument, step: &Step) -> Self {
         let (lost, new) = (plan.base.cluster_id, plan.goal().id);
         match plan.purpose() {
             // The other members join the first one, and the plan has no ids for them.
-            Purpose::Bootstrap if step.member_id.is_some() => Self::Bootstrap,
-            Purpose::Recovery | Purpose::RollBack if plan.survivor().is_some() => {
+            PlanPurpose::Bootstrap if step.member_id.is_some() => Self::Bootstrap,
+            PlanPurpose::Recovery | PlanPurpose::RollBack if plan.survivor().is_some() => {
                 Self::InPlace(lost)
             }
-            Purpose::Recovery | Purpose::RollBack if lost != new => Self::Restore { lost, new },
-            Purpose::Change
-            | Purpose::Upkeep
-            | Purpose::Recovery
-            | Purpose::RollBack
-            | Purpose::Bootstrap
-            | Purpose::Destroy => Self::Change,
+            PlanPurpose::Recovery | PlanPurpose::RollBack if lost != new => {
+                Self::Restore { lost, new }
+            }
+            PlanPurpose::Change
+            | PlanPurpose::Upkeep
+            | PlanPurpose::Recovery
+            | PlanPurpose::RollBack
+            | PlanPurpose::Bootstrap
+            | PlanPurpose::Destroy => Self::Change,
         }
     }
 
@@ -424,14 +430,14 @@ impl JobKind {
     }
 }
 
-fn listed_members(plan: &Document, live: &Observation) -> Vec<(Name, Urls)> {
+fn listed_members(plan: &PlanDocument, live: &Observation) -> Vec<(Name, Urls)> {
     let members = plan.observed(live).members.into_iter();
     members.map(|(name, member)| (name, member.peer_urls)).collect()
 }
 
 /// Returns `entry`, adjusted so that an existing member keeps its listen addresses. The entry is unchanged for a driver
 /// that probes hosts, which chooses the listeners from the host's facts.
-fn with_listeners(entry: MemberSpec, plan: &Document, member: Option<MemberId>) -> MemberSpec {
+fn with_listeners(entry: MemberSpec, plan: &PlanDocument, member: Option<MemberId>) -> MemberSpec {
     match member.and_then(|id| plan.base.member(id)) {
         Some(before) if !plan.topology.driver.capabilities().probes_hosts => {
             keeping_addresses(entry, before, &plan.base)
@@ -441,7 +447,7 @@ fn with_listeners(entry: MemberSpec, plan: &Document, member: Option<MemberId>) 
 }
 
 /// Adds the cluster token to the entry of a bootstrap's first member. etcd derives the ids from that token.
-fn with_token(mut entry: MemberSpec, plan: &Document, step: &Step) -> MemberSpec {
+fn with_token(mut entry: MemberSpec, plan: &PlanDocument, step: &Step) -> MemberSpec {
     let token = plan.bootstrap_token().filter(|_| step.member_id.is_some());
     entry.host.env.extend(token.map(|token| ("ETCD_INITIAL_CLUSTER_TOKEN".to_owned(), token)));
     entry

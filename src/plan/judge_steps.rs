@@ -7,10 +7,10 @@ use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::links::BrokenLink;
 use crate::evidence::recording::{Evidence, Recording};
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::safety::{NamedEvidence, judge};
 
-impl Document {
+impl PlanDocument {
     /// Converts a recording into evidence for the safety rules, with the names that this plan gives to members.
     pub(crate) fn named_evidence(&self, seen: &Recording) -> NamedEvidence {
         let mut live = seen.live.clone();

@@ -6,17 +6,17 @@ mod template;
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
 use crate::base::version::Version;
-use crate::config::Key;
-use crate::evidence::hosts::{KubesprayFile, MemberChanges, Sites};
+use crate::config::SettingName;
+use crate::evidence::hosts::{KubesprayFile, MemberChanges, MemberSites};
 use crate::evidence::recording::Evidence;
-use crate::plan::document::Document;
-use crate::plan::purpose::Purpose;
+use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
 use crate::topology::MemberSpec;
 
 /// Builds the warning with the inventory snippet. Returns `None` if the plan changes nothing that kubespray manages.
 pub(super) fn with_snippet(
-    plan: &Document,
-    hosts: &Sites,
+    plan: &PlanDocument,
+    hosts: &MemberSites,
     written: &[MemberChanges],
     file: KubesprayFile,
 ) -> Option<Finding> {
@@ -42,7 +42,7 @@ pub(super) fn with_snippet(
 }
 
 /// Builds the warning for a plan that has not read the hosts, if an earlier apply has recorded that kubespray manages them.
-pub(super) fn from_record(plan: &Document, evidence: &Evidence) -> Option<Finding> {
+pub(super) fn from_record(plan: &PlanDocument, evidence: &Evidence) -> Option<Finding> {
     if !evidence.is_managed_by_kubespray || evidence.hosts.is_some() {
         return None;
     }
@@ -60,7 +60,7 @@ pub(super) fn from_record(plan: &Document, evidence: &Evidence) -> Option<Findin
 }
 
 /// Builds the warning without any hint.
-pub(super) fn warning(plan: &Document) -> Finding {
+pub(super) fn warning(plan: &PlanDocument) -> Finding {
     let stale_version = new_version(plan).map(|version| {
         format!(
             "unless `etcd_version` is {version}, it installs a different etcd on every member; \
@@ -73,7 +73,7 @@ pub(super) fn warning(plan: &Document) -> Finding {
 }
 
 /// Returns the version to which the plan upgrades or downgrades.
-pub(super) fn new_version(plan: &Document) -> Option<Version> {
+pub(super) fn new_version(plan: &PlanDocument) -> Option<Version> {
     plan.steps.iter().find_map(|step| {
         let running = plan.base.member(step.member_id?)?.version?;
         step.op().started_version(None).filter(|next| *next != running)
@@ -82,7 +82,7 @@ pub(super) fn new_version(plan: &Document) -> Option<Version> {
 
 /// Returns the hint for the `etcd` group, if the plan adds or drops a host. Before the apply, kubespray would add a new
 /// host as a voter that cannot start.
-pub(super) fn group_hint(plan: &Document) -> Option<Text> {
+pub(super) fn group_hint(plan: &PlanDocument) -> Option<Text> {
     let (live, wanted) = (&plan.base.members, &plan.topology.members);
     let has_same_hosts = live.len() == wanted.len()
         && live
@@ -100,11 +100,11 @@ pub(super) fn group_hint(plan: &Document) -> Option<Text> {
 }
 
 /// Whether the file has dropped a setting that keeps its value. From now on, only the inventory holds that value.
-fn releases_settings(plan: &Document) -> bool {
+fn releases_settings(plan: &PlanDocument) -> bool {
     plan.settings_base().is_some_and(|base| !base.left_alone.is_empty())
 }
 
-fn changes_members_or_version(plan: &Document) -> bool {
+fn changes_members_or_version(plan: &PlanDocument) -> bool {
     let changes_name_or_urls = plan.changes.iter().any(|change| {
         let Some((old, new)) = plan.live(change).zip(plan.wanted(change)) else { return false };
         old.name.as_ref().is_some_and(|name| *name != new.name)
@@ -118,17 +118,16 @@ fn changes_members_or_version(plan: &Document) -> bool {
 }
 
 /// Whether the cluster has the file's members after this plan.
-fn applies_members(plan: &Document) -> bool {
-    let is_full_change = plan.purpose() == Purpose::Change && !plan.leaves_file_out();
+fn applies_members(plan: &PlanDocument) -> bool {
+    let is_full_change = plan.purpose() == PlanPurpose::Change && !plan.leaves_file_out();
     !plan.steps.is_empty() && (is_full_change || plan.new_cluster().is_some())
 }
 
 /// Whether a plan changes a lasting setting in a file that kubespray has generated.
-fn edits_generated_file(member: &MemberChanges, hosts: &Sites) -> bool {
+fn edits_generated_file(member: &MemberChanges, hosts: &MemberSites) -> bool {
     let facts = hosts.of_entry(&member.member).and_then(|site| site.facts().ok());
     facts.is_some_and(|facts| facts.kubespray_file().is_some())
-        && member
-            .changes
-            .iter()
-            .any(|change| !template::is_generated(&change.key) && change.key != Key::PEER_URLS)
+        && member.changes.iter().any(|change| {
+            !template::is_generated(&change.key) && change.key != SettingName::PEER_URLS
+        })
 }

@@ -8,10 +8,10 @@ use strum::{EnumIter, IntoEnumIterator as _};
 use crate::base::finding::{Finding, code};
 use crate::base::url::Url;
 use crate::cluster::observation::LiveMember;
-use crate::config::{Key, Values};
+use crate::config::{SettingName, SettingValues};
 use crate::evidence::given_settings::{GivenSettings, settings_of};
-use crate::evidence::hosts::Sites;
-use crate::plan::document::Document;
+use crate::evidence::hosts::MemberSites;
+use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::urls;
 use crate::plan::job::Job;
 
@@ -26,7 +26,7 @@ const PEER_CHECK: [&str; 2] = ["ETCD_PEER_TRUSTED_CA_FILE", "ETCD_PEER_CLIENT_CE
 
 /// A TLS protection of a member. It is displayed as the connections that the member accepts without it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, EnumIter, strum::Display)]
-enum Protection {
+enum TlsProtection {
     #[strum(to_string = "clients without TLS")]
     ClientTls,
     #[strum(to_string = "peers without TLS")]
@@ -39,10 +39,10 @@ enum Protection {
 
 /// Warns if a start with these `values` weakens TLS, compared with the settings that were read from the hosts.
 pub(super) fn on_hosts(
-    plan: &Document,
-    hosts: &Sites,
+    plan: &PlanDocument,
+    hosts: &MemberSites,
     job: &Job,
-    values: &Values,
+    values: &SettingValues,
 ) -> Option<Finding> {
     let present = |member: &LiveMember| {
         let facts = hosts.of_member(member.id)?.facts().ok()?;
@@ -52,7 +52,7 @@ pub(super) fn on_hosts(
     let models = models(plan, job, job.is_new());
     let mut before: Vec<_> = models.iter().copied().filter_map(present).collect();
     if before.is_empty() {
-        before.extend(models.iter().map(|member| with_urls(Values::new(), member)));
+        before.extend(models.iter().map(|member| with_urls(SettingValues::new(), member)));
     }
     warning(job, job.is_new(), &before, values)
 }
@@ -60,9 +60,9 @@ pub(super) fn on_hosts(
 /// Warns of the starts that weaken TLS on hosts that were not read, judging by the file, the member list and the
 /// recorded settings.
 pub(super) fn in_file(
-    plan: &Document,
+    plan: &PlanDocument,
     record: &GivenSettings,
-    hosts: Option<&Sites>,
+    hosts: Option<&MemberSites>,
 ) -> Vec<Finding> {
     let mut all =
         plan.base.members.iter().flat_map(|it| it.client_urls.iter().chain(&it.peer_urls));
@@ -83,7 +83,7 @@ pub(super) fn in_file(
             let recorded = record.0.get(&member.id).into_iter().flatten();
             values.extend(recorded.filter_map(|(key, value)| Some((key.clone(), value.clone()?))));
             // A file would not turn off a check that is already off, so without a record the check counts as on.
-            for key in CLIENT_CHECK.into_iter().chain(PEER_CHECK).map(Key::named) {
+            for key in CLIENT_CHECK.into_iter().chain(PEER_CHECK).map(SettingName::named) {
                 if asked.contains_key(&key) {
                     values.entry(key).or_insert_with(|| "true".to_owned());
                 }
@@ -100,8 +100,9 @@ pub(super) fn in_file(
 
         let kept = before.first().filter(|_| !is_all);
         let mut after = kept.cloned().unwrap_or_default();
-        let is_known = |key: &Key| before.iter().any(|values| values.contains_key(key));
-        let planned = job.settings().into_iter().map(|(name, it)| (Key::from_variable(&name), it));
+        let is_known = |key: &SettingName| before.iter().any(|values| values.contains_key(key));
+        let planned =
+            job.settings().into_iter().map(|(name, it)| (SettingName::from_variable(&name), it));
         after.extend(planned.filter(|(key, _)| is_known(key)).chain(asked));
         warning(job, of_peers, &before, &after)
     };
@@ -118,7 +119,7 @@ pub(super) fn in_file(
 ///
 /// With `of_peers`, these are the other members that have run. Otherwise, or if there are none, it is the member itself
 /// or the one that it replaces.
-fn models<'p>(plan: &'p Document, job: &Job, of_peers: bool) -> Vec<&'p LiveMember> {
+fn models<'p>(plan: &'p PlanDocument, job: &Job, of_peers: bool) -> Vec<&'p LiveMember> {
     let has_run = plan.base.members.iter().filter(|member| !member.client_urls.is_empty());
     let (own, others): (Vec<_>, Vec<_>) = has_run.partition(|member| {
         job.live.iter().any(|live| live.id == member.id)
@@ -128,12 +129,17 @@ fn models<'p>(plan: &'p Document, job: &Job, of_peers: bool) -> Vec<&'p LiveMemb
 }
 
 /// Warns of the protections that all settings in `before` have, and `after` lacks.
-fn warning(job: &Job, of_peers: bool, before: &[Values], after: &Values) -> Option<Finding> {
+fn warning(
+    job: &Job,
+    of_peers: bool,
+    before: &[SettingValues],
+    after: &SettingValues,
+) -> Option<Finding> {
     let had = before.iter().map(protections).reduce(|all, next| &all & &next)?;
     let mut lost = &had - &protections(after);
     for (tls, check) in [
-        (Protection::ClientTls, Protection::ClientCheck),
-        (Protection::PeerTls, Protection::PeerCheck),
+        (TlsProtection::ClientTls, TlsProtection::ClientCheck),
+        (TlsProtection::PeerTls, TlsProtection::PeerCheck),
     ] {
         if lost.contains(&tls) {
             lost.remove(&check);
@@ -146,39 +152,39 @@ fn warning(job: &Job, of_peers: bool, before: &[Values], after: &Values) -> Opti
     let finding = Finding::warning(code::LESS_TLS, message)
         .detail("whoever reaches that port may then be able to read and change every key");
     Some(match lost.first()? {
-        Protection::ClientTls | Protection::PeerTls => {
+        TlsProtection::ClientTls | TlsProtection::PeerTls => {
             finding.help("unless you want that, write `https` in all URLs of its entry")
         }
-        Protection::ClientCheck | Protection::PeerCheck => {
+        TlsProtection::ClientCheck | TlsProtection::PeerCheck => {
             finding.help("unless you want that, give it its CA files in `host.env`")
         }
     })
 }
 
-fn protections(values: &Values) -> BTreeSet<Protection> {
+fn protections(values: &SettingValues) -> BTreeSet<TlsProtection> {
     // A port on localhost is open to nobody else.
     let has_tls = |settings: &[&'static str]| {
-        let all = settings.iter().flat_map(|name| urls(values, &Key::named(name)).to_vec());
+        let all = settings.iter().flat_map(|name| urls(values, &SettingName::named(name)).to_vec());
         let all: Vec<_> = all.filter(|url| !url.is_socket()).collect();
         all.iter().any(Url::is_https) && all.iter().all(|url| url.is_https() || url.is_localhost())
     };
     let checks = |[authority, demand]: [&str; 2]| {
         values.get(authority).is_some_and(|file| !file.is_empty())
-            || values.get(demand).is_some_and(|value| Key::is_true(value))
+            || values.get(demand).is_some_and(|value| SettingName::is_true(value))
     };
 
-    let has = |protection: &Protection| match protection {
-        Protection::ClientTls => has_tls(&CLIENT_URLS),
-        Protection::PeerTls => has_tls(&PEER_URLS),
-        Protection::ClientCheck => has_tls(&CLIENT_URLS) && checks(CLIENT_CHECK),
-        Protection::PeerCheck => has_tls(&PEER_URLS) && checks(PEER_CHECK),
+    let has = |protection: &TlsProtection| match protection {
+        TlsProtection::ClientTls => has_tls(&CLIENT_URLS),
+        TlsProtection::PeerTls => has_tls(&PEER_URLS),
+        TlsProtection::ClientCheck => has_tls(&CLIENT_URLS) && checks(CLIENT_CHECK),
+        TlsProtection::PeerCheck => has_tls(&PEER_URLS) && checks(PEER_CHECK),
     };
-    Protection::iter().filter(has).collect()
+    TlsProtection::iter().filter(has).collect()
 }
 
 /// Overrides the advertised URLs in `values` with those of the member list, which is authoritative.
-fn with_urls(mut values: Values, member: &LiveMember) -> Values {
-    values.insert(Key::ADVERTISE_CLIENT_URLS, member.client_urls.to_string());
-    values.insert(Key::PEER_URLS, member.peer_urls.to_string());
+fn with_urls(mut values: SettingValues, member: &LiveMember) -> SettingValues {
+    values.insert(SettingName::ADVERTISE_CLIENT_URLS, member.client_urls.to_string());
+    values.insert(SettingName::PEER_URLS, member.peer_urls.to_string());
     values
 }

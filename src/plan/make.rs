@@ -1,26 +1,26 @@
 //! Turns a topology file and evidence into a plan. Every kind of plan is made here.
 //!
 //! `gather.rs` collects the evidence into a [`Recording`]. From there on nothing does I/O or reads a clock, so
-//! the same inputs give the same plan, byte for byte. Each stage adds to a [`Draft`], which is sealed once.
+//! the same inputs give the same plan, byte for byte. Each stage adds to a [`PlanDraft`], which is sealed once.
 
 use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
 use crate::cluster::member::Name;
-use crate::evidence::installs::Installs;
+use crate::evidence::installs::InstallRecords;
 use crate::evidence::recording::Recording;
 use crate::evidence::unread_keys::UnreadKeys;
-use crate::plan::change::Restarts;
+use crate::plan::change::ImplicitRestarts;
 use crate::plan::diff::Requests;
-use crate::plan::document::Document;
-use crate::plan::draft::{Draft, Proposal};
+use crate::plan::document::PlanDocument;
+use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::plan::host_settings::sync::{SettingsSync, begun_restarts};
 use crate::plan::host_settings::{recorded, reverts};
 use crate::plan::progress::interrupted_move;
 use crate::plan::progress::interrupted_or_new_plan::{self, Resumption};
-use crate::plan::purpose::Purpose;
-use crate::plan::recovery::{Means, stopped_members};
-use crate::plan::request::{Request, Task};
+use crate::plan::purpose::PlanPurpose;
+use crate::plan::recovery::{RecoveryMethod, stopped_members};
+use crate::plan::request::{PlanRequest, PlanTask};
 use crate::plan::{
     api_servers, bootstrap, change, cluster_identity, defragment_and_compact, destroy, divergence,
     failed_joins, hooks, install_hook, kubespray, less_tls, preflight, recovery, repairs,
@@ -29,7 +29,7 @@ use crate::plan::{
 use crate::topology::{Hook, Topology};
 
 /// Makes a plan. If no safe plan exists, its findings say why.
-pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Document {
+pub fn make(topology: &Topology, seen: &Recording, request: &PlanRequest) -> PlanDocument {
     let plan = make_with_drift(topology, seen, request);
     if plan.applyable {
         return plan;
@@ -42,7 +42,7 @@ pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Documen
 }
 
 /// Makes a plan that corrects as much drift as it can.
-fn make_with_drift(topology: &Topology, seen: &Recording, request: &Request) -> Document {
+fn make_with_drift(topology: &Topology, seen: &Recording, request: &PlanRequest) -> PlanDocument {
     let record = recorded::record(topology, seen, request).unwrap_or_default();
     let sync = SettingsSync::new(topology, seen, &record, request);
 
@@ -71,13 +71,13 @@ fn make_with_drift(topology: &Topology, seen: &Recording, request: &Request) -> 
 fn make_with(
     topology: &Topology,
     seen: &Recording,
-    request: &Request,
+    request: &PlanRequest,
     sync: &SettingsSync,
-) -> Document {
+) -> PlanDocument {
     let may_stop_writes = restart_outage::is_allowed(topology, seen, request);
     let Resumption { mut draft, notice } =
         interrupted_or_new_plan::interrupted_or_new(seen, request, |seen, adapted| {
-            let mut draft = Draft::new(topology, &seen.live, adapted);
+            let mut draft = PlanDraft::new(topology, &seen.live, adapted);
             draft.requires.restart_outage = may_stop_writes;
             let stopped = stopped_members::asked_for(request, &seen.live);
             if let Err(refusals) = find_steps(&mut draft, seen, adapted, stopped, sync) {
@@ -99,9 +99,9 @@ fn make_with(
 ///
 /// A refusal in any of them leaves the plan without steps. `stopped` has the members to start if there is no quorum.
 fn find_steps(
-    draft: &mut Draft,
+    draft: &mut PlanDraft,
     seen: &Recording,
-    request: &Request,
+    request: &PlanRequest,
     stopped: Option<&Requests>,
     sync: &SettingsSync,
 ) -> Result<(), Vec<Finding>> {
@@ -112,30 +112,37 @@ fn find_steps(
     }
 
     // `--destroy` copies and deletes no data, so it need not know which member's data is right.
-    if !matches!(request.task, Task::Destroy) {
+    if !matches!(request.task, PlanTask::Destroy) {
         divergence::choose_trusted_data(draft, &seen.evidence.data, request)?;
     }
     cluster_identity::check(draft, &request.task)?;
 
     let mut drifted = recorded::drifted(draft, seen, request, sync)?;
-    let Proposal { purpose, steps, warnings } = match &request.task {
-        Task::Change(asked) => {
+    let ProposedSteps { purpose, steps, warnings } = match &request.task {
+        PlanTask::Change(asked) => {
             let has_hook = request.hooks.program(Hook::Install).is_some();
-            let none = Installs::default();
+            let none = InstallRecords::default();
             let untried = if has_hook { &seen.evidence.installs } else { &none };
             if asked.only_repairs {
                 draft.add(repairs::postponed(&(&drifted - &asked.members.restart)));
                 drifted.clear();
             }
             let first = &repairs::first_to_restart(&draft.topology, seen, request);
-            change::propose(draft, seen, asked, Restarts { drifted: &drifted, untried, first })?
+            change::propose(
+                draft,
+                seen,
+                asked,
+                ImplicitRestarts { drifted: &drifted, untried, first },
+            )?
         }
-        Task::Upkeep(asked) => defragment_and_compact::propose(draft, &seen.evidence, asked)?,
-        Task::Bootstrap => bootstrap::propose(draft)?,
-        Task::Destroy => destroy::propose(draft, &seen.evidence.remains.survey.disks)?,
-        Task::Recover { in_place } => {
-            recovery::propose(draft, &seen.evidence.remains, Means::Any { in_place: *in_place })?
-        }
+        PlanTask::Upkeep(asked) => defragment_and_compact::propose(draft, &seen.evidence, asked)?,
+        PlanTask::Bootstrap => bootstrap::propose(draft)?,
+        PlanTask::Destroy => destroy::propose(draft, &seen.evidence.remains.survey.disks)?,
+        PlanTask::Recover { in_place } => recovery::propose(
+            draft,
+            &seen.evidence.remains,
+            RecoveryMethod::Any { in_place: *in_place },
+        )?,
     };
 
     cluster_identity::check_changes(draft, &request.task)?;
@@ -146,7 +153,7 @@ fn find_steps(
     Ok(())
 }
 
-fn warn(draft: &mut Draft, seen: &Recording) {
+fn warn(draft: &mut PlanDraft, seen: &Recording) {
     draft.warn(warnings::of_plan(draft, seen.evidence.hosts.is_some()));
     draft.warn(less_tls::in_file(draft, &seen.evidence.settings, seen.evidence.hosts.as_ref()));
     draft.add(reverts::tls_warning(draft));
@@ -155,7 +162,7 @@ fn warn(draft: &mut Draft, seen: &Recording) {
 }
 
 /// Records what `apply` must do besides the steps: remove failed joins, run hooks, and stop or start API servers.
-fn add_requirements(draft: &mut Draft, seen: &Recording, request: &Request) {
+fn add_requirements(draft: &mut PlanDraft, seen: &Recording, request: &PlanRequest) {
     failed_joins::require_removal(draft, request);
     hooks::require(draft, &request.hooks, &seen.evidence);
     install_hook::require(draft, &seen.evidence.installs);
@@ -164,13 +171,13 @@ fn add_requirements(draft: &mut Draft, seen: &Recording, request: &Request) {
 }
 
 fn add_notices(
-    draft: &mut Draft,
+    draft: &mut PlanDraft,
     seen: &Recording,
-    request: &Request,
+    request: &PlanRequest,
     notice: impl IntoIterator<Item = Finding>,
 ) {
     // An unfinished apply cannot be finished before the quorum is back.
-    if draft.purpose() != Purpose::Recovery {
+    if draft.purpose() != PlanPurpose::Recovery {
         draft.add(notice);
     }
 
@@ -186,7 +193,7 @@ fn add_notices(
 }
 
 /// Checks the steps against the rule book and the hosts.
-fn judge(draft: &mut Draft, seen: &Recording, request: &Request, sync: &SettingsSync) {
+fn judge(draft: &mut PlanDraft, seen: &Recording, request: &PlanRequest, sync: &SettingsSync) {
     let hosts = seen.evidence.hosts.clone();
     let review =
         hosts.as_ref().map(|hosts| preflight::review(&draft.left_to_check(seen), hosts, None));

@@ -2,13 +2,13 @@
 
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::op::Op;
-use crate::plan::document::Document;
-use crate::plan::purpose::Purpose;
+use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
 
-impl Document {
+impl PlanDocument {
     /// Whether this plan destroys `cluster`, or replaces it in a rollback.
     pub(crate) fn ends_cluster(&self, cluster: ClusterId) -> bool {
-        matches!(self.purpose, Purpose::RollBack | Purpose::Destroy)
+        matches!(self.purpose, PlanPurpose::RollBack | PlanPurpose::Destroy)
             && cluster == self.base.cluster_id
     }
 
@@ -16,12 +16,12 @@ impl Document {
     pub(crate) fn new_cluster(&self) -> Option<ClusterId> {
         let id = self.goal().id;
         let is_restored = id != self.base.cluster_id && self.survivor().is_none();
-        (is_restored || self.purpose == Purpose::Bootstrap).then_some(id)
+        (is_restored || self.purpose == PlanPurpose::Bootstrap).then_some(id)
     }
 
     /// The token from which etcd derives the ids of a bootstrap.
     pub(crate) fn bootstrap_token(&self) -> Option<String> {
-        (self.purpose == Purpose::Bootstrap).then(|| self.base.bootstrap_token())
+        (self.purpose == PlanPurpose::Bootstrap).then(|| self.base.bootstrap_token())
     }
 
     /// The member that continues alone by `--force-new-cluster`.

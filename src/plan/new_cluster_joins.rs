@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use crate::base::finding::Finding;
 use crate::cluster::member::{Health, MemberId, Role};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::installs::Installs;
-use crate::plan::change::Restarts;
+use crate::evidence::installs::InstallRecords;
+use crate::plan::change::ImplicitRestarts;
 use crate::plan::diff::pair::as_member;
-use crate::plan::draft::Draft;
-use crate::plan::purpose::Purpose;
-use crate::plan::request::{ChangeRequest, Request};
+use crate::plan::draft::PlanDraft;
+use crate::plan::purpose::PlanPurpose;
+use crate::plan::request::{ChangeRequest, PlanRequest};
 use crate::plan::{Step, change};
 use crate::topology::{MemberSpec, Topology};
 
@@ -31,11 +31,15 @@ pub(super) fn joins(
     let alone = LiveMember { health: Health::Healthy, ..as_member(first, id) };
     let cluster = Observation { leader: Some(id), members: vec![alone], ..Observation::default() };
 
-    let mut draft = Draft::new(&topology, &cluster, &Request::default());
-    let none = Restarts { drifted: &BTreeSet::new(), untried: &Installs::default(), first: &[] };
+    let mut draft = PlanDraft::new(&topology, &cluster, &PlanRequest::default());
+    let none = ImplicitRestarts {
+        drifted: &BTreeSet::new(),
+        untried: &InstallRecords::default(),
+        first: &[],
+    };
     let mut steps =
         change::propose(&mut draft, &cluster.into(), &ChangeRequest::default(), none)?.steps;
-    draft.set_steps(Purpose::Change, steps.clone())?;
+    draft.set_steps(PlanPurpose::Change, steps.clone())?;
 
     let dependencies = steps.iter_mut().flat_map(|step| &mut step.depends_on);
     dependencies.for_each(|dependency| dependency.step += behind);

@@ -24,7 +24,7 @@ use crate::cluster::quorum::Standing;
 use crate::plan::order::steps_of_a_change::Sequence;
 use crate::plan::order::what_comes_first::Graph;
 use crate::plan::{Plan, Step};
-use crate::safety::{Limits, NamedEvidence, Trust, judge};
+use crate::safety::{DataTrust, Limits, NamedEvidence, judge};
 
 pub use what_comes_first::Order;
 
@@ -47,8 +47,15 @@ pub(crate) fn find_safest(
     for min_can_lose in [limits.min_can_lose].into_iter().chain(floors) {
         let limits = Limits { min_can_lose, ..limits };
         let (dead_ends, farthest, obstacles) = Default::default();
-        let mut search =
-            Search { graph, classes: &classes, limits, evidence, dead_ends, farthest, obstacles };
+        let mut search = OrderSearch {
+            graph,
+            classes: &classes,
+            limits,
+            evidence,
+            dead_ends,
+            farthest,
+            obstacles,
+        };
         let Some(order) = search.finish(&base, &BTreeSet::new()) else {
             return safest.ok_or(search.obstacles);
         };
@@ -79,14 +86,14 @@ const MOST_DEAD_ENDS: usize = 200;
 
 /// The properties that decide when a member's steps can run. Its name and address do not matter.
 #[derive(PartialEq)]
-struct Likeness {
-    live: Option<LiveLikeness>,
+struct NodeProperties {
+    live: Option<LiveMemberProperties>,
     kinds: Vec<&'static str>,
     waits_for: usize,
 }
 
 #[derive(PartialEq)]
-struct LiveLikeness {
+struct LiveMemberProperties {
     role: Role,
     health: Health,
     version: Option<Version>,
@@ -94,33 +101,33 @@ struct LiveLikeness {
     data_differs: bool,
 }
 
-/// A class of nodes that are interchangeable in an order. A [`Likeness`] is represented by the index of the first node
+/// A class of nodes that are interchangeable in an order. A [`NodeProperties`] is represented by the index of the first node
 /// that has it.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Class {
+struct EquivalenceClass {
     own: usize,
     /// The likenesses of the nodes that depend on this node.
     waiting: BTreeSet<usize>,
 }
 
 /// Returns the equivalence class of each node, by node index.
-fn classes(graph: &Graph<'_>, plan: &Plan, trust: &Trust) -> Vec<Class> {
+fn classes(graph: &Graph<'_>, plan: &Plan, trust: &DataTrust) -> Vec<EquivalenceClass> {
     let all: Vec<_> = graph.node_indices().map(|node| likeness(node, graph, plan, trust)).collect();
     let first_like = |node: NodeIndex| {
         let own = all.get(node.index());
         all.iter().take_while(|other| Some(*other) != own).count()
     };
-    let class = |node| Class {
+    let class = |node| EquivalenceClass {
         own: first_like(node),
         waiting: graph.neighbors(node).map(first_like).collect(),
     };
     graph.node_indices().map(class).collect()
 }
 
-fn likeness(node: NodeIndex, graph: &Graph<'_>, plan: &Plan, trust: &Trust) -> Likeness {
+fn likeness(node: NodeIndex, graph: &Graph<'_>, plan: &Plan, trust: &DataTrust) -> NodeProperties {
     let Sequence { change, live, steps, .. } = &graph[node];
-    Likeness {
-        live: live.map(|live| LiveLikeness {
+    NodeProperties {
+        live: live.map(|live| LiveMemberProperties {
             role: live.role,
             health: live.health,
             version: live.version,
@@ -133,9 +140,9 @@ fn likeness(node: NodeIndex, graph: &Graph<'_>, plan: &Plan, trust: &Trust) -> L
 }
 
 /// A backtracking search for an order in which the safety rules allow every step.
-struct Search<'g> {
+struct OrderSearch<'g> {
     graph: &'g Graph<'g>,
-    classes: &'g [Class],
+    classes: &'g [EquivalenceClass],
     limits: Limits,
     evidence: &'g NamedEvidence,
     /// Sets of completed nodes from which no order exists. The leader is not part of the key: as long as
@@ -147,7 +154,7 @@ struct Search<'g> {
     obstacles: Vec<Finding>,
 }
 
-impl Search<'_> {
+impl OrderSearch<'_> {
     /// A safe order for the nodes that are not `done`.
     fn finish(&mut self, cluster: &ClusterModel, done: &BTreeSet<NodeIndex>) -> Option<Order> {
         if done.len() == self.graph.node_count() {

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
-use crate::plan::document::Document;
-use crate::plan::purpose::Purpose;
+use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
 
 /// Summarizes a plan in a few words, such as "add m4, then remove m3" or "restart 3 members".
-pub(crate) fn outline(plan: &Document) -> String {
+pub(crate) fn outline(plan: &PlanDocument) -> String {
     let whole = match plan.purpose() {
-        Purpose::Bootstrap => Some("create the cluster"),
-        Purpose::Destroy => Some("stop all members"),
+        PlanPurpose::Bootstrap => Some("create the cluster"),
+        PlanPurpose::Destroy => Some("stop all members"),
         _ if restores_backup(plan) => Some("restore a backup"),
         _ if plan.has_step(Op::replaces_cluster) => Some("recover the cluster"),
         _ if plan.steps.is_empty() => Some("finish pending work, and change no member"),
@@ -66,6 +66,6 @@ pub(crate) fn outline(plan: &Document) -> String {
         .unwrap_or_else(|| "run the remaining steps".into())
 }
 
-pub(crate) fn restores_backup(plan: &Document) -> bool {
+pub(crate) fn restores_backup(plan: &PlanDocument) -> bool {
     plan.has_step(|op| matches!(op, Op::Restore { from: Origin::Backup { .. }, .. }))
 }

@@ -26,26 +26,26 @@ use crate::cluster::op::Op;
 use crate::cluster::survey::same_beginning;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::hosts::{
-    ControlPlane, DataState, HostFacts, HostSection, MemberChanges, SettingChange, Site, Sites,
-    unchecked,
+    ControlPlane, DataState, HostFacts, HostSection, MemberChanges, MemberSite, MemberSites,
+    SettingChange, unchecked,
 };
 use crate::evidence::originals::StartOriginals;
-use crate::plan::document::Document;
-use crate::plan::draft::Draft;
-use crate::plan::host_settings::sync::{Mode, SettingsSync};
+use crate::plan::document::PlanDocument;
+use crate::plan::draft::PlanDraft;
+use crate::plan::host_settings::sync::{DriftMode, SettingsSync};
 use crate::plan::host_settings::{SettingsSource, StartSettings, reverts};
 use crate::plan::invalid_settings::{self, ProblemsByMember};
 use crate::plan::job::Job;
 use crate::plan::less_tls;
 use crate::plan::progress::stale::disks::another_recovery;
 use crate::plan::progress::stale::settings::still_to_write;
-use crate::plan::purpose::Purpose;
-use crate::plan::start_obstacles::{self, Occasion, Start, as_warning, obstacles};
+use crate::plan::purpose::PlanPurpose;
+use crate::plan::start_obstacles::{self, StartContext, StartTrigger, as_warning, obstacles};
 use crate::topology::{SettingsPolicy, Topology};
 
 /// The result of checking a plan against the facts of its hosts.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Review {
+pub(crate) struct PreflightResult {
     pub findings: Vec<Finding>,
     /// The settings that are written for each member that starts.
     pub settings: Vec<MemberChanges>,
@@ -59,8 +59,13 @@ pub(crate) struct Review {
 }
 
 /// Adds what was seen on the hosts to a plan, with the settings that it writes and the findings about both.
-pub(super) fn add_to(draft: &mut Draft, sites: Sites, review: Review, sync: &SettingsSync) {
-    let Review { mut findings, settings, .. } = review;
+pub(super) fn add_to(
+    draft: &mut PlanDraft,
+    sites: MemberSites,
+    review: PreflightResult,
+    sync: &SettingsSync,
+) {
+    let PreflightResult { mut findings, settings, .. } = review;
     let is_handled = |id| {
         draft.steps.iter().any(|step| {
             step.member_id == Some(id) && (step.op().applies_settings() || step.op() == Op::Remove)
@@ -80,14 +85,18 @@ pub(super) fn add_to(draft: &mut Draft, sites: Sites, review: Review, sync: &Set
 
     draft.add(findings.into_iter().chain(new));
     sites.adapt_help(&mut draft.plan.findings);
-    draft.requires.exact_settings = sync.mode != Mode::Report && !settings.is_empty();
+    draft.requires.exact_settings = sync.mode != DriftMode::Report && !settings.is_empty();
     draft.hosts = Some(HostSection { sites, settings });
 }
 
 /// Checks the steps of a plan against the facts of its hosts, and computes the settings to write. If `approved` is set,
 /// exactly those settings must be sufficient.
-pub(crate) fn review(plan: &Document, hosts: &Sites, approved: Option<&[MemberChanges]>) -> Review {
-    let reviewer = Reviewer { plan, hosts, jobs: moves::jobs(plan) };
+pub(crate) fn review(
+    plan: &PlanDocument,
+    hosts: &MemberSites,
+    approved: Option<&[MemberChanges]>,
+) -> PreflightResult {
+    let reviewer = PreflightChecker { plan, hosts, jobs: moves::jobs(plan) };
 
     // Any other advice about these hosts would be misleading.
     let mut findings = reviewer.of_unconfigured_data();
@@ -95,13 +104,13 @@ pub(crate) fn review(plan: &Document, hosts: &Sites, approved: Option<&[MemberCh
         findings = reviewer.of_new_cluster();
     }
     if !findings.is_empty() {
-        return Review { findings, ..Review::default() };
+        return PreflightResult { findings, ..PreflightResult::default() };
     }
 
-    let mut review = Review {
+    let mut review = PreflightResult {
         findings: reviewer.of_members(),
         setting_problems: reviewer.ignored_settings(),
-        ..Review::default()
+        ..PreflightResult::default()
     };
     review.findings.extend(reverts::check_hosts(plan, hosts));
     review.findings.extend(reviewer.of_stops());
@@ -171,7 +180,7 @@ fn without_host_of(member: &Name, topology: &Topology) -> String {
 }
 
 /// Checks a plan against the facts of its hosts, and returns only the findings. Used by the simulation.
-pub fn review_findings(plan: &Document, hosts: &Sites) -> Vec<Finding> {
+pub fn review_findings(plan: &PlanDocument, hosts: &MemberSites) -> Vec<Finding> {
     review(plan, hosts, None).findings
 }
 
@@ -186,7 +195,7 @@ impl HostSection {
     }
 }
 
-impl Sites {
+impl MemberSites {
     /// Whether the job's host has too little free space for a new member, which needs twice as much as the largest peer
     /// uses.
     pub(crate) fn lacks_room_for_new_member(&self, job: &Job) -> bool {
@@ -203,7 +212,7 @@ impl Sites {
     }
 
     /// The site at which a job works. A member starts at the location in its entry, and stops at its current location.
-    pub(crate) fn of_job(&self, job: &Job) -> Option<&Site> {
+    pub(crate) fn of_job(&self, job: &Job) -> Option<&MemberSite> {
         let of_member = job.live.as_ref().and_then(|live| self.of_member(live.id));
         let of_entry = job.entry.as_ref().and_then(|entry| self.of_entry(&entry.name));
         let sites = if job.keeps_down() { [of_member, of_entry] } else { [of_entry, of_member] };
@@ -221,18 +230,18 @@ impl HostFacts {
 }
 
 /// Checks the jobs of a plan against the facts of their hosts.
-struct Reviewer<'a> {
-    plan: &'a Document,
-    hosts: &'a Sites,
+struct PreflightChecker<'a> {
+    plan: &'a PlanDocument,
+    hosts: &'a MemberSites,
     jobs: Vec<Job>,
 }
 
-impl Reviewer<'_> {
+impl PreflightChecker<'_> {
     /// Finds data that a new cluster must not replace.
     fn of_new_cluster(&self) -> Vec<Finding> {
         let Self { plan, hosts, .. } = self;
         let Some(new) = plan.new_cluster() else { return Vec::new() };
-        if plan.purpose() == Purpose::Bootstrap {
+        if plan.purpose() == PlanPurpose::Bootstrap {
             return emptiness::of_hosts(plan, hosts);
         }
 
@@ -287,7 +296,7 @@ impl Reviewer<'_> {
     fn of_broken_disk(&self, job: &Job, facts: &HostFacts, comes_back: bool) -> Option<Finding> {
         let blocked = start_obstacles::block_stop(job, facts)?;
         let moves = matches!(job.op(), Op::MoveData { .. });
-        if comes_back || moves || self.plan.purpose() != Purpose::Change {
+        if comes_back || moves || self.plan.purpose() != PlanPurpose::Change {
             return Some(blocked);
         }
 
@@ -316,7 +325,7 @@ impl Reviewer<'_> {
         job: &Job,
         facts: &HostFacts,
         approved: Option<&[MemberChanges]>,
-        Review { findings, quotas, originals, setting_problems, .. }: &mut Review,
+        PreflightResult { findings, quotas, originals, setting_problems, .. }: &mut PreflightResult,
     ) -> Vec<SettingChange> {
         let Self { plan, hosts, .. } = self;
         let entry = job.entry.as_ref().filter(|_| job.arrives());
@@ -350,21 +359,26 @@ impl Reviewer<'_> {
         quotas.extend(quota.map(|quota| (job.member.clone(), quota)));
 
         // A member that is down or cut off may be the very reason for this start.
-        let is_well = |site: &&Site| match plan.purpose() {
-            Purpose::Change | Purpose::Upkeep => site
+        let is_well = |site: &&MemberSite| match plan.purpose() {
+            PlanPurpose::Change | PlanPurpose::Upkeep => site
                 .member_id
                 .and_then(|id| plan.base.member(id))
                 .is_some_and(|live| matches!(live.health, Health::Healthy | Health::Behind)),
-            Purpose::Recovery | Purpose::RollBack | Purpose::Bootstrap | Purpose::Destroy => {
-                site.entry.is_some()
-            }
+            PlanPurpose::Recovery
+            | PlanPurpose::RollBack
+            | PlanPurpose::Bootstrap
+            | PlanPurpose::Destroy => site.entry.is_some(),
         };
         let sites = hosts.0.iter().filter(is_well);
         let peers: Vec<_> = sites.filter_map(|site| Some(&site.facts().ok()?.readiness)).collect();
 
         let (topology, members) = (&plan.topology, &plan.base.members);
-        let start = Start {
-            occasion: if plan.reboots_hosts() { Occasion::AfterBoot } else { Occasion::AsPlanned },
+        let start = StartContext {
+            occasion: if plan.reboots_hosts() {
+                StartTrigger::AfterBoot
+            } else {
+                StartTrigger::AsPlanned
+            },
             topology,
             members,
             job,

@@ -32,7 +32,7 @@ pub(crate) enum Preparation {
 
 /// The preparations that a run has done.
 #[derive(Debug, Default)]
-pub(crate) struct Prepared {
+pub(crate) struct CompletedPreparations {
     copied: BTreeSet<Name>,
     snapshotted: BTreeSet<MemberId>,
     has_shortened_log: bool,
@@ -53,7 +53,7 @@ pub(crate) enum VerifiedFor {
     Removals,
 }
 
-impl Prepared {
+impl CompletedPreparations {
     /// Creates the state of a run that has prepared nothing yet. `skips_hashes` is set by `--no-verify`.
     pub(crate) fn new(skips_hashes: bool) -> Self {
         Self { skips_hashes, ..Self::default() }
@@ -177,7 +177,7 @@ impl Prepared {
 impl Plan {
     /// The preparations that a run may do if the cluster stays as planned, each with the step that it precedes.
     pub(crate) fn preparations(&self) -> Vec<(&Step, Preparation)> {
-        let (mut prepared, mut all) = (Prepared::default(), Vec::new());
+        let (mut prepared, mut all) = (CompletedPreparations::default(), Vec::new());
         for step in &self.steps {
             while let Some(next) = prepared.next(self, &step.action, &self.base) {
                 prepared.mark_done(&next);
@@ -235,8 +235,11 @@ mod tests {
         topology.cluster.version = "3.6.16".parse().ok();
         let plan = build(&topology, &HEALTHY.parse().unwrap(), &PlanOptions::default());
         for (live, is_due) in [(HEALTHY, true), ("voters=(m1^@3.5.32 m2! m3!)", false)] {
-            let next =
-                Prepared::default().next(&plan, &plan.steps[0].action, &live.parse().unwrap());
+            let next = CompletedPreparations::default().next(
+                &plan,
+                &plan.steps[0].action,
+                &live.parse().unwrap(),
+            );
             assert_eq!(matches!(next, Some(Preparation::ForceSnapshots { .. })), is_due, "{live}");
         }
     }

@@ -18,7 +18,7 @@ pub(crate) mod stale;
 
 use std::collections::BTreeSet;
 
-use done::restarts::Restarts;
+use done::restarts::RestartTracker;
 
 use crate::base::finding::{Finding, code};
 use crate::cluster::action::Action;
@@ -29,7 +29,7 @@ use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::evidence::intent::Intent;
 use crate::plan::assumed_health;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 
 /// The progress of a run: the last observation, and the completed actions that etcd does not show.
 ///
@@ -38,13 +38,13 @@ use crate::plan::document::Document;
 #[derive(Clone, Debug)]
 pub struct Progress<'p> {
     /// The plan that is performed.
-    pub plan: &'p Document,
+    pub plan: &'p PlanDocument,
     /// The observation from the last time that etcd answered.
     pub seen: Observation,
     /// The actions that this run has completed on hosts and through the maintenance API.
     pub done: Vec<Action>,
     /// The restarts that were requested, and those that were seen to finish.
-    pub restarts: Restarts,
+    pub restarts: RestartTracker,
     /// The compactions and defragmentations that were seen to be done. Later writes do not undo that.
     pub finished_upkeep: Vec<Action>,
     /// When an earlier run has finished the plan, if its journal says so.
@@ -55,7 +55,7 @@ pub struct Progress<'p> {
 
 impl<'p> Progress<'p> {
     /// A run that has done nothing yet, and assumes the cluster to be as `seen`.
-    pub fn new(plan: &'p Document, seen: Observation) -> Self {
+    pub fn new(plan: &'p PlanDocument, seen: Observation) -> Self {
         let (done, restarts, finished_upkeep) = Default::default();
         Self {
             plan,
@@ -134,7 +134,7 @@ impl<'p> Progress<'p> {
     }
 }
 
-impl Document {
+impl PlanDocument {
     /// Whether this member's health was unknown to a recovery that only starts and stops members.
     ///
     /// The run must not wait for a quorum with such a member: the first started member does not answer until the next

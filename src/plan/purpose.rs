@@ -4,7 +4,7 @@ use crate::cluster::observation::Observation;
 
 /// The kind of a plan, as set by the planner that proposed its steps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, strum::EnumIter)]
-pub enum Purpose {
+pub enum PlanPurpose {
     /// Adds, removes, moves, restarts or upgrades members of a cluster that has a quorum.
     #[default]
     Change,
@@ -20,7 +20,7 @@ pub enum Purpose {
     Destroy,
 }
 
-impl Purpose {
+impl PlanPurpose {
     /// Returns `Recovery` instead of a change, upkeep or rollback if `base` has no quorum, whichever command made the
     /// plan.
     pub(super) fn for_cluster(self, base: &Observation) -> Self {

@@ -14,9 +14,9 @@ use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::settings_record::SettingsBase;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
-use crate::plan::document::Document;
-use crate::plan::purpose::Purpose;
-use crate::safety::{NextQuota, Situation};
+use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
+use crate::safety::{NextQuota, QuotaSituation};
 use crate::topology::DriverKind;
 
 /// A change of a member's quota, from the value that etcd reports to the value that a start sets.
@@ -34,7 +34,7 @@ impl ChangedQuota {
     }
 }
 
-impl Document {
+impl PlanDocument {
     /// Returns the next quota and the database size of each member that the plan starts with a known limit.
     pub(super) fn next_quotas(
         &self,
@@ -139,7 +139,12 @@ impl Document {
     }
 
     /// Classifies a start for the quota rule, which decides from this whether to refuse or to warn.
-    fn situation(&self, start: &Step, live: &Observation, remains: &RecoveryEvidence) -> Situation {
+    fn situation(
+        &self,
+        start: &Step,
+        live: &Observation,
+        remains: &RecoveryEvidence,
+    ) -> QuotaSituation {
         let has_alarm = live.disturbances.contains_key(&Disturbance::NoSpace)
             || remains.databases.values().any(|database| database.has_alarm);
         let has_warned = self.findings.iter().any(|finding| finding.code == code::QUOTA_TOO_SMALL);
@@ -150,14 +155,14 @@ impl Document {
             && self.given_quota(start).is_some_and(|given| given.is_empty());
 
         match self.purpose() {
-            Purpose::Recovery | Purpose::RollBack if is_guess => Situation::Urgent,
-            Purpose::RollBack if self.awaits_backup(live) => Situation::RollBack,
-            Purpose::Recovery if has_warned => Situation::Urgent,
-            Purpose::Recovery if self.awaits_backup(live) => Situation::Restore,
-            Purpose::Recovery if has_alarm => Situation::Urgent,
-            Purpose::Recovery => Situation::Outage,
-            _ if self.arrives(start) => Situation::Join,
-            _ => Situation::Restart,
+            PlanPurpose::Recovery | PlanPurpose::RollBack if is_guess => QuotaSituation::Urgent,
+            PlanPurpose::RollBack if self.awaits_backup(live) => QuotaSituation::RollBack,
+            PlanPurpose::Recovery if has_warned => QuotaSituation::Urgent,
+            PlanPurpose::Recovery if self.awaits_backup(live) => QuotaSituation::Restore,
+            PlanPurpose::Recovery if has_alarm => QuotaSituation::Urgent,
+            PlanPurpose::Recovery => QuotaSituation::Outage,
+            _ if self.arrives(start) => QuotaSituation::Join,
+            _ => QuotaSituation::Restart,
         }
     }
 
@@ -192,7 +197,7 @@ impl Document {
 
 /// Warns of the members whose quota differs from the file, and is not changed by this plan. The quota is the only
 /// setting of `host.env` that can be compared without inspecting the hosts.
-pub(super) fn differ_from_file(plan: &Document) -> Option<Finding> {
+pub(super) fn differ_from_file(plan: &PlanDocument) -> Option<Finding> {
     // A host boots with the settings on its disk.
     let kept = plan.changes.iter().filter(|change| {
         change.kind == ChangeKind::Keep

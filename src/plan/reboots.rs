@@ -6,28 +6,28 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, code, permit};
-use crate::base::help::{Flag, Hint};
+use crate::base::help::{Hint, HintFlag};
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::Op;
-use crate::evidence::installs::Installs;
-use crate::evidence::reboots::{Reboot, Reboots};
+use crate::evidence::installs::InstallRecords;
+use crate::evidence::reboots::{HostRebootState, Reboots};
 use crate::evidence::recording::Recording;
 use crate::plan::Step;
 use crate::plan::diff::{Change, ChangeKind};
-use crate::plan::document::Document;
-use crate::plan::draft::Draft;
+use crate::plan::document::PlanDocument;
+use crate::plan::draft::PlanDraft;
 use crate::plan::order::what_comes_first::Graph;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 use crate::topology::DriverKind;
 
 /// Selects the hosts to reboot, skipping those that an unfinished apply has already rebooted. Fails if a reboot is
 /// impossible or unsafe.
 pub(super) fn select(
-    draft: &mut Draft,
+    draft: &mut PlanDraft,
     seen: &Recording,
     drifted: &BTreeSet<Name>,
-    untried: &Installs,
+    untried: &InstallRecords,
 ) -> Result<(), Vec<Finding>> {
     let earlier = &seen.evidence.reboots();
     check_is_possible(draft)?;
@@ -65,7 +65,7 @@ pub(super) fn requested_first(graph: &mut Graph<'_>, earlier: &Reboots) {
 }
 
 /// Refuses reboots if the members run on this host, or an alarm keeps the cluster from recording them.
-fn check_is_possible(plan: &Document) -> Result<(), Finding> {
+fn check_is_possible(plan: &PlanDocument) -> Result<(), Finding> {
     if plan.topology.driver.capabilities().runs_locally {
         return Err(Finding::refusal(
             code::OWN_HOST,
@@ -86,9 +86,9 @@ fn check_is_possible(plan: &Document) -> Result<(), Finding> {
 /// Refuses reboots while any other change is pending. A host boots with what is on its disk, so a reboot cannot stand
 /// in for a restart that is due for another reason.
 fn check_changes_nothing_else(
-    plan: &Document,
+    plan: &PlanDocument,
     drifted: &BTreeSet<Name>,
-    untried: &Installs,
+    untried: &InstallRecords,
 ) -> Result<(), Finding> {
     let mut others = Vec::new();
     for change in &plan.changes {
@@ -117,7 +117,7 @@ pub(super) fn other_changes() -> Finding {
 
 /// Refuses reboots if this member is not serving, and its host is due for a reboot or has just had one. There is no
 /// evidence that such a member comes back after a reboot.
-fn member_is_down(plan: &Document, change: &Change, earlier: &Reboots) -> Option<Finding> {
+fn member_is_down(plan: &PlanDocument, change: &Change, earlier: &Reboots) -> Option<Finding> {
     let live = plan.live(change)?;
     let is_concerned = change.kind == ChangeKind::Restart || earlier.is_done(live.id);
     let serves = matches!(live.health, Health::Healthy | Health::Behind);
@@ -131,13 +131,13 @@ fn member_is_down(plan: &Document, change: &Change, earlier: &Reboots) -> Option
 pub(crate) fn with_repairs(finding: Finding, member: &LiveMember) -> Finding {
     finding
         .help(format!("bring back {member}, and run the same command again"))
-        .help(Hint::when("if its data is lost").say("replace it, without `--reboot`").run(Flag::replace(member)))
+        .help(Hint::when("if its data is lost").say("replace it, without `--reboot`").run(HintFlag::replace(member)))
 .help("if its host is gone, replace its entry in the file with one for a new host, and leave out `--reboot`")
 }
 
 /// Blocks a reboot that could not be detected afterwards. Without a probe of the host, only the start time of etcd
 /// shows a reboot.
-fn boot_would_not_show(plan: &Document, change: &Change, earlier: &Reboots) -> Option<Finding> {
+fn boot_would_not_show(plan: &PlanDocument, change: &Change, earlier: &Reboots) -> Option<Finding> {
     let live = plan.live(change).filter(|_| change.kind == ChangeKind::Restart)?;
     let would_show = plan.topology.driver.capabilities().probes_hosts || live.started_at.is_some();
     (!would_show && !earlier.is_requested(live.id)).then(|| no_start_time(live))
@@ -149,7 +149,7 @@ pub(crate) fn no_start_time(member: &LiveMember) -> Finding {
         .detail(format!("the metrics of {member} do not say when its process started"))
 }
 
-fn host_is_shared(plan: &Document, change: &Change) -> Option<Finding> {
+fn host_is_shared(plan: &PlanDocument, change: &Change) -> Option<Finding> {
     let own = plan.wanted(change).filter(|_| change.kind == ChangeKind::Restart)?;
     let addresses = plan.addresses_of(own.address());
     let mut others = plan.topology.members.iter().filter(|other| other.name != own.name);
@@ -165,14 +165,14 @@ pub(super) fn shared_host(host: &str, member: &Name, other: &Name) -> Finding {
 }
 
 /// Warns that the plan continues an unfinished apply, and lists the reboots that have begun or finished.
-fn continuation(plan: &Document, earlier: &Reboots) -> Option<Finding> {
+fn continuation(plan: &PlanDocument, earlier: &Reboots) -> Option<Finding> {
     let members = plan.changes.iter().filter_map(|change| plan.live(change));
     let lines = members.filter_map(|member| match earlier.0.get(&member.id)? {
-        Reboot::Due => None,
-        Reboot::Requested { .. } => Some(format!(
+        HostRebootState::Due => None,
+        HostRebootState::Requested { .. } => Some(format!(
             "the reboot for {member} has begun: its hook has run, and the request is repeated only if the host has not gone down"
         )),
-        Reboot::Done => Some(format!("the host of {member} has booted, and is not rebooted again")),
+        HostRebootState::Done => Some(format!("the host of {member} has booted, and is not rebooted again")),
     });
 
     let lines: Vec<_> = lines.collect();
@@ -180,7 +180,7 @@ fn continuation(plan: &Document, earlier: &Reboots) -> Option<Finding> {
     (!lines.is_empty()).then(|| warning.details(lines))
 }
 
-impl Document {
+impl PlanDocument {
     /// Whether the plan was made for `--reboot`.
     pub const fn reboots_hosts(&self) -> bool {
         self.requires.reboot.is_some()
@@ -204,12 +204,12 @@ impl Document {
     /// Returns the initial record of reboots, in which every reboot of the plan is still due.
     pub(crate) fn due_reboots(&self) -> Reboots {
         let steps = self.steps.iter().filter(|step| matches!(step.op(), Op::Reboot { .. }));
-        Reboots(steps.filter_map(|step| Some((step.member_id?, Reboot::Due))).collect())
+        Reboots(steps.filter_map(|step| Some((step.member_id?, HostRebootState::Due))).collect())
     }
 
     /// Returns the plan reduced to the steps whose hosts are checked while planning.
     pub(crate) fn left_to_check(&self, seen: &Recording) -> Self {
-        if self.is_recovery() || self.purpose() == Purpose::Destroy {
+        if self.is_recovery() || self.purpose() == PlanPurpose::Destroy {
             return self.clone();
         }
         self.rest(&seen.live).without_begun_reboots(&seen.evidence.reboots())

@@ -31,7 +31,7 @@ use crate::cluster::survey::second_cluster;
 use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::Step;
 use crate::plan::diff::{Change, ChangeKind};
-use crate::plan::draft::{Draft, Proposal};
+use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::safety::Limits;
 
 use blockers::{ALWAYS, a_quorum_lives, check, data_is_of_another_cluster};
@@ -41,7 +41,7 @@ use warnings::who_was_a_member;
 
 /// The methods that a recovery may use.
 #[derive(Clone, Copy)]
-pub(super) enum Means<'a> {
+pub(super) enum RecoveryMethod<'a> {
     /// A restart or a restore, as `recover` allows, with or without `--in-place`.
     Any { in_place: bool },
     /// `--restart`, which starts the `named` members that are stopped, and then restarts those that are `reverted`.
@@ -50,10 +50,10 @@ pub(super) enum Means<'a> {
 
 /// Proposes a restart of the old cluster if enough of its data is left, and otherwise the restore of a new cluster.
 pub(super) fn propose(
-    draft: &mut Draft,
+    draft: &mut PlanDraft,
     remains: &RecoveryEvidence,
-    means: Means<'_>,
-) -> Result<Proposal, Vec<Finding>> {
+    means: RecoveryMethod<'_>,
+) -> Result<ProposedSteps, Vec<Finding>> {
     let (topology, may_roll_back) = (&draft.topology.clone(), draft.limits.allow_outage);
     // The ids in the file are those of the lost cluster and its members.
     draft.plan.topology.cluster.id = None;
@@ -64,8 +64,8 @@ pub(super) fn propose(
     permit(unconfigured_data::refusals(topology, remains))?;
 
     let continued = match means {
-        Means::Any { in_place: false } => half_done::continued(topology, remains),
-        Means::Any { in_place: true } | Means::Start { .. } => None,
+        RecoveryMethod::Any { in_place: false } => half_done::continued(topology, remains),
+        RecoveryMethod::Any { in_place: true } | RecoveryMethod::Start { .. } => None,
     };
     let mut survey =
         if continued.is_some() { remains.survey_before_restore() } else { remains.survey.clone() };
@@ -85,10 +85,10 @@ pub(super) fn propose(
     draft.plan.confirm_lost = lost_unseen.map(|entry| entry.name.clone()).collect();
 
     let mut proposal = match means {
-        Means::Start { named, reverted } => {
+        RecoveryMethod::Start { named, reverted } => {
             stopped_members::propose(draft, &roster, named, reverted)?
         }
-        Means::Any { in_place } => match restart::quorum(&roster, |_| true) {
+        RecoveryMethod::Any { in_place } => match restart::quorum(&roster, |_| true) {
             Some(members) if survey.backup.is_none() => {
                 let members = restart::without_unfit_binaries(&roster, members)?;
                 restart::propose(draft, &roster, &members, |_| true)?
@@ -123,7 +123,7 @@ fn stop(entry: &RosterEntry<'_>) -> Option<Step> {
 }
 
 /// How the first member of the recovered cluster is created.
-struct Beginning {
+struct FirstMemberRestore {
     restore: Action,
     new_member: MemberId,
     /// Explains the consequence for the cluster's id.

@@ -11,29 +11,29 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::help::{Command, Flag, Hint, Members, Verb};
+use crate::base::help::{Hint, HintCommand, HintFlag, HintMembers, HintSubcommand};
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
-use crate::evidence::hosts::{HostFacts, Sites};
+use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::recording::Recording;
 use crate::plan::assumed_health;
 use crate::plan::change_id::file_digest;
 use crate::plan::diff::ChangeKind;
 use crate::plan::diff::pair::pair;
-use crate::plan::document::Document;
-use crate::plan::draft::Draft;
+use crate::plan::document::PlanDocument;
+use crate::plan::draft::PlanDraft;
 use crate::plan::progress::stale::health::matches_file;
-use crate::plan::purpose::Purpose;
-use crate::plan::request::{ChangeRequest, Request, Task};
+use crate::plan::purpose::PlanPurpose;
+use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
 use crate::topology::{MemberSpec, Topology};
 
 /// The recording in which each member that is in a crash loop counts as dead.
 pub(crate) fn with_crash_loops_down<'r>(
     topology: &Topology,
     seen: &'r Recording,
-    request: &Request,
+    request: &PlanRequest,
 ) -> Cow<'r, Recording> {
     let Some(change) = request.change().filter(|change| !change.reboots) else {
         return Cow::Borrowed(seen);
@@ -88,7 +88,7 @@ pub(super) fn may_be_down_for_its_settings(member: &LiveMember, seen: &Recording
 pub(super) fn first_to_restart(
     topology: &Topology,
     seen: &Recording,
-    request: &Request,
+    request: &PlanRequest,
 ) -> Vec<Name> {
     if let Some(change) = request.change().filter(|change| !change.begun_order.is_empty()) {
         return change.begun_order.clone();
@@ -103,7 +103,11 @@ pub(super) fn first_to_restart(
 }
 
 /// The members whose settings the file reverts, after an unfinished change gave them different ones.
-pub(super) fn reverted(draft: &Draft, seen: &Recording, request: &Request) -> BTreeSet<Name> {
+pub(super) fn reverted(
+    draft: &PlanDraft,
+    seen: &Recording,
+    request: &PlanRequest,
+) -> BTreeSet<Name> {
     let mut members = kept(&draft.topology, &seen.live);
     members.retain(|(entry, member)| {
         has_other_change(member, &draft.topology, seen, request)
@@ -119,8 +123,8 @@ pub(super) fn reverted(draft: &Draft, seen: &Recording, request: &Request) -> BT
 pub(crate) fn only_repairs(
     topology: &Topology,
     live: &Observation,
-    request: &Request,
-) -> Option<Request> {
+    request: &PlanRequest,
+) -> Option<PlanRequest> {
     let change = request.change().filter(|change| !change.reboots && !change.only_repairs)?;
     let named = &change.members.restart;
 
@@ -134,8 +138,8 @@ pub(crate) fn only_repairs(
         return None;
     }
 
-    let task = Task::Change(ChangeRequest { only_repairs: true, ..change.clone() });
-    Some(Request { task, ..request.clone() })
+    let task = PlanTask::Change(ChangeRequest { only_repairs: true, ..change.clone() });
+    Some(PlanRequest { task, ..request.clone() })
 }
 
 /// Warns that these members keep their old settings, because the plan only repairs the members that are down.
@@ -152,7 +156,7 @@ pub(super) fn postponed(members: &BTreeSet<Name>) -> Option<Finding> {
 }
 
 /// A warning for each member that counts as down because of its crash loop.
-pub(super) fn crash_loop_warnings(draft: &Draft, seen: &Recording) -> Vec<Finding> {
+pub(super) fn crash_loop_warnings(draft: &PlanDraft, seen: &Recording) -> Vec<Finding> {
     let mut warnings = Vec::new();
     for member in draft.base.members.iter().filter(|member| !member.health.may_run()) {
         // A member that fails during its startup never looks healthy, so there is nothing to explain.
@@ -169,10 +173,10 @@ pub(super) fn crash_loop_warnings(draft: &Draft, seen: &Recording) -> Vec<Findin
 /// Adds a hint to a refused plan on how to start its dead members without the rest of the change. A command is offered
 /// only if it `is_accepted` by the planner.
 pub(super) fn add_hint(
-    draft: &mut Draft,
+    draft: &mut PlanDraft,
     seen: &Recording,
-    request: &Request,
-    is_accepted: impl FnOnce(&Command) -> bool,
+    request: &PlanRequest,
+    is_accepted: impl FnOnce(&HintCommand) -> bool,
 ) {
     let Some(hint) = hint_for_dead_members(draft, seen, request) else { return };
     if !hint.command().is_none_or(is_accepted) {
@@ -185,7 +189,11 @@ pub(super) fn add_hint(
     }
 }
 
-fn hint_for_dead_members(draft: &Draft, seen: &Recording, request: &Request) -> Option<Hint> {
+fn hint_for_dead_members(
+    draft: &PlanDraft,
+    seen: &Recording,
+    request: &PlanRequest,
+) -> Option<Hint> {
     let change = request.change().filter(|change| !change.reboots)?;
     if !seen.live.standing().has_quorum() || !change.members.replace.is_empty() {
         return None;
@@ -206,22 +214,22 @@ fn hint_for_dead_members(draft: &Draft, seen: &Recording, request: &Request) -> 
     if dead.is_empty() {
         return None;
     }
-    let names = Members::named(dead.iter().map(|(entry, _)| &entry.name));
-    let command = Verb::Apply.with([Flag::Restart(names)]);
+    let names = HintMembers::named(dead.iter().map(|(entry, _)| &entry.name));
+    let command = HintSubcommand::Apply.with([HintFlag::Restart(names)]);
     let help = Hint::new("give the file's settings to the dead members first");
     Some(help.run(command))
 }
 
-impl Document {
+impl PlanDocument {
     /// Whether the plan leaves the file's settings pending on the members that run.
     pub(crate) fn only_repairs(&self) -> bool {
         self.findings.iter().any(|finding| finding.code == code::ONLY_REPAIRS)
     }
 
     /// The members that a change counts as dead, and that still crash according to these `sites`.
-    pub(crate) fn crashing_members(&self, sites: &Sites) -> BTreeSet<Name> {
+    pub(crate) fn crashing_members(&self, sites: &MemberSites) -> BTreeSet<Name> {
         let mut crashing = BTreeSet::new();
-        if self.purpose() != Purpose::Change || self.reboots_hosts() {
+        if self.purpose() != PlanPurpose::Change || self.reboots_hosts() {
             return crashing;
         }
 
@@ -249,13 +257,13 @@ fn has_other_change(
     member: &LiveMember,
     topology: &Topology,
     seen: &Recording,
-    request: &Request,
+    request: &PlanRequest,
 ) -> bool {
     let given = seen.evidence.unfinished_starts.get(&member.id);
     given.is_some_and(|given| *given != file_digest(topology, request.extras_digest().as_deref()))
 }
 
-fn has_other_settings(plan: &Document, entry: &MemberSpec, member: &LiveMember) -> bool {
+fn has_other_settings(plan: &PlanDocument, entry: &MemberSpec, member: &LiveMember) -> bool {
     plan.settings_base().is_some_and(|base| !base.changes(Some(member.id), entry).is_empty())
 }
 

@@ -14,9 +14,9 @@ use crate::topology::{Hooks, SshAccess};
 
 /// The command line of `plan`, `apply -f` or `recover`.
 #[derive(Clone, Debug, Default)]
-pub struct Request {
+pub struct PlanRequest {
     /// The kind of plan, with its flags.
-    pub task: Task,
+    pub task: PlanTask,
     /// The topology file, and its digest.
     pub source: Source,
     /// The warnings from loading the topology file.
@@ -45,7 +45,7 @@ pub struct Request {
 
 /// The kind of plan that is requested. It selects the planner that proposes the steps.
 #[derive(Clone, Debug)]
-pub enum Task {
+pub enum PlanTask {
     /// Makes the members match the file.
     Change(ChangeRequest),
     /// Frees space, and changes no member.
@@ -102,13 +102,13 @@ pub enum UpkeepRequest {
     FreeSpace,
 }
 
-impl Default for Task {
+impl Default for PlanTask {
     fn default() -> Self {
         Self::Change(ChangeRequest::default())
     }
 }
 
-impl Request {
+impl PlanRequest {
     /// Returns a digest of the file's hooks, `onFailedJoin`, `syncSettings` and ssh access, or `None` if all have their
     /// defaults.
     pub(super) fn extras_digest(&self) -> Option<String> {
@@ -125,6 +125,6 @@ impl Request {
 
     /// The flags of a change of members, if that is the task.
     pub(crate) const fn change(&self) -> Option<&ChangeRequest> {
-        if let Task::Change(change) = &self.task { Some(change) } else { None }
+        if let PlanTask::Change(change) = &self.task { Some(change) } else { None }
     }
 }

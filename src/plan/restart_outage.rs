@@ -3,14 +3,14 @@
 use crate::cluster::op::Op;
 use crate::evidence::recording::Recording;
 use crate::plan::Plan;
-use crate::plan::request::Request;
+use crate::plan::request::PlanRequest;
 use crate::topology::Topology;
 
 /// Whether `policy.allowOutage` applies to this request.
 ///
 /// The cluster must have fewer than three voters before and after the change: a larger cluster may inherit the policy,
 /// and be small only temporarily.
-pub(super) fn is_allowed(topology: &Topology, seen: &Recording, request: &Request) -> bool {
+pub(super) fn is_allowed(topology: &Topology, seen: &Recording, request: &PlanRequest) -> bool {
     let begun = seen.evidence.intent.iter().map(|intent| &intent.base);
     request.allows_restart_outage
         && !request.allow_outage

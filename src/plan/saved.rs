@@ -14,14 +14,14 @@ use serde::Deserialize;
 
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Hint, Verb};
+use crate::base::help::{Hint, HintSubcommand};
 use crate::base::json;
 use crate::evidence::hosts::HostSection;
 use crate::evidence::silence::Silence;
 use crate::plan::diff::Change;
 use crate::plan::diff::pair::fits;
-use crate::plan::document::{Document, Requirements};
-use crate::plan::draft::Draft;
+use crate::plan::document::{PlanDocument, Requirements};
+use crate::plan::draft::PlanDraft;
 use crate::plan::warnings;
 use crate::safety::Limits;
 
@@ -33,7 +33,7 @@ const HELP: &str = "make the plan again: `etcdplan plan -f FILE -o PLAN`";
 /// The fields of a saved plan that are read first, because all others may differ in another format.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Header {
+struct SavedPlanHeader {
     format_version: String,
     requires: Option<serde_json::Value>,
 }
@@ -41,7 +41,7 @@ struct Header {
 /// The fields of a saved document that are not part of `Plan`, except `requires`.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Sections {
+struct SavedPlanSections {
     #[serde(rename = "changeID")]
     change_id: Option<String>,
     extras_digest: Option<String>,
@@ -53,11 +53,11 @@ struct Sections {
     silence: Silence,
 }
 
-impl Document {
+impl PlanDocument {
     /// Reads a saved plan that is intact and consistent.
     pub fn from_json(text: &str) -> Result<Self, Vec<Finding>> {
-        let requires = json::read::<Header>(text).map_err(unreadable)?.requirements()?;
-        let Sections {
+        let requires = json::read::<SavedPlanHeader>(text).map_err(unreadable)?.requirements()?;
+        let SavedPlanSections {
             change_id,
             extras_digest,
             restarts_stalled_learners,
@@ -96,7 +96,7 @@ impl Document {
     }
 }
 
-impl Header {
+impl SavedPlanHeader {
     fn requirements(self) -> Result<Requirements, Finding> {
         let format = self.format_version;
         if format != json::FORMAT_VERSION && format != json::EXTENDED_FORMAT_VERSION {
@@ -113,10 +113,10 @@ impl Header {
     }
 }
 
-impl Document {
+impl PlanDocument {
     /// Judges a saved plan by the safety rules of this release. `Ok` has the kinds of warning that the plan lacks.
     pub(crate) fn check_safe_now(&self) -> Result<Vec<Finding>, Vec<Finding>> {
-        let mut today = Draft::reopen(self);
+        let mut today = PlanDraft::reopen(self);
         today.set_steps(self.purpose, self.steps.clone())?;
         today.warn(warnings::of_plan(&today, self.hosts.is_some()));
         let is_new = |found: &&Finding| self.findings.iter().all(|saved| saved.code != found.code);
@@ -163,7 +163,7 @@ impl Document {
 fn unreadable(reason: impl Display) -> Finding {
     Finding::error(code::NOT_A_PLAN, "cannot read this as a saved plan")
         .detail(reason)
-        .help(Hint::when("if it is a topology file").run(Verb::Apply))
+        .help(Hint::when("if it is a topology file").run(HintSubcommand::Apply))
         .help(HELP)
 }
 

@@ -22,44 +22,44 @@ use std::fmt::Display;
 
 use crate::base::finding::{Finding, Severity};
 use crate::cluster::observation::LiveMember;
-use crate::config::Values;
-use crate::evidence::hosts::{HostFacts, Readiness, SettingChange};
+use crate::config::SettingValues;
+use crate::evidence::hosts::{HostFacts, HostReadiness, SettingChange};
 use crate::plan::job::Job;
 use crate::topology::Topology;
 
 pub(crate) use boot::would_change_version;
-pub(crate) use cause::Cause;
+pub(crate) use cause::FailureCause;
 pub(crate) use container::compose_would_start;
 pub(crate) use disks::{WAL_KIB, block_stop};
 pub(crate) use installed_version::{cannot_open, check_next_version};
 pub(crate) use network::occupies_port;
-pub(crate) use peer_certificates::{FIT_THE_PEERS, Peer, peers_accept};
+pub(crate) use peer_certificates::{FIT_THE_PEERS, PeerWithSettings, peers_accept};
 pub(crate) use setting_rules::{current_problems, tolerated_problems};
 pub(crate) use settings::{changes_warning, forced, has_urls, unlike_its_peer, would_not_join};
 pub(crate) use supervisor::stays_down;
 
 /// A start or restart to check, with its host in the state that the earlier steps leave behind.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Start<'a> {
-    pub occasion: Occasion,
+pub(crate) struct StartContext<'a> {
+    pub occasion: StartTrigger,
     pub topology: &'a Topology,
     /// The members that the cluster lists.
     pub members: &'a [LiveMember],
     pub job: &'a Job,
     pub facts: &'a HostFacts,
     /// All settings that etcd will start with.
-    pub values: &'a Values,
+    pub values: &'a SettingValues,
     /// The changes that are written to the host before the start.
     pub changes: &'a [SettingChange],
     /// What was found on the hosts of the live members.
-    pub peers: &'a [&'a Readiness],
+    pub peers: &'a [&'a HostReadiness],
     /// Whether the `install` hook has yet to install the etcd for this start. That etcd is checked afterwards.
     pub awaits_install: bool,
 }
 
 /// The event that starts etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Occasion {
+pub(crate) enum StartTrigger {
     /// The supervisor starts etcd by itself, as after a crash.
     AsItIs,
     /// A step writes its changes, and starts etcd.
@@ -70,95 +70,96 @@ pub(crate) enum Occasion {
 
 /// A problem that prevents a start, or may prevent it.
 #[derive(Clone, Debug)]
-pub(crate) struct Obstacle {
-    pub cause: Cause,
+pub(crate) struct StartObstacle {
+    pub cause: FailureCause,
     /// The description of the problem, with the evidence as details and the remedy as hints.
     pub finding: Finding,
 }
 
-impl Obstacle {
+impl StartObstacle {
     pub(crate) fn is_certain(&self) -> bool {
         self.finding.severity > Severity::Warning
     }
 }
 
-type Check = (Cause, fn(&Start<'_>) -> Vec<Finding>);
+type StartCheck = (FailureCause, fn(&StartContext<'_>) -> Vec<Finding>);
 
 /// The checks that most others depend on. If one fails, most other findings are dropped, because they would only report
 /// the same cause in other words.
-const PREREQUISITES: &[Check] = &[
-    (Cause::Program, program::exists),
-    (Cause::Supervisor, supervisor::can_start),
-    (Cause::Unsupported, settings::are_understood),
-    (Cause::Settings, settings::are_not_lost),
+const PREREQUISITES: &[StartCheck] = &[
+    (FailureCause::Program, program::exists),
+    (FailureCause::Supervisor, supervisor::can_start),
+    (FailureCause::Unsupported, settings::are_understood),
+    (FailureCause::Settings, settings::are_not_lost),
 ];
 
-const BOOT: &[Check] = &[
-    (Cause::Supervisor, boot::starts_etcd),
-    (Cause::Program, boot::keeps_version),
-    (Cause::Settings, boot::keeps_settings),
+const BOOT: &[StartCheck] = &[
+    (FailureCause::Supervisor, boot::starts_etcd),
+    (FailureCause::Program, boot::keeps_version),
+    (FailureCause::Settings, boot::keeps_settings),
 ];
 
-const INSTALLATION: &[Check] = &[
-    (Cause::Supervisor, container::has_no_second_owner),
-    (Cause::Settings, container::has_a_file),
-    (Cause::Supervisor, container::can_be_made_again),
-    (Cause::Address, network::is_reachable_in_container),
-    (Cause::Settings, settings::allow_a_start),
-    (Cause::Settings, settings::have_valid_values),
-    (Cause::Settings, setting_rules::refusals),
-    (Cause::Settings, settings::pass_validation),
-    (Cause::Settings, settings::may_be_written),
-    (Cause::Settings, data::directory_matches_settings),
-    (Cause::Mount, disks::survive_a_boot),
-    (Cause::Mount, disks::can_create_wal),
-    (Cause::UnwritableDisk, disks::take_writes),
-    (Cause::DamagedData, data::is_readable),
-    (Cause::MissingData, data::belongs_to_member),
-    (Cause::Rights, data::is_accessible),
-    (Cause::Rights, data::is_writable_for_unit),
-    (Cause::Rights, selinux::allows_the_start),
-    (Cause::Program, program::image_is_present),
-    (Cause::Settings, program::accepts_flags),
-    (Cause::Settings, program::has_no_removed_settings),
-    (Cause::Certificates, certificates::are_configured),
-    (Cause::Certificates, certificates::are_mounted),
-    (Cause::Address, network::can_listen),
-    (Cause::Address, network::can_share_client_port),
-    (Cause::Address, network::listens_no_wider),
-    (Cause::Address, network::closes_listeners),
-    (Cause::Address, network::serves_kubelet_probes),
+const INSTALLATION: &[StartCheck] = &[
+    (FailureCause::Supervisor, container::has_no_second_owner),
+    (FailureCause::Settings, container::has_a_file),
+    (FailureCause::Supervisor, container::can_be_made_again),
+    (FailureCause::Address, network::is_reachable_in_container),
+    (FailureCause::Settings, settings::allow_a_start),
+    (FailureCause::Settings, settings::have_valid_values),
+    (FailureCause::Settings, setting_rules::refusals),
+    (FailureCause::Settings, settings::pass_validation),
+    (FailureCause::Settings, settings::may_be_written),
+    (FailureCause::Settings, data::directory_matches_settings),
+    (FailureCause::Mount, disks::survive_a_boot),
+    (FailureCause::Mount, disks::can_create_wal),
+    (FailureCause::UnwritableDisk, disks::take_writes),
+    (FailureCause::DamagedData, data::is_readable),
+    (FailureCause::MissingData, data::belongs_to_member),
+    (FailureCause::Rights, data::is_accessible),
+    (FailureCause::Rights, data::is_writable_for_unit),
+    (FailureCause::Rights, selinux::allows_the_start),
+    (FailureCause::Program, program::image_is_present),
+    (FailureCause::Settings, program::accepts_flags),
+    (FailureCause::Settings, program::has_no_removed_settings),
+    (FailureCause::Certificates, certificates::are_configured),
+    (FailureCause::Certificates, certificates::are_mounted),
+    (FailureCause::Address, network::can_listen),
+    (FailureCause::Address, network::can_share_client_port),
+    (FailureCause::Address, network::listens_no_wider),
+    (FailureCause::Address, network::closes_listeners),
+    (FailureCause::Address, network::serves_kubelet_probes),
 ];
 
 /// The checks that do not depend on the supervisor.
-const READINESS: &[Check] = &[
-    (Cause::Program, program::runs),
-    (Cause::Program, program::version_fits),
-    (Cause::FullDisk, disks::has_room),
-    (Cause::Settings, data::fits_quota),
-    (Cause::Certificates, certificates::are_readable),
-    (Cause::Certificates, certificates::match_their_keys),
-    (Cause::Certificates, certificates::are_valid),
-    (Cause::Names, network::names_resolve),
-    (Cause::Network, network::members_reach_each_other),
-    (Cause::Unsupported, warn_about_skipped_checks),
+const READINESS: &[StartCheck] = &[
+    (FailureCause::Program, program::runs),
+    (FailureCause::Program, program::version_fits),
+    (FailureCause::FullDisk, disks::has_room),
+    (FailureCause::Settings, data::fits_quota),
+    (FailureCause::Certificates, certificates::are_readable),
+    (FailureCause::Certificates, certificates::match_their_keys),
+    (FailureCause::Certificates, certificates::are_valid),
+    (FailureCause::Names, network::names_resolve),
+    (FailureCause::Network, network::members_reach_each_other),
+    (FailureCause::Unsupported, warn_about_skipped_checks),
 ];
 
 /// Runs all checks for a start, and returns the obstacles that they find.
-pub(crate) fn obstacles(start: &Start<'_>) -> Vec<Obstacle> {
-    let of_boot = if start.occasion == Occasion::AfterBoot { start.run(BOOT) } else { Vec::new() };
+pub(crate) fn obstacles(start: &StartContext<'_>) -> Vec<StartObstacle> {
+    let of_boot =
+        if start.occasion == StartTrigger::AfterBoot { start.run(BOOT) } else { Vec::new() };
     let mut found = match container::obstacle_to_start(start) {
         Some(finding) => {
             let is_down = start.facts.supervisor.container().is_some_and(|own| !own.is_engine_up);
-            vec![Obstacle {
-                cause: if is_down { Cause::Supervisor } else { Cause::Unsupported },
+            vec![StartObstacle {
+                cause: if is_down { FailureCause::Supervisor } else { FailureCause::Unsupported },
                 finding,
             }]
         }
         None => start.run(PREREQUISITES),
     };
 
-    let is_blocked = found.iter().any(Obstacle::is_certain);
+    let is_blocked = found.iter().any(StartObstacle::is_certain);
     let mut others = [start.run(INSTALLATION), start.run(READINESS)].concat();
     others.retain(|other| !is_blocked || start.is_independent(other));
     found.extend(others);
@@ -168,15 +169,15 @@ pub(crate) fn obstacles(start: &Start<'_>) -> Vec<Obstacle> {
         .concat()
 }
 
-impl Start<'_> {
+impl StartContext<'_> {
     /// Runs only the readiness checks. Used by the released `machines::preflight`, whose callers supply no other facts.
     pub(crate) fn check_readiness(&self) -> impl Iterator<Item = Finding> {
         self.run(READINESS).into_iter().map(|obstacle| obstacle.finding)
     }
 
     /// Whether an obstacle will still be there once a missing prerequisite is in place.
-    fn is_independent(&self, obstacle: &Obstacle) -> bool {
-        use Cause::{Certificates, FullDisk, Mount, Rights, UnwritableDisk};
+    fn is_independent(&self, obstacle: &StartObstacle) -> bool {
+        use FailureCause::{Certificates, FullDisk, Mount, Rights, UnwritableDisk};
         let HostFacts { stored, supervisor_runs_other_data, readiness, .. } = self.facts;
         let is_known = stored.as_ref().is_some_and(|stored| has_urls(&stored.values()));
         is_known
@@ -186,9 +187,9 @@ impl Start<'_> {
             && [Certificates, FullDisk, Mount, Rights, UnwritableDisk].contains(&obstacle.cause)
     }
 
-    fn run(&self, checks: &[Check]) -> Vec<Obstacle> {
-        let run = |&(cause, check): &Check| {
-            check(self).into_iter().map(move |finding| Obstacle { cause, finding })
+    fn run(&self, checks: &[StartCheck]) -> Vec<StartObstacle> {
+        let run = |&(cause, check): &StartCheck| {
+            check(self).into_iter().map(move |finding| StartObstacle { cause, finding })
         };
         checks.iter().flat_map(run).collect()
     }
@@ -215,7 +216,7 @@ pub(super) fn as_warning(code: &'static str, finding: Finding) -> Finding {
 }
 
 /// Warns about missing facts. A check passes when its facts are missing, so the operator must be told.
-fn warn_about_skipped_checks(start: &Start<'_>) -> Vec<Finding> {
+fn warn_about_skipped_checks(start: &StartContext<'_>) -> Vec<Finding> {
     let mut gaps = program::gaps(start);
     gaps.extend(certificates::gaps(start));
     gaps.extend(network::gaps(start));

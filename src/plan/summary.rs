@@ -5,20 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cluster::action::HostTask;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
-use crate::plan::document::Document;
-use crate::plan::purpose::Purpose;
+use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Performer, Plan, Summary};
 use crate::topology::Cluster;
 
 /// The members that a plan touches.
 #[derive(Debug, Default)]
-pub(crate) struct Turnover<'p> {
+pub(crate) struct AffectedMembers<'p> {
     pub joining: BTreeSet<&'p Name>,
     pub changing: BTreeSet<&'p Name>,
     pub leaving: BTreeSet<&'p Name>,
 }
 
-impl Document {
+impl PlanDocument {
     /// Computes the fields that follow from the rest of the plan, such as member ids, performers and the summary. Saved
     /// plans are compared with these fields, so their meaning must never change.
     pub(super) fn derive_fields(&mut self) {
@@ -57,8 +57,8 @@ impl Document {
         self.plan.summary = self.summarized();
     }
 
-    pub(crate) fn turnover(&self) -> Turnover<'_> {
-        Turnover::of(self, self.purpose)
+    pub(crate) fn turnover(&self) -> AffectedMembers<'_> {
+        AffectedMembers::of(self, self.purpose)
     }
 
     /// Whether one more failure stops the cluster even after the last step.
@@ -68,7 +68,7 @@ impl Document {
 
     fn summarized(&self) -> Summary {
         let lowest = self.steps.iter().map(|step| step.lowest.can_lose()).min();
-        let Turnover { joining, changing, leaving } = self.turnover();
+        let AffectedMembers { joining, changing, leaving } = self.turnover();
         Summary {
             add: joining.len(),
             change: changing.len(),
@@ -80,8 +80,8 @@ impl Document {
     }
 }
 
-impl<'p> Turnover<'p> {
-    pub(crate) fn of(plan: &'p Plan, purpose: Purpose) -> Self {
+impl<'p> AffectedMembers<'p> {
+    pub(crate) fn of(plan: &'p Plan, purpose: PlanPurpose) -> Self {
         let Self { mut joining, mut changing, mut leaving } = Self::default();
         for (step, stages) in plan.steps.iter().zip(plan.stages.windows(2)) {
             let [before, after] = stages else { continue };
@@ -92,10 +92,10 @@ impl<'p> Turnover<'p> {
             }
         }
 
-        if purpose == Purpose::Bootstrap {
+        if purpose == PlanPurpose::Bootstrap {
             joining.extend(plan.steps.first().map(|start| &start.action.member));
         }
-        if purpose == Purpose::Destroy {
+        if purpose == PlanPurpose::Destroy {
             leaving.extend(&changing);
         }
 

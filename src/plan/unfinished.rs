@@ -14,10 +14,10 @@ mod restore;
 use crate::base::finding::Finding;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{Disturbance, LastApply, LiveMember, Observation};
-use crate::evidence::hosts::Sites;
+use crate::evidence::hosts::MemberSites;
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Evidence;
-use crate::plan::request::Request;
+use crate::plan::request::PlanRequest;
 use crate::topology::Topology;
 
 use remaining::RemainingStep;
@@ -29,13 +29,13 @@ pub struct UnfinishedWork {
     /// The operator's topology file.
     pub file: Option<Topology>,
     /// The policy and hooks of the topology file.
-    pub request: Request,
+    pub request: PlanRequest,
     /// The observed cluster, or `None` if no member answers.
     pub live: Option<Observation>,
     /// The stored intent, and the other evidence from which the suggested commands are planned.
     pub evidence: Evidence,
     /// The facts of the hosts. Empty if the hosts were not read.
-    pub sites: Sites,
+    pub sites: MemberSites,
     /// Who holds the cluster's lock.
     pub lock_holder: Option<String>,
 }

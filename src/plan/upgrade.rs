@@ -4,18 +4,18 @@ use crate::base::finding::{Finding, code};
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
-use crate::config::{Key, Removed};
+use crate::config::{SettingName, UnsupportedSetting};
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::features::{NEW_AUTHENTICATION, crosses, need_raft_snapshots};
-use crate::evidence::hosts::Sites;
+use crate::evidence::hosts::MemberSites;
 use crate::evidence::recording::Evidence;
 use crate::plan::Plan;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::safety::{advised_release, client_changes};
 use crate::topology::Hook;
 
 /// The findings about a plan's change of version, if it has one. The rule book judges each of its steps.
-pub(super) fn findings(plan: &Document, evidence: &Evidence) -> Vec<Finding> {
+pub(super) fn findings(plan: &PlanDocument, evidence: &Evidence) -> Vec<Finding> {
     let features = evidence.features;
     let Some(to) = plan.topology.cluster.version.filter(|_| plan.has_step(Op::starts)) else {
         return Vec::new();
@@ -42,7 +42,11 @@ pub(super) fn findings(plan: &Document, evidence: &Evidence) -> Vec<Finding> {
 ///
 /// A new member starts with the etcd that its host has. The `install` hook does not run for it, because a package may
 /// start etcd on the empty data directory, as a new cluster.
-fn joins_without_upgrade(plan: &Document, hosts: Option<&Sites>, to: Version) -> Vec<Finding> {
+fn joins_without_upgrade(
+    plan: &PlanDocument,
+    hosts: Option<&MemberSites>,
+    to: Version,
+) -> Vec<Finding> {
     let is_upgrade =
         plan.base.members.iter().any(|member| member.version.is_some_and(|runs| runs < to));
     // All local processes have one program, and the restarts check its version.
@@ -146,8 +150,8 @@ fn removed_variables(plan: &Plan, to: Version) -> Vec<Finding> {
     variables.sort();
     variables.dedup();
 
-    let removed = variables
-        .into_iter()
-        .filter_map(|(name, value)| Removed::find(&Key::from_variable(name), value, to));
+    let removed = variables.into_iter().filter_map(|(name, value)| {
+        UnsupportedSetting::find(&SettingName::from_variable(name), value, to)
+    });
     removed.filter_map(|flag| flag.finding("the file", false, from)).collect()
 }

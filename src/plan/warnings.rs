@@ -3,14 +3,14 @@
 //! They are all derived from the plan itself, so `apply` shows those that a saved plan lacks.
 
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Flag, Hint};
+use crate::base::help::{Hint, HintFlag};
 use crate::base::url::Url;
 use crate::cluster::member::Health;
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::plan::diff::{Change, ChangeKind};
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::host_names::listens_wider;
 use crate::plan::{Plan, Step, invalid_settings, quotas};
 use crate::safety::{known_bugs_of_target, troubles, unfinished_apply};
@@ -18,7 +18,7 @@ use crate::topology::DataPolicy;
 
 /// The warnings that do not belong to a single step. If the plan `has_hosts`, the host checks judge the quota and the
 /// other settings.
-pub(super) fn of_plan(plan: &Document, has_hosts: bool) -> Vec<Finding> {
+pub(super) fn of_plan(plan: &PlanDocument, has_hosts: bool) -> Vec<Finding> {
     let mut warnings = of_cluster(plan, has_hosts);
     if !has_hosts {
         warnings.extend(invalid_settings::warnings(plan));
@@ -26,7 +26,7 @@ pub(super) fn of_plan(plan: &Document, has_hosts: bool) -> Vec<Finding> {
     warnings
 }
 
-fn of_cluster(plan: &Document, has_hosts: bool) -> Vec<Finding> {
+fn of_cluster(plan: &PlanDocument, has_hosts: bool) -> Vec<Finding> {
     let is_recovery = !plan.steps.is_empty() || plan.limits.allow_outage;
     if (is_recovery || plan.base.members.is_empty()) && plan.first_stage().lost_quorum().is_some() {
         // A recovery has its own warnings about what may be lost, and a new cluster has no quorum to lose.
@@ -155,7 +155,7 @@ fn programs_run_unchecked(plan: &Plan) -> Option<Finding> {
 /// it may be working.
 ///
 /// A plan starts an unchanged member only on request. The disk of a dead member may be gone.
-fn a_member_is_down(plan: &Document, change: &Change) -> Option<Finding> {
+fn a_member_is_down(plan: &PlanDocument, change: &Change) -> Option<Finding> {
     let (live, Change { kind, member, .. }) = (plan.live(change)?, change);
     let is_well = matches!(live.health, Health::Healthy | Health::Behind);
     let is_kept = *kind == ChangeKind::Keep;
@@ -172,11 +172,11 @@ fn a_member_is_down(plan: &Document, change: &Change) -> Option<Finding> {
     let mut finding = Finding::warning(code::MEMBER_DOWN, message);
     finding.details.extend(live.reason.clone());
     if is_kept && !live.health.may_run() {
-        finding = finding.help(Hint::new("start it").run(Flag::restart(member)));
+        finding = finding.help(Hint::new("start it").run(HintFlag::restart(member)));
     }
     if is_kept && live.health == Health::Isolated {
         finding = finding.help(
-            Hint::when("if it does not listen at its peer URLs yet").run(Flag::restart(member)),
+            Hint::when("if it does not listen at its peer URLs yet").run(HintFlag::restart(member)),
         );
     }
     if !live.health.may_run() || live.health == Health::Corrupt {

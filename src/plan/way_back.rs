@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::help::{Flag, Members};
+use crate::base::help::{HintFlag, HintMembers};
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::evidence::given_settings::settings_of;
 use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Step;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::reverts::keeps_originals;
 use crate::topology::Hook;
 
@@ -38,9 +38,9 @@ pub(crate) struct ChangeReach {
 
 /// How to undo a change, or why that is impossible.
 #[derive(Debug)]
-pub(crate) enum WayBack {
+pub(crate) enum UndoAdvice {
     /// The operator follows the instruction in `first`, then applies the file with `flags`.
-    Apply { first: String, flags: Vec<Flag> },
+    Apply { first: String, flags: Vec<HintFlag> },
     /// No apply can undo the change, for the given reason.
     Closed(&'static str),
 }
@@ -50,14 +50,14 @@ pub(crate) const MEMBER_IS_REMOVED: &str =
 pub(crate) const DATA_MAY_HAVE_MOVED: &str =
     "the data may already be on the new host, so finish the move and then move it back";
 
-impl Document {
+impl PlanDocument {
     /// Returns how to undo a run of this plan that has got as far as `reach`.
-    pub(crate) fn way_back(&self, reach: &ChangeReach, has_quorum: bool) -> WayBack {
+    pub(crate) fn way_back(&self, reach: &ChangeReach, has_quorum: bool) -> UndoAdvice {
         if reach.has_removed_member {
-            return WayBack::Closed(MEMBER_IS_REMOVED);
+            return UndoAdvice::Closed(MEMBER_IS_REMOVED);
         }
         if self.has_step(|op| matches!(op, Op::MoveData { .. })) {
-            return WayBack::Closed(DATA_MAY_HAVE_MOVED);
+            return UndoAdvice::Closed(DATA_MAY_HAVE_MOVED);
         }
 
         // A member that has only just joined is removed again, so it needs no restart.
@@ -96,11 +96,11 @@ impl Document {
                 old.minor < new.minor && others.iter().all(|it| it.is_empty());
             if is_cluster_upgraded && reach.down.is_empty() {
                 if old.minor < 5 {
-                    return WayBack::Closed(
+                    return UndoAdvice::Closed(
                         "etcd cannot downgrade to 3.4, so restore a backup from before the upgrade",
                     );
                 }
-                flags.push(Flag::Downgrade);
+                flags.push(HintFlag::Downgrade);
             }
 
             tasks.push(format!("set `cluster.version` to `{old}`"));
@@ -120,14 +120,14 @@ impl Document {
         }
 
         if !has_quorum {
-            flags.push(Flag::RESTART_ALL);
+            flags.push(HintFlag::RESTART_ALL);
         } else if !restart.is_empty() {
             // The reverted file has the names from before a rename.
             let members = self.base.members.iter().filter(|it| restart.contains(&self.name(it)));
-            flags.push(Flag::Restart(Members::named(members)));
+            flags.push(HintFlag::Restart(HintMembers::named(members)));
         }
 
-        WayBack::Apply { first: tasks.join(", "), flags }
+        UndoAdvice::Apply { first: tasks.join(", "), flags }
     }
 
     /// Returns the edit of the file that undoes the settings of a start during an outage, or `None` if the file has no
@@ -195,7 +195,7 @@ impl Document {
 
     fn writes_image(&self) -> bool {
         let mut written = self.settings().into_iter().flatten().flat_map(|it| &it.changes);
-        written.any(|change| change.key == Key::IMAGE)
+        written.any(|change| change.key == SettingName::IMAGE)
     }
 }
 

@@ -8,13 +8,13 @@ use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::HostFacts;
-use crate::plan::document::Document;
-use crate::plan::preparation::Prepared;
+use crate::plan::document::PlanDocument;
+use crate::plan::preparation::CompletedPreparations;
 use crate::plan::{Plan, Step};
 
 /// Why data is deleted although it was not compared.
 #[derive(Clone, Copy, Debug, strum::Display)]
-pub(crate) enum CannotKeep {
+pub(crate) enum UnverifiedWipeReason {
     #[strum(to_string = "`policy.wipeRemoved` asks for that")]
     Policy,
     #[strum(to_string = "`driver.exec` has no `putAside` program to rename it")]
@@ -23,7 +23,7 @@ pub(crate) enum CannotKeep {
     NoRoom,
 }
 
-impl CannotKeep {
+impl UnverifiedWipeReason {
     pub(crate) fn warning(self, member: &LiveMember) -> Finding {
         let message =
             format!("{member} does not answer, so its data is deleted without a comparison");
@@ -31,7 +31,7 @@ impl CannotKeep {
     }
 }
 
-impl Prepared {
+impl CompletedPreparations {
     /// Whether a member's data is renamed although the plan wipes it: it was to be compared first, and gave no hash.
     pub(crate) fn keeps_data_of(&self, plan: &Plan, member: MemberId) -> bool {
         let was_alive = plan.base.member(member).is_some_and(|member| member.health.may_run());
@@ -57,16 +57,16 @@ impl Plan {
         members.filter(|member| member.name.is_some() && !member.health.may_run())
     }
 
-    fn cannot_keep_data(&self) -> Option<CannotKeep> {
+    fn cannot_keep_data(&self) -> Option<UnverifiedWipeReason> {
         if self.topology.policy.wipe_removed {
-            return Some(CannotKeep::Policy);
+            return Some(UnverifiedWipeReason::Policy);
         }
         let exec = self.topology.driver.exec.as_ref()?;
-        exec.put_aside.is_none().then_some(CannotKeep::NoProgram)
+        exec.put_aside.is_none().then_some(UnverifiedWipeReason::NoProgram)
     }
 }
 
-impl Document {
+impl PlanDocument {
     /// The facts of the host on which a `wipe` only renames the data, because the member moves to another directory.
     pub(crate) fn relocated_by(&self, step: &Step) -> Option<&HostFacts> {
         let site = self

@@ -15,11 +15,11 @@ use crate::base::url::{Url, Urls};
 use crate::cluster::member::{MemberId, Name, Role};
 use crate::cluster::observation::Observation;
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::{HostFacts, Sites, Unpublished};
-use crate::machines::Route;
+use crate::evidence::hosts::{HostFacts, MemberSites, UnpublishedMember};
+use crate::machines::DiscoveredRoute;
 use crate::topology::{Connect, SshAccess};
 
-pub(crate) use hosts::Reached;
+pub(crate) use hosts::ReachedHosts;
 use settings::HostEnv;
 
 /// Renders a live cluster as a topology file, and returns the text with any warnings.
@@ -31,18 +31,18 @@ pub(crate) fn topology_file(
     record: Option<&GivenSettings>,
     name: Option<&str>,
     connect: &Connect,
-    route: &Route,
-    reached: Option<Reached<'_>>,
+    route: &DiscoveredRoute,
+    reached: Option<ReachedHosts<'_>>,
 ) -> (String, Vec<Finding>) {
     let services = Urls::services(live.members.iter().map(|member| &member.client_urls));
-    let mut file = File { services, ..File::default() };
+    let mut file = TopologyFileWriter { services, ..TopologyFileWriter::default() };
     file.line("# yaml-language-server: $schema=topology.v1.json");
     file.line("# For editors: etcdplan schema topology > topology.v1.json");
     file.line("apiVersion: etcdplan/v1");
     file.cluster(live, name);
     file.connect(connect, &route.access);
 
-    let unseen = Sites::default();
+    let unseen = MemberSites::default();
     let hosts = reached.map_or(&unseen, |reached| reached.hosts);
     let recorded = record.map(|record| HostEnv::recorded(record, live, hosts));
     let recorded = recorded.and_then(|it| it.map_err(|why| file.warnings.push(why)).ok());
@@ -81,7 +81,7 @@ pub(crate) fn topology_file(
     for member in &members {
         let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
         let settings = &facts.and_then(HostFacts::settings).unwrap_or_default();
-        file.member(Unpublished { member, listed: &members, settings });
+        file.member(UnpublishedMember { member, listed: &members, settings });
         file.host(member, route, hosts, &recorded, &offered);
     }
 
@@ -90,7 +90,7 @@ pub(crate) fn topology_file(
 
 /// The topology file being written, with the names and URLs that it already uses.
 #[derive(Default)]
-struct File {
+struct TopologyFileWriter {
     text: String,
     warnings: Vec<Finding>,
     names: BTreeSet<Name>,
@@ -99,7 +99,7 @@ struct File {
     services: BTreeSet<Url>,
 }
 
-impl File {
+impl TopologyFileWriter {
     fn line(&mut self, line: &str) {
         self.text.push_str(line);
         self.text.push('\n');
@@ -186,7 +186,7 @@ impl File {
     }
 
     /// Writes a member's entry, with a comment and a warning if any value is guessed.
-    fn member(&mut self, unpublished: Unpublished<'_>) {
+    fn member(&mut self, unpublished: UnpublishedMember<'_>) {
         let member = unpublished.member;
         let on_host = unpublished.client_urls_on_host().filter(|_| member.client_urls.is_empty());
         let clients = self.own(on_host.as_ref().unwrap_or(&member.client_urls));

@@ -26,9 +26,9 @@ pub(super) fn aligned(
 
     let texts =
         rows.iter().map(|row| row.cells.iter().map(|cell| vec![bare(&cell.text)]).collect());
-    let texts: Vec<Texts> = texts.collect();
+    let texts: Vec<RowCellLines> = texts.collect();
     let limits = narrowed(&texts, &section.columns, room);
-    let texts: Vec<Texts> = texts.into_iter().map(|row| wrapped(row, &limits)).collect();
+    let texts: Vec<RowCellLines> = texts.into_iter().map(|row| wrapped(row, &limits)).collect();
 
     let widths = widths(&texts);
     let rows = rows.into_iter().zip(&texts);
@@ -36,9 +36,9 @@ pub(super) fn aligned(
 }
 
 /// The lines of each cell of a row.
-type Texts = Vec<Vec<String>>;
+type RowCellLines = Vec<Vec<String>>;
 
-fn widths(rows: &[Texts]) -> Vec<usize> {
+fn widths(rows: &[RowCellLines]) -> Vec<usize> {
     let mut widths = Vec::new();
     for cells in rows {
         widths.resize(cells.len().max(widths.len()), 0);
@@ -51,13 +51,13 @@ fn widths(rows: &[Texts]) -> Vec<usize> {
 
 /// Returns column widths that fit `room` if possible, by narrowing the widest text columns. Words are never split,
 /// because operators copy names and addresses.
-fn narrowed(rows: &[Texts], columns: &[Column], room: usize) -> Vec<usize> {
+fn narrowed(rows: &[RowCellLines], columns: &[Column], room: usize) -> Vec<usize> {
     let words = |(cell, column): (&Vec<String>, &Column)| match column {
         Column::Text(_) => cell.join(" ").split(' ').map(Into::into).collect(),
         Column::Number(_) => cell.clone(),
     };
     let words = rows.iter().map(|row| row.iter().zip(columns).map(words).collect());
-    let (mut widths, least) = (widths(rows), widths(&words.collect::<Vec<Texts>>()));
+    let (mut widths, least) = (widths(rows), widths(&words.collect::<Vec<RowCellLines>>()));
 
     let excess = widths.iter().map(|width| width + 2).sum::<usize>().saturating_sub(room);
     for _ in 0..excess {
@@ -68,7 +68,7 @@ fn narrowed(rows: &[Texts], columns: &[Column], room: usize) -> Vec<usize> {
     widths
 }
 
-fn wrapped(cells: Texts, limits: &[usize]) -> Texts {
+fn wrapped(cells: RowCellLines, limits: &[usize]) -> RowCellLines {
     let wrap = |(lines, limit): (Vec<String>, &usize)| {
         let options = Options::new(*limit).word_separator(WordSeparator::AsciiSpace);
         let options = options.word_splitter(WordSplitter::NoHyphenation);
@@ -80,7 +80,7 @@ fn wrapped(cells: Texts, limits: &[usize]) -> Texts {
 
 fn lines(
     row: &Row,
-    texts: &Texts,
+    texts: &RowCellLines,
     columns: &[Column],
     widths: &[usize],
     paint: impl Fn(Ink, &str) -> String,

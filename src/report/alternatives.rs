@@ -6,11 +6,11 @@
 use crate::cluster::member::Role;
 use crate::cluster::op::Op;
 use crate::plan::Step;
-use crate::plan::document::Document;
-use crate::plan::purpose::Purpose;
+use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Alternative {
+pub(super) enum StepFallback {
     /// Moves leadership first, if the member has become the leader. See `safety/next_leader.rs`.
     MoveLeader,
     /// Like `MoveLeader`, but also if the leader's data has diverged.
@@ -24,19 +24,19 @@ pub(super) enum Alternative {
     RenameUnseenData,
 }
 
-pub(super) fn of_step(plan: &Document, step: &Step) -> Option<Alternative> {
+pub(super) fn of_step(plan: &PlanDocument, step: &Step) -> Option<StepFallback> {
     match step.op() {
-        Op::MoveData { .. } => Some(Alternative::UndoMove),
+        Op::MoveData { .. } => Some(StepFallback::UndoMove),
         Op::Wipe { .. } if plan.relocated_by(step).is_some() => None,
         Op::Wipe { .. } if plan.renames_unseen_data_of(step.member_id?) => {
-            Some(Alternative::RenameUnseenData)
+            Some(StepFallback::RenameUnseenData)
         }
         Op::Wipe { .. } => {
-            plan.base.member(step.member_id?)?.health.may_run().then_some(Alternative::RenameData)
+            plan.base.member(step.member_id?)?.health.may_run().then_some(StepFallback::RenameData)
         }
         op if op.takes_down() && may_have_quorum(plan, step) && step.before.voters > 1 => {
             if plan.requires().divergence.is_some() {
-                return Some(Alternative::MoveLeaderToTrusted);
+                return Some(StepFallback::MoveLeaderToTrusted);
             }
 
             // Even a voter that is down now may be back by then, and lead.
@@ -45,7 +45,7 @@ pub(super) fn of_step(plan: &Document, step: &Step) -> Option<Alternative> {
                 matches!(before.op(), Op::MoveLeader { .. })
                     && before.action.member == step.action.member
             });
-            (member.role == Role::Voter && !is_shown).then_some(Alternative::MoveLeader)
+            (member.role == Role::Voter && !is_shown).then_some(StepFallback::MoveLeader)
         }
         _ => None,
     }
@@ -53,13 +53,13 @@ pub(super) fn of_step(plan: &Document, step: &Step) -> Option<Alternative> {
 
 /// Whether the cluster may have a quorum before a step. It can be back sooner than planned, if a member returns or a
 /// step repairs a link.
-fn may_have_quorum(plan: &Document, step: &Step) -> bool {
-    let keeps_cluster = plan.purpose() != Purpose::Destroy
+fn may_have_quorum(plan: &PlanDocument, step: &Step) -> bool {
+    let keeps_cluster = plan.purpose() != PlanPurpose::Destroy
         && !plan.steps.iter().any(|step| step.op().replaces_cluster());
     step.before.has_quorum() || keeps_cluster
 }
 
-impl Alternative {
+impl StepFallback {
     pub(super) fn footnote(self) -> Option<&'static str> {
         (self == Self::MoveLeader)
             .then_some("If the leader changes, `apply` first moves leadership as needed.")

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::base::amount::now;
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::help::Verb;
+use crate::base::help::HintSubcommand;
 use crate::base::text::Text;
 use crate::cluster::member::{ClusterId, Health, MemberId};
 use crate::cluster::observation::Observation;
@@ -19,12 +19,12 @@ use crate::diagnosis::unfinished::UnfinishedApply;
 use crate::diagnosis::{diagnose, needs_action};
 use crate::evidence::examination::{Examination, NotMeasured};
 use crate::evidence::recording::{Evidence, Recording};
-use crate::plan::advice::Advisor;
-use crate::plan::request::Request;
+use crate::plan::advice::HintChecker;
+use crate::plan::request::PlanRequest;
 use crate::report::aligned::bare;
 use crate::report::status::{by_cause, check_advice};
 use crate::report::text::{self, CAUTION, PLAIN, STRONG, paint, paragraph};
-use crate::report::{Depth, OUTPUT_VERSION, Status, code, counted};
+use crate::report::{ClusterStatus, Depth, OUTPUT_VERSION, code, counted};
 use crate::safety::known_bugs_of;
 use crate::topology::Topology;
 
@@ -38,7 +38,7 @@ const OUTAGE_LINES: usize = 14;
 /// The result of `doctor`: measurements and findings. Every output format and the exit code are derived from it.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Checkup {
+pub(crate) struct DoctorReport {
     format_version: &'static str,
     /// The name of the cluster, its id, or the backup's file.
     #[serde(skip)]
@@ -68,12 +68,12 @@ pub(crate) struct Checkup {
 
 /// Diagnoses an examination and renders it as an HTML page, without the findings of `status`.
 pub fn checkup_page(name: &str, time: &str, seen: Examination) -> String {
-    Checkup::new(name, time, diagnose(&seen), seen).html()
+    DoctorReport::new(name, time, diagnose(&seen), seen).html()
 }
 
 /// Diagnoses an examination and renders it as non-verbose text, without the findings of `status`.
 pub fn checkup_text(name: &str, time: &str, seen: Examination) -> String {
-    Checkup::new(name, time, diagnose(&seen), seen).text(Depth::Normal)
+    DoctorReport::new(name, time, diagnose(&seen), seen).text(Depth::Normal)
 }
 
 /// Returns a preliminary summary of one observation, or `None` if all members are healthy. It gives no advice, because
@@ -105,14 +105,14 @@ pub(crate) fn first_verdict(live: &Observation) -> Option<Text> {
     Some(format!("So far: {}{quorum}.", String::from_iter(states)).into())
 }
 
-impl Checkup {
+impl DoctorReport {
     /// Combines a live cluster's status with the diagnosis of its measurements.
     ///
     /// Everything that `status` reports needs action, except a difference from the file. The measurements of the
     /// `explained` members are ignored, because their fault is already known.
     pub(crate) fn of_cluster(
         name: Option<&str>,
-        status: &Status,
+        status: &ClusterStatus,
         seen: Examination,
         explained: &[MemberId],
     ) -> Self {
@@ -166,7 +166,7 @@ impl Checkup {
         self.warnings.splice(0..0, others);
 
         for finding in self.findings.iter_mut().chain(&mut self.warnings) {
-            finding.help.retain(|help| !help.hint().runs(Verb::Doctor));
+            finding.help.retain(|help| !help.hint().runs(HintSubcommand::Doctor));
         }
         let all = self.findings.iter_mut().chain(&mut self.warnings);
         evidence.sites().adapt_help(all.chain(self.unanswered.iter_mut().flatten()));
@@ -183,14 +183,19 @@ impl Checkup {
     }
 
     /// Checks each command in the hints by planning it.
-    pub(crate) fn check_advice(&mut self, topology: &Topology, request: &Request, status: &Status) {
+    pub(crate) fn check_advice(
+        &mut self,
+        topology: &Topology,
+        request: &PlanRequest,
+        status: &ClusterStatus,
+    ) {
         let hosts = self.hosts.as_ref().map(HostEvidence::sites);
         let evidence = Evidence { hosts, ..status.evidence() };
         let seen = &Recording { live: status.live.clone(), evidence };
         for findings in [&mut self.findings, &mut self.warnings] {
             check_advice(
                 findings,
-                Advisor { topology, seen, request, is_refused: false },
+                HintChecker { topology, seen, request, is_refused: false },
                 &self.causes,
             );
         }

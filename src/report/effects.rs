@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::text::Text;
 use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{DataState, HostFacts, Owner};
+use crate::evidence::hosts::{DataState, HostFacts, WalOwner};
 use crate::plan::Step;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::preparation::Preparation;
-use crate::plan::purpose::Purpose;
-use crate::report::{Depth, Reader, alternatives, code, host_effects, settings};
+use crate::plan::purpose::PlanPurpose;
+use crate::report::{Depth, ReportAudience, alternatives, code, host_effects, settings};
 use crate::topology::{DriverKind, Hook};
 
-struct Effect {
+struct StepSideEffect {
     /// The short form, used if an earlier step has already shown the same `words`.
     short: String,
     words: String,
@@ -22,9 +22,9 @@ struct Effect {
 }
 
 /// Describes the side effects of a plan's steps, in order. Effects that an earlier step has described are abbreviated.
-pub(super) struct Effects<'p> {
-    plan: &'p Document,
-    reader: Reader,
+pub(super) struct SideEffectWriter<'p> {
+    plan: &'p PlanDocument,
+    reader: ReportAudience,
     depth: Depth,
     preparations: Vec<(&'p Step, Preparation)>,
     /// Maps each short form to the full text that it last stood for.
@@ -33,8 +33,8 @@ pub(super) struct Effects<'p> {
     pub footnotes: BTreeSet<&'static str>,
 }
 
-impl<'p> Effects<'p> {
-    pub(super) fn new(plan: &'p Document, reader: Reader, depth: Depth) -> Self {
+impl<'p> SideEffectWriter<'p> {
+    pub(super) fn new(plan: &'p PlanDocument, reader: ReportAudience, depth: Depth) -> Self {
         let (preparations, described) = (plan.preparations(), BTreeMap::new());
         Self { plan, reader, depth, preparations, described, footnotes: BTreeSet::new() }
     }
@@ -42,7 +42,7 @@ impl<'p> Effects<'p> {
     /// Returns the lines to show below a step in the table, and collects its footnotes.
     pub(super) fn lines(&mut self, step: &Step) -> Vec<Text> {
         let (mut lines, mut follows_short) = (Vec::<String>::new(), false);
-        for Effect { short, words, footnote } in
+        for StepSideEffect { short, words, footnote } in
             self.of_step(step, settings::at_step(self.plan, step))
         {
             if let Some(footnote) = footnote.filter(|_| self.depth == Depth::Normal) {
@@ -68,7 +68,7 @@ impl<'p> Effects<'p> {
         effects.into_iter().map(|effect| effect.words)
     }
 
-    fn of_step(&self, step: &Step, settings: Option<String>) -> Vec<Effect> {
+    fn of_step(&self, step: &Step, settings: Option<String>) -> Vec<StepSideEffect> {
         let plan = self.plan;
         let own = self.preparations.iter().filter(|(before, _)| before.id == step.id);
         let mut effects: Vec<_> = own.filter_map(|(_, work)| self.preparation(work)).collect();
@@ -79,25 +79,27 @@ impl<'p> Effects<'p> {
         if step.id == 1 && !paused.is_empty() {
             let verb = if stops { "stops" } else { "starts" };
             let words = format!("first {verb} the Kubernetes API server on {}", paused.join(", "));
-            effects.push(Effect::new(&format!("first {verb} the API servers"), words));
+            effects.push(StepSideEffect::new(&format!("first {verb} the API servers"), words));
         }
 
         let hooks = [Hook::Install, Hook::BeforeStop, Hook::BeforeReboot];
         effects.extend(hooks.into_iter().filter_map(|hook| self.hook(hook, step)));
         let alternative = alternatives::of_step(plan, step);
-        effects.extend(
-            alternative.map(|it| Effect {
-                footnote: it.footnote(),
-                ..Effect::new(it.short(), it.words())
-            }),
-        );
+        effects.extend(alternative.map(|it| StepSideEffect {
+            footnote: it.footnote(),
+            ..StepSideEffect::new(it.short(), it.words())
+        }));
 
         effects.extend(self.argument(step));
-        effects.extend(settings.map(|words| Effect::new("applies the same settings", words)));
+        effects
+            .extend(settings.map(|words| StepSideEffect::new("applies the same settings", words)));
         if settings::drops_others(plan, step) {
             let footnote = Some("Each start drops any setting that the file lacks.");
             let words = "drops any setting that the file lacks";
-            effects.push(Effect { footnote, ..Effect::new("drops other settings", words) });
+            effects.push(StepSideEffect {
+                footnote,
+                ..StepSideEffect::new("drops other settings", words)
+            });
         }
 
         effects.extend(self.enabled_unit(step));
@@ -106,18 +108,21 @@ impl<'p> Effects<'p> {
         {
             let short =
                 if step.op().starts() { "starts it the same way" } else { "stops it the same way" };
-            effects.push(Effect::new(short, words));
+            effects.push(StepSideEffect::new(short, words));
         }
 
         effects.extend(plan.version_to_put_back(step).map(|newer| {
             let words = format!("if this etcd fails, installs etcd {newer} again, and stops");
-            Effect::new("has the same rollback", words)
+            StepSideEffect::new("has the same rollback", words)
         }));
         if self.may_rename_removed_data(step) {
             let words = "renames any data left by a removed member to `member.removed-ID`";
             let footnote = (plan.topology.driver.kind == DriverKind::Process)
                 .then_some("If a new member finds a removed member's data, that data is renamed.");
-            effects.push(Effect { footnote, ..Effect::new("renames any old data", words) });
+            effects.push(StepSideEffect {
+                footnote,
+                ..StepSideEffect::new("renames any old data", words)
+            });
         }
 
         // Only a plain unit is restarted.
@@ -126,26 +131,30 @@ impl<'p> Effects<'p> {
         {
             let footnote = Some("If a new member stalls after a snapshot, it is restarted once.");
             let words = "may restart it once, if etcd stalls after its snapshot";
-            effects.push(Effect { footnote, ..Effect::new("may restart it once", words) });
+            effects.push(StepSideEffect {
+                footnote,
+                ..StepSideEffect::new("may restart it once", words)
+            });
         }
 
         effects.extend(self.departure(step));
         effects.extend(self.hook(Hook::AfterStart, step));
         for paused in plan.paused_api_servers().filter(|paused| paused.starts_after == step.id) {
             let words = format!("then starts the API server on {}", code(paused.host));
-            effects.push(Effect::new("then starts its API server", words));
+            effects.push(StepSideEffect::new("then starts its API server", words));
         }
         effects
     }
 
     /// Describes a preparation. A hash comparison is shown only with `-v`, because it only reads, and nearly every plan
     /// has one.
-    fn preparation(&self, preparation: &Preparation) -> Option<Effect> {
-        let snapshot = |words| Effect::new("first triggers a raft snapshot", words);
+    fn preparation(&self, preparation: &Preparation) -> Option<StepSideEffect> {
+        let snapshot = |words| StepSideEffect::new("first triggers a raft snapshot", words);
         Some(match preparation {
-            Preparation::CopyAhead { .. } => {
-                Effect::new("serves during that copy", "the member still serves during that copy")
-            }
+            Preparation::CopyAhead { .. } => StepSideEffect::new(
+                "serves during that copy",
+                "the member still serves during that copy",
+            ),
             Preparation::ForceSnapshots { .. } => {
                 snapshot("first makes the members write a raft snapshot")
             }
@@ -153,36 +162,38 @@ impl<'p> Effects<'p> {
                 "first makes the voters write a raft snapshot, so that the history does not fill a new member",
             ),
             Preparation::VerifyHashes(_) if self.depth == Depth::Normal => return None,
-            Preparation::VerifyHashes(_) => Effect::new(
+            Preparation::VerifyHashes(_) => StepSideEffect::new(
                 "first compares the hashes",
                 "first compares the hashes of the members' data",
             ),
         })
     }
 
-    fn hook(&self, hook: Hook, step: &Step) -> Option<Effect> {
+    fn hook(&self, hook: Hook, step: &Step) -> Option<StepSideEffect> {
         let program = code(shell_words::join(self.plan.hooks().program(hook)?));
         self.plan.steps_with(hook).find(|other| other.id == step.id)?;
         let when = if hook == Hook::AfterStart { "then" } else { "first" };
         let words = format!("{when} runs the `{hook}` hook: {program}");
-        Some(Effect::new(&format!("{when} runs `{hook}`"), words))
+        Some(StepSideEffect::new(&format!("{when} runs `{hook}`"), words))
     }
 
     /// Describes a step's argument that is too long for its title, such as a path or a command.
-    fn argument(&self, step: &Step) -> Option<Effect> {
+    fn argument(&self, step: &Step) -> Option<StepSideEffect> {
         match step.op() {
-            Op::Restore { from: Origin::Backup { path, .. }, .. } => {
-                Some(Effect::new("restores the same backup", format!("restores {}", code(path))))
-            }
+            Op::Restore { from: Origin::Backup { path, .. }, .. } => Some(StepSideEffect::new(
+                "restores the same backup",
+                format!("restores {}", code(path)),
+            )),
             Op::Reboot { .. } => {
                 let program = code(shell_words::join(self.plan.reboot_program()?));
-                Some(Effect::new("runs the same command", format!("runs {program}")))
+                Some(StepSideEffect::new("runs the same command", format!("runs {program}")))
             }
             Op::Wipe { .. } => {
                 let data = &self.plan.relocated_by(step)?.data;
-                let owner = Owner { member: step.member_id?, cluster: self.plan.base.cluster_id };
+                let owner =
+                    WalOwner { member: step.member_id?, cluster: self.plan.base.cluster_id };
                 let kept = code(format!("{}/member.{}", data.path, owner.removed_suffix()));
-                Some(Effect::new("keeps the old data", format!("keeps it in {kept}")))
+                Some(StepSideEffect::new("keeps the old data", format!("keeps it in {kept}")))
             }
             _ => None,
         }
@@ -190,7 +201,7 @@ impl<'p> Effects<'p> {
 
     /// Notes that a start enables a disabled unit. Only an existing member on its own host gets the note, because it is
     /// expected for a new one.
-    fn enabled_unit(&self, step: &Step) -> Option<Effect> {
+    fn enabled_unit(&self, step: &Step) -> Option<StepSideEffect> {
         let live =
             self.plan.base.member(step.member_id?).filter(|_| step.op().applies_settings())?;
         let site = self
@@ -203,7 +214,7 @@ impl<'p> Effects<'p> {
             .unit_to_stop()
             .filter(|unit| facts.boot.disabled_units.iter().any(|it| it == unit))?;
 
-        Some(Effect::new(
+        Some(StepSideEffect::new(
             "enables its unit",
             format!("enables {}, which does not start at boot now", code(unit)),
         ))
@@ -222,7 +233,7 @@ impl<'p> Effects<'p> {
             _ => false,
         };
 
-        plan.purpose() == Purpose::Change
+        plan.purpose() == PlanPurpose::Change
             && plan.topology.driver.capabilities().renames_removed_data
             && plan.is_join(step)
             && self
@@ -232,7 +243,7 @@ impl<'p> Effects<'p> {
     }
 
     /// Notes the first step that takes a client URL away. Clients need the new endpoints before the old ones are gone.
-    fn departure(&self, step: &Step) -> Option<Effect> {
+    fn departure(&self, step: &Step) -> Option<StepSideEffect> {
         let until = self.plan.last_step_before_departure().filter(|until| until + 1 == step.id)?;
         // If only such steps come first, a pause would give clients no new endpoint.
         let only_prepares =
@@ -242,18 +253,20 @@ impl<'p> Effects<'p> {
         }
 
         let words = match self.reader {
-            Reader::Operator => {
+            ReportAudience::Operator => {
                 format!(
                     "its client URL goes away; to update clients first, pause with `--until {until}`"
                 )
             }
-            Reader::Reviewer => "its client URL goes away, with no pause to update clients".into(),
+            ReportAudience::Reviewer => {
+                "its client URL goes away, with no pause to update clients".into()
+            }
         };
-        Some(Effect::new("its client URL goes away", words))
+        Some(StepSideEffect::new("its client URL goes away", words))
     }
 }
 
-impl Effect {
+impl StepSideEffect {
     fn new(short: &str, words: impl Into<String>) -> Self {
         Self { short: short.to_owned(), words: words.into(), footnote: None }
     }

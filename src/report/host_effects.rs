@@ -1,16 +1,16 @@
 //! What the scripts in `machines/shell` change on a host besides etcd's settings and data. A verbose plan lists it.
 
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{Supervisor, Unit};
+use crate::evidence::hosts::{SupervisingUnit, Supervisor};
 use crate::plan::Step;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::topology::{DriverKind, SettingsPolicy};
 
 const STARTS_UNIT: &str = "lifts the unit's start timeout until the next reboot (`TimeoutStartSec=0` in a drop-in \
                            under `/run`), enables the unit, and runs `systemctl daemon-reload` and `reset-failed`";
 
 /// Describes the routine changes that a step makes on its host. Returns `None` if it makes none.
-pub(super) fn of_step(plan: &Document, step: &Step) -> Option<String> {
+pub(super) fn of_step(plan: &PlanDocument, step: &Step) -> Option<String> {
     if !matches!(plan.topology.driver.kind, DriverKind::Ssh | DriverKind::Manual) {
         return None;
     }
@@ -33,7 +33,7 @@ pub(super) fn of_step(plan: &Document, step: &Step) -> Option<String> {
 
 /// Returns the supervisor on the step's host, if known. For a member that moves, a stop uses the old host, and a start
 /// the new one.
-fn supervisor<'p>(plan: &'p Document, step: &Step) -> Option<&'p Supervisor> {
+fn supervisor<'p>(plan: &'p PlanDocument, step: &Step) -> Option<&'p Supervisor> {
     let sites = plan.sites()?;
     let site = match step.member_id {
         Some(id) if !step.op().starts() => sites.of_member(id),
@@ -54,7 +54,7 @@ fn of_start(supervisor: Option<&Supervisor>) -> Vec<&'static str> {
             ]
         }
         Some(Supervisor::Engine(_)) => vec!["restores the container's restart policy"],
-        Some(Supervisor::Unit(Unit { is_quadlet: true, .. })) => {
+        Some(Supervisor::Unit(SupervisingUnit { is_quadlet: true, .. })) => {
             vec!["unmasks the unit", STARTS_UNIT]
         }
         Some(Supervisor::Unit(_) | Supervisor::Unknown) | None => vec![STARTS_UNIT],
@@ -72,7 +72,7 @@ fn of_stop(supervisor: Option<&Supervisor>) -> Vec<&'static str> {
     let mut effects = match supervisor {
         Some(Supervisor::Kubelet(_)) => vec!["renames the manifest to `.NAME.stopped`"],
         Some(Supervisor::Engine(_)) => Vec::new(),
-        Some(Supervisor::Unit(Unit { is_quadlet: true, .. })) => vec!["masks the unit"],
+        Some(Supervisor::Unit(SupervisingUnit { is_quadlet: true, .. })) => vec!["masks the unit"],
         Some(Supervisor::Unit(_) | Supervisor::Unknown) | None => vec!["disables the unit"],
     };
 
@@ -83,7 +83,7 @@ fn of_stop(supervisor: Option<&Supervisor>) -> Vec<&'static str> {
     effects
 }
 
-fn may_edit_files(plan: &Document, step: &Step) -> bool {
+fn may_edit_files(plan: &PlanDocument, step: &Step) -> bool {
     let Some(settings) = plan.settings() else {
         return plan.topology.driver.kind == DriverKind::Ssh
             && plan.topology.host.settings == SettingsPolicy::Write;

@@ -8,9 +8,10 @@ use sha2::{Digest as _, Sha256};
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::{Style, Text};
 use crate::report::aligned::bare;
-use crate::report::overview::{self, Cluster, Group, Overview};
+use crate::report::overview::{self, ClusterGroup, OverviewCluster, PlansOverview};
 use crate::report::{
-    Cell, Column, Planned, Reader, Report, Row, Section, can_lose, chart, explanation, label,
+    Cell, Column, PlanOrFailure, Report, ReportAudience, Row, Section, can_lose, chart,
+    explanation, label,
 };
 
 pub(super) const STYLE: &str = include_str!("style.css");
@@ -24,8 +25,8 @@ pub fn html(report: &Report) -> String {
 }
 
 /// Renders the plans of several files as one HTML page.
-pub(crate) fn html_overview(files: &[Planned]) -> String {
-    let overview = Overview::new(files, Reader::Operator);
+pub(crate) fn html_overview(files: &[PlanOrFailure]) -> String {
+    let overview = PlansOverview::new(files, ReportAudience::Operator);
     let (subject, headline) = (overview.subject(), overview.headline());
     let (unchanged, others): (Vec<_>, Vec<_>) =
         overview.groups.iter().partition(|group| group.is_unchanged());
@@ -86,7 +87,7 @@ fn body(report: &Report) -> Markup {
 }
 
 /// A table of clusters, and the report of each group.
-fn clusters(rows: Vec<(&Cluster, Row)>, groups: &[&Group]) -> Markup {
+fn clusters(rows: Vec<(&OverviewCluster, Row)>, groups: &[&ClusterGroup]) -> Markup {
     html! {
         // On a narrow screen the table scrolls, which a keyboard can do only if it takes the focus.
         @if !rows.is_empty() { div.overview tabindex="0" { (table(&overview::table(rows))) } }

@@ -12,7 +12,8 @@ use crate::report::aligned::bare;
 use crate::report::plan::{CLUSTER, FILE, REFUSED, STATE};
 use crate::report::view::graph;
 use crate::report::{
-    Depth, GraphStep, PlanView, Planned, Reader, Report, Section, explanation, of_file, settings,
+    Depth, GraphStep, PlanOrFailure, PlanView, Report, ReportAudience, Section, explanation,
+    of_file, settings,
 };
 
 /// The steps as a graph, with the reasons for their order: `etcdplan plan … --format dot | dot -Tsvg`.
@@ -46,11 +47,11 @@ fn dot_steps(steps: &[GraphStep], is_applyable: bool) -> String {
 }
 
 /// Renders each file's steps as a Mermaid flowchart, which GitHub and GitLab can draw.
-pub(crate) fn mermaid(files: &[Planned]) -> String {
+pub(crate) fn mermaid(files: &[PlanOrFailure]) -> String {
     let mut lines = vec!["flowchart TD".to_owned()];
     for (number, file) in (1..).zip(files) {
         let (report, steps) = (
-            of_file(file, Reader::Operator, Depth::Normal),
+            of_file(file, ReportAudience::Operator, Depth::Normal),
             file.as_ref().map(PlanView::steps).unwrap_or_default(),
         );
         let name = report.fact(CLUSTER).or(report.fact(FILE)).unwrap_or_default();
@@ -91,7 +92,7 @@ pub fn gitlab(plan: &Plan) -> String {
     totals(&[plan.summary], usize::from(!plan.applyable))
 }
 
-pub(crate) fn gitlab_totals(files: &[Planned]) -> String {
+pub(crate) fn gitlab_totals(files: &[PlanOrFailure]) -> String {
     let plans = files.iter().flatten();
     let applyable = plans.clone().filter(|plan| plan.is_applyable()).count();
     totals(&plans.map(PlanView::summary).collect::<Vec<_>>(), files.len() - applyable)

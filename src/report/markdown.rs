@@ -31,7 +31,7 @@ const LONG: usize = 20;
 const BREAK: &str = "<!---->";
 
 /// A piece of a comment that is shown whole or not at all.
-struct Part {
+struct CommentPart {
     name: String,
     is_section: bool,
     text: String,
@@ -66,7 +66,7 @@ pub fn markdown(report: &Report) -> String {
 }
 
 /// Renders a report's parts in reading order: refusals, the diff, warnings, steps, and the summary.
-fn parts(report: &Report) -> Vec<Part> {
+fn parts(report: &Report) -> Vec<CommentPart> {
     let findings = without_repeats(&report.findings);
     let (warnings, blockers): (Vec<_>, Vec<_>) =
         findings.iter().partition(|finding| finding.severity == Severity::Warning);
@@ -80,7 +80,7 @@ fn parts(report: &Report) -> Vec<Part> {
     parts.extend(warnings.into_iter().map(alert));
     parts.extend(tables.into_iter().map(section));
     parts.extend(folded.into_iter().map(section));
-    parts.extend(report.notes.iter().map(|note| Part {
+    parts.extend(report.notes.iter().map(|note| CommentPart {
         name: "notes".to_owned(),
         is_section: false,
         text: inline(note) + "\n\n",
@@ -88,7 +88,7 @@ fn parts(report: &Report) -> Vec<Part> {
     parts
 }
 
-fn comment(report: &Report, parts: &[Part], omissions: Option<String>) -> String {
+fn comment(report: &Report, parts: &[CommentPart], omissions: Option<String>) -> String {
     let is_whole = omissions.is_none();
     let facts = report.facts.iter().filter(|(name, _)| is_whole || *name != CHANGE);
     let mut comment = format!("{}### {}\n\n", marker(facts.clone()), heading(report));
@@ -109,9 +109,9 @@ fn heading(report: &Report) -> String {
 }
 
 /// Renders the notice that lists the parts omitted for size.
-fn omissions(report: &Report, omitted: &[Part]) -> String {
+fn omissions(report: &Report, omitted: &[CommentPart]) -> String {
     let mut names = Vec::new();
-    for Part { name, .. } in omitted {
+    for CommentPart { name, .. } in omitted {
         if !names.contains(&name.as_str()) {
             names.push(name.as_str());
         }
@@ -154,14 +154,14 @@ fn word(text: &str) -> String {
 }
 
 /// Renders a finding as an alert, which GitHub and GitLab show as a colored box.
-fn alert(finding: &Finding) -> Part {
+fn alert(finding: &Finding) -> CommentPart {
     let colour = if finding.severity == Severity::Warning { "WARNING" } else { "CAUTION" };
     let (label, message) = (label(finding.severity), inline(&finding.message));
     let lines = advice::explanation(finding);
     let lines = lines.chunk_by(is_same_block).map(quoted_block);
     let head = format!("> [!{colour}]\n> **{label}{message}** {}\n", code(&finding.code));
     let text = iter::once(head).chain(lines).chain(["\n".to_owned()]).collect();
-    Part { name: finding.code.to_string(), is_section: false, text }
+    CommentPart { name: finding.code.to_string(), is_section: false, text }
 }
 
 /// Renders one line of a finding as a list item, or its verbatim lines as a code block.
@@ -180,7 +180,7 @@ fn fence(lines: &[impl AsRef<str>]) -> String {
     "`".repeat(lines.iter().map(|line| ticks(line.as_ref())).fold(2, usize::max) + 1)
 }
 
-fn section(section: &Section) -> Part {
+fn section(section: &Section) -> CommentPart {
     // Members read best as a coloured diff, and numbers as a table.
     let body = if section.has_numbers() { table(section) } else { difference(section) };
     let (title, rows) = (section.title, section.split_remarks().0.rows.len());
@@ -189,7 +189,7 @@ fn section(section: &Section) -> Part {
     } else {
         format!("**{title}**\n\n{body}\n")
     };
-    Part { name: title.to_owned(), is_section: true, text }
+    CommentPart { name: title.to_owned(), is_section: true, text }
 }
 
 fn difference(section: &Section) -> String {

@@ -11,17 +11,17 @@ use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::plan::Plan;
 use crate::plan::diff::ChangeKind;
-use crate::plan::document::Document;
-use crate::plan::purpose::Purpose;
-use crate::plan::summary::Turnover;
+use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
+use crate::plan::summary::AffectedMembers;
 use crate::report::{Cell, Depth, Row, Section, Sign, code};
 
 pub(super) const TITLE: &str = "Members";
 
 /// The members before and after the plan.
-pub(super) fn members(plan: &Document) -> Section {
-    let Turnover { joining, changing, leaving } = plan.turnover();
-    let exist = plan.purpose() != Purpose::Bootstrap;
+pub(super) fn members(plan: &PlanDocument) -> Section {
+    let AffectedMembers { joining, changing, leaving } = plan.turnover();
+    let exist = plan.purpose() != PlanPurpose::Bootstrap;
     let existing = plan.base.members.iter().filter(|_| exist).map(|live| {
         let name = plan.name(live);
         let sign = if leaving.contains(&name) {

@@ -7,13 +7,13 @@ use crate::base::text::Text;
 use crate::cluster::op::Op;
 use crate::diagnosis::listed;
 use crate::plan::Summary;
-use crate::plan::document::Document;
-use crate::plan::purpose::Purpose;
-use crate::report::{Depth, Reader, code, counted, recorded_settings, routine, settings};
+use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
+use crate::report::{Depth, ReportAudience, code, counted, recorded_settings, routine, settings};
 
 /// Returns the summary below the headline: the steps and their fault tolerance, or the cluster's state if there are no
 /// steps.
-pub(super) fn summary(plan: &Document, worst_problem: Option<&Finding>) -> Option<String> {
+pub(super) fn summary(plan: &PlanDocument, worst_problem: Option<&Finding>) -> Option<String> {
     if !plan.applyable || (plan.steps.is_empty() && plan.leaves_file_out()) {
         return None;
     }
@@ -26,8 +26,8 @@ pub(super) fn summary(plan: &Document, worst_problem: Option<&Finding>) -> Optio
     let is_warned = routine::is_degraded(plan)
         && plan.findings.iter().any(|finding| finding.code == NO_SPARE_VOTER);
     Some(match plan.purpose() {
-        Purpose::Bootstrap => format!("{steps}. The plan creates a new, empty cluster."),
-        Purpose::Destroy => {
+        PlanPurpose::Bootstrap => format!("{steps}. The plan creates a new, empty cluster."),
+        PlanPurpose::Destroy => {
             format!("{steps}. The plan stops the cluster permanently, and deletes no data.")
         }
         _ if plan.summary.min_can_lose == 0 && is_warned => step_count(plan.summary),
@@ -50,7 +50,7 @@ pub(super) fn summary(plan: &Document, worst_problem: Option<&Finding>) -> Optio
 }
 
 /// Returns the notes to show above the first step.
-pub(super) fn before_steps(plan: &Document, reader: Reader, depth: Depth) -> Vec<Text> {
+pub(super) fn before_steps(plan: &PlanDocument, reader: ReportAudience, depth: Depth) -> Vec<Text> {
     let mut lines = recorded_settings::notes(plan);
     lines.extend(canary_note(plan));
     if !plan.confirm_lost.is_empty() {
@@ -59,14 +59,17 @@ pub(super) fn before_steps(plan: &Document, reader: Reader, depth: Depth) -> Vec
             format!("`apply` asks you to confirm by name that these are lost: {names}.").into(),
         );
     }
-    if depth == Depth::Verbose && reader == Reader::Operator && settings::could_show_diff(plan) {
+    if depth == Depth::Verbose
+        && reader == ReportAudience::Operator
+        && settings::could_show_diff(plan)
+    {
         lines.push("`--refresh` shows the lines that change on each host.".into());
     }
     lines
 }
 
 /// Names the canaries, and how long `apply` watches them.
-fn canary_note(plan: &Document) -> Option<Text> {
+fn canary_note(plan: &PlanDocument) -> Option<Text> {
     let time = TimeSpan(plan.min_healthy_time());
     let canaries = plan.canaries();
     let first = canaries.first()?;
@@ -83,7 +86,7 @@ fn canary_note(plan: &Document) -> Option<Text> {
 
 /// Summarizes a plan without steps. It says that the cluster matches the file only if all hosts were read and show no
 /// drift. Other notes and warnings say what was not compared.
-fn what_matches(plan: &Document, worst_problem: Option<&Finding>) -> String {
+fn what_matches(plan: &PlanDocument, worst_problem: Option<&Finding>) -> String {
     let is_compared =
         plan.sites().is_some_and(|sites| {
             sites.0.iter().all(|site| site.facts().is_ok_and(|facts| facts.running().is_some()))

@@ -8,16 +8,16 @@ use std::cmp::Reverse;
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
 use crate::plan::Summary;
-use crate::report::overview::pattern::Names;
+use crate::report::overview::pattern::ClusterSpecificNames;
 use crate::report::plan::{CLUSTER, FILE, NO_CHANGES, STOPS_WRITES, outage};
 use crate::report::status::problems;
 use crate::report::{
-    Cell, Column, Depth, PlanView, Planned, Reader, Report, Row, Section, Sign, code, counted,
-    of_file, shortened, spare_voters,
+    Cell, Column, Depth, PlanOrFailure, PlanView, Report, ReportAudience, Row, Section, Sign, code,
+    counted, of_file, shortened, spare_voters,
 };
 use crate::safety::unfinished_apply;
 
-pub(super) use group::Group;
+pub(super) use group::ClusterGroup;
 
 /// The length to which a name or message is shortened in a cell, in bytes. The report below has the full text.
 const CELL: usize = 100;
@@ -25,17 +25,17 @@ const CELL: usize = 100;
 /// The number of destroyed members at which the headline counts them instead of naming them.
 const FEW: usize = 5;
 
-pub(super) struct Overview {
+pub(super) struct PlansOverview {
     /// The groups of clusters with equal plans, worst first.
-    pub(super) groups: Vec<Group>,
+    pub(super) groups: Vec<ClusterGroup>,
 }
 
 /// The result of planning one topology file.
-pub(super) struct Cluster {
+pub(super) struct OverviewCluster {
     /// The position of its file among all files.
     pub(super) position: usize,
     pub(super) report: Report,
-    outcome: Outcome,
+    outcome: PlanningOutcome,
     /// The cluster's worst current problem, regardless of the plan.
     problem: Option<Text>,
     summary: Summary,
@@ -43,12 +43,12 @@ pub(super) struct Cluster {
     leaving: Vec<String>,
     /// The cluster's name, or its file if the name is missing or not unique.
     label: String,
-    names: Names,
+    names: ClusterSpecificNames,
 }
 
 /// The kinds of planning result, worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Outcome {
+enum PlanningOutcome {
     Failed,
     Refused,
     /// Nothing is planned for a cluster that has no quorum.
@@ -62,18 +62,18 @@ enum Outcome {
 
 /// The sort key of a cluster's report. In each field, the worst value sorts first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Rank {
-    outcome: Outcome,
+struct ClusterSortKey {
+    outcome: PlanningOutcome,
     is_well: bool,
     destroys: Reverse<usize>,
     can_lose: i64,
 }
 
-impl Overview {
-    pub(super) fn new(files: &[Planned], reader: Reader) -> Self {
+impl PlansOverview {
+    pub(super) fn new(files: &[PlanOrFailure], reader: ReportAudience) -> Self {
         let files = files.iter().enumerate();
         let mut clusters: Vec<_> =
-            files.map(|(position, file)| Cluster::new(position, file, reader)).collect();
+            files.map(|(position, file)| OverviewCluster::new(position, file, reader)).collect();
 
         let labels: Vec<_> = clusters.iter().map(|cluster| cluster.label.clone()).collect();
         for cluster in &mut clusters {
@@ -82,12 +82,12 @@ impl Overview {
             }
         }
 
-        clusters.sort_by_key(Cluster::rank);
-        Self { groups: Group::all(clusters) }
+        clusters.sort_by_key(OverviewCluster::rank);
+        Self { groups: ClusterGroup::all(clusters) }
     }
 
     /// Returns all clusters, worst first.
-    pub(super) fn clusters(&self) -> impl Iterator<Item = &Cluster> {
+    pub(super) fn clusters(&self) -> impl Iterator<Item = &OverviewCluster> {
         self.groups.iter().flat_map(|group| &group.clusters)
     }
 
@@ -100,7 +100,7 @@ impl Overview {
     /// `1 refused, 2 with changes. Destroys infra2 of prod. Every step tolerates one failure.` Returns `No changes.`
     /// only if every cluster is unchanged and healthy.
     pub(super) fn headline(&self) -> Text {
-        if self.groups.iter().all(Group::is_unchanged) {
+        if self.groups.iter().all(ClusterGroup::is_unchanged) {
             return NO_CHANGES.into();
         }
 
@@ -110,7 +110,7 @@ impl Overview {
         let counts = counts.collect::<Vec<_>>().join(", ");
 
         let mut changed: Vec<_> =
-            self.clusters().filter(|it| it.outcome == Outcome::Changes).collect();
+            self.clusters().filter(|it| it.outcome == PlanningOutcome::Changes).collect();
         changed.sort_by_key(|cluster| cluster.position);
         let leaving = changed.iter().flat_map(|cluster| {
             cluster.leaving.iter().map(|member| {
@@ -136,7 +136,7 @@ impl Overview {
 
     /// Whether planning failed or was refused for any file.
     pub(super) fn is_blocked(&self) -> bool {
-        self.clusters().any(|cluster| cluster.outcome <= Outcome::Refused)
+        self.clusters().any(|cluster| cluster.outcome <= PlanningOutcome::Refused)
     }
 
     /// Returns the title of the collapsed part, such as `8 unchanged clusters`.
@@ -146,10 +146,10 @@ impl Overview {
     }
 }
 
-/// Builds the table from the rows of [`Cluster::row`]. Clusters that would stop a rollout come first, and then the
+/// Builds the table from the rows of [`OverviewCluster::row`]. Clusters that would stop a rollout come first, and then the
 /// others in rollout order.
-pub(super) fn table(mut rows: Vec<(&Cluster, Row)>) -> Section {
-    rows.sort_by_key(|(cluster, _)| (cluster.outcome > Outcome::Down, cluster.position));
+pub(super) fn table(mut rows: Vec<(&OverviewCluster, Row)>) -> Section {
+    rows.sort_by_key(|(cluster, _)| (cluster.outcome > PlanningOutcome::Down, cluster.position));
     let mut rows: Vec<_> = rows.into_iter().map(|(_, row)| row).collect();
 
     let [cluster, members] = ["cluster", "members"].map(Column::Text);
@@ -167,8 +167,8 @@ pub(super) fn table(mut rows: Vec<(&Cluster, Row)>) -> Section {
     Section { title: "Clusters", depth: Depth::Normal, columns, rows }
 }
 
-impl Cluster {
-    fn new(position: usize, file: &Planned, reader: Reader) -> Self {
+impl OverviewCluster {
+    fn new(position: usize, file: &PlanOrFailure, reader: ReportAudience) -> Self {
         let mut report = of_file(file, reader, Depth::Normal);
         let plan = match file {
             Ok(PlanView::Current(plan)) => Some(&**plan),
@@ -182,23 +182,23 @@ impl Cluster {
 
         let outcome = match file {
             Err(_) if report.findings.iter().all(|found| found.severity < Severity::Error) => {
-                Outcome::Refused
+                PlanningOutcome::Refused
             }
-            Err(_) => Outcome::Failed,
-            Ok(view) if !view.is_applyable() => Outcome::Refused,
-            _ if summary.steps > 0 => Outcome::Changes,
-            _ if plan.is_some_and(|plan| outage(plan).is_some()) => Outcome::Down,
-            _ if problem.is_some() => Outcome::NeedsAttention,
-            _ if report.findings.is_empty() => Outcome::Unchanged,
-            _ => Outcome::UnchangedWithWarnings,
+            Err(_) => PlanningOutcome::Failed,
+            Ok(view) if !view.is_applyable() => PlanningOutcome::Refused,
+            _ if summary.steps > 0 => PlanningOutcome::Changes,
+            _ if plan.is_some_and(|plan| outage(plan).is_some()) => PlanningOutcome::Down,
+            _ if problem.is_some() => PlanningOutcome::NeedsAttention,
+            _ if report.findings.is_empty() => PlanningOutcome::Unchanged,
+            _ => PlanningOutcome::UnchangedWithWarnings,
         };
 
-        if outcome > Outcome::Changes {
+        if outcome > PlanningOutcome::Changes {
             // Healthy, unchanged members would only take space from the changes.
             report.sections.retain(|section| !section.is_folded());
         }
 
-        let names = Names::new(report.fact(FILE).unwrap_or_default(), plan);
+        let names = ClusterSpecificNames::new(report.fact(FILE).unwrap_or_default(), plan);
         let leaving = plan.iter().flat_map(|plan| {
             let leaving = plan.turnover().leaving;
             let members = plan.base.members.iter();
@@ -220,13 +220,13 @@ impl Cluster {
 
     /// Whether the cluster's row belongs in the collapsed part: it has neither changes nor warnings.
     pub(super) fn is_folded(&self) -> bool {
-        self.outcome == Outcome::Unchanged
+        self.outcome == PlanningOutcome::Unchanged
     }
 
     /// Returns the cluster's table row. `details` is the number of the report that shows its plan, or `None` if the
     /// plan is not shown, and so gets no change id.
     pub(super) fn row(&self, details: Option<usize>) -> Row {
-        let has_plan = self.outcome > Outcome::Refused;
+        let has_plan = self.outcome > PlanningOutcome::Refused;
         let cells = [
             (self.position + 1).into(),
             shortened(&self.label, CELL).into(),
@@ -243,29 +243,35 @@ impl Cluster {
         let counts = counts.filter(|(count, _)| *count > 0);
         let counts: Vec<_> = counts.map(|(count, verb)| format!("{count} to {verb}")).collect();
         let result = match self.outcome {
-            Outcome::Changes if counts.is_empty() => counted(steps, "step"),
-            Outcome::Changes => counts.join(", "),
+            PlanningOutcome::Changes if counts.is_empty() => counted(steps, "step"),
+            PlanningOutcome::Changes => counts.join(", "),
             outcome => outcome.words().to_owned(),
         };
 
         let worst = self.report.findings.iter().min_by_key(|finding| Reverse(finding.severity));
         let message = worst.map(|Finding { message, .. }| message);
         let (joint, reason) = match self.outcome {
-            Outcome::Failed | Outcome::Refused => (": ", message),
-            Outcome::Down | Outcome::NeedsAttention => (": ", self.problem.as_ref()),
-            Outcome::Changes => ("; ", self.problem.as_ref()),
-            Outcome::UnchangedWithWarnings | Outcome::Unchanged => (", but ", message),
+            PlanningOutcome::Failed | PlanningOutcome::Refused => (": ", message),
+            PlanningOutcome::Down | PlanningOutcome::NeedsAttention => {
+                (": ", self.problem.as_ref())
+            }
+            PlanningOutcome::Changes => ("; ", self.problem.as_ref()),
+            PlanningOutcome::UnchangedWithWarnings | PlanningOutcome::Unchanged => {
+                (", but ", message)
+            }
         };
         let reason = reason.map(|reason| joint.to_owned() + &first_words(reason.as_str()));
 
         Cell {
             text: (result + &reason.unwrap_or_default()).into(),
-            is_alarming: self.outcome < Outcome::Changes || self.problem.is_some() || destroy > 0,
+            is_alarming: self.outcome < PlanningOutcome::Changes
+                || self.problem.is_some()
+                || destroy > 0,
         }
     }
 
-    fn rank(&self) -> Rank {
-        Rank {
+    fn rank(&self) -> ClusterSortKey {
+        ClusterSortKey {
             outcome: self.outcome,
             is_well: self.problem.is_none(),
             destroys: Reverse(self.summary.destroy),
@@ -274,7 +280,7 @@ impl Cluster {
     }
 }
 
-impl Outcome {
+impl PlanningOutcome {
     const fn words(self) -> &'static str {
         match self {
             Self::Failed => "failed",

@@ -7,8 +7,8 @@ use std::mem;
 use std::ops::Range;
 
 use crate::base::finding::Finding;
-use crate::base::help::markup::{Markup, Part, Program};
-use crate::base::help::{Hint, Order, Step};
+use crate::base::help::markup::{HintMarkup, HintProgram, MarkupSpan};
+use crate::base::help::{Hint, HintOrder, HintStep};
 use crate::base::text::{Text, acts};
 use crate::report::Report;
 use crate::report::plan::FILE;
@@ -37,9 +37,9 @@ pub(crate) fn complete(findings: &mut [Finding], file: &str, connection: &[Strin
 
 /// Lets `fill` edit the arguments of each command that needs a cluster.
 fn fill_in(help: &mut Text, fill: impl Fn(&mut Vec<String>, Range<usize>)) {
-    let mut parts = Markup::from(&*help);
+    let mut parts = HintMarkup::from(&*help);
     for part in &mut parts.0 {
-        if let Part::Command { program: Program::Etcdplan, arguments } = part
+        if let MarkupSpan::Command { program: HintProgram::Etcdplan, arguments } = part
             && let Some(place) = place_of_file(arguments)
         {
             fill(arguments, place);
@@ -58,13 +58,13 @@ pub(crate) fn complete_without_file(
     access: &str,
 ) {
     for finding in findings {
-        let needs_file = |help: &Text| Markup::from(help).0.iter().any(needs_file);
+        let needs_file = |help: &Text| HintMarkup::from(help).0.iter().any(needs_file);
         let (mut file, has_command) = (None, finding.help.iter().any(needs_file));
         for mut help in mem::take(&mut finding.help) {
             let hint = help.hint();
-            file.take_if(|_| hint.order == Order::Alternative);
+            file.take_if(|_| hint.order == HintOrder::Alternative);
             if file.is_none()
-                && (needs_file(&help) || (has_command && hint.step == Step::Edit))
+                && (needs_file(&help) || (has_command && hint.step == HintStep::Edit))
                 && let Some(name) = files.next()
             {
                 let adopt = format!("write a topology file: `etcdplan adopt {access} -o {name}`");
@@ -85,8 +85,8 @@ pub(crate) fn complete_without_file(
     }
 }
 
-fn needs_file(part: &Part) -> bool {
-    matches!(part, Part::Command { program: Program::Etcdplan, arguments }
+fn needs_file(part: &MarkupSpan) -> bool {
+    matches!(part, MarkupSpan::Command { program: HintProgram::Etcdplan, arguments }
         if place_of_file(arguments).is_some() && !is_doctor(arguments))
 }
 
@@ -121,7 +121,7 @@ fn place_of_file(arguments: &[String]) -> Option<Range<usize>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::help::{Flag, Verb};
+    use crate::base::help::{HintFlag, HintSubcommand};
 
     fn completed(help: &str, file: &str) -> String {
         let mut findings = [Finding::error("E0001", "").help(help)];
@@ -141,12 +141,12 @@ mod tests {
     #[test]
     fn each_way_has_its_file_written_in_a_step_of_its_own() {
         let mut findings = [Finding::problem("W0305", "")];
-        let start = Hint::new("start it").run(Verb::Apply.with([Flag::restart("a")]));
+        let start = Hint::new("start it").run(HintSubcommand::Apply.with([HintFlag::restart("a")]));
         let helps = [
             Hint::new("stop it"),
             Hint::new("add it to `members`").edits_file().next(),
-            Hint::new("let it join").run(Verb::Apply).next(),
-            Hint { order: Order::Alternative, title: Some("to keep its data".into()), ..start },
+            Hint::new("let it join").run(HintSubcommand::Apply).next(),
+            Hint { order: HintOrder::Alternative, title: Some("to keep its data".into()), ..start },
         ];
         findings[0].help = helps.map(Into::into).into();
         complete_without_file(&mut findings, ["1", "2"].map(str::to_owned).into_iter(), "-H");

@@ -7,12 +7,12 @@ use crate::evidence::given_settings::{ChangedSetting, settings_of};
 use crate::evidence::secret_values::WITHHELD;
 use crate::evidence::settings_record::{SettingsBase, WhyLeftAlone, is_listener};
 use crate::plan::Step;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::reverts::keeps_originals;
 use crate::report::{Row, Sign, code};
 
 /// Returns the diff of the recorded settings. Members with the same changes share one block of rows.
-pub(super) fn rows(plan: &Document) -> Vec<Row> {
+pub(super) fn rows(plan: &PlanDocument) -> Vec<Row> {
     let mut steps: Vec<&Step> = plan.steps.iter().collect();
     steps.sort_by_key(|step| &step.action.member);
     let mut groups: Vec<(Vec<ChangedSetting>, Vec<&Step>)> = Vec::new();
@@ -50,7 +50,7 @@ pub(super) fn rows(plan: &Document) -> Vec<Row> {
     rows
 }
 
-fn lacks_record(plan: &Document, step: &Step) -> bool {
+fn lacks_record(plan: &PlanDocument, step: &Step) -> bool {
     let live = step.member_id.and_then(|id| plan.base.member(id));
     let started = live.filter(|live| live.name.is_some()).zip(plan.settings_base());
     started.is_some_and(|(live, base)| !base.given.0.contains_key(&live.id))
@@ -58,7 +58,7 @@ fn lacks_record(plan: &Document, step: &Step) -> bool {
 
 /// Returns notes on the comparison: which settings are recorded, reverted or left alone, and which secrets cannot be
 /// compared.
-pub(super) fn notes(plan: &Document) -> Vec<Text> {
+pub(super) fn notes(plan: &PlanDocument) -> Vec<Text> {
     let Some(base) = plan.settings_base().filter(|_| plan.applyable) else { return Vec::new() };
     let mut notes = Vec::new();
     if let Some(members) = list(base.found.iter().filter_map(|id| plan.base.member(*id)).map(code))
@@ -80,7 +80,7 @@ pub(super) fn notes(plan: &Document) -> Vec<Text> {
 }
 
 /// Returns notes that say whether settings removed from the file revert to the host's original, or to etcd's default.
-fn reverts(plan: &Document) -> Vec<String> {
+fn reverts(plan: &PlanDocument) -> Vec<String> {
     if !keeps_originals(&plan.topology) {
         return Vec::new();
     }
@@ -102,7 +102,7 @@ fn reverts(plan: &Document) -> Vec<String> {
 }
 
 /// Says why a setting stays although the file has dropped it.
-fn left_alone(plan: &Document, base: &SettingsBase) -> Vec<String> {
+fn left_alone(plan: &PlanDocument, base: &SettingsBase) -> Vec<String> {
     let mut members = BTreeMap::<_, Vec<_>>::new();
     for (id, settings) in &base.left_alone {
         for setting in settings {

@@ -7,14 +7,14 @@ use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
 use crate::report::code;
 
-struct Renaming<'f> {
+struct NameSubstitution<'f> {
     old: &'f str,
     new: &'f str,
 }
 
 /// Merges findings that are equal, or differ only in a name. The first one is kept, and lists the other names.
 pub(crate) fn without_repeats(findings: &[Finding]) -> Vec<Finding> {
-    let mut kept: Vec<(&Finding, Vec<Renaming<'_>>)> = Vec::new();
+    let mut kept: Vec<(&Finding, Vec<NameSubstitution<'_>>)> = Vec::new();
     for (index, finding) in findings.iter().enumerate() {
         if findings.iter().take(index).any(|earlier| earlier == finding) {
             continue;
@@ -40,7 +40,7 @@ pub(crate) fn without_repeats(findings: &[Finding]) -> Vec<Finding> {
 }
 
 /// Returns the name substitution that turns `first` into `other`, if the two findings can be merged.
-fn renaming<'f>(first: &'f Finding, other: &'f Finding) -> Option<Renaming<'f>> {
+fn renaming<'f>(first: &'f Finding, other: &'f Finding) -> Option<NameSubstitution<'f>> {
     let shape = |finding: &Finding| (finding.severity, finding.details.len(), finding.help.len());
     if first.code != other.code || first.at != other.at || shape(first) != shape(other) {
         return None;
@@ -66,7 +66,7 @@ fn renaming<'f>(first: &'f Finding, other: &'f Finding) -> Option<Renaming<'f>> 
     };
 
     (is_name(new, &other.message) && lines(first).zip(lines(other)).all(is_renamed))
-        .then_some(Renaming { old, new })
+        .then_some(NameSubstitution { old, new })
 }
 
 /// Returns the members of two messages such as "`10.0.0.1`: m1 has ...", which name a host and then its member.

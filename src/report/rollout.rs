@@ -3,10 +3,10 @@
 use crate::base::exit_code::Exit;
 use crate::base::text::{Text, shortened};
 use crate::report::markdown::inline;
-use crate::report::overview::{self, Overview};
+use crate::report::overview::{self, PlansOverview};
 use crate::report::text::{STRONG, paragraph, table};
-use crate::report::{Depth, Planned, Reader, code};
-use crate::rollout::decision::{Cause, Verdict};
+use crate::report::{Depth, PlanOrFailure, ReportAudience, code};
+use crate::rollout::decision::{RolloutDecision, StopReason};
 use crate::rollout::revert::RevertExtent;
 
 /// The hint for getting a pipeline past a cluster that is down. No pull request can be planned for such a cluster.
@@ -20,20 +20,20 @@ const LINE: usize = 200;
 
 /// The state of one cluster after a rollout.
 #[derive(Clone, Debug)]
-pub(crate) struct Row {
+pub(crate) struct RolloutResultRow {
     pub file: String,
-    pub verdict: Verdict,
+    pub verdict: RolloutDecision,
     /// Whether the cluster differs from its file.
     pub differs: bool,
     pub trouble: Option<Text>,
-    pub turn: Option<Turn>,
+    pub turn: Option<ClusterApplyResult>,
     /// In a pull request's comment: how much of that pull request's change was reverted here.
     pub reverted: Option<RevertExtent>,
 }
 
 /// The result of one cluster's apply.
 #[derive(Clone, Debug)]
-pub(crate) struct Turn {
+pub(crate) struct ClusterApplyResult {
     pub exit: Exit,
     pub has_applied: bool,
     pub has_destroyed: bool,
@@ -45,7 +45,7 @@ pub(crate) struct Turn {
     pub warnings: Vec<Text>,
 }
 
-impl Row {
+impl RolloutResultRow {
     pub(crate) fn has_applied(&self) -> bool {
         self.turn.as_ref().is_some_and(|turn| turn.has_applied)
     }
@@ -57,20 +57,22 @@ impl Row {
 
     /// Returns the list item that says why the rollout stopped at this cluster, if it did.
     fn stop(&self) -> Option<String> {
-        let Verdict::Stop(cause) = self.verdict else { return None };
+        let RolloutDecision::Stop(cause) = self.verdict else { return None };
         let why = match cause {
-            Cause::Unreviewed => "no comment of a merged request shows its plan".to_owned(),
-            Cause::Changed => "it or its file has changed since the review".to_owned(),
-            Cause::FailedBefore => "its apply failed in another run".to_owned(),
-            Cause::Stopped => {
+            StopReason::Unreviewed => "no comment of a merged request shows its plan".to_owned(),
+            StopReason::Changed => "it or its file has changed since the review".to_owned(),
+            StopReason::FailedBefore => "its apply failed in another run".to_owned(),
+            StopReason::Stopped => {
                 "an earlier run began this rollout, and failed or was cancelled".to_owned()
             }
-            Cause::Reverted => "its change was reverted in an earlier cluster".to_owned(),
-            Cause::Undone => {
+            StopReason::Reverted => "its change was reverted in an earlier cluster".to_owned(),
+            StopReason::Undone => {
                 "it lost its change before any run saw it healthy with that change".to_owned()
             }
-            Cause::Outdated => "a newer commit has changed it, or a cluster before it".to_owned(),
-            Cause::Unseen | Cause::Refused | Cause::Failed | Cause::Unwell => {
+            StopReason::Outdated => {
+                "a newer commit has changed it, or a cluster before it".to_owned()
+            }
+            StopReason::Unseen | StopReason::Refused | StopReason::Failed | StopReason::Unwell => {
                 self.trouble.as_ref().map_or("its change is not complete".to_owned(), words)
             }
         };
@@ -90,26 +92,33 @@ impl Row {
 }
 
 /// Renders a rollout's result as a Markdown list. `earlier` are the files that an earlier attempt applied.
-pub(crate) fn list(rows: &[Row], earlier: &[String]) -> String {
-    let files = |is_meant: fn(&Row) -> bool| {
+pub(crate) fn list(rows: &[RolloutResultRow], earlier: &[String]) -> String {
+    let files = |is_meant: fn(&RolloutResultRow) -> bool| {
         rows.iter().filter(move |row| is_meant(row)).map(|row| &row.file)
     };
     let is_new = |file: &&String| !earlier.contains(file);
     let turns = || rows.iter().filter_map(|row| Some((&row.file, row.turn.as_ref()?)));
-    let had_nothing =
-        |row: &Row| row.verdict == Verdict::Done && !row.has_applied() && row.reverted.is_none();
+    let had_nothing = |row: &RolloutResultRow| {
+        row.verdict == RolloutDecision::Done && !row.has_applied() && row.reverted.is_none()
+    };
 
     let lists: [(&str, Vec<&String>); 6] = [
         ("Remaining steps", turns().flat_map(|(_, turn)| &turn.steps_left).collect()),
-        ("Applied", earlier.iter().chain(files(Row::has_received_change).filter(is_new)).collect()),
+        (
+            "Applied",
+            earlier
+                .iter()
+                .chain(files(RolloutResultRow::has_received_change).filter(is_new))
+                .collect(),
+        ),
         ("Reverted", files(|row| row.reverted == Some(RevertExtent::Whole)).collect()),
         ("Partly reverted", files(|row| row.reverted == Some(RevertExtent::Part)).collect()),
         ("Nothing left to do", files(had_nothing).filter(is_new).collect()),
-        ("Not started", files(|row| row.verdict == Verdict::Wait).collect()),
+        ("Not started", files(|row| row.verdict == RolloutDecision::Wait).collect()),
     ];
     let lists = lists.into_iter().filter(|(_, names)| !names.is_empty());
 
-    let mut lines: Vec<_> = rows.iter().filter_map(Row::stop).collect();
+    let mut lines: Vec<_> = rows.iter().filter_map(RolloutResultRow::stop).collect();
     lines.extend(lists.map(|(title, names)| format!("- {title}: {}", spans(names))));
 
     let warnings = warnings(rows);
@@ -120,7 +129,7 @@ pub(crate) fn list(rows: &[Row], earlier: &[String]) -> String {
 }
 
 /// Returns a line for each warning from the applies, and then for each cluster's drift.
-pub(crate) fn warnings(rows: &[Row]) -> Vec<String> {
+pub(crate) fn warnings(rows: &[RolloutResultRow]) -> Vec<String> {
     let of_turns = rows.iter().flat_map(|row| {
         row.turn.iter().flat_map(|turn| &turn.warnings).map(move |it| (row, words(it)))
     });
@@ -161,8 +170,8 @@ fn words(text: &Text) -> String {
 }
 
 /// Renders the table of clusters and the summary of their plans, for a terminal.
-pub(crate) fn overview(files: &[Planned]) -> String {
-    let overview = Overview::new(files, Reader::Operator);
+pub(crate) fn overview(files: &[PlanOrFailure]) -> String {
+    let overview = PlansOverview::new(files, ReportAudience::Operator);
     // The plans above are in the order of the rollout.
     let clusters = overview::table(
         overview.clusters().map(|it| (it, it.row(Some(it.position + 1)))).collect(),

@@ -3,12 +3,12 @@
 
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::preflight::installers::is_about_departing_api_server;
 use crate::report::Depth;
 
 /// Returns the findings that the summary, the steps and the diff do not already cover, without duplicates.
-pub(super) fn findings(plan: &Document) -> Vec<Finding> {
+pub(super) fn findings(plan: &PlanDocument) -> Vec<Finding> {
     let mut shown = Vec::<Finding>::new();
     for finding in plan.findings.iter().filter(|finding| !is_routine(finding, plan)) {
         let mut finding = finding.clone();
@@ -34,7 +34,7 @@ pub(super) fn findings(plan: &Document) -> Vec<Finding> {
 }
 
 /// Returns the notes that replace routine warnings. With `-v`, every routine finding is shown in full.
-pub(super) fn notes(plan: &Document, depth: Depth) -> impl Iterator<Item = Text> {
+pub(super) fn notes(plan: &PlanDocument, depth: Depth) -> impl Iterator<Item = Text> {
     let routine = plan.findings.iter().filter(|it| plan.applyable && is_routine(it, plan));
     routine.filter_map(move |Finding { code, message, details, .. }| {
         let all: Vec<_> = [message].into_iter().chain(details).map(Text::as_str).collect();
@@ -49,12 +49,12 @@ pub(super) fn notes(plan: &Document, depth: Depth) -> impl Iterator<Item = Text>
     })
 }
 
-pub(super) fn is_degraded(plan: &Document) -> bool {
+pub(super) fn is_degraded(plan: &PlanDocument) -> bool {
     let standing = plan.base.standing();
     standing.healthy < standing.voters
 }
 
-fn is_routine(finding: &Finding, plan: &Document) -> bool {
+fn is_routine(finding: &Finding, plan: &PlanDocument) -> bool {
     match &*finding.code {
         code::NO_SPARE_VOTER => !is_degraded(plan),
         code::FORCED_SNAPSHOTS | code::API_SERVER_PAUSES => true,

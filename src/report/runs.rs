@@ -7,12 +7,12 @@ use serde::Serialize;
 use crate::cluster::action::Action;
 use crate::cluster::op::Op;
 use crate::plan::Step;
-use crate::plan::document::Document;
-use crate::plan::purpose::Purpose;
+use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
 use crate::report::aligned::aligned;
 use crate::report::plan::CLUSTER;
 use crate::report::text::paint;
-use crate::report::{Depth, PlanView, Reader, Row, Section, Sign, bare, settings, title};
+use crate::report::{Depth, PlanView, ReportAudience, Row, Section, Sign, bare, settings, title};
 
 /// One `apply`, as recorded in its journal.
 #[derive(Debug, Serialize)]
@@ -54,7 +54,7 @@ impl PastRun {
         plan: Option<&PlanView>,
     ) -> Self {
         let cluster = plan.and_then(|plan| {
-            Some(plan.report(Reader::Operator, Depth::Normal).fact(CLUSTER)?.to_owned())
+            Some(plan.report(ReportAudience::Operator, Depth::Normal).fact(CLUSTER)?.to_owned())
         });
         let change = plan.map(|plan| match plan {
             PlanView::Current(plan) => change(plan),
@@ -94,8 +94,8 @@ impl PastRun {
 }
 
 /// Describes an action from a journal in one line, using the plan if it is available.
-pub(crate) fn action_line(plan: Option<&Document>, action: &Action) -> String {
-    let of_step = |plan: &Document| {
+pub(crate) fn action_line(plan: Option<&PlanDocument>, action: &Action) -> String {
+    let of_step = |plan: &PlanDocument| {
         let step = plan.steps.iter().find(|step| step.action.as_saved() == *action)?;
         let verb = verb(step).filter(|_| step.op().restarts());
         Some(verb.map_or_else(|| bare(&title(plan, step)), |verb| clause(plan, verb, &[step])))
@@ -108,13 +108,13 @@ pub(crate) fn action_line(plan: Option<&Document>, action: &Action) -> String {
 }
 
 /// Summarizes a plan's change in one line, such as `add m4; remove m1`.
-pub(crate) fn change(plan: &Document) -> String {
+pub(crate) fn change(plan: &PlanDocument) -> String {
     match plan.purpose() {
-        Purpose::Bootstrap => return "create the cluster".to_owned(),
-        Purpose::Destroy => return "destroy the cluster".to_owned(),
-        Purpose::RollBack => return "roll back to a backup".to_owned(),
-        Purpose::Recovery => return "recover the quorum".to_owned(),
-        Purpose::Change | Purpose::Upkeep => {}
+        PlanPurpose::Bootstrap => return "create the cluster".to_owned(),
+        PlanPurpose::Destroy => return "destroy the cluster".to_owned(),
+        PlanPurpose::RollBack => return "roll back to a backup".to_owned(),
+        PlanPurpose::Recovery => return "recover the quorum".to_owned(),
+        PlanPurpose::Change | PlanPurpose::Upkeep => {}
     }
 
     let mut groups: Vec<(&str, Vec<&Step>)> = Vec::new();
@@ -155,7 +155,7 @@ fn verb(step: &Step) -> Option<&'static str> {
 }
 
 /// Describes steps that share a verb, as in `restart m1, m2 (etcd 3.5.30 to 3.6.5)`.
-fn clause(plan: &Document, verb: &str, steps: &[&Step]) -> String {
+fn clause(plan: &PlanDocument, verb: &str, steps: &[&Step]) -> String {
     let is_of_cluster = |op: Op<'_>| {
         op.controls_downgrade() || matches!(op, Op::Compact { .. } | Op::Disarm { .. })
     };
@@ -181,7 +181,7 @@ fn clause(plan: &Document, verb: &str, steps: &[&Step]) -> String {
 
 /// Lists the settings and the version that a restart changes. The values are safe to print, because a plan holds no
 /// secrets.
-fn effects(plan: &Document, step: &Step) -> Vec<String> {
+fn effects(plan: &PlanDocument, step: &Step) -> Vec<String> {
     let mut effects = Vec::new();
     let on_hosts = plan.settings().unwrap_or_default().iter();
     for change in

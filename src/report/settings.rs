@@ -4,19 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::code::OTHER_QUOTA;
 use crate::base::text::Text;
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::evidence::given_settings::settings_of;
 use crate::evidence::hosts::{MemberChanges, SettingChange};
 use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Step;
-use crate::plan::document::Document;
-use crate::plan::purpose::Purpose;
-use crate::report::{Reader, Row, Section, Sign, code, recorded_settings};
+use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
+use crate::report::{ReportAudience, Row, Section, Sign, code, recorded_settings};
 use crate::topology::{DriverKind, SettingsPolicy};
 
 pub(super) const TITLE: &str = "Settings";
 
-pub(super) fn section(plan: &Document) -> Option<Section> {
+pub(super) fn section(plan: &PlanDocument) -> Option<Section> {
     let all = plan.settings().unwrap_or_default();
     let mut files = BTreeMap::<_, Vec<_>>::new();
     for member in all {
@@ -67,7 +67,7 @@ pub(super) fn section(plan: &Document) -> Option<Section> {
 
 /// Returns rows for drift that causes a restart but appears in no diff: the member's files have a setting, but its
 /// process does not yet.
-fn other_drift(plan: &Document, is_shown: impl Fn(&Step, &Key) -> bool) -> Vec<Row> {
+fn other_drift(plan: &PlanDocument, is_shown: impl Fn(&Step, &SettingName) -> bool) -> Vec<Row> {
     let drift = |step: &Step| {
         let mut drift = plan.drift_at(step)?;
         drift.from_file.retain(|key, _| !is_shown(step, key));
@@ -99,20 +99,20 @@ fn diff<'c>(whose: &str, file: &str, changes: impl Iterator<Item = &'c SettingCh
 }
 
 /// Whether reading the hosts would show a diff in place of the names of settings.
-pub(super) fn could_show_diff(plan: &Document) -> bool {
+pub(super) fn could_show_diff(plan: &PlanDocument) -> bool {
     plan.topology.driver.capabilities().probes_hosts
         && !plan.is_recovery()
         && plan.steps.iter().any(|step| possible_change(plan, step, &BTreeSet::new()).is_some())
 }
 
 /// Describes how a start may change its member's settings, omitting those that the settings section shows.
-pub(super) fn at_step(plan: &Document, step: &Step) -> Option<String> {
+pub(super) fn at_step(plan: &PlanDocument, step: &Step) -> Option<String> {
     let shown = plan.shown_settings(step).into_iter().map(|change| code(change.key));
     possible_change(plan, step, &shown.collect())
 }
 
 /// Describes all of a step's setting changes, for a graph, which has no settings section.
-pub(super) fn in_full(plan: &Document, step: &Step) -> Option<String> {
+pub(super) fn in_full(plan: &PlanDocument, step: &Step) -> Option<String> {
     let all = plan.settings().unwrap_or_default().iter();
     let own = all.filter(|settings| settings.member == step.action.member && step.op().starts());
     let files = own.flat_map(|own| SettingChange::by_file(&own.changes)).map(|(file, changes)| {
@@ -127,7 +127,7 @@ pub(super) fn in_full(plan: &Document, step: &Step) -> Option<String> {
 ///
 /// Values are left out, because secrets cannot be detected reliably. The member's name and URLs are in the table of
 /// members.
-fn possible_change(plan: &Document, step: &Step, shown: &BTreeSet<String>) -> Option<String> {
+fn possible_change(plan: &PlanDocument, step: &Step, shown: &BTreeSet<String>) -> Option<String> {
     let topology = &plan.topology;
     if !step.op().applies_settings() {
         return None;
@@ -168,7 +168,7 @@ fn possible_change(plan: &Document, step: &Step, shown: &BTreeSet<String>) -> Op
         parts.push(format!("removes {}", joined(removed)));
     }
     if topology.driver.kind == DriverKind::Ssh
-        && plan.purpose() != Purpose::Bootstrap
+        && plan.purpose() != PlanPurpose::Bootstrap
         && step.member_id.is_none()
     {
         parts.push("copies missing settings from a peer".into());
@@ -179,22 +179,23 @@ fn possible_change(plan: &Document, step: &Step, shown: &BTreeSet<String>) -> Op
 
 /// Whether a step drops an existing member's settings that the file lacks. The `process` driver passes only the file's
 /// settings.
-pub(super) fn drops_others(plan: &Document, step: &Step) -> bool {
+pub(super) fn drops_others(plan: &PlanDocument, step: &Step) -> bool {
     plan.topology.driver.kind == DriverKind::Process
-        && plan.purpose() != Purpose::Bootstrap
+        && plan.purpose() != PlanPurpose::Bootstrap
         && step.op().applies_settings()
         && step.member_id.is_some()
 }
 
 /// Notes what was not compared, so that "No changes" is not taken to cover it.
-pub(super) fn not_compared(plan: &Document, reader: Reader) -> Option<Text> {
+pub(super) fn not_compared(plan: &PlanDocument, reader: ReportAudience) -> Option<Text> {
     if !plan.applyable || plan.settings().is_some() || plan.leaves_file_out() {
         return None;
     }
 
     let topology = &plan.topology;
     let has_settings = topology.members.iter().any(|entry| !settings_of(entry).is_empty());
-    let can_refresh = topology.driver.capabilities().probes_hosts && reader == Reader::Operator;
+    let can_refresh =
+        topology.driver.capabilities().probes_hosts && reader == ReportAudience::Operator;
     let unread = if can_refresh {
         "The hosts were not read: `--refresh` does that."
     } else {

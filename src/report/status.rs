@@ -9,7 +9,7 @@ mod hosts;
 mod metrics;
 
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::help::Verb;
+use crate::base::help::HintSubcommand;
 use crate::base::text::Text;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::diagnosis::outage::{HostVerdict, Incident};
@@ -17,12 +17,12 @@ use crate::diagnosis::unfinished::UnfinishedApply;
 use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::{Comparison, Verification};
 use crate::evidence::databases::{Databases, nearly_full};
-use crate::evidence::hosts::Sites;
+use crate::evidence::hosts::MemberSites;
 use crate::evidence::last_change::ApplyOutcome;
 use crate::evidence::links::BrokenLink;
 use crate::evidence::recording::{Evidence, Recording};
-use crate::plan::advice::Advisor;
-use crate::plan::request::Request;
+use crate::plan::advice::HintChecker;
+use crate::plan::request::PlanRequest;
 use crate::report::members::state;
 use crate::report::{Cell, Report, Row, Section, Sign, code};
 use crate::safety::{troubles, unfinished_apply};
@@ -30,18 +30,19 @@ use crate::topology::Topology;
 
 pub(super) use down::by_cause;
 use down::{down, is_down};
-pub(crate) use fleet::FileStatus;
+pub(crate) use fleet::FleetClusterStatus;
 pub(crate) use hosts::HostStatus;
 
 /// The status report of a live cluster. `cluster` is its name, or else its id. The cluster is healthy if the
 /// report has no findings.
 pub fn status(live: &Observation, cluster: &str) -> Report {
-    Status { warnings: Vec::new(), ..Status::new(live.clone(), Some(cluster)) }.report()
+    ClusterStatus { warnings: Vec::new(), ..ClusterStatus::new(live.clone(), Some(cluster)) }
+        .report()
 }
 
 /// A live cluster and its problems. Every output format of `status` and the exit code are derived from it.
 #[derive(Debug, Default)]
-pub(crate) struct Status {
+pub(crate) struct ClusterStatus {
     pub live: Observation,
     /// The cluster's name in the topology file.
     name: Option<String>,
@@ -60,7 +61,7 @@ pub(crate) struct Status {
     pub hosts: Vec<HostStatus>,
 }
 
-impl Status {
+impl ClusterStatus {
     pub(crate) fn new(live: Observation, name: Option<&str>) -> Self {
         Self {
             findings: problems(&live),
@@ -143,8 +144,8 @@ impl Status {
     pub(crate) fn check_advice(
         &mut self,
         topology: &Topology,
-        request: &Request,
-        hosts: Option<(Sites, &mut HostVerdict)>,
+        request: &PlanRequest,
+        hosts: Option<(MemberSites, &mut HostVerdict)>,
     ) {
         let (hosts, verdict) = hosts.unzip();
         let seen =
@@ -153,14 +154,14 @@ impl Status {
         for findings in [&mut self.findings, &mut self.warnings].into_iter().chain(risks) {
             check_advice(
                 findings,
-                Advisor { topology, seen, request, is_refused: false },
+                HintChecker { topology, seen, request, is_refused: false },
                 incidents.unwrap_or_default(),
             );
         }
     }
 
     /// Adds what was seen on the members' hosts.
-    pub(crate) fn with_hosts(self, hosts: &Sites) -> Self {
+    pub(crate) fn with_hosts(self, hosts: &MemberSites) -> Self {
         Self { hosts: HostStatus::all(&self.live, hosts), ..self }
     }
 
@@ -199,7 +200,7 @@ impl Status {
             let guess = down(&self.live, member);
             for finding in self.findings.iter_mut().filter(|it| it.message == guess.message) {
                 finding.details.clone_from(&guess.details);
-                finding.help.retain(|help| help.hint().runs(Verb::Doctor));
+                finding.help.retain(|help| help.hint().runs(HintSubcommand::Doctor));
             }
         }
 
@@ -254,7 +255,11 @@ impl Status {
 
 /// Checks the commands in the findings' hints by planning them. Skips incidents, whose remedies were already planned
 /// for the hosts as they will be after the repairs.
-pub(super) fn check_advice(findings: &mut [Finding], advisor: Advisor<'_>, incidents: &[Incident]) {
+pub(super) fn check_advice(
+    findings: &mut [Finding],
+    advisor: HintChecker<'_>,
+    incidents: &[Incident],
+) {
     advisor.check(findings, |finding| {
         incidents.iter().all(|it| it.finding.message != finding.message)
     });

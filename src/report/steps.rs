@@ -5,24 +5,26 @@ use crate::base::text::Text;
 use crate::cluster::action::Origin;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::preparation::Preparation;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Performer, Plan, Step};
-use crate::report::effects::Effects;
-use crate::report::{Column, Depth, Reader, Row, Section, Sign, code, notes};
+use crate::report::effects::SideEffectWriter;
+use crate::report::{Column, Depth, ReportAudience, Row, Section, Sign, code, notes};
 
 /// Builds the table of steps. Each row shows the lowest fault tolerance during its step, with the side effects below
 /// it.
-pub(super) fn steps(plan: &Document, reader: Reader, depth: Depth) -> Option<Section> {
+pub(super) fn steps(plan: &PlanDocument, reader: ReportAudience, depth: Depth) -> Option<Section> {
     let (first, last) = (plan.steps.first()?, plan.steps.last()?);
     let moment = |when: &str| Row::new(Sign::Same, ["", when]);
     let mut rows = match plan.purpose() {
-        Purpose::Change | Purpose::Upkeep | Purpose::Recovery => {
+        PlanPurpose::Change | PlanPurpose::Upkeep | PlanPurpose::Recovery => {
             vec![moment("now").at(first.before)]
         }
-        Purpose::RollBack | Purpose::Destroy => vec![moment("now").at(plan.base.standing())],
-        Purpose::Bootstrap => Vec::new(),
+        PlanPurpose::RollBack | PlanPurpose::Destroy => {
+            vec![moment("now").at(plan.base.standing())]
+        }
+        PlanPurpose::Bootstrap => Vec::new(),
     };
 
     let remark = |words: Text| Row::new(Sign::Same, ["".into(), words]);
@@ -30,7 +32,7 @@ pub(super) fn steps(plan: &Document, reader: Reader, depth: Depth) -> Option<Sec
         rows.extend(notes::before_steps(plan, reader, depth).into_iter().map(remark));
     }
 
-    let mut effects = Effects::new(plan, reader, depth);
+    let mut effects = SideEffectWriter::new(plan, reader, depth);
     for step in &plan.steps {
         let row = Row::new(sign(step), [step.id.into(), checked_title(plan, step)]).at(step.lowest);
         rows.push(Row { reasons: reasons(plan, step), ..row });
@@ -170,7 +172,7 @@ fn reasons(plan: &Plan, step: &Step) -> Vec<Text> {
 }
 
 /// Like [`title`], but says "rename" if the plan's view of the hosts shows that the step keeps the data.
-pub(crate) fn checked_title(plan: &Document, step: &Step) -> Text {
+pub(crate) fn checked_title(plan: &PlanDocument, step: &Step) -> Text {
     if plan.relocated_by(step).is_none() {
         return title(plan, step);
     }

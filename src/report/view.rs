@@ -4,17 +4,19 @@ use serde_json::Value;
 
 use crate::base::json;
 use crate::base::text::Text;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::{Dependency, Plan, Summary};
-use crate::report::effects::Effects;
+use crate::report::effects::SideEffectWriter;
 use crate::report::plan::{STATE, for_reader};
 use crate::report::steps::checked_title;
-use crate::report::{Depth, Reader, Report, Section, members, recorded_settings, settings, title};
+use crate::report::{
+    Depth, Report, ReportAudience, Section, members, recorded_settings, settings, title,
+};
 
 /// A plan in either stored format: the current one, or format 1.
 #[derive(Clone, Debug)]
 pub(crate) enum PlanView {
-    Current(Box<Document>),
+    Current(Box<PlanDocument>),
     Format1(Box<Format1View>),
 }
 
@@ -37,16 +39,16 @@ pub(crate) struct GraphStep {
 }
 
 /// The plan of a file, or the report of why it has none.
-pub(crate) type Planned = Result<PlanView, Report>;
+pub(crate) type PlanOrFailure = Result<PlanView, Report>;
 
-impl From<&Document> for PlanView {
-    fn from(plan: &Document) -> Self {
+impl From<&PlanDocument> for PlanView {
+    fn from(plan: &PlanDocument) -> Self {
         plan.clone().into()
     }
 }
 
-impl From<Document> for PlanView {
-    fn from(plan: Document) -> Self {
+impl From<PlanDocument> for PlanView {
+    fn from(plan: PlanDocument) -> Self {
         Self::Current(Box::new(plan))
     }
 }
@@ -67,7 +69,7 @@ impl PlanView {
         }
     }
 
-    pub(crate) fn report(&self, reader: Reader, depth: Depth) -> Report {
+    pub(crate) fn report(&self, reader: ReportAudience, depth: Depth) -> Report {
         match self {
             Self::Current(plan) => whole_report(plan, reader, depth),
             Self::Format1(plan) => plan.report.clone(),
@@ -96,12 +98,12 @@ impl PlanView {
     }
 }
 
-pub(crate) fn of_file(planned: &Planned, reader: Reader, depth: Depth) -> Report {
+pub(crate) fn of_file(planned: &PlanOrFailure, reader: ReportAudience, depth: Depth) -> Report {
     planned.as_ref().map_or_else(Report::clone, |plan| plan.report(reader, depth))
 }
 
 /// Builds a plan's report, including its changes of version and settings.
-fn whole_report(plan: &Document, reader: Reader, depth: Depth) -> Report {
+fn whole_report(plan: &PlanDocument, reader: ReportAudience, depth: Depth) -> Report {
     let mut report = for_reader(plan, reader, depth);
 
     // The change comes first. Where members join, leave or move, their settings only follow from that.
@@ -122,8 +124,8 @@ fn whole_report(plan: &Document, reader: Reader, depth: Depth) -> Report {
 }
 
 /// Returns a plan's graph, with each step's side effects in its title.
-fn whole_graph(plan: &Document) -> Vec<GraphStep> {
-    let effects = Effects::new(plan, Reader::Operator, Depth::Normal);
+fn whole_graph(plan: &PlanDocument) -> Vec<GraphStep> {
+    let effects = SideEffectWriter::new(plan, ReportAudience::Operator, Depth::Normal);
     let steps = graph(plan).into_iter().zip(&plan.steps).map(|(shown, step)| {
         let parts = [checked_title(plan, step).as_str().to_owned()]
             .into_iter()

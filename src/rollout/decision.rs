@@ -8,9 +8,9 @@ use crate::rollout::footprint::Footprint;
 
 /// One cluster of a rollout, with its live state and the reviews of its file.
 #[derive(Clone, Debug, Default)]
-pub struct Target {
+pub struct RolloutCluster {
     /// The cluster's live state and plan. `None` if there is no plan, as for a cluster that cannot be reached.
-    pub seen: Option<Seen>,
+    pub seen: Option<LiveClusterState>,
     /// One review for each pull request or direct push that changed the cluster's file, newest first.
     pub reviews: Vec<Review>,
     /// Whether the push that started this run changed the cluster's file.
@@ -23,9 +23,9 @@ pub struct Target {
 
 /// The state of a live cluster, and how it differs from its file.
 #[derive(Clone, Debug)]
-pub struct Seen {
+pub struct LiveClusterState {
     /// Whether the cluster's plan is empty, has changes, or is refused.
-    pub need: Need,
+    pub need: PlanStatus,
     /// The footprint of the cluster's current plan.
     pub footprint: Footprint,
     /// A digest of the cluster's member list.
@@ -42,7 +42,7 @@ pub struct Seen {
 
 /// What a cluster needs to match its file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Need {
+pub enum PlanStatus {
     /// The cluster already matches its file.
     Nothing,
     /// The cluster needs a change. The first id is that of its plan, and the others are those of the interrupted
@@ -60,7 +60,7 @@ pub struct Review {
     /// How many commits are newer than the pull request's merge.
     pub age: usize,
     /// The plan that reviewers saw. `None` if there is no comment, or it does not show a whole plan for this cluster.
-    pub shown: Option<Shown>,
+    pub shown: Option<ReviewedPlan>,
     /// Whether a run has seen the cluster match its file and be healthy.
     pub is_done: bool,
     /// Whether a run has recorded that the change was applied. The cluster remembers only its last change.
@@ -77,7 +77,7 @@ pub struct Review {
 
 /// A plan that reviewers have seen.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shown {
+pub struct ReviewedPlan {
     /// The plan's change id.
     pub id: String,
     /// Whether the plan had changes. False only if it is known to have said "No changes."
@@ -92,7 +92,7 @@ pub struct Shown {
 
 /// What a run does with a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum RolloutDecision {
     /// The cluster is skipped: no change is due, and it does not block later clusters. Any difference from its file is
     /// drift.
     Pass,
@@ -101,14 +101,14 @@ pub enum Verdict {
     /// The reviewed change is applied to the cluster.
     Apply,
     /// The run fails at this cluster.
-    Stop(Cause),
+    Stop(StopReason),
     /// The cluster waits until an earlier cluster is done.
     Wait,
 }
 
 /// Why a run stops at a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cause {
+pub enum StopReason {
     /// No plan could be made for the cluster.
     Unseen,
     /// The cluster's plan is refused.
@@ -135,15 +135,15 @@ pub enum Cause {
 
 /// Returns a verdict for each cluster of a job, in order. The job calls this again after each apply. `later` has the
 /// clusters of later jobs, whose live state this job cannot see.
-pub fn decide(targets: &[Target], later: &[Target]) -> Vec<Verdict> {
+pub fn decide(targets: &[RolloutCluster], later: &[RolloutCluster]) -> Vec<RolloutDecision> {
     let (mut is_held, mut is_outdated) = (false, false);
     let mut verdicts = Vec::new();
     for (target, own) in targets.iter().zip(own_verdicts(targets, later)) {
         is_outdated |= target.is_outdated;
         verdicts.push(match own {
             _ if own.is_settled() => own,
-            _ if is_held => Verdict::Wait,
-            _ if is_outdated => Verdict::Stop(Cause::Outdated),
+            _ if is_held => RolloutDecision::Wait,
+            _ if is_outdated => RolloutDecision::Stop(StopReason::Outdated),
             _ => own,
         });
         is_held |= !own.is_settled();
@@ -153,8 +153,9 @@ pub fn decide(targets: &[Target], later: &[Target]) -> Vec<Verdict> {
 
 /// Returns the verdict that each cluster would get if no earlier cluster blocked it, and the main branch had no newer
 /// commit.
-pub fn own_verdicts(targets: &[Target], later: &[Target]) -> Vec<Verdict> {
-    let mut awaited: BTreeSet<_> = later.iter().flat_map(Target::awaited_requests).collect();
+pub fn own_verdicts(targets: &[RolloutCluster], later: &[RolloutCluster]) -> Vec<RolloutDecision> {
+    let mut awaited: BTreeSet<_> =
+        later.iter().flat_map(RolloutCluster::awaited_requests).collect();
     let mut verdicts = Vec::new();
     for target in targets.iter().rev() {
         let mut requests = target.open_reviews().filter_map(|review| review.request);
@@ -166,55 +167,59 @@ pub fn own_verdicts(targets: &[Target], later: &[Target]) -> Vec<Verdict> {
     verdicts
 }
 
-impl Verdict {
+impl RolloutDecision {
     /// Whether the run gets past the cluster without an apply.
     pub const fn is_settled(self) -> bool {
         matches!(self, Self::Pass | Self::Done)
     }
 }
 
-impl Target {
+impl RolloutCluster {
     /// Returns this cluster's own verdict. `is_canary` is true if a later cluster waits for a pull request that also
     /// changed this one.
-    pub(crate) fn verdict(&self, is_canary: bool) -> Verdict {
+    pub(crate) fn verdict(&self, is_canary: bool) -> RolloutDecision {
         let is_unproven = is_canary || self.open_reviews().any(Review::is_change);
         let is_due = is_unproven || self.is_in_push;
         let has_comment = self.open_reviews().any(|review| review.request.is_some());
         let Some(newest) = self.open_reviews().next().filter(|_| is_due || has_comment) else {
-            return Verdict::Pass;
+            return RolloutDecision::Pass;
         };
 
-        let stop_if = |stops, cause| if stops { Verdict::Stop(cause) } else { Verdict::Pass };
+        let stop_if =
+            |stops, cause| if stops { RolloutDecision::Stop(cause) } else { RolloutDecision::Pass };
         let seen = match &self.seen {
-            _ if self.has_failed => return Verdict::Stop(Cause::Failed),
+            _ if self.has_failed => return RolloutDecision::Stop(StopReason::Failed),
             Some(seen) => seen,
-            None => return stop_if(is_due, Cause::Unseen),
+            None => return stop_if(is_due, StopReason::Unseen),
         };
 
         let is_healthy = seen.is_sound && self.lost_members().is_empty();
         let is_wanted =
             self.waits() || ((self.is_in_push || is_canary) && !self.has_used_up(newest));
         match seen.need {
-            Need::Nothing if is_healthy => Verdict::Done,
-            Need::Nothing => {
-                stop_if(is_unproven || (self.is_in_push && newest.shown.is_none()), Cause::Unwell)
+            PlanStatus::Nothing if is_healthy => RolloutDecision::Done,
+            PlanStatus::Nothing => stop_if(
+                is_unproven || (self.is_in_push && newest.shown.is_none()),
+                StopReason::Unwell,
+            ),
+            _ if is_wanted => {
+                self.objection(newest, seen).map_or(RolloutDecision::Apply, RolloutDecision::Stop)
             }
-            _ if is_wanted => self.objection(newest, seen).map_or(Verdict::Apply, Verdict::Stop),
-            _ if is_canary => Verdict::Stop(Cause::Undone),
-            _ => stop_if(is_unproven && !is_healthy, Cause::Unwell),
+            _ if is_canary => RolloutDecision::Stop(StopReason::Undone),
+            _ => stop_if(is_unproven && !is_healthy, StopReason::Unwell),
         }
     }
 
     /// Returns why the cluster's plan must not be applied, or `None` if it may be.
-    fn objection(&self, newest: &Review, seen: &Seen) -> Option<Cause> {
+    fn objection(&self, newest: &Review, seen: &LiveClusterState) -> Option<StopReason> {
         let may_retry = self.is_in_push || newest.is_resumed;
         match &newest.shown {
-            None => Some(Cause::Unreviewed),
-            Some(_) if seen.need == Need::Refused => Some(Cause::Refused),
-            Some(shown) if !shown.covers(seen) => Some(Cause::Changed),
-            Some(_) if self.held_reviews().next().is_some() => Some(Cause::Reverted),
-            Some(shown) if seen.has_begun(shown) && !may_retry => Some(Cause::FailedBefore),
-            Some(_) => self.stopped_review().map(|_| Cause::Stopped),
+            None => Some(StopReason::Unreviewed),
+            Some(_) if seen.need == PlanStatus::Refused => Some(StopReason::Refused),
+            Some(shown) if !shown.covers(seen) => Some(StopReason::Changed),
+            Some(_) if self.held_reviews().next().is_some() => Some(StopReason::Reverted),
+            Some(shown) if seen.has_begun(shown) && !may_retry => Some(StopReason::FailedBefore),
+            Some(_) => self.stopped_review().map(|_| StopReason::Stopped),
         }
     }
 
@@ -243,7 +248,7 @@ impl Target {
     /// The pull requests whose changes an apply of this cluster would make.
     pub fn awaited_requests(&self) -> impl Iterator<Item = u64> {
         let may_get_change = self.reviews.first().is_some_and(Review::is_change)
-            && self.seen.as_ref().is_none_or(|seen| seen.need != Need::Nothing);
+            && self.seen.as_ref().is_none_or(|seen| seen.need != PlanStatus::Nothing);
         self.pending_reviews().filter(move |_| may_get_change).filter_map(|review| review.request)
     }
 
@@ -273,7 +278,7 @@ impl Target {
 
     /// Whether the cluster matches its file and is healthy, so that no review could make a run stop there.
     pub(crate) fn is_settled(&self) -> bool {
-        let is_calm = |seen: &Seen| seen.need == Need::Nothing && seen.is_sound;
+        let is_calm = |seen: &LiveClusterState| seen.need == PlanStatus::Nothing && seen.is_sound;
         self.seen.as_ref().is_some_and(|seen| is_calm(seen) && seen.down.is_empty())
     }
 
@@ -290,7 +295,7 @@ impl Target {
     }
 }
 
-impl Seen {
+impl LiveClusterState {
     /// Whether an apply of the reviewed or the current topology has finished since the review.
     fn has_used_up(&self, review: &Review) -> bool {
         let Some((shown, last)) = review.shown.as_ref().zip(self.last_change.as_ref()) else {
@@ -307,7 +312,7 @@ impl Seen {
     }
 
     /// Whether the cluster has an unfinished apply that may have begun after `shown` was planned.
-    fn has_begun(&self, shown: &Shown) -> bool {
+    fn has_begun(&self, shown: &ReviewedPlan) -> bool {
         self.is_unfinished && shown.stamp != Some(LastChange::stamp(self.last_change.as_ref()))
     }
 }
@@ -318,21 +323,21 @@ impl Review {
     }
 }
 
-impl Shown {
+impl ReviewedPlan {
     /// Whether the cluster needs nothing but this change, or a part of it.
-    pub fn covers(&self, seen: &Seen) -> bool {
+    pub fn covers(&self, seen: &LiveClusterState) -> bool {
         match &seen.need {
-            Need::Nothing => true,
-            Need::Change(ids) => {
+            PlanStatus::Nothing => true,
+            PlanStatus::Change(ids) => {
                 ids.contains(&self.id) || self.footprint.iter().any(|it| it.covers(&seen.footprint))
             }
-            Need::Refused => false,
+            PlanStatus::Refused => false,
         }
     }
 
     /// Whether the current plan does more than this reviewed one, possibly because the cluster has changed. A reviewer
     /// could not see that in the diff of the file.
-    pub fn is_exceeded_by(&self, seen: &Seen) -> bool {
+    pub fn is_exceeded_by(&self, seen: &LiveClusterState) -> bool {
         let is_same_cluster = self.members.as_ref() == Some(&seen.members)
             && self.stamp.iter().all(|it| *it == LastChange::stamp(seen.last_change.as_ref()));
         let is_explained = |then: &Footprint| {
@@ -340,6 +345,8 @@ impl Shown {
                 && (is_same_cluster || then.covers_effects_of(&seen.footprint))
         };
 
-        seen.need != Need::Refused && !self.covers(seen) && !self.footprint.iter().any(is_explained)
+        seen.need != PlanStatus::Refused
+            && !self.covers(seen)
+            && !self.footprint.iter().any(is_explained)
     }
 }

@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 
 use crate::base::text::sha256;
 use crate::cluster::observation::Observation;
-use crate::evidence::reviewed_scope::{CHANGE_ID_LENGTH, Scope};
+use crate::evidence::reviewed_scope::{CHANGE_ID_LENGTH, ReviewedScope};
 
 /// The length of an effect's digest. It can be short, because the topology's digest is as long as a change id, so an
 /// author cannot choose the effects.
 const EFFECT_LENGTH: usize = 6;
 
-/// The [`Scope`] of a plan, shortened to digests.
+/// The [`ReviewedScope`] of a plan, shortened to digests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Footprint {
     /// The digest of the topology.
@@ -25,7 +25,7 @@ pub struct Footprint {
 }
 
 impl Footprint {
-    /// Whether `rest` does nothing that this change does not do, and is no less safe, as in [`Scope::covers`].
+    /// Whether `rest` does nothing that this change does not do, and is no less safe, as in [`ReviewedScope::covers`].
     pub fn covers(&self, rest: &Self) -> bool {
         self.topology == rest.topology && self.covers_effects_of(rest)
     }
@@ -42,8 +42,8 @@ impl Footprint {
     }
 }
 
-impl From<&Scope> for Footprint {
-    fn from(scope: &Scope) -> Self {
+impl From<&ReviewedScope> for Footprint {
+    fn from(scope: &ReviewedScope) -> Self {
         let old_values =
             scope.old_values.0.iter().flat_map(|(id, values)| {
                 values.iter().map(move |old| json!((id, old)).to_string())

@@ -19,11 +19,11 @@ use std::str::FromStr;
 
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-use crate::rollout::decision::{Review, Shown};
+use crate::rollout::decision::{Review, ReviewedPlan};
 use crate::rollout::footprint::Footprint;
 
 use results::JobResult;
-pub(crate) use results::{OUTSIDE, State, Update};
+pub(crate) use results::{JobResultState, JobResultUpdate, OUTSIDE};
 
 const REVIEW: &str = "<!-- etcdplan:review ";
 const WRITTEN: &str = "<!-- etcdplan:written ";
@@ -36,7 +36,7 @@ const LIMIT: usize = 61_000;
 
 /// The parsed comment on a pull request, as written by this or an earlier release.
 #[derive(Clone, Debug, Default)]
-pub struct Comment {
+pub struct PullRequestComment {
     /// The digest of the workflow's `name` input.
     pub name: String,
     /// The pull request's last commit when it was planned. `None` if no run may accept the comment's change ids.
@@ -48,7 +48,7 @@ pub struct Comment {
     results: Vec<JobResult>,
 }
 
-impl Comment {
+impl PullRequestComment {
     /// Builds a comment from the Markdown that `plan` prints.
     pub(crate) fn new(name: &str, commit: Option<&str>, markdown: &str) -> Self {
         let comment = Self::parse(&format!("{REVIEW}-->\n{markdown}")).unwrap_or_default();
@@ -110,12 +110,12 @@ impl Comment {
     }
 
     /// Returns the reviewed plan of the cluster at this position, if a run may apply it.
-    pub(crate) fn shown(&self, position: usize) -> Option<Shown> {
+    pub(crate) fn shown(&self, position: usize) -> Option<ReviewedPlan> {
         self.commit.as_ref().and(self.id(position)).and(self.last_shown(position))
     }
 
     /// Returns the last plan that the comment showed for this position, even if planning has failed since.
-    pub(crate) fn last_shown(&self, position: usize) -> Option<Shown> {
+    pub(crate) fn last_shown(&self, position: usize) -> Option<ReviewedPlan> {
         let marker = self.shown_marker();
         let is_change =
             marker.is_none_or(|marker| list::<usize>(marker, "changes").contains(&position));
@@ -128,7 +128,7 @@ impl Comment {
         let id =
             self.id(position).or(footprint.as_ref().map(|it| it.topology.as_str()))?.to_owned();
         let members = marker.and_then(|it| word(it, &format!("m{position}"))).map(str::to_owned);
-        Some(Shown { id, is_change, footprint, stamp, members })
+        Some(ReviewedPlan { id, is_change, footprint, stamp, members })
     }
 
     /// Whether the comment told its reviewers that the merge resumes the rollout of the pull request `request`.
@@ -146,13 +146,13 @@ impl Comment {
 
     /// Adds the `shown` marker: the clusters that have changes, the rollouts that the merge resumes, and as many
     /// footprints as fit.
-    pub(crate) fn set_shown(&mut self, all: &[(usize, Shown)], resumes: &BTreeSet<u64>) {
+    pub(crate) fn set_shown(&mut self, all: &[(usize, ReviewedPlan)], resumes: &BTreeSet<u64>) {
         let changes = all.iter().filter(|(_, shown)| shown.is_change).map(|(position, _)| position);
         let mut marker = format!("{SHOWN}changes={} ", joined(changes));
         marker.extend((!resumes.is_empty()).then(|| format!("resumes={} ", joined(resumes))));
 
         let room = LIMIT.saturating_sub(self.to_string().len());
-        for (position, Shown { footprint, stamp, members, .. }) in all {
+        for (position, ReviewedPlan { footprint, stamp, members, .. }) in all {
             let [stamp, members] = [stamp, members].map(|it| it.as_deref().unwrap_or_default());
             let details = footprint
                 .as_ref()
@@ -188,7 +188,7 @@ impl Comment {
     }
 }
 
-impl fmt::Display for Comment {
+impl fmt::Display for PullRequestComment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let commit = self.commit.as_ref().map(|commit| format!("commit={commit} "));
         writeln!(f, "{REVIEW}name={} {}-->", self.name, commit.unwrap_or_default())?;

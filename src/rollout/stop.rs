@@ -4,11 +4,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::rollout::decision::{Target, Verdict};
+use crate::rollout::decision::{RolloutCluster, RolloutDecision};
 
 /// When a rollout stopped, because a job began to apply a pull request and did not succeed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Stop<Commit> {
+pub enum RolloutStop<Commit> {
     /// The job recorded no end, so any commit may be older than the stop.
     Undated,
     /// The commits after this one were merged after the stop.
@@ -17,7 +17,7 @@ pub enum Stop<Commit> {
 
 /// One job's attempt to apply one pull request.
 #[derive(Clone, Copy, Debug)]
-pub struct Attempt {
+pub struct RolloutAttempt {
     /// Whether the job began to apply the pull request.
     pub has_begun: bool,
     /// Whether a person has started or repeated the job to resume the pull request's rollout.
@@ -37,19 +37,19 @@ pub enum JobEnd {
     Failed,
 }
 
-impl Attempt {
+impl RolloutAttempt {
     /// Returns the stop to record after this attempt, in place of the job's `earlier` one. `now` creates a stop dated
     /// at the present.
     pub fn stop<C>(
         self,
-        earlier: Option<Stop<C>>,
-        now: impl FnOnce() -> Stop<C>,
-    ) -> Option<Stop<C>> {
+        earlier: Option<RolloutStop<C>>,
+        now: impl FnOnce() -> RolloutStop<C>,
+    ) -> Option<RolloutStop<C>> {
         match (self.end, earlier) {
             (JobEnd::Failed, _) if self.has_begun => Some(now()),
             (JobEnd::Succeeded, _) if self.is_resumed => None,
             (JobEnd::HandedOver, _) if self.is_resumed && self.has_begun => None,
-            (_, Some(Stop::Undated)) => Some(now()),
+            (_, Some(RolloutStop::Undated)) => Some(now()),
             (_, earlier) => earlier,
         }
     }
@@ -59,13 +59,16 @@ impl Attempt {
 ///
 /// `is_in_push` marks the new pull request's clusters. Returns each rollout's pull request, and the index of that
 /// cluster.
-pub fn fixed_rollouts(targets: &[Target], verdicts: &[Verdict]) -> Vec<(u64, usize)> {
+pub fn fixed_rollouts(
+    targets: &[RolloutCluster],
+    verdicts: &[RolloutDecision],
+) -> Vec<(u64, usize)> {
     let (mut met, mut fixed) = (BTreeSet::new(), Vec::new());
     let clusters = targets.iter().zip(verdicts).enumerate();
     for (position, (target, verdict)) in clusters.filter(|(_, (_, it))| !it.is_settled()) {
         let stopped = target.open_reviews().filter(|it| it.stop_age.is_some_and(|age| age > 0));
         for request in stopped.filter_map(|review| review.request) {
-            if met.insert(request) && target.is_in_push && *verdict == Verdict::Apply {
+            if met.insert(request) && target.is_in_push && *verdict == RolloutDecision::Apply {
                 fixed.push((request, position));
             }
         }

@@ -1,16 +1,16 @@
 //! Peer URLs must be valid, and reachable by the other members.
 
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, Hint};
+use crate::base::help::{Hint, HintFlag};
 use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
 use crate::cluster::member::{Name, Role};
 use crate::cluster::model::Member;
 use crate::cluster::op::Op;
-use crate::safety::{Case, when};
+use crate::safety::{RuleContext, when};
 
 /// The peer URLs that the action sends to etcd.
-fn new_peer_urls<'a>(case: &Case<'a>) -> Option<&'a Urls> {
+fn new_peer_urls<'a>(case: &RuleContext<'a>) -> Option<&'a Urls> {
     if let Op::AddLearner { peer_urls } | Op::UpdatePeerUrls { peer_urls } = case.op {
         Some(peer_urls)
     } else {
@@ -20,14 +20,14 @@ fn new_peer_urls<'a>(case: &Case<'a>) -> Option<&'a Urls> {
 
 /// Refuses malformed or empty peer URLs. etcd does not validate peer URLs in `MemberUpdate`, and a malformed or empty
 /// list puts every other member into a crash loop (etcd issue 9173).
-pub(super) fn peer_urls_are_valid(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn peer_urls_are_valid(case: &RuleContext<'_>) -> Option<Finding> {
     let problem = new_peer_urls(case)?.as_peer_urls().err()?;
     let help = "write scheme, host and port: `http://10.0.4.11:2380`";
     Some(Finding::refusal("E0325", problem).detail(case.action.doing()).help(help))
 }
 
 /// Refuses a peer URL that another member has. etcd would answer `Peer URLs already exists`.
-pub(super) fn peer_urls_are_free(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn peer_urls_are_free(case: &RuleContext<'_>) -> Option<Finding> {
     let (owner, url) = new_peer_urls(case)?.iter().find_map(|url| {
         let has_url =
             |(_, other): &(&Name, &Member)| other.peer_urls.iter().any(|taken| taken.is_at(url));
@@ -40,7 +40,7 @@ pub(super) fn peer_urls_are_free(case: &Case<'_>) -> Option<Finding> {
 
 /// Refuses peer URLs that members on other machines cannot reach. etcd advertises `localhost` by default, which only
 /// members on the same machine can reach.
-pub(super) fn members_find_each_other(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn members_find_each_other(case: &RuleContext<'_>) -> Option<Finding> {
     let new = new_peer_urls(case).filter(|urls| !urls.is_empty())?;
     let (name, urls) = case.other_members().find_map(|(name, other)| {
         let old = &other.peer_urls;
@@ -56,7 +56,7 @@ pub(super) fn members_find_each_other(case: &Case<'_>) -> Option<Finding> {
 ///
 /// Older servers list a learner as a voter once its URLs are updated. It can then neither be promoted nor demoted (etcd
 /// issue 21694).
-pub(super) fn learners_keep_their_urls(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn learners_keep_their_urls(case: &RuleContext<'_>) -> Option<Finding> {
     let fixed_in_3_5 = Version::new(3, 5, 31)..Version::new(3, 6, 0);
     let updates = matches!(case.op, Op::UpdatePeerUrls { .. });
     when(updates && case.target()?.role == Role::Learner)?;
@@ -68,7 +68,9 @@ pub(super) fn learners_keep_their_urls(case: &Case<'_>) -> Option<Finding> {
     let message = format!("etcd would list the learner {} as a voter", case.member);
     Finding::refusal("E0324", message)
         .detail("etcd issue 21694, fixed in 3.5.31 and 3.6.12")
-        .help(Hint::new("replace the learner with a new member").run(Flag::replace(case.member)))
+        .help(
+            Hint::new("replace the learner with a new member").run(HintFlag::replace(case.member)),
+        )
         .into()
 }
 
@@ -78,7 +80,7 @@ pub(super) fn learners_keep_their_urls(case: &Case<'_>) -> Option<Finding> {
 /// fail for 3 to 4 s. A new member is promoted, and then lost seconds later.
 ///
 /// No API shows which members have certificates. The only evidence is a member that already uses https.
-pub(super) fn certificates_come_first(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn certificates_come_first(case: &RuleContext<'_>) -> Option<Finding> {
     let has_tls = |urls: &Urls| urls.iter().any(Url::is_https);
     when(has_tls(new_peer_urls(case)?))?;
     when(!case.cluster.members.values().any(|member| has_tls(&member.peer_urls)))?;

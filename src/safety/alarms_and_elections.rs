@@ -2,12 +2,12 @@
 
 use crate::base::finding::Finding;
 use crate::base::finding::code::UNFINISHED_APPLY;
-use crate::base::help::{Flag, Hint, Members, Remedy};
+use crate::base::help::{Hint, HintFlag, HintMembers, StockHint};
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{Disturbance, LastApply, Observation};
 use crate::cluster::op::Op;
-use crate::safety::{Case, when};
+use crate::safety::{RuleContext, when};
 
 /// Returns the problems of a live cluster as a whole: a lost quorum first, then alarms and other disturbances.
 pub fn troubles(live: &Observation) -> Vec<Finding> {
@@ -34,7 +34,7 @@ pub fn unfinished_apply(live: &Observation) -> Option<Finding> {
 
 /// Blocks membership changes and interruptions during an alarm, election, downgrade or disagreement, except those that
 /// may resolve it.
-pub(super) fn nothing_disturbs(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn nothing_disturbs(case: &RuleContext<'_>) -> Option<Finding> {
     when(case.changes_members() || case.interrupts())?;
 
     let stands_in_the_way = |what: &&Disturbance| match what {
@@ -59,20 +59,20 @@ pub(super) fn nothing_disturbs(case: &Case<'_>) -> Option<Finding> {
     let differs = case.cluster.disturbances.contains(&Disturbance::Corrupt)
         || !case.evidence.trust.differing.is_empty();
     if what == Disturbance::NoSpace && differs {
-        finding.withdraw(Remedy::FreeSpace);
+        finding.withdraw(StockHint::FreeSpace);
     }
     Some(finding)
 }
 
 /// Whether the action takes a member back to an earlier minor version.
-fn undoes_upgrade(case: &Case<'_>) -> bool {
+fn undoes_upgrade(case: &RuleContext<'_>) -> bool {
     let runs = case.target().and_then(|member| member.version);
     matches!((case.op, runs), (Op::Restart { version: Some(to), .. }, Some(runs)) if to.is_minor_before(runs))
 }
 
 /// Refuses to add members, or to change or interrupt other running ones, while a corrupt member is listed, because its
 /// data differs from theirs.
-pub(super) fn a_corrupt_member_leaves_first(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn a_corrupt_member_leaves_first(case: &RuleContext<'_>) -> Option<Finding> {
     when(case.changes_members() || case.interrupts())?;
     let health = case.target().map(|member| member.health);
     when(health != Some(Health::Corrupt))?;
@@ -97,5 +97,9 @@ pub(super) fn a_corrupt_member_leaves_first(case: &Case<'_>) -> Option<Finding> 
     if unasked.is_empty() {
         return Some(finding);
     }
-    Some(finding.help(Hint::new("replace it first").run(Flag::Replace(Members::named(unasked)))))
+    Some(
+        finding.help(
+            Hint::new("replace it first").run(HintFlag::Replace(HintMembers::named(unasked))),
+        ),
+    )
 }

@@ -10,14 +10,16 @@ use std::collections::BTreeSet;
 
 use crate::base::amount::{date, seconds};
 use crate::base::finding::Finding;
-use crate::base::help::Remedy;
+use crate::base::help::StockHint;
 use crate::cluster::observation::LiveMember;
-use crate::evidence::certificates::{AFTER_THE_CA, Certificates, NextStart, Validity};
-use crate::evidence::peer_certificates::Lack;
-use crate::safety::{Case, NamedEvidence, when};
+use crate::evidence::certificates::{
+    AFTER_THE_CA, CertificateValidity, Certificates, NextStartCertificate,
+};
+use crate::evidence::peer_certificates::PeerCertificateDefect;
+use crate::safety::{NamedEvidence, RuleContext, when};
 
 /// Refuses to start a running member again if it, or a member that it must connect to, has an invalid certificate.
-pub(super) fn member_can_come_back(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn member_can_come_back(case: &RuleContext<'_>) -> Option<Finding> {
     let NamedEvidence { live, names, certificates, probes_hosts, .. } = case.evidence;
     // Without a quorum, a restart can make nothing worse.
     when(case.op.starts() && live.has_tls_peers() && live.standing().has_quorum())?;
@@ -41,11 +43,11 @@ pub(super) fn member_can_come_back(case: &Case<'_>) -> Option<Finding> {
 
     let shown = |member: &LiveMember| fault_in_handshake(certificates, member, now);
     let own = match certificates.at_next_start.get(case.member) {
-        Some(NextStart::Unusable(why)) => Some(why.as_str().to_owned()),
+        Some(NextStartCertificate::Unusable(why)) => Some(why.as_str().to_owned()),
         // etcd exits at startup if it cannot load its files.
         None if certificates.unusable.contains_key(&member.id) => shown(member),
         _ if others.is_empty() => None,
-        Some(NextStart::Certificate(next)) => {
+        Some(NextStartCertificate::Certificate(next)) => {
             next.fault(now).map(|fault| format!("`{}` {fault}", next.source.as_str()))
         }
         // The member's new settings may name different files from those it uses now. The host checks read those files.
@@ -67,7 +69,7 @@ pub(super) fn member_can_come_back(case: &Case<'_>) -> Option<Finding> {
 ///
 /// A restart that may correct its member's own certificate is allowed while the others still wait for theirs.
 fn lacks_name_or_usage(
-    case: &Case<'_>,
+    case: &RuleContext<'_>,
     member: &LiveMember,
     others: &[&LiveMember],
 ) -> Option<Finding> {
@@ -78,14 +80,16 @@ fn lacks_name_or_usage(
         own.and_then(BTreeSet::first).map(|lack| (member, *lack)).or_else(|| {
             when(!lacking.contains_key(&member.id))?;
             let is_unreachable = |other: &&&LiveMember| {
-                lacking.get(&other.id).is_some_and(|lacks| lacks.contains(&Lack::Name))
+                lacking
+                    .get(&other.id)
+                    .is_some_and(|lacks| lacks.contains(&PeerCertificateDefect::Name))
             };
-            Some((*others.iter().find(is_unreachable)?, Lack::Name))
+            Some((*others.iter().find(is_unreachable)?, PeerCertificateDefect::Name))
         })?;
 
     let message =
         format!("{member} would not be able to rejoin: the peer certificate of {owner} {lack}");
-    let address = (lack == Lack::Name && owner.id != member.id).then(|| {
+    let address = (lack == PeerCertificateDefect::Name && owner.id != member.id).then(|| {
         let host = owner.peer_urls.first_host();
         format!("it lacks `{host}`; while peer URLs change, it needs both the old and the new host")
     });
@@ -114,11 +118,11 @@ fn refusal(member: &LiveMember, faults: Vec<(&LiveMember, String)>) -> Finding {
     let message = format!("{member} would not be able to rejoin: a peer certificate is not valid");
     Finding::refusal("E0360", message)
         .details(faults.collect::<BTreeSet<_>>())
-        .help(Remedy::RenewInPlace)
+        .help(StockHint::RenewInPlace)
 }
 
-fn ca_has_expired(member: &LiveMember, ca: &Validity) -> Finding {
-    let Validity { source, subject, expires, .. } = ca;
+fn ca_has_expired(member: &LiveMember, ca: &CertificateValidity) -> Finding {
+    let CertificateValidity { source, subject, expires, .. } = ca;
     Finding::refusal(
         "E0360",
         format!("{member} would not be able to rejoin: the CA of its peers has expired"),

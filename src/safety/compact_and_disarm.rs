@@ -2,15 +2,15 @@
 
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, Hint, Members};
+use crate::base::help::{Hint, HintFlag, HintMembers};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{AlarmKind, Op};
 use crate::evidence::databases::{leaves_room, with_more_room};
-use crate::safety::{Case, NamedEvidence, when};
+use crate::safety::{NamedEvidence, RuleContext, when};
 
 /// Blocks a compaction while the cluster is corrupt or inconsistent. etcd applies no compaction during a CORRUPT alarm.
-pub(super) fn only_sound_data_is_compacted(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn only_sound_data_is_compacted(case: &RuleContext<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::Compact { .. }))?;
     let mut alarms = [Disturbance::Corrupt, Disturbance::Inconsistent].into_iter();
     alarms.find(|alarm| case.cluster.disturbances.contains(alarm)).map(Disturbance::finding)
@@ -18,14 +18,14 @@ pub(super) fn only_sound_data_is_compacted(case: &Case<'_>) -> Option<Finding> {
 
 /// Refuses to disarm the CORRUPT alarm while a corrupt member is listed. Without its alarm, a corrupt member would
 /// serve its data again.
-pub(super) fn corrupt_members_keep_their_alarm(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn corrupt_members_keep_their_alarm(case: &RuleContext<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::Disarm { alarm: AlarmKind::Corrupt }))?;
     when(case.cluster.members.values().any(|member| member.health == Health::Corrupt))?;
     Some(Disturbance::Corrupt.finding())
 }
 
 /// Refuses to disarm the NOSPACE alarm while a member is still full, because the first write would raise it again.
-pub(super) fn all_have_room(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn all_have_room(case: &RuleContext<'_>) -> Option<Finding> {
     when(case.op == Op::Disarm { alarm: AlarmKind::NoSpace })?;
     still_full(case.evidence, None)
 }
@@ -58,12 +58,12 @@ fn still_full(evidence: &NamedEvidence, assumed_quota: Option<Size>) -> Option<F
     let finding = Finding::refusal("E0383", "the database is still full, so the alarm stays")
         .details(full().filter_map(LiveMember::fullness));
     if full().all(|member| member.role == Role::Learner) {
-        return Some(finding.help(Hint::new("a learner cannot be defragmented, so replace it, with a file that changes nothing else").run(Flag::Replace(Members::named(full())).and(Flag::AllowOutage))));
+        return Some(finding.help(Hint::new("a learner cannot be defragmented, so replace it, with a file that changes nothing else").run(HintFlag::Replace(HintMembers::named(full())).and(HintFlag::AllowOutage))));
     }
 
     let cut_off: Vec<_> = full().filter(|member| member.health == Health::Isolated).collect();
     if !cut_off.is_empty() {
-        return Some(finding.help(Hint::new("only a healthy member is defragmented, so restart it, with a file that changes nothing else").run(Flag::Restart(Members::named(&cut_off)).and(Flag::AllowOutage))));
+        return Some(finding.help(Hint::new("only a healthy member is defragmented, so restart it, with a file that changes nothing else").run(HintFlag::Restart(HintMembers::named(&cut_off)).and(HintFlag::AllowOutage))));
     }
 
     // A member that was down has neither compacted nor defragmented, so the others show what it could free.

@@ -5,15 +5,15 @@
 //! be healthy. Unlike a restart, it ends by itself, so `--allow-outage` lets it suspend the quorum of any cluster.
 
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, Hint};
+use crate::base::help::{Hint, HintFlag};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
-use crate::safety::{Case, when};
+use crate::safety::{RuleContext, when};
 
 /// Blocks the defragmentation of a learner or an unhealthy voter. A learner refuses the call
 /// (`isRPCSupportedForLearner` in etcd's `v3rpc/util.go`).
-pub(super) fn only_healthy_voters_are_defragmented(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn only_healthy_voters_are_defragmented(case: &RuleContext<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::Defragment { .. }))?;
     let (name, member) = (case.member, case.target()?);
     if member.role == Role::Learner {
@@ -22,7 +22,7 @@ pub(super) fn only_healthy_voters_are_defragmented(case: &Case<'_>) -> Option<Fi
                 Hint::new(
                     "defragment the voters, then replace the learner so that it copies their data",
                 )
-                .run(Flag::replace(name)),
+                .run(HintFlag::replace(name)),
             )
             .into();
     }
@@ -35,7 +35,7 @@ pub(super) fn only_healthy_voters_are_defragmented(case: &Case<'_>) -> Option<Fi
 
 /// Delays a defragmentation while another voter is behind or has no leader. A voter that answers without serving reads
 /// may be about to receive a snapshot, or be defragmenting.
-pub(super) fn voters_catch_up_first(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn voters_catch_up_first(case: &RuleContext<'_>) -> Option<Finding> {
     when(
         matches!(case.op, Op::Defragment { .. })
             && case.before.has_quorum()
@@ -47,13 +47,13 @@ pub(super) fn voters_catch_up_first(case: &Case<'_>) -> Option<Finding> {
         .find(|(_, voter)| matches!(voter.health, Health::Behind | Health::Leaderless))?;
     let message = format!("{} must wait: {name} may be catching up", case.action.doing());
     Finding::not_yet("E0382", message)
-        .help(Hint::when("if that voter stays disconnected").run(Flag::AllowOutage))
+        .help(Hint::when("if that voter stays disconnected").run(HintFlag::AllowOutage))
         .into()
 }
 
 /// Delays a defragmentation while any member sends or receives a snapshot. Before 3.4.38, 3.5.23 and 3.6.5, a member
 /// that applies a snapshot while it defragments corrupts its data.
-pub(super) fn no_snapshot_is_under_way(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn no_snapshot_is_under_way(case: &RuleContext<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::Defragment { .. }))?;
     let databases = case.evidence.databases.as_ref()?;
     let is_busy = |member: &&LiveMember| {
@@ -68,7 +68,7 @@ pub(super) fn no_snapshot_is_under_way(case: &Case<'_>) -> Option<Finding> {
 
 /// Delays a defragmentation while a backup is read from its member. It could not close the old file until the backup
 /// ends, and would block the member for all that time.
-pub(super) fn no_backup_is_read(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn no_backup_is_read(case: &RuleContext<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::Defragment { .. }))?;
     let member = case.evidence.member(case.member)?;
     when(case.evidence.databases.as_ref()?.get(member)?.streams_backup)?;

@@ -6,11 +6,11 @@
 use crate::base::finding::Finding;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
-use crate::safety::{Case, NamedEvidence, when};
+use crate::safety::{NamedEvidence, RuleContext, when};
 
 /// Refuses actions that could copy the wrong data or discard the correct data, while members hold different data.
-pub(super) fn differing_data_does_not_spread(case: &Case<'_>) -> Option<Finding> {
-    let Case { cluster, action, evidence: NamedEvidence { trust, .. }, .. } = case;
+pub(super) fn differing_data_does_not_spread(case: &RuleContext<'_>) -> Option<Finding> {
+    let RuleContext { cluster, action, evidence: NamedEvidence { trust, .. }, .. } = case;
     when(trust.differing.iter().any(|name| cluster.members.contains_key(name)))?;
 
     let health = cluster.members.get(&action.member).map(|member| member.health);

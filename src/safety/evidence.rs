@@ -12,7 +12,7 @@ use crate::cluster::op::Op;
 use crate::evidence::certificates::Certificates;
 use crate::evidence::databases::Databases;
 use crate::evidence::features::Features;
-use crate::safety::{NextQuota, Trust};
+use crate::safety::{DataTrust, NextQuota};
 
 /// The evidence that the rules use besides the cluster model. The default is empty, so that only the model is judged.
 #[derive(Clone, Debug, Default)]
@@ -21,7 +21,7 @@ pub(crate) struct NamedEvidence {
     pub live: Observation,
     /// The plan's name for each member of `live`.
     pub names: BTreeMap<MemberId, Name>,
-    pub trust: Trust,
+    pub trust: DataTrust,
     /// The finding to report instead of a lost quorum if voters are only too slow. The model treats such voters as
     /// leaderless.
     pub overload: Option<Finding>,

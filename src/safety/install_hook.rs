@@ -1,13 +1,13 @@
 //! Keeps the `install` hook from taking down a second member after it may have broken one.
 
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, Hint};
+use crate::base::help::{Hint, HintFlag};
 use crate::cluster::op::Op;
-use crate::safety::{Case, when};
+use crate::safety::{RuleContext, when};
 
 /// Refuses to restart a running member with a new etcd while another has been down since its `install` hook ran.
 /// Installing a package restarts etcd, so the hook may be the cause.
-pub(super) fn none_has_failed(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn none_has_failed(case: &RuleContext<'_>) -> Option<Finding> {
     let (Op::Restart { version, .. } | Op::Reboot { version, .. }) = case.op else { return None };
     let is_untried = |name| case.evidence.untried_installs.contains(name);
     let target = case.target().filter(|target| target.health.may_run())?;
@@ -20,11 +20,11 @@ pub(super) fn none_has_failed(case: &Case<'_>) -> Option<Finding> {
         format!("{name} has not come back since the `install` hook ran for it"),
     )
     .detail(format!("the same could happen to {}", case.member))
-    .help(Hint::new("find the cause in its log, and start it first").run(Flag::restart(name)))
+    .help(Hint::new("find the cause in its log, and start it first").run(HintFlag::restart(name)))
     .help(
         Hint::when("if it is lost")
             .say("replace it first, with `cluster.version` set to the running version")
-            .run(Flag::replace(name)),
+            .run(HintFlag::replace(name)),
     )
     .into()
 }

@@ -4,13 +4,13 @@ use crate::base::finding::Finding;
 use crate::base::help::Hint;
 use crate::cluster::member::Health;
 use crate::cluster::model::look_elsewhere;
-use crate::safety::{Case, is_down, when};
+use crate::safety::{RuleContext, is_down, when};
 
 /// Blocks changes to running members while another voter has never started.
 ///
 /// A voter that has never started still counts towards quorum, so during another change a single failure can lose
 /// quorum. etcd itself accepts such a removal.
-pub(super) fn nothing_changes_beside_an_unstarted_voter(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn nothing_changes_beside_an_unstarted_voter(case: &RuleContext<'_>) -> Option<Finding> {
     // Removing a member that is down makes nothing worse, and without a quorum there is none to lose.
     let is_up = case.target().is_some_and(|member| member.health.may_run());
     when(is_up && case.before.has_quorum() && (case.changes_members() || case.interrupts()))?;
@@ -24,7 +24,7 @@ pub(super) fn nothing_changes_beside_an_unstarted_voter(case: &Case<'_>) -> Opti
 
 /// Blocks adding a member while a voter is unhealthy. A dead voter still counts towards quorum, so it must leave before
 /// any member joins.
-pub(super) fn nothing_joins_beside_a_dead_voter(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn nothing_joins_beside_a_dead_voter(case: &RuleContext<'_>) -> Option<Finding> {
     when(case.adds())?;
     let (name, voter) = case.other_voters().find(is_down)?;
 
@@ -41,7 +41,7 @@ pub(super) fn nothing_joins_beside_a_dead_voter(case: &Case<'_>) -> Option<Findi
 
 /// Refuses to add a second learner. etcd up to 3.5 allows one learner. Since 3.6 the limit is `--max-learners`, which
 /// defaults to one and cannot be queried.
-pub(super) fn one_learner_at_a_time(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn one_learner_at_a_time(case: &RuleContext<'_>) -> Option<Finding> {
     when(case.adds())?;
     let (name, _) = case.cluster.learners().find(|(name, _)| *name != case.member)?;
     Finding::refusal("E0316", format!("cannot add {} while {name} is a learner", case.member))
@@ -56,7 +56,7 @@ pub(super) fn one_learner_at_a_time(case: &Case<'_>) -> Option<Finding> {
 ///
 /// etcd itself promotes a learner at 90 % of the leader's log, which at 10^9 entries is 10^8 behind. It also promotes
 /// an unreachable learner and, before 3.4.24 and 3.5.7, one that never started (etcd issue 15096).
-pub(super) fn only_members_in_sync_vote(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn only_members_in_sync_vote(case: &RuleContext<'_>) -> Option<Finding> {
     when(case.promotes())?;
     let health = case.target()?.health;
     when(health != Health::Healthy)?;
@@ -67,7 +67,7 @@ pub(super) fn only_members_in_sync_vote(case: &Case<'_>) -> Option<Finding> {
 
 /// Delays interrupting a running member while a learner is catching up. An interrupted snapshot transfer would start
 /// over. A member that is down sends none, and without a quorum nobody does.
-pub(super) fn learners_catch_up_undisturbed(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn learners_catch_up_undisturbed(case: &RuleContext<'_>) -> Option<Finding> {
     when(case.interrupts() && case.before.has_quorum() && case.target()?.health.may_run())?;
 
     // A learner does not report its progress while it receives a snapshot.

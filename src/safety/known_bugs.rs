@@ -3,14 +3,14 @@
 use std::ops::Range;
 
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::help::{Hint, Verb};
+use crate::base::help::{Hint, HintSubcommand};
 use crate::base::version::Version;
 use crate::cluster::op::Op;
-use crate::safety::Case;
+use crate::safety::RuleContext;
 
 /// A bug in some etcd versions.
 struct KnownBug {
-    trigger: Trigger,
+    trigger: BugTrigger,
     /// The affected versions. Each range runs from the first affected version to the first fixed one.
     versions: &'static [Range<Version>],
     what: &'static str,
@@ -18,10 +18,10 @@ struct KnownBug {
 }
 
 /// The event that exposes a bug.
-enum Trigger {
+enum BugTrigger {
     /// No step is needed: the bug can occur during normal operation.
     Nothing,
-    Step(fn(&Case<'_>) -> bool),
+    Step(fn(&RuleContext<'_>) -> bool),
     /// A member is upgraded to this minor version of etcd 3, or to a later one.
     UpgradeTo(u16),
 }
@@ -43,8 +43,8 @@ const HOST_CRASH_FIXES: [Version; 3] = [v(5, 35), v(6, 15), v(7, 2)];
 /// The last release of 3.4. It includes the RBAC fix of 3.4.44 (etcd pull request 21688).
 const LAST_OF_3_4: Version = v(4, 45);
 
-impl Trigger {
-    fn is_met_by(&self, case: &Case<'_>) -> bool {
+impl BugTrigger {
+    fn is_met_by(&self, case: &RuleContext<'_>) -> bool {
         match self {
             Self::Nothing => false,
             Self::Step(is_met_by) => is_met_by(case),
@@ -63,113 +63,113 @@ impl Trigger {
 /// (`failed to nodeToMember`). And it omits issue 18667, which no release before 3.7 fixes.
 #[expect(
     clippy::redundant_closure_for_method_calls,
-    reason = "a method fits only one lifetime of `Case`"
+    reason = "a method fits only one lifetime of `RuleContext`"
 )]
 const KNOWN_BUGS: &[KnownBug] = &[
     KnownBug {
-        trigger: Trigger::Nothing,
+        trigger: BugTrigger::Nothing,
         versions: LOSES_WRITES_ALONE,
         what: "a cluster with one voter can lose an acknowledged write in a crash",
         source: "etcd issue 14370",
     },
     KnownBug {
-        trigger: Trigger::Nothing,
+        trigger: BugTrigger::Nothing,
         versions: &[v(4, 20)..v(4, 42), v(5, 0)..v(5, 28), v(6, 0)..v(6, 9)],
         what: "a linearizable read can return stale data after a member's process has paused",
         source: "etcd issue 20418",
     },
     KnownBug {
-        trigger: Trigger::Nothing,
+        trigger: BugTrigger::Nothing,
         versions: &[v(4, 0)..v(4, 36), v(5, 0)..v(5, 18)],
         what: "a watch can miss events",
         source: "etcd issues 17529, 18089 and 19179",
     },
     KnownBug {
-        trigger: Trigger::Nothing,
+        trigger: BugTrigger::Nothing,
         versions: &[v(4, 0)..v(4, 38), v(5, 0)..v(5, 22), v(6, 0)..v(6, 2)],
         what: "a watch can get events from before its revision",
         source: "etcd issue 20221",
     },
     KnownBug {
-        trigger: Trigger::Nothing,
+        trigger: BugTrigger::Nothing,
         versions: &[v(4, 42)..v(4, 43), v(5, 28)..v(5, 29), v(6, 9)..v(6, 10)],
         what: "with authentication, only the `root` role gets the member list and the alarms",
         source: "etcd pull requests 21549, 21550 and 21551",
     },
     KnownBug {
-        trigger: Trigger::Step(|case| matches!(case.op, Op::Compact { .. })),
+        trigger: BugTrigger::Step(|case| matches!(case.op, Op::Compact { .. })),
         versions: &[v(4, 0)..v(4, 32), v(5, 0)..v(5, 14)],
         what: "a member that crashes while it compacts can come back with a lower revision",
         source: "etcd issue 17780",
     },
     KnownBug {
-        trigger: Trigger::Step(|case| case.promotes()),
+        trigger: BugTrigger::Step(|case| case.promotes()),
         versions: &[v(5, 1)..v(5, 20)],
         what: "an upgrade to 3.6 turns a member that was promoted back into a learner",
         source: "etcd issue 19557",
     },
     KnownBug {
-        trigger: Trigger::UpgradeTo(6),
+        trigger: BugTrigger::UpgradeTo(6),
         versions: &[v(5, 1)..v(5, 24)],
         what: "members that were promoted under 3.5.1 to 3.5.19 turn back into learners with 3.6",
         source: "etcd issues 19557 and 20793",
     },
     KnownBug {
-        trigger: Trigger::UpgradeTo(6),
+        trigger: BugTrigger::UpgradeTo(6),
         versions: &[v(4, 0)..v(5, 26)],
         what: "members that were removed long ago can come back with 3.6",
         source: "etcd issue 20967",
     },
     KnownBug {
-        trigger: Trigger::UpgradeTo(6),
+        trigger: BugTrigger::UpgradeTo(6),
         versions: &[v(5, 0)..v(5, 32)],
         what: "its `etcdutl check v2store` misses data that prevents 3.6 from starting",
         source: "etcd's guide to the upgrade from 3.5 to 3.6",
     },
     KnownBug {
-        trigger: Trigger::UpgradeTo(7),
+        trigger: BugTrigger::UpgradeTo(7),
         versions: &[v(6, 0)..v(6, 11)],
         what: "it may not work together with members that run 3.7",
         source: "etcd's guide to the upgrade from 3.6 to 3.7",
     },
     KnownBug {
-        trigger: Trigger::Step(|case| case.promotes()),
+        trigger: BugTrigger::Step(|case| case.promotes()),
         versions: &[v(6, 0)..v(6, 4)],
         what: "a member may fail to start when it replays a promotion",
         source: "etcd pull request 20387",
     },
     KnownBug {
-        trigger: Trigger::Step(|case| case.adds() || case.promotes()),
+        trigger: BugTrigger::Step(|case| case.adds() || case.promotes()),
         versions: &[LOSES_WRITES],
         what: "members can end up with different data after a crash",
         source: "etcd issues 13766 and 13908",
     },
     KnownBug {
-        trigger: Trigger::Step(|case| case.adds()),
+        trigger: BugTrigger::Step(|case| case.adds()),
         versions: &[v(4, 20)..v(4, 22), v(5, 5)..v(5, 6)],
         what: "with authentication, a member that joins by a snapshot denies writes that the others apply",
         source: "etcd pull requests 14648 and 14649",
     },
     KnownBug {
-        trigger: Trigger::Step(|case| case.adds()),
+        trigger: BugTrigger::Step(|case| case.adds()),
         versions: &[v(4, 0)..v(4, 38), v(5, 0)..v(5, 23), v(6, 0)..v(6, 5)],
         what: "a defragmentation while a new member receives a snapshot corrupts its data",
         source: "etcd change logs of 3.4.38, 3.5.23 and 3.6.5",
     },
     KnownBug {
-        trigger: Trigger::Step(|case| matches!(case.op, Op::Defragment { .. })),
+        trigger: BugTrigger::Step(|case| matches!(case.op, Op::Defragment { .. })),
         versions: &[v(4, 0)..v(4, 4)],
         what: "a defragmentation after an interrupted one can bring deleted data back",
         source: "etcd pull request 11613",
     },
     KnownBug {
-        trigger: Trigger::Step(|case| matches!(case.op, Op::Defragment { .. })),
+        trigger: BugTrigger::Step(|case| matches!(case.op, Op::Defragment { .. })),
         versions: &[v(5, 0)..v(5, 6)],
         what: "a member that crashes while it defragments can come back with a wrong revision",
         source: "etcd pull request 14733",
     },
     KnownBug {
-        trigger: Trigger::Step(|case| matches!(case.op, Op::Defragment { .. })),
+        trigger: BugTrigger::Step(|case| matches!(case.op, Op::Defragment { .. })),
         versions: &[v(4, 0)..v(4, 35), v(5, 0)..v(5, 17)],
         what: "a member crashes if its disk has no room for the defragmented copy",
         source: "etcd pull requests 18842 and 18843",
@@ -177,7 +177,7 @@ const KNOWN_BUGS: &[KnownBug] = &[
 ];
 
 /// A warning for each bug that the action can trigger.
-pub(super) fn met_by(case: &Case<'_>) -> impl Iterator<Item = Finding> {
+pub(super) fn met_by(case: &RuleContext<'_>) -> impl Iterator<Item = Finding> {
     let met = KNOWN_BUGS.iter().filter(|bug| bug.trigger.is_met_by(case));
     met.filter_map(|bug| {
         let mut versions = case.cluster.members.values().filter_map(|member| member.version);
@@ -199,7 +199,7 @@ pub(crate) fn of_version(version: Version, voters: usize) -> Option<Finding> {
         Hint::new(format!(
             "upgrade to {all_fixed} or later, by setting `cluster.version` in the file"
         ))
-        .run(Verb::Plan),
+        .run(HintSubcommand::Plan),
     );
 
     let loses_writes = LOSES_WRITES.contains(&version)
@@ -228,7 +228,7 @@ pub(crate) fn advised_release(version: Version) -> Version {
 
 /// A warning with the bugs that can hit a cluster while it stays on this minor version.
 fn listing(version: Version, message: String) -> Option<Finding> {
-    let lasting = KNOWN_BUGS.iter().filter(|bug| !matches!(bug.trigger, Trigger::UpgradeTo(_)));
+    let lasting = KNOWN_BUGS.iter().filter(|bug| !matches!(bug.trigger, BugTrigger::UpgradeTo(_)));
     let bugs = lasting.filter(|bug| bug.fixed_after(version).is_some());
     let lines: Vec<_> = bugs.map(|bug| format!("{} ({})", bug.what, bug.source)).collect();
     (!lines.is_empty()).then(|| Finding::warning(code::KNOWN_BUG, message).details(lines))

@@ -1,14 +1,14 @@
 //! The leader hands over leadership before it goes down.
 
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, Hint};
+use crate::base::help::{Hint, HintFlag};
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
-use crate::safety::Case;
+use crate::safety::RuleContext;
 
 /// Refuses to take the leader down while it could hand over leadership first. Otherwise no write succeeds until a new
 /// leader is elected.
-pub(super) fn leader_moves_first(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn leader_moves_first(case: &RuleContext<'_>) -> Option<Finding> {
     let first = case.cluster.move_leader_first(case.action, [])?;
     Finding::refusal("E0321", format!("{} leads the cluster", case.member))
         .help(format!("first: {first}"))
@@ -16,7 +16,7 @@ pub(super) fn leader_moves_first(case: &Case<'_>) -> Option<Finding> {
 }
 
 /// Delays a leadership transfer unless the next leader is a healthy voter, and the current one is reachable.
-pub(super) fn leadership_can_move(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn leadership_can_move(case: &RuleContext<'_>) -> Option<Finding> {
     let Op::MoveLeader { to } = case.op else { return None };
     let reason = if !case.cluster.healthy_voters().any(|voter| voter == to) {
         format!("{to} is not a healthy voter")
@@ -34,7 +34,7 @@ pub(super) fn leadership_can_move(case: &Case<'_>) -> Option<Finding> {
 ///
 /// A follower gets the log only from the leader, so a leader must reach every member. A run judges a step as if
 /// leadership had already moved, so this also looks at who leads while a member goes down.
-pub(super) fn next_leader_reaches_everyone(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn next_leader_reaches_everyone(case: &RuleContext<'_>) -> Option<Finding> {
     let leader = if let Op::MoveLeader { to } = case.op {
         to
     } else if case.op.takes_down() {
@@ -55,6 +55,6 @@ pub(super) fn next_leader_reaches_everyone(case: &Case<'_>) -> Option<Finding> {
         .detail(evidence)
         .help("let both reach each other's peer URL: check firewalls and peer certificates")
         .help(Hint::new("if the repair needs a restart: first restart only the end that needs it, with `--restart NAME`").changes_flags())
-        .help(Hint::when("to accept that the member is cut off").run(Flag::AllowOutage))
+        .help(Hint::when("to accept that the member is cut off").run(HintFlag::AllowOutage))
         .into()
 }

@@ -1,17 +1,17 @@
 //! The rules that keep enough healthy voters at every moment.
 
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, GROW_FIRST, Hint};
+use crate::base::help::{GROW_FIRST, Hint, HintFlag};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::model::{ClusterModel, Member, look_elsewhere};
 use crate::cluster::op::Op;
-use crate::safety::{Case, Limits, is_down, when};
+use crate::safety::{Limits, RuleContext, is_down, when};
 
 /// Blocks the actions that need a quorum while the cluster has none.
 ///
 /// Without a quorum a membership change is never committed, and its caller waits in vain. A member that is stopped
 /// during an outage may be the one that the others are waiting for.
-pub(super) fn quorum_is_needed(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn quorum_is_needed(case: &RuleContext<'_>) -> Option<Finding> {
     let is_running_voter = |member: &Member| member.role == Role::Voter && member.health.may_run();
     let needs_quorum = match case.op {
         // An isolated member still serves reads, so there is a quorum to correct its URL.
@@ -55,7 +55,7 @@ pub(super) fn quorum_is_needed(case: &Case<'_>) -> Option<Finding> {
 }
 
 /// Refuses to remove the last voter, as etcd does, because no cluster would be left.
-pub(super) fn last_voter_stays(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn last_voter_stays(case: &RuleContext<'_>) -> Option<Finding> {
     when(case.before.voters > 0 && case.after.voters == 0)?;
     Finding::refusal("E0313", format!("{} is the last voter", case.member))
         .help("first add another voter, at a different address")
@@ -66,7 +66,7 @@ pub(super) fn last_voter_stays(case: &Case<'_>) -> Option<Finding> {
 ///
 /// etcd checks the same for connected voters (`mayRemoveMember`), but 3.5 counts a frozen voter as connected
 /// for 20 s.
-pub(super) fn quorum_stays(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn quorum_stays(case: &RuleContext<'_>) -> Option<Finding> {
     let is_lost = case.before.has_quorum() && !case.lowest.has_quorum();
     when(is_lost && case.after.voters > 0 && !is_outage(case))?;
     Some(refuse(case, "E0310", format!("{} would lose quorum", case.action.doing())))
@@ -74,7 +74,7 @@ pub(super) fn quorum_stays(case: &Case<'_>) -> Option<Finding> {
 
 /// Blocks an action that causes an outage, or only warns if the operator has allowed it. With one or two voters, every
 /// restart, stop and move is an outage.
-pub(super) fn outage_is_allowed(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn outage_is_allowed(case: &RuleContext<'_>) -> Option<Finding> {
     when(is_outage(case))?;
 
     let is_restart = matches!(case.op, Op::Restart { .. });
@@ -103,12 +103,12 @@ pub(super) fn outage_is_allowed(case: &Case<'_>) -> Option<Finding> {
             .help(format!("bring back {}", down.join(", ")))
     };
 
-    Some(finding.help(Hint::new("accept the outage").run(Flag::AllowOutage)))
+    Some(finding.help(Hint::new("accept the outage").run(HintFlag::AllowOutage)))
 }
 
 /// Blocks a step that lowers the fault tolerance below `policy.minCanLose`. Below the floor, a step that makes nothing
 /// worse is allowed, because it may bring the cluster back above the floor.
-pub(super) fn enough_can_be_lost(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn enough_can_be_lost(case: &RuleContext<'_>) -> Option<Finding> {
     let floor = case.limits.min_can_lose?;
     let lowers = case.lowest.can_lose() < case.before.can_lose();
     when(lowers && case.lowest.can_lose() < floor)?;
@@ -138,7 +138,7 @@ pub fn missed_floor(now: &ClusterModel, end: &ClusterModel, limits: &Limits) -> 
 ///
 /// With one or two voters, stopping any of them always loses quorum. A defragmentation ends by itself and needs no new
 /// process, so it may suspend the quorum of any cluster.
-fn is_outage(case: &Case<'_>) -> bool {
+fn is_outage(case: &RuleContext<'_>) -> bool {
     let loses = case.before.has_quorum() && !case.lowest.has_quorum();
     case.interrupts()
         && loses
@@ -147,7 +147,7 @@ fn is_outage(case: &Case<'_>) -> bool {
 
 /// Builds a refusal that shows the voter counts and the unhealthy voters. The refusal is temporary if a voter is down,
 /// since the voter may come back. Otherwise it is permanent.
-fn refuse(case: &Case<'_>, code: &'static str, message: String) -> Finding {
+fn refuse(case: &RuleContext<'_>, code: &'static str, message: String) -> Finding {
     let down: Vec<&str> = case.other_voters().filter(is_down).map(|(name, _)| &**name).collect();
     let (down, all_are_up) = (down.join(", "), down.is_empty());
     let refuse = if all_are_up { Finding::refusal } else { Finding::not_yet };

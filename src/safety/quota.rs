@@ -3,9 +3,9 @@
 
 use crate::base::amount::Size;
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::help::{Flag, Hint, Verb};
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::evidence::databases::{DEFAULT_QUOTA, NEARLY_FULL, QUOTA};
-use crate::safety::{Case, when};
+use crate::safety::{RuleContext, when};
 
 /// How far the writes of one batch can take a database beyond its quota. etcd measures its file only at a commit.
 const OVERSHOOT: Size = Size(64 << 20);
@@ -18,12 +18,12 @@ pub(crate) struct NextQuota {
     pub present: Option<Size>,
     /// The size of the database that the member opens or receives, if known.
     pub size: Option<Size>,
-    pub situation: Situation,
+    pub situation: QuotaSituation,
 }
 
 /// The circumstances of a start, which decide whether too small a quota is a refusal or a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Situation {
+pub(crate) enum QuotaSituation {
     /// The cluster serves, and the member keeps its host.
     Restart,
     /// The cluster serves, and the member is new on its host.
@@ -40,7 +40,7 @@ pub(crate) enum Situation {
 
 /// Checks that the database fits the quota of the member's next start. Also judges the steps that lead to a start, so
 /// that no member goes down for a start that is then refused.
-pub(super) fn database_fits(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn database_fits(case: &RuleContext<'_>) -> Option<Finding> {
     when(case.op.starts() || case.op.takes_down() || case.adds())?;
     case.evidence.next_quotas.get(case.member)?.finding(case.member)
 }
@@ -51,7 +51,7 @@ impl NextQuota {
         let Self { quota, present, size, situation } = self;
         let Some(severity) = self.severity() else { return self.nearly_full(member) };
 
-        let of_backup = matches!(situation, Situation::RollBack | Situation::Restore);
+        let of_backup = matches!(situation, QuotaSituation::RollBack | QuotaSituation::Restore);
         let data = if of_backup { "backup" } else { "database" };
         let evidence = match size {
             Some(size) if size >= quota => {
@@ -78,10 +78,11 @@ impl NextQuota {
             finding = finding.help(format!("write `{QUOTA}: \"{bytes}\"` into `host.env`"));
         }
         if severity == Severity::Refusal
-            && matches!(situation, Situation::Restart | Situation::Join)
+            && matches!(situation, QuotaSituation::Restart | QuotaSituation::Join)
         {
             finding = finding.help(
-                Hint::when("to shrink the database first").run(Verb::Apply.with([Flag::FreeSpace])),
+                Hint::when("to shrink the database first")
+                    .run(HintSubcommand::Apply.with([HintFlag::FreeSpace])),
             );
         }
 
@@ -109,24 +110,25 @@ impl NextQuota {
     fn severity(self) -> Option<Severity> {
         let is_lower = self.present.map(|present| self.quota < present);
         let Some(size) = self.size else {
-            let may_be_lower = self.situation == Situation::Outage && self.quota != DEFAULT_QUOTA;
+            let may_be_lower =
+                self.situation == QuotaSituation::Outage && self.quota != DEFAULT_QUOTA;
             return is_lower.unwrap_or(may_be_lower).then_some(Severity::Warning);
         };
 
         if size < self.quota {
-            let is_odd = self.situation == Situation::Join && is_lower == Some(true);
+            let is_odd = self.situation == QuotaSituation::Join && is_lower == Some(true);
             return is_odd.then_some(Severity::Warning);
         }
 
         let is_refused = match self.situation {
-            Situation::Restart | Situation::Join => is_lower.unwrap_or(size > self.quota),
+            QuotaSituation::Restart | QuotaSituation::Join => is_lower.unwrap_or(size > self.quota),
             // Without an alarm, a database that is much larger than this quota, or than the default, has had another one.
-            Situation::Outage => is_lower.unwrap_or(
+            QuotaSituation::Outage => is_lower.unwrap_or(
                 self.quota == DEFAULT_QUOTA || size.0 - self.quota.0 > self.quota.min(OVERSHOOT).0,
             ),
-            Situation::Restore => is_lower == Some(true),
-            Situation::RollBack => true,
-            Situation::Urgent => false,
+            QuotaSituation::Restore => is_lower == Some(true),
+            QuotaSituation::RollBack => true,
+            QuotaSituation::Urgent => false,
         };
         Some(if is_refused { Severity::Refusal } else { Severity::Warning })
     }

@@ -7,7 +7,7 @@ use crate::cluster::member::Name;
 
 /// Which members' data is trusted. By default, no difference is known.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Trust {
+pub(crate) struct DataTrust {
     /// The members whose data is taken to be correct. Empty if nobody has decided whose data is right.
     pub trusted: BTreeSet<Name>,
     pub differing: BTreeSet<Name>,

@@ -3,11 +3,11 @@
 use crate::base::finding::Finding;
 use crate::evidence::features::crosses;
 use crate::evidence::v2::{V2Keys, WITHOUT_V2};
-use crate::safety::{Case, NamedEvidence, when};
+use crate::safety::{NamedEvidence, RuleContext, when};
 
 /// Refuses an upgrade to 3.6 while the cluster has v2 keys. A member lists such keys only while it serves the v2 API,
 /// but they stay in its data after the API is switched off.
-pub(super) fn none_block_the_upgrade(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn none_block_the_upgrade(case: &RuleContext<'_>) -> Option<Finding> {
     let NamedEvidence { live, features, disk_with_v2_keys, wanted_version, .. } = case.evidence;
     let evidence = match disk_with_v2_keys {
         Some(name) => format!("the v2 keys are in the data of {name}"),

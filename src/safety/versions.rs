@@ -1,17 +1,17 @@
 //! Which etcd versions can run in one cluster.
 
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, Hint};
+use crate::base::help::{Hint, HintFlag};
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
-use crate::safety::{Case, is_down, when};
+use crate::safety::{RuleContext, is_down, when};
 
 /// Refuses to add or promote a member while the members' versions are incompatible.
 ///
 /// Members may be at most one minor version apart, and none may be older than the cluster version: such a process exits
 /// with `incompatible with current running cluster`.
-pub(super) fn versions_fit_together(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn versions_fit_together(case: &RuleContext<'_>) -> Option<Finding> {
     when(case.adds() || case.promotes())?;
     let versions = || case.cluster.members.values().filter_map(|member| member.version);
     let (oldest, newest) = (versions().min()?, versions().max()?);
@@ -30,7 +30,7 @@ pub(super) fn versions_fit_together(case: &Case<'_>) -> Option<Finding> {
 ///
 /// The cluster version rises once the last member is upgraded. From then on, the old etcd exits with
 /// `invalid downgrade`. Before that, no member may skip ahead. This also covers members whose version is unknown.
-pub(super) fn restart_fits_the_cluster(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn restart_fits_the_cluster(case: &RuleContext<'_>) -> Option<Finding> {
     let (Op::Restart { version: Some(to), .. } | Op::Reboot { version: Some(to), .. }) = case.op
     else {
         return None;
@@ -53,7 +53,7 @@ pub(super) fn restart_fits_the_cluster(case: &Case<'_>) -> Option<Finding> {
 
 /// Delays enabling a downgrade until every member is healthy. etcd accepts a downgrade while a member is down, and then
 /// does not lower the version until that member is back.
-pub(super) fn all_take_part_in_a_downgrade(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn all_take_part_in_a_downgrade(case: &RuleContext<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::EnableDowngrade { .. }))?;
     let down = case
         .cluster
@@ -68,7 +68,7 @@ pub(super) fn all_take_part_in_a_downgrade(case: &Case<'_>) -> Option<Finding> {
 }
 
 /// Refuses a downgrade to 3.5 with several learners. etcd 3.5 has no `--max-learners`, and allows only one.
-pub(super) fn learners_fit_the_older_etcd(case: &Case<'_>) -> Option<Finding> {
+pub(super) fn learners_fit_the_older_etcd(case: &RuleContext<'_>) -> Option<Finding> {
     let Op::EnableDowngrade { to } = case.op else { return None };
     let learners = case.cluster.learners().count();
     when(to < Version::new(3, 6, 0) && learners > 1)?;
@@ -96,7 +96,7 @@ pub fn unreachable_version(name: &Name, live: Version, wanted: Version) -> Optio
         let finding = if can_downgrade(live, wanted) {
             finding.help(
                 Hint::when("to downgrade, which converts the members' data first")
-                    .run(Flag::Downgrade),
+                    .run(HintFlag::Downgrade),
             )
         } else if wanted >= Version::new(3, 5, 0) {
             let (major, next) = (live.major, live.minor.saturating_sub(1));

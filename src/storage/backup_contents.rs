@@ -9,14 +9,14 @@ use super::protobuf::{number, part, parts};
 use super::unpacked_backup::UnpackedBackup;
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, Hint, Verb};
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::cluster::survey::ListedMember;
 use crate::evidence::remains::BackupFacts;
 use crate::evidence::v2::StoredState;
 
 /// The state besides keys that restoring a backup brings back, such as alarms and users.
 #[derive(Debug)]
-pub(crate) struct Contents {
+pub(crate) struct BackupContents {
     pub facts: BackupFacts,
     alarms: BTreeSet<u64>,
     /// The database, in which users are looked up. The file stays open, so it is readable after an unpacked
@@ -30,7 +30,7 @@ const CORRUPT: u64 = 2;
 
 /// Reads a few pages of a backup. A compressed backup is unpacked first, so pass [`UnpackedBackup::path`] if it is
 /// already unpacked.
-pub(crate) fn contents(path: &Path) -> Result<Contents, Finding> {
+pub(crate) fn contents(path: &Path) -> Result<BackupContents, Finding> {
     let file = UnpackedBackup::open(path)?;
     let database = BoltDatabase::open(file.path()).map_err(|error| broken(path, error))?;
     check_is_restorable(&database, path)?;
@@ -40,7 +40,7 @@ pub(crate) fn contents(path: &Path) -> Result<Contents, Finding> {
     let has_authentication =
         database.get(b"auth", b"authEnabled").is_some_and(|value| value == [1]);
 
-    Ok(Contents {
+    Ok(BackupContents {
         facts: BackupFacts {
             revision: revision(&database),
             version,
@@ -73,7 +73,7 @@ fn main_revision(bytes: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(*bytes.first_chunk()?))
 }
 
-impl Contents {
+impl BackupContents {
     /// The warnings to show before this backup is restored. `user` and `password` are the operator's login.
     pub(crate) fn warnings(&self, user: Option<&str>, password: Option<&str>) -> Vec<Finding> {
         let users = self.facts.has_authentication.then(|| self.users(user, password));
@@ -144,7 +144,7 @@ fn alarm(kind: u64) -> Option<Finding> {
     };
     match kind {
         NOSPACE => Some(
-            warning("NOSPACE").help(Hint::new("after the recovery").run(Verb::Apply.with([Flag::FreeSpace]))),
+            warning("NOSPACE").help(Hint::new("after the recovery").run(HintSubcommand::Apply.with([HintFlag::FreeSpace]))),
         ),
         CORRUPT => Some(
             warning("CORRUPT")

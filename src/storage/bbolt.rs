@@ -39,7 +39,7 @@ struct BoltPage {
 
 /// Which leaf of a tree is wanted.
 #[derive(Clone, Copy, Debug)]
-enum Seek<'a> {
+enum LeafSelector<'a> {
     /// The leaf that would hold this key.
     Key(&'a [u8]),
     Last,
@@ -110,7 +110,7 @@ impl BoltDatabase {
 
     /// Visits each key of a bucket with its value, the last key first. Returns the size of the bucket's pages.
     pub(super) fn visit(&self, bucket: &[u8], visit: impl FnMut(&[u8], &[u8])) -> io::Result<u64> {
-        let buckets = self.leaf(self.root, Seek::Key(bucket)).ok_or_else(damaged)?;
+        let buckets = self.leaf(self.root, LeafSelector::Key(bucket)).ok_or_else(damaged)?;
         let Some(value) = buckets.value(bucket) else { return Ok(0) };
         self.visit_tree(self.bucket_root(&buckets, value).ok_or_else(damaged)?, visit)
     }
@@ -184,7 +184,8 @@ impl BoltDatabase {
 
     /// Returns the byte ranges of the pages on the path to a key of a bucket, or to its last key if `key` is `None`.
     pub(super) fn ranges_to(&self, bucket: &[u8], key: Option<&[u8]>) -> Vec<Range<u64>> {
-        let below = |page: &BoltPage| self.child(page, key.map_or(Seek::Last, Seek::Key));
+        let below =
+            |page: &BoltPage| self.child(page, key.map_or(LeafSelector::Last, LeafSelector::Key));
         let path = std::iter::successors(self.root_of(bucket), below).take(DEPTH);
         path.filter_map(|page| self.range(page.offset / self.page_size)).collect()
     }
@@ -207,14 +208,16 @@ impl BoltDatabase {
     /// Turns authentication off in a private copy, which can then be read without the passwords stored in it.
     pub(super) fn disable_authentication(path: &Path) -> io::Result<()> {
         const FLAG: &[u8] = b"authEnabled";
-        let Some(page) = Self::open(path)?.bucket(b"auth", Seek::Key(FLAG)) else { return Ok(()) };
+        let Some(page) = Self::open(path)?.bucket(b"auth", LeafSelector::Key(FLAG)) else {
+            return Ok(());
+        };
         let Some(value) = page.value(FLAG).filter(|value| !value.is_empty()) else { return Ok(()) };
         let offset = page.offset + u64::try_from(value.start).map_err(io::Error::other)?;
         File::options().write(true).open(path)?.write_all_at(&[0], offset)
     }
 
     pub(super) fn get(&self, bucket: &[u8], key: &[u8]) -> Option<Vec<u8>> {
-        let page = self.bucket(bucket, Seek::Key(key))?;
+        let page = self.bucket(bucket, LeafSelector::Key(key))?;
         page.bytes.get(page.value(key)?).map(<[u8]>::to_vec)
     }
 
@@ -223,11 +226,11 @@ impl BoltDatabase {
     }
 
     pub(super) fn last_key(&self, bucket: &[u8]) -> Option<Vec<u8>> {
-        self.bucket(bucket, Seek::Last)?.entries().last().map(|(key, _)| key.to_vec())
+        self.bucket(bucket, LeafSelector::Last)?.entries().last().map(|(key, _)| key.to_vec())
     }
 
     pub(super) fn has_last_leaf(&self, bucket: &[u8]) -> bool {
-        self.bucket(bucket, Seek::Last).is_some()
+        self.bucket(bucket, LeafSelector::Last).is_some()
     }
 
     /// Reads a number from the `meta` bucket.
@@ -246,12 +249,12 @@ impl BoltDatabase {
     }
 
     /// Finds the leaf page that `seek` selects in the named bucket.
-    fn bucket(&self, name: &[u8], seek: Seek<'_>) -> Option<BoltPage> {
+    fn bucket(&self, name: &[u8], seek: LeafSelector<'_>) -> Option<BoltPage> {
         self.descend(self.root_of(name)?, seek)
     }
 
     fn root_of(&self, bucket: &[u8]) -> Option<BoltPage> {
-        let buckets = self.leaf(self.root, Seek::Key(bucket))?;
+        let buckets = self.leaf(self.root, LeafSelector::Key(bucket))?;
         self.bucket_root(&buckets, buckets.value(bucket)?)
     }
 
@@ -268,20 +271,20 @@ impl BoltDatabase {
         }
     }
 
-    fn leaf(&self, root: u64, seek: Seek<'_>) -> Option<BoltPage> {
+    fn leaf(&self, root: u64, seek: LeafSelector<'_>) -> Option<BoltPage> {
         self.descend(self.page(root)?, seek)
     }
 
-    fn descend(&self, page: BoltPage, seek: Seek<'_>) -> Option<BoltPage> {
+    fn descend(&self, page: BoltPage, seek: LeafSelector<'_>) -> Option<BoltPage> {
         let mut path = std::iter::successors(Some(page), |page| self.child(page, seek)).take(DEPTH);
         path.find(BoltPage::is_leaf)
     }
 
-    fn child(&self, page: &BoltPage, seek: Seek<'_>) -> Option<BoltPage> {
+    fn child(&self, page: &BoltPage, seek: LeafSelector<'_>) -> Option<BoltPage> {
         let below = match seek {
             _ if page.is_leaf() => return None,
-            Seek::Key(key) => page.entries().take_while(|(first, _)| *first <= key).last(),
-            Seek::Last => page.entries().last(),
+            LeafSelector::Key(key) => page.entries().take_while(|(first, _)| *first <= key).last(),
+            LeafSelector::Last => page.entries().last(),
         };
         let (_, child) = below.or_else(|| page.entries().next())?;
         self.page(page.number(child.start, 8)?)

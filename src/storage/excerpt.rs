@@ -15,7 +15,7 @@ use crate::base::text::sha256;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
 use crate::evidence::default_ids::is_unconfigured;
-use crate::evidence::hosts::{History, StoredMembers};
+use crate::evidence::hosts::{DatabaseHistory, StoredMembers};
 
 /// The size limit for a page. It exceeds etcd's largest request, so only a damaged page claims to be longer.
 const LONGEST_PAGE: u64 = 16 << 20;
@@ -31,23 +31,23 @@ pub(crate) struct DatabaseExcerpt {
 
 /// The information to read from a database, which decides the pages that an excerpt needs.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Wanted<'a> {
+pub(crate) enum ExcerptQuery<'a> {
     Members,
     /// The members, and the last write.
     History,
     /// The database's write at the same revision as the given write.
-    Write(&'a Write),
+    Write(&'a WriteFingerprint),
 }
 
 /// One write of a key. It is only ever compared, so that no key or value gets into any output.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Write {
+pub(crate) struct WriteFingerprint {
     /// Its key in bbolt, which begins with its revision.
     position: Vec<u8>,
     digest: String,
 }
 
-impl Write {
+impl WriteFingerprint {
     pub(crate) fn revision(&self) -> u64 {
         self.position.first_chunk().copied().map(u64::from_be_bytes).unwrap_or_default()
     }
@@ -79,19 +79,19 @@ impl DatabaseExcerpt {
     }
 
     /// Returns the byte ranges that must be fetched next for `wanted`.
-    pub(crate) fn lacking(&self, wanted: Wanted<'_>) -> Vec<Range<u64>> {
+    pub(crate) fn lacking(&self, wanted: ExcerptQuery<'_>) -> Vec<Range<u64>> {
         let Ok(database) = BoltDatabase::from_file(&self.file) else { return Vec::new() };
 
         let of_members = || database.ranges_of(&[b"members", b"members_removed", b"meta"]);
         let mut ranges = match wanted {
-            Wanted::Members => of_members(),
-            Wanted::History => {
+            ExcerptQuery::Members => of_members(),
+            ExcerptQuery::History => {
                 let is_counted = is_unconfigured(&database.members());
                 let buckets: &[&[u8]] = if is_counted { &[b"auth", b"key"] } else { &[b"auth"] };
                 [of_members(), database.ranges_of(buckets), database.ranges_to(b"key", None)]
                     .concat()
             }
-            Wanted::Write(write) => {
+            ExcerptQuery::Write(write) => {
                 [database.ranges_of(&[]), database.ranges_to(b"key", Some(&write.position))]
                     .concat()
             }
@@ -112,13 +112,13 @@ impl DatabaseExcerpt {
         })
     }
 
-    pub(super) fn history(&self) -> Option<History> {
+    pub(super) fn history(&self) -> Option<DatabaseHistory> {
         let database = BoltDatabase::from_file(&self.file).ok()?;
         // A damaged tree must not pass for an empty one.
         let is_read = !self.has_changed && database.has_last_leaf(b"key");
         let auth = |key| database.get(b"auth", key).filter(|_| is_read);
 
-        Some(History {
+        Some(DatabaseHistory {
             revision: is_read.then(|| backup_contents::revision(&database)),
             keys: if is_read { keys_if_unconfigured(&database) } else { None },
             auth_revision: auth(b"authRevision")
@@ -127,23 +127,23 @@ impl DatabaseExcerpt {
             has_authentication: auth(b"authEnabled").is_some_and(|value| value == [1]),
             members: database.members(),
             removed: removed(&database),
-            ..History::default()
+            ..DatabaseHistory::default()
         })
     }
 
-    pub(crate) fn last_write(&self) -> Option<Write> {
+    pub(crate) fn last_write(&self) -> Option<WriteFingerprint> {
         let database = BoltDatabase::from_file(&self.file).ok().filter(|_| !self.has_changed)?;
         write(&database, database.last_key(b"key")?)
     }
 
     /// Returns this database's write at the revision of `other`, if it has one.
-    pub(crate) fn write_at(&self, other: &Write) -> Option<Write> {
+    pub(crate) fn write_at(&self, other: &WriteFingerprint) -> Option<WriteFingerprint> {
         write(&BoltDatabase::from_file(&self.file).ok()?, other.position.clone())
     }
 }
 
-fn write(database: &BoltDatabase, position: Vec<u8>) -> Option<Write> {
-    Some(Write { digest: sha256(&database.get(b"key", &position)?), position })
+fn write(database: &BoltDatabase, position: Vec<u8>) -> Option<WriteFingerprint> {
+    Some(WriteFingerprint { digest: sha256(&database.get(b"key", &position)?), position })
 }
 
 fn removed(database: &BoltDatabase) -> BTreeSet<MemberId> {

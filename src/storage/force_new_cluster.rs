@@ -11,15 +11,15 @@ use std::path::Path;
 use rustix::fs::{FlockOperation, flock};
 
 use super::member_list::ConfChange;
-use super::salvage::{Replay, stopped};
+use super::salvage::{WalReplay, stopped};
 use super::wal::Wal;
-use super::{Directories, entries, unreadable};
+use super::{SnapAndWalDirs, entries, unreadable};
 use crate::base::finding::Finding;
 use crate::cluster::member::Role;
 use crate::cluster::survey::{Disk, ListedMember};
 use crate::evidence::v2::Inspection;
 
-impl Replay<'_> {
+impl WalReplay<'_> {
     /// Drops all other members, and returns what the directory held before.
     pub(crate) async fn in_place(&self) -> Result<Inspection, Finding> {
         let (directories, before) = stopped(self.data_dir, self.wal_dir)?;
@@ -45,7 +45,7 @@ impl Replay<'_> {
     }
 }
 
-impl Directories {
+impl SnapAndWalDirs {
     /// Marks the whole log as committed, and promotes this member or removes other learners.
     /// `--force-new-cluster` cannot do that: it never promotes its own member, and in some versions overlooks
     /// the learners of a snapshot.

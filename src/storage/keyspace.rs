@@ -18,7 +18,7 @@ use super::backup_contents::{compacted_revision, revision};
 use super::bbolt::BoltDatabase;
 use super::protobuf::{fields, number};
 use crate::evidence::default_ids::is_unconfigured;
-use crate::evidence::keyspace::{Keyspace, NamedUsage, Usage};
+use crate::evidence::keyspace::{Keyspace, NamedUsage, SpaceUsage};
 
 use prefixes::PrefixTree;
 
@@ -28,10 +28,10 @@ const LISTED_KEYS: usize = 10;
 /// Measures the space usage of a snapshot. `progress` receives the number of bytes counted so far.
 pub(crate) fn read_keyspace(file: &File, mut progress: impl FnMut(u64)) -> io::Result<Keyspace> {
     let database = BoltDatabase::from_file(file)?;
-    let mut count = Count::of(&database, PrefixTree::default(), &mut progress)?;
+    let mut count = KeyspaceTotals::of(&database, PrefixTree::default(), &mut progress)?;
     if !count.prefixes.is_exact() {
         let chosen = count.into_chosen_prefixes();
-        count = Count::of(&database, chosen, &mut progress)?;
+        count = KeyspaceTotals::of(&database, chosen, &mut progress)?;
     }
 
     let (mut leases, mut leases_without_keys) = (0, 0);
@@ -73,14 +73,14 @@ pub(super) fn keys_if_unconfigured(database: &BoltDatabase) -> Option<u64> {
 fn keys_in(database: &BoltDatabase) -> io::Result<u64> {
     let (mut seen, mut keys) = (ByHash::default(), 0);
     database.visit(b"key", |revision, entry| {
-        let Some(entry) = Revision::new(revision, entry) else { return };
+        let Some(entry) = KeyRevision::new(revision, entry) else { return };
         seen.entry(entry.key_hash()).or_insert_with(|| keys += u64::from(!entry.is_deletion));
     })?;
     Ok(keys)
 }
 
 /// An entry of the bucket `key`: `KeyValue` in etcd's `kv.proto`.
-struct Revision<'a> {
+struct KeyRevision<'a> {
     key: &'a [u8],
     /// The combined size of the key and the value.
     bytes: u64,
@@ -88,7 +88,7 @@ struct Revision<'a> {
     is_deletion: bool,
 }
 
-impl<'a> Revision<'a> {
+impl<'a> KeyRevision<'a> {
     /// Parses an entry. Returns `None` for the empty entry with which a restore raises the revision. No real key is
     /// empty.
     fn new(revision: &[u8], entry: &'a [u8]) -> Option<Self> {
@@ -120,11 +120,11 @@ impl<'a> Revision<'a> {
 }
 
 #[expect(clippy::disallowed_types, reason = "it is never iterated")]
-type Table<V> = std::collections::HashMap<u64, V>;
+type KeyHashShard<V> = std::collections::HashMap<u64, V>;
 
 /// A map from key hashes to values, split into 32 tables. A single table would need 50% more memory while it grows.
 #[derive(Default)]
-struct ByHash<V>([Table<V>; 32]);
+struct ByHash<V>([KeyHashShard<V>; 32]);
 
 impl<V> ByHash<V> {
     #[expect(clippy::indexing_slicing, reason = "the index is a remainder")]
@@ -137,7 +137,7 @@ impl<V> ByHash<V> {
 
 /// The totals of one pass over all revisions.
 #[derive(Default)]
-struct Count {
+struct KeyspaceTotals {
     keys: ByHash<KeyCount>,
     prefixes: PrefixTree,
     largest: Ranking,
@@ -147,7 +147,7 @@ struct Count {
     used: u64,
 }
 
-/// A compact form of [`Usage`] for one key. A value is smaller than 4 GiB, so its size fits into 32 bits.
+/// A compact form of [`SpaceUsage`] for one key. A value is smaller than 4 GiB, so its size fits into 32 bits.
 #[derive(Clone, Copy, Default)]
 struct KeyCount {
     /// The size of the key and its current value, or `None` for a deleted key.
@@ -157,7 +157,7 @@ struct KeyCount {
     history_bytes: u64,
 }
 
-impl Count {
+impl KeyspaceTotals {
     fn of(
         database: &BoltDatabase,
         prefixes: PrefixTree,
@@ -165,15 +165,15 @@ impl Count {
     ) -> io::Result<Self> {
         let mut count = Self { prefixes, ..Self::default() };
         count.used = database.visit(b"key", |revision, entry| {
-            let Some(revision) = Revision::new(revision, entry) else { return };
+            let Some(revision) = KeyRevision::new(revision, entry) else { return };
             count.add(&revision);
             progress(count.prefixes.total().bytes());
         })?;
         Ok(count)
     }
 
-    fn add(&mut self, revision: &Revision<'_>) {
-        let Revision { key, bytes, lease, is_deletion } = *revision;
+    fn add(&mut self, revision: &KeyRevision<'_>) {
+        let KeyRevision { key, bytes, lease, is_deletion } = *revision;
         let mut is_live = false;
         let of_key = self.keys.entry(revision.key_hash()).or_insert_with(|| {
             is_live = !is_deletion;
@@ -188,7 +188,8 @@ impl Count {
         } else {
             of_key.history_revisions = of_key.history_revisions.saturating_add(1);
             of_key.history_bytes += bytes;
-            let usage = Usage { history_revisions: 1, history_bytes: bytes, ..Usage::default() };
+            let usage =
+                SpaceUsage { history_revisions: 1, history_bytes: bytes, ..SpaceUsage::default() };
             self.prefixes.add(key, usage);
         }
 
@@ -204,8 +205,8 @@ impl Count {
 }
 
 impl KeyCount {
-    fn usage(self) -> Usage {
-        Usage {
+    fn usage(self) -> SpaceUsage {
+        SpaceUsage {
             keys: self.live_bytes.is_some().into(),
             live_bytes: self.live_bytes.map_or(0, NonZeroU32::get).into(),
             history_revisions: self.history_revisions.into(),
@@ -222,12 +223,12 @@ struct Ranking(Vec<Ranked>);
 struct Ranked {
     score: u64,
     key: Vec<u8>,
-    usage: Usage,
+    usage: SpaceUsage,
 }
 
 impl Ranking {
     /// Adds or updates a key. Its score never falls from one call to the next.
-    fn offer(&mut self, score: u64, key: &[u8], usage: Usage) {
+    fn offer(&mut self, score: u64, key: &[u8], usage: SpaceUsage) {
         let lowest = self.0.get(LISTED_KEYS - 1).map_or(1, |last| last.score);
         if score < lowest {
             return;

@@ -21,16 +21,16 @@ pub(super) type MembersById = BTreeMap<MemberId, ListedMember>;
 #[derive(Clone, Debug)]
 pub(super) enum ConfChange {
     /// Adds the member, or changes its role.
-    List(MemberId, Role, Attributes),
+    List(MemberId, Role, MemberAttributes),
     /// Updates the member's name or URLs.
-    Describe(MemberId, Attributes),
+    Describe(MemberId, MemberAttributes),
     Remove(MemberId),
 }
 
 /// etcd's JSON for a member. Some records contain only a few of the fields.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(super) struct Attributes {
+pub(super) struct MemberAttributes {
     id: u64,
     name: String,
     #[serde(rename = "peerURLs")]
@@ -43,7 +43,7 @@ pub(super) struct Attributes {
 #[derive(Debug, Default)]
 pub(super) struct RaftSnapshot {
     pub members: MembersById,
-    pub v2_names: v2_keys::TopLevel,
+    pub v2_names: v2_keys::V2TopLevelNames,
 }
 
 /// Reads a snapshot file (`snappb.Snapshot` around `raftpb.Snapshot`). `None`: the file is unreadable, in which
@@ -61,7 +61,7 @@ pub(super) fn in_snapshot(path: &Path) -> Option<RaftSnapshot> {
         let path =
             format!("/Root/Children/0/Children/members/Children/{id:x}/Children/{part}/Value");
         let text = store.pointer(&path).and_then(Value::as_str).unwrap_or_default();
-        serde_json::from_str::<Attributes>(text).unwrap_or_default()
+        serde_json::from_str::<MemberAttributes>(text).unwrap_or_default()
     };
 
     let list = part(part(snapshot, 2), 1);
@@ -78,7 +78,7 @@ pub(super) fn in_snapshot(path: &Path) -> Option<RaftSnapshot> {
 
 /// Parses a member stored in the database, where its role may be wrong (etcd issue 19557).
 pub(super) fn in_database(json: &[u8]) -> Option<ListedMember> {
-    let attributes: Attributes = serde_json::from_slice(json).ok()?;
+    let attributes: MemberAttributes = serde_json::from_slice(json).ok()?;
     let role = if attributes.is_learner { Role::Learner } else { Role::Voter };
     let mut members = MembersById::new();
     ConfChange::List(MemberId(attributes.id), role, attributes).apply(&mut members);
@@ -115,7 +115,7 @@ impl ConfChange {
         log: &BTreeMap<u64, Self>,
         members: &MembersById,
     ) -> bool {
-        let Self::List(id, role, Attributes { peer_urls, .. }) = self else { return false };
+        let Self::List(id, role, MemberAttributes { peer_urls, .. }) = self else { return false };
         let is_in_the_way = |member: &ListedMember| {
             let taken = member.peer_urls.to_strings();
             let mut urls = peer_urls.iter().flat_map(Urls::to_strings);
@@ -146,7 +146,7 @@ impl ConfChange {
             let (member, published) = (MemberId(number(request, 1)), part(request, 2));
             let client_urls = parts(published, 2).filter_map(text).map(Url::observed).collect();
             let (name, client_urls) = (text(part(published, 1))?.to_owned(), Some(client_urls));
-            let published = Attributes { name, client_urls, ..Attributes::default() };
+            let published = MemberAttributes { name, client_urls, ..MemberAttributes::default() };
             return Some(Self::Describe(member, published));
         }
 

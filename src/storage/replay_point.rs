@@ -14,13 +14,13 @@ use serde_json::json;
 use super::bbolt::BoltDatabase;
 use super::protobuf::encode;
 use super::wal::Wal;
-use super::{Directories, entries};
+use super::{SnapAndWalDirs, entries};
 use crate::cluster::member::Role;
 use crate::cluster::survey::{ListedMember, LogPosition};
 
 /// An intact database that the log continues without a gap.
 #[derive(Debug)]
-pub(super) struct SharedPoint {
+pub(super) struct ReplayPoint {
     path: PathBuf,
     pub database: BoltDatabase,
     /// The last entry that the database has applied.
@@ -29,7 +29,7 @@ pub(super) struct SharedPoint {
     pub owner: ListedMember,
 }
 
-impl Directories {
+impl SnapAndWalDirs {
     /// Reads the log, and passes over missing or damaged segments whose entries the database has.
     pub(super) fn read_log(&self) -> io::Result<Wal> {
         let wal = Wal::read(&self.wal)?;
@@ -40,17 +40,17 @@ impl Directories {
 
     /// Finds the newest intact database that the log continues. Besides `db`, there may be one that the leader sent:
     /// `INDEX.snap.db`.
-    pub(super) fn shared_point(&self, wal: &Wal) -> Option<SharedPoint> {
+    pub(super) fn shared_point(&self, wal: &Wal) -> Option<ReplayPoint> {
         let mut files = entries(&self.snapshots).ok()?;
         files.retain(|path| path.ends_with("db") || path.to_string_lossy().ends_with(".snap.db"));
-        let points = files.into_iter().filter_map(|path| SharedPoint::between(path, wal));
+        let points = files.into_iter().filter_map(|path| ReplayPoint::between(path, wal));
         points.max_by_key(|point| point.applied)
     }
 }
 
-impl SharedPoint {
+impl ReplayPoint {
     /// Fills an empty data directory, on which etcd applies the rest of the log to the database.
-    pub(super) fn copy_to(&self, copy: &Directories, wal: &Wal) -> io::Result<()> {
+    pub(super) fn copy_to(&self, copy: &SnapAndWalDirs, wal: &Wal) -> io::Result<()> {
         fs::copy(&self.path, copy.snapshots.join("db"))?;
         let snapshot = snapshot_of(&self.database, self.applied);
         fs::write(copy.snapshot_file(self.applied), snapshot)?;

@@ -18,9 +18,9 @@ use tokio::time::sleep;
 
 use super::backup::{append_digest, check_is_restorable};
 use super::bbolt::BoltDatabase;
-use super::replay_point::SharedPoint;
+use super::replay_point::ReplayPoint;
 use super::wal::Wal;
-use super::{Directories, entries};
+use super::{SnapAndWalDirs, entries};
 use crate::base::finding::{Finding, code};
 use crate::cluster::member::Role;
 use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, LogPosition};
@@ -45,7 +45,7 @@ const INHERITED_VARIABLES: [&str; 2] = ["PATH", "ETCD_UNSUPPORTED_ARCH"];
 
 /// A data directory, and the etcd that replays its log.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Replay<'a> {
+pub(crate) struct WalReplay<'a> {
     pub data_dir: &'a Path,
     pub wal_dir: Option<&'a Path>,
     pub etcd: &'a Path,
@@ -60,9 +60,9 @@ pub(crate) struct Replay<'a> {
 pub(super) fn stopped(
     data_dir: &Path,
     wal_dir: Option<&Path>,
-) -> Result<(Directories, Inspection), Finding> {
+) -> Result<(SnapAndWalDirs, Inspection), Finding> {
     let place = data_dir.display();
-    let found = Directories::find(data_dir, wal_dir)?;
+    let found = SnapAndWalDirs::find(data_dir, wal_dir)?;
     let (directories, found) = found.ok_or_else(|| {
         Finding::refusal(code::NOTHING_TO_RESTORE, format!("`{place}` has no etcd data"))
     })?;
@@ -103,7 +103,7 @@ pub(crate) fn cause_of_failure(log: &str) -> Option<&str> {
     log.lines().find(is_cause).or_else(|| log.lines().last())
 }
 
-impl Replay<'_> {
+impl WalReplay<'_> {
     /// Writes the database of a stopped member to a new file, with the entries of its log applied.
     pub(crate) async fn to_file(self, file: &Path) -> Result<Inspection, Finding> {
         let (directories, found) = stopped(self.data_dir, self.wal_dir)?;
@@ -124,7 +124,7 @@ impl Replay<'_> {
 
         let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
         let work = TempDir::new_in(folder.unwrap_or(Path::new("."))).map_err(unwritten)?;
-        let copy = Directories::create(work.path()).map_err(unwritten)?;
+        let copy = SnapAndWalDirs::create(work.path()).map_err(unwritten)?;
         let prepared = directories.copy_to(&copy, disk.flaw).map_err(unwritten)?;
 
         // Start to sync the copy now, so that the disk works while the log is prepared and etcd starts.
@@ -133,7 +133,7 @@ impl Replay<'_> {
 
         // A removed member has no entry here, and could not elect itself leader with its own log.
         let own = disk.lists.iter().flatten().rfind(|member| member.id == disk.member);
-        let replay = Replay { data_dir: work.path(), wal_dir: None, ..self };
+        let replay = WalReplay { data_dir: work.path(), wal_dir: None, ..self };
         if let Some(point) = prepared {
             replay.apply_log(own.unwrap_or(&point.owner)).await?;
         } else if let Some(own) = own.filter(|_| disk.flaw != Some(Flaw::LostLog)) {
@@ -246,7 +246,7 @@ impl Replay<'_> {
     }
 }
 
-impl Directories {
+impl SnapAndWalDirs {
     /// Returns the path of the database, if it has applied the whole log and has no alarm to clear.
     ///
     /// A database of etcd 3.4 records no term, and never qualifies: restoring it would keep its old member
@@ -271,7 +271,7 @@ impl Directories {
 
     /// Copies the database and the snapshot files. If the replay begins at a shared point, also writes the log from
     /// there on, and returns that point.
-    fn copy_to(&self, copy: &Self, flaw: Option<Flaw>) -> io::Result<Option<SharedPoint>> {
+    fn copy_to(&self, copy: &Self, flaw: Option<Flaw>) -> io::Result<Option<ReplayPoint>> {
         if matches!(flaw, Some(Flaw::LostDatabase | Flaw::BrokenLog)) {
             let wal = self.read_log()?;
             if let Some(point) = self.shared_point(&wal) {
@@ -301,7 +301,7 @@ mod tests {
         log.resize(1 << 16, 0);
         damage(&mut log);
         let folder = TempDir::new().unwrap();
-        Directories::create(folder.path()).unwrap();
+        SnapAndWalDirs::create(folder.path()).unwrap();
         fs::write(folder.path().join(SEGMENT), log).unwrap();
         let (_, found) = stopped(folder.path(), None).unwrap();
         (found.disk.flaw, possible_loss(&found).is_some())

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::protobuf::{number, part};
 
 /// The names at the top level of the clients' keys. Those of directories end in a slash.
-pub(super) type TopLevel = BTreeSet<String>;
+pub(super) type V2TopLevelNames = BTreeSet<String>;
 
 /// How a log entry changes the top level. If the outcome is uncertain, a write is assumed to have succeeded and
 /// a deletion to have failed.
@@ -43,7 +43,7 @@ impl V2Write {
         }
     }
 
-    pub(super) fn apply(&self, names: &mut TopLevel) {
+    pub(super) fn apply(&self, names: &mut V2TopLevelNames) {
         match self {
             Self::Set(name) => drop(names.insert(name.clone())),
             Self::Delete { name, is_recursive } => {
@@ -57,7 +57,7 @@ impl V2Write {
 }
 
 /// Returns the top-level names of the clients' keys in the v2 store of a raft snapshot.
-pub(super) fn in_store(store: &Value) -> TopLevel {
+pub(super) fn in_store(store: &Value) -> V2TopLevelNames {
     let nodes = store.pointer("/Root/Children/1/Children").and_then(Value::as_object);
     let name = |(name, node): (&String, &Value)| {
         let is_directory = node.get("Children").is_some_and(Value::is_object);

@@ -43,7 +43,7 @@ pub(super) struct Wal {
 }
 
 /// A callback that receives the kind and data of each record.
-type PassOn<'a> = dyn FnMut(u64, &[u8]) -> io::Result<()> + 'a;
+type WalRecordCallback<'a> = dyn FnMut(u64, &[u8]) -> io::Result<()> + 'a;
 
 /// The buffer size. A segment has 64 MB, so it is read and written in parts.
 const BUFFER: usize = 1 << 16;
@@ -94,7 +94,7 @@ impl Wal {
     }
 
     /// Reads these segments, and passes each intact record to `pass_on`.
-    fn read_records(segments: &[PathBuf], pass_on: &mut PassOn<'_>) -> io::Result<Self> {
+    fn read_records(segments: &[PathBuf], pass_on: &mut WalRecordCallback<'_>) -> io::Result<Self> {
         let mut wal = Self { segments: segments.to_vec(), ..Self::default() };
         for segment in segments {
             let file = File::open(segment)?;
@@ -137,7 +137,7 @@ impl Wal {
         &mut self,
         mut segment: impl Read,
         size: usize,
-        pass_on: &mut PassOn<'_>,
+        pass_on: &mut WalRecordCallback<'_>,
     ) -> io::Result<bool> {
         self.end = 0;
         loop {

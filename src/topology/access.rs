@@ -6,7 +6,7 @@ use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::topology::findings::Findings;
+use crate::topology::findings::TopologyFindings;
 use crate::topology::older_keys::{add_property, remove, report_misspelt, take_word};
 
 const VIA: [&str; 2] = ["direct", "ssh"];
@@ -32,7 +32,7 @@ impl SshAccess {
 }
 
 /// Removes `connect.via`, `sshLike` and `credentials` from a file's values, and validates them.
-pub(super) fn take(file: &mut Value, out: &mut Findings) -> SshAccess {
+pub(super) fn take(file: &mut Value, out: &mut TopologyFindings) -> SshAccess {
     let access = SshAccess {
         tunnels: take_word(file, "/connect", "via", VIA, out) == Some("ssh"),
         credentials: take_word(file, "/connect", "credentials", CREDENTIALS, out) == Some("host"),
@@ -51,7 +51,7 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> SshAccess {
     access
 }
 
-fn ssh_like(file: &mut Value, out: &mut Findings) -> Option<String> {
+fn ssh_like(file: &mut Value, out: &mut TopologyFindings) -> Option<String> {
     let value = remove(file, "/connect", "sshLike")?;
     let alias = value.as_str().filter(|alias| !alias.is_empty());
     if alias.is_none() {

@@ -10,7 +10,7 @@ use serde_path_to_error::{Path, Segment};
 
 use crate::base::spelling::nearest;
 use crate::cluster::member::MemberId;
-use crate::topology::findings::Findings;
+use crate::topology::findings::TopologyFindings;
 use crate::topology::yaml_positions::escaped;
 
 /// The maximum number of attempts, each of which finds one error.
@@ -20,7 +20,7 @@ const MAX_ATTEMPTS: usize = 100;
 /// are too many errors, or one cannot be repaired.
 pub(super) fn read<T: Serialize + DeserializeOwned>(
     mut file: Value,
-    findings: &mut Findings,
+    findings: &mut TopologyFindings,
 ) -> Option<(T, bool)> {
     let mut is_whole = true;
     for _ in 0..MAX_ATTEMPTS {
@@ -63,7 +63,7 @@ fn report_and_repair(
     at: &str,
     error: &str,
     file: &mut Value,
-    findings: &mut Findings,
+    findings: &mut TopologyFindings,
 ) -> Option<()> {
     let (problem, expected) = error.rsplit_once(", expected ").unwrap_or((error, ""));
     let (parent, name) = at.rsplit_once('/').unwrap_or_default();
@@ -143,7 +143,7 @@ fn leave_out(from: &mut Value, parent: &str, name: &str) -> Option<()> {
 
 /// Rejects two things that serde accepts: a key without a value, which it treats as absent, and a list in
 /// place of a struct, which it reads as the fields in order.
-fn reject_lenient_values(file: &Value, read: &Value, at: &str, findings: &mut Findings) {
+fn reject_lenient_values(file: &Value, read: &Value, at: &str, findings: &mut TopologyFindings) {
     match (file, read) {
         (Value::Null, _) => missing(at, findings),
         (Value::Array(_), Value::Object(_)) => {
@@ -164,7 +164,7 @@ fn reject_lenient_values(file: &Value, read: &Value, at: &str, findings: &mut Fi
     }
 }
 
-fn missing(at: &str, findings: &mut Findings) {
+fn missing(at: &str, findings: &mut TopologyFindings) {
     let help = "write a value, or delete the key";
     findings.report("E0106", [at], "missing value", help);
 }

@@ -41,7 +41,7 @@ pub enum DriverKind {
 /// What a driver can do besides starting and stopping etcd. Code outside the drivers checks these capabilities,
 /// and never the kind of the driver.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Capabilities {
+pub(crate) struct DriverCapabilities {
     /// The driver reads how etcd is installed on each host. Hosts are then checked before the first step,
     /// settings are compared with the file, and a new member inherits the settings of a peer.
     pub probes_hosts: bool,
@@ -113,17 +113,17 @@ impl Default for Process {
 }
 
 impl Driver {
-    pub(crate) fn capabilities(&self) -> Capabilities {
-        let none = Capabilities::default();
+    pub(crate) fn capabilities(&self) -> DriverCapabilities {
+        let none = DriverCapabilities::default();
         match self.kind {
-            DriverKind::Ssh => Capabilities {
+            DriverKind::Ssh => DriverCapabilities {
                 probes_hosts: true,
                 streams_data: true,
                 renames_removed_data: true,
                 sees_snapshots: true,
                 ..none
             },
-            DriverKind::Process => Capabilities {
+            DriverKind::Process => DriverCapabilities {
                 runs_locally: true,
                 renames_removed_data: true,
                 sees_snapshots: true,

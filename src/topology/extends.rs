@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::base::finding::Finding;
 use crate::base::spelling::nearest;
-use crate::topology::findings::Findings;
+use crate::topology::findings::TopologyFindings;
 use crate::topology::parse::{self, ParsedFile};
 use crate::topology::paths::{self, SharedFiles};
 use crate::topology::source::SourceText;
@@ -21,7 +21,7 @@ use crate::topology::yaml_positions::PositionTree;
 const LONGEST_CHAIN: usize = 16;
 
 /// Follows `extends` from file to file.
-pub(super) struct Chain<'f> {
+pub(super) struct ExtendsChain<'f> {
     pub(super) files: &'f mut dyn SharedFiles,
     /// The topology files that were read so far.
     pub(super) sources: Vec<SourceText>,
@@ -29,7 +29,7 @@ pub(super) struct Chain<'f> {
     pub(super) ignores_paste_errors: bool,
 }
 
-impl Chain<'_> {
+impl ExtendsChain<'_> {
     /// Parses a file, and merges in the values that it inherits. Inherited paths are made relative to this file.
     pub(super) fn merged(&mut self, source: SourceText) -> Result<ParsedFile, Vec<Finding>> {
         let parsed = parse::parse(&source, self.ignores_paste_errors);
@@ -55,7 +55,11 @@ impl Chain<'_> {
     }
 
     /// Parses a shared file. Until it is known to be a topology file, errors point at the `extends` that names it.
-    fn read(&mut self, path: &Path, named_in: &Findings) -> Result<ParsedFile, Vec<Finding>> {
+    fn read(
+        &mut self,
+        path: &Path,
+        named_in: &TopologyFindings,
+    ) -> Result<ParsedFile, Vec<Finding>> {
         let at_extends = |error: Finding| {
             vec![Finding { at: Vec::from_iter(named_in.location("/extends")), ..error }]
         };
@@ -108,7 +112,7 @@ pub(crate) fn merged_values(
     bytes: &[u8],
     files: &mut dyn SharedFiles,
 ) -> Option<Value> {
-    let mut chain = Chain { files, sources: Vec::new(), ignores_paste_errors: false };
+    let mut chain = ExtendsChain { files, sources: Vec::new(), ignores_paste_errors: false };
     Some(chain.merged(parse::source(file, bytes).ok()?).ok()?.values)
 }
 
@@ -119,7 +123,7 @@ pub(super) fn is_shared(values: &Value) -> bool {
 }
 
 /// Adds placeholders for the required fields that a shared file may omit, so that the rest can be validated.
-pub(super) fn add_placeholders(values: &mut Value, findings: &mut Findings) {
+pub(super) fn add_placeholders(values: &mut Value, findings: &mut TopologyFindings) {
     findings.refuse("/members");
     if values.pointer("/driver/kind").is_none() {
         findings.refuse("/driver/kind");

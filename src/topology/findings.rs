@@ -7,14 +7,14 @@ use crate::topology::yaml_positions::{PositionTree, escaped};
 
 /// The findings about a topology file, with the source positions needed to report more.
 #[derive(Debug)]
-pub(super) struct Findings {
+pub(super) struct TopologyFindings {
     /// The findings, in the order in which they were reported.
     pub(super) list: Vec<Finding>,
     pub(super) source: SourceText,
     pub(super) positions: PositionTree,
 }
 
-impl Findings {
+impl TopologyFindings {
     /// Creates an empty collection, for values whose positions in the text are unknown.
     pub(super) fn without_positions(source: SourceText) -> Self {
         Self { list: Vec::new(), source, positions: PositionTree::default() }

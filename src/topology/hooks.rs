@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use strum::{Display, IntoStaticStr};
 
 use crate::base::spelling::nearest;
-use crate::topology::findings::Findings;
+use crate::topology::findings::TopologyFindings;
 use crate::topology::{deserialize, older_keys};
 
 /// Programs that run where etcdplan runs. Each is an argument list, run without a shell. Plans store them
@@ -70,7 +70,7 @@ struct Section {
 }
 
 /// Removes the `hooks` section from a file's values, and validates it.
-pub(super) fn take(file: &mut Value, out: &mut Findings) -> Hooks {
+pub(super) fn take(file: &mut Value, out: &mut TopologyFindings) -> Hooks {
     let Some(fields) = file.as_object_mut() else { return Hooks::default() };
     fields.retain(|key, _| {
         let is_misspelt =

@@ -5,8 +5,8 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::base::finding::{Finding, Severity};
-use crate::topology::extends::{self, Chain};
-use crate::topology::findings::Findings;
+use crate::topology::extends::{self, ExtendsChain};
+use crate::topology::findings::TopologyFindings;
 use crate::topology::parse::{self, ParsedFile};
 use crate::topology::paths::SharedFiles;
 use crate::topology::source::SourceText;
@@ -55,7 +55,7 @@ pub(crate) fn check_policy(findings: &[Finding]) -> Result<(), Vec<Finding>> {
 
 /// The contents of a valid topology file: a cluster, or only shared settings.
 #[derive(Debug)]
-pub(crate) enum Contents<C> {
+pub(crate) enum TopologyContents<C> {
     Cluster(C),
     /// The file has only settings for the files that extend it.
     Shared {
@@ -63,7 +63,7 @@ pub(crate) enum Contents<C> {
     },
 }
 
-impl<C> Contents<C> {
+impl<C> TopologyContents<C> {
     pub(crate) fn cluster(self, file: &str) -> Result<C, Finding> {
         match self {
             Self::Cluster(cluster) => Ok(cluster),
@@ -122,7 +122,7 @@ pub(crate) fn load_file(
     file: &str,
     bytes: &[u8],
     files: &mut dyn SharedFiles,
-) -> Result<Contents<TopologyFile>, Vec<Finding>> {
+) -> Result<TopologyContents<TopologyFile>, Vec<Finding>> {
     // An untrusted symlink may point to a secret, so never quote a file that is not a topology file.
     let is_mentioned = bytes.windows(10).any(|part| part == b"etcdplan/v");
     let loaded = is_mentioned.then(|| load_source(&parse::source(file, bytes)?, files));
@@ -144,8 +144,8 @@ pub(crate) fn not_a_cluster(file: &str) -> Finding {
 fn load_source(
     source: &SourceText,
     files: &mut dyn SharedFiles,
-) -> Result<Contents<TopologyFile>, Vec<Finding>> {
-    let mut chain = Chain { files, sources: Vec::new(), ignores_paste_errors: false };
+) -> Result<TopologyContents<TopologyFile>, Vec<Finding>> {
+    let mut chain = ExtendsChain { files, sources: Vec::new(), ignores_paste_errors: false };
     load_chain(source, &mut chain).map_err(|findings| {
         // A pasted character or code fence is the cause if removing it changes the findings.
         let pasted = chain.sources.iter().find_map(paste_errors::find);
@@ -154,7 +154,7 @@ fn load_source(
         let messages = |list: &[Finding]| {
             list.iter().map(|finding| finding.message.clone()).collect::<Vec<_>>()
         };
-        let mut clean = Chain { sources: Vec::new(), ignores_paste_errors: true, ..chain };
+        let mut clean = ExtendsChain { sources: Vec::new(), ignores_paste_errors: true, ..chain };
         let is_unrelated = load_chain(source, &mut clean)
             .is_err_and(|others| messages(&others) == messages(&findings));
         if is_unrelated { findings } else { pasted.into() }
@@ -163,8 +163,8 @@ fn load_source(
 
 fn load_chain(
     source: &SourceText,
-    chain: &mut Chain<'_>,
-) -> Result<Contents<TopologyFile>, Vec<Finding>> {
+    chain: &mut ExtendsChain<'_>,
+) -> Result<TopologyContents<TopologyFile>, Vec<Finding>> {
     let ParsedFile { mut values, mut findings, tolerated_error } =
         chain.merged(source.clone()).map_err(in_order)?;
     let is_shared = extends::is_shared(&values);
@@ -179,21 +179,21 @@ fn load_chain(
 
     let file = read?;
     Ok(if is_shared {
-        Contents::Shared { warnings: file.within_policy()?.warnings }
+        TopologyContents::Shared { warnings: file.within_policy()?.warnings }
     } else {
-        Contents::Cluster(file)
+        TopologyContents::Cluster(file)
     })
 }
 
 /// Validates values that do not come from a file's text. The findings have no location.
 pub(crate) fn load_values(file: &str, values: &Value) -> Result<TopologyFile, Vec<Finding>> {
-    let findings = Findings::without_positions(SourceText::new(file, ""));
+    let findings = TopologyFindings::without_positions(SourceText::new(file, ""));
     without_locations(validated(values.clone(), findings))?.within_policy()
 }
 
 /// Returns the validation errors that this topology would have as a file. An even number of voters does not count.
 pub(crate) fn errors_in(topology: &Topology) -> Vec<Finding> {
-    let mut findings = Findings::without_positions(SourceText::new("", ""));
+    let mut findings = TopologyFindings::without_positions(SourceText::new("", ""));
     let mut topology = topology.clone();
     topology.policy.allow_even_voters = true;
     validate::parts(&topology, &SshAccess::default(), &mut findings);
@@ -211,7 +211,10 @@ fn without_locations(
     read
 }
 
-fn validated(mut values: Value, mut findings: Findings) -> Result<TopologyFile, Vec<Finding>> {
+fn validated(
+    mut values: Value,
+    mut findings: TopologyFindings,
+) -> Result<TopologyFile, Vec<Finding>> {
     validate::no_nul("", &values, &mut findings);
     let extra_policy = older_keys::take(&mut values, &mut findings);
     let hooks = hooks::take(&mut values, &mut findings);
@@ -236,7 +239,7 @@ fn in_order(mut list: Vec<Finding>) -> Vec<Finding> {
 }
 
 /// Validates the values. Returns the topology only if serde accepted them without repairs.
-fn read(values: Value, access: &SshAccess, findings: &mut Findings) -> Option<Topology> {
+fn read(values: Value, access: &SshAccess, findings: &mut TopologyFindings) -> Option<Topology> {
     let (mut topology, is_whole) = deserialize::read::<Topology>(values, findings)?;
     let is_good = findings.are_warnings();
     validate::parts(&topology, access, findings);

@@ -13,7 +13,7 @@ use crate::base::amount::TimeSpan;
 use crate::base::json::is_default;
 use crate::base::spelling::nearest;
 use crate::cluster::member::Name;
-use crate::topology::findings::Findings;
+use crate::topology::findings::TopologyFindings;
 use crate::topology::identity;
 use crate::topology::yaml_positions::escaped;
 
@@ -65,7 +65,7 @@ pub(crate) struct ExtraPolicy {
 }
 
 /// Removes the keys that `Topology` has no field for from a file's values, and returns the policy that they set.
-pub(super) fn take(file: &mut Value, out: &mut Findings) -> ExtraPolicy {
+pub(super) fn take(file: &mut Value, out: &mut TopologyFindings) -> ExtraPolicy {
     unused_programs(file, out);
     ignored_variables(file, "/host/env", out);
     let members = file.get("members").and_then(Value::as_array).map_or(0, Vec::len);
@@ -117,7 +117,7 @@ fn listed_listeners(file: &Value) -> BTreeSet<(Name, String)> {
 }
 
 /// Removes a boolean key of `policy`, and returns its value.
-fn switch(file: &mut Value, key: &str, out: &mut Findings) -> Option<bool> {
+fn switch(file: &mut Value, key: &str, out: &mut TopologyFindings) -> Option<bool> {
     let value = remove(file, "/policy", key);
     if value.as_ref().is_some_and(|value| !value.is_boolean()) {
         out.invalid_value("/policy", key, "write `true` or `false`, without quotes");
@@ -126,7 +126,7 @@ fn switch(file: &mut Value, key: &str, out: &mut Findings) -> Option<bool> {
     value?.as_bool()
 }
 
-fn min_healthy_time(file: &mut Value, out: &mut Findings) -> Option<TimeSpan> {
+fn min_healthy_time(file: &mut Value, out: &mut TopologyFindings) -> Option<TimeSpan> {
     const KEY: &str = "minHealthyTime";
     let value = remove(file, "/policy", KEY);
     report_misspelt(file, "/policy", &[KEY], out);
@@ -145,7 +145,7 @@ fn min_healthy_time(file: &mut Value, out: &mut Findings) -> Option<TimeSpan> {
     span
 }
 
-fn check_refresh(file: &Value, sync_settings: Option<bool>, out: &mut Findings) {
+fn check_refresh(file: &Value, sync_settings: Option<bool>, out: &mut TopologyFindings) {
     if file.pointer("/driver/kind").is_none_or(|kind| kind != "ssh") {
         let help = "write `driver: { kind: ssh }`, or use `syncSettings: true` instead, which reads no host";
         out.report("E0124", ["/policy/refresh"], "`policy.refresh` needs the `ssh` driver", help);
@@ -158,7 +158,7 @@ fn check_refresh(file: &Value, sync_settings: Option<bool>, out: &mut Findings) 
     }
 }
 
-fn reboot_program(file: &mut Value, out: &mut Findings) -> Option<Vec<String>> {
+fn reboot_program(file: &mut Value, out: &mut TopologyFindings) -> Option<Vec<String>> {
     let program = serde_json::from_value::<Vec<String>>(remove(file, "/driver/exec", "reboot")?);
     let program = program.ok().filter(|words| words.first().is_some_and(|name| !name.is_empty()));
     if program.is_none() {
@@ -170,7 +170,12 @@ fn reboot_program(file: &mut Value, out: &mut Findings) -> Option<Vec<String>> {
 
 /// Reports and removes the keys of a section that resemble one of `taken`. serde does not know those names, so it
 /// cannot suggest them.
-pub(super) fn report_misspelt(file: &mut Value, section: &str, taken: &[&str], out: &mut Findings) {
+pub(super) fn report_misspelt(
+    file: &mut Value,
+    section: &str,
+    taken: &[&str],
+    out: &mut TopologyFindings,
+) {
     let Some(fields) = file.pointer_mut(section).and_then(Value::as_object_mut) else { return };
     fields.retain(|key, _| {
         let Some(meant) = nearest(key, taken.iter().copied()) else { return true };
@@ -180,7 +185,7 @@ pub(super) fn report_misspelt(file: &mut Value, section: &str, taken: &[&str], o
 }
 
 /// Removes the `exec` programs that no step calls, with a warning for each.
-fn unused_programs(file: &mut Value, out: &mut Findings) {
+fn unused_programs(file: &mut Value, out: &mut TopologyFindings) {
     for name in UNUSED_PROGRAMS {
         if remove(file, "/driver/exec", name).is_some() {
             let message = format!("the program `{name}` is no longer called");
@@ -190,7 +195,7 @@ fn unused_programs(file: &mut Value, out: &mut Findings) {
 }
 
 /// Removes, with a warning, the reserved variables that the first release accepted in `host.env`.
-fn ignored_variables(file: &mut Value, at: &str, out: &mut Findings) {
+fn ignored_variables(file: &mut Value, at: &str, out: &mut TopologyFindings) {
     let Some(env) = file.pointer_mut(at).and_then(Value::as_object_mut) else { return };
     env.retain(|name, _| {
         let reason = identity(name).filter(|_| !ALWAYS_RESERVED.contains(&name.as_str()));
@@ -203,7 +208,7 @@ fn ignored_variables(file: &mut Value, at: &str, out: &mut Findings) {
 }
 
 /// Returns `policy.backupDir`, and leaves it in the file only if plans begin with a backup.
-fn backup_dir(file: &mut Value, out: &mut Findings) -> Option<String> {
+fn backup_dir(file: &mut Value, out: &mut TopologyFindings) -> Option<String> {
     let dir = file.pointer("/policy/backupDir").and_then(Value::as_str).map(str::to_owned);
     match take_word(file, "/policy", "backup", BACKUP, out) {
         Some("none") if dir.is_some() => drop(remove(file, "/policy", "backupDir")),
@@ -222,7 +227,7 @@ pub(super) fn take_word(
     section: &str,
     key: &str,
     words @ [one, other]: [&'static str; 2],
-    out: &mut Findings,
+    out: &mut TopologyFindings,
 ) -> Option<&'static str> {
     let value = remove(file, section, key)?;
     let word = words.into_iter().find(|word| value == *word);

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::base::finding::Finding;
-use crate::topology::findings::Findings;
+use crate::topology::findings::TopologyFindings;
 use crate::topology::paste_errors;
 use crate::topology::source::SourceText;
 use crate::topology::yaml_positions::{MAX_EXPANDED_SIZE, PositionTree};
@@ -20,7 +20,7 @@ const API_VERSION: &str = "apiversion:etcdplan/v";
 /// A file whose values are not validated yet.
 pub(super) struct ParsedFile {
     pub(super) values: Value,
-    pub(super) findings: Findings,
+    pub(super) findings: TopologyFindings,
     /// A syntax error that counts only if the file has another error. Such a file has no positions.
     pub(super) tolerated_error: Option<Finding>,
 }
@@ -79,12 +79,12 @@ pub(super) fn parse(
         Ok(read) => read,
         Err(error) => {
             let Some(values) = lenient(source.text()) else { return Err(error.into()) };
-            let findings = Findings::without_positions(source.clone());
+            let findings = TopologyFindings::without_positions(source.clone());
             return Ok(ParsedFile { values, findings, tolerated_error: Some(error) });
         }
     };
 
-    let mut findings = Findings { list, source: source.clone(), positions };
+    let mut findings = TopologyFindings { list, source: source.clone(), positions };
     match values(source, &mut findings) {
         Some(values) => Ok(ParsedFile { values, findings, tolerated_error: None }),
         None => Err(findings.list),
@@ -119,7 +119,7 @@ fn lenient(text: &str) -> Option<Value> {
     serde_yaml::from_value(values).ok().filter(Value::is_object)
 }
 
-fn values(source: &SourceText, findings: &mut Findings) -> Option<Value> {
+fn values(source: &SourceText, findings: &mut TopologyFindings) -> Option<Value> {
     let text = source.text();
     match serde_yaml::from_str(text.trim_start_matches('\u{feff}')) {
         Ok(values @ Value::Object(_)) => Some(with_variables_as_written(values, text)),

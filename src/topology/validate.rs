@@ -11,13 +11,13 @@ use crate::base::version::Version;
 use crate::cluster::member::Role;
 use crate::cluster::observation::MEMBER_LIMIT;
 use crate::cluster::quorum::Standing;
-use crate::config::{Key, Mistake};
-use crate::topology::findings::Findings;
+use crate::config::{SettingMistake, SettingName};
+use crate::topology::findings::TopologyFindings;
 use crate::topology::yaml_positions::escaped;
 use crate::topology::{DriverKind, MemberSpec, SshAccess, Topology, ZoneSpread, identity};
 
 /// Refuses a NUL in any text below `at`. No path, argument or variable can hold one.
-pub(super) fn no_nul(at: &str, value: &Value, out: &mut Findings) {
+pub(super) fn no_nul(at: &str, value: &Value, out: &mut TopologyFindings) {
     match value {
         Value::String(text) if text.contains('\0') => {
             let field = at.trim_start_matches('/').replace('/', ".");
@@ -40,7 +40,7 @@ pub(super) fn no_nul(at: &str, value: &Value, out: &mut Findings) {
 }
 
 /// Validates each section of the file.
-pub(super) fn parts(file: &Topology, access: &SshAccess, out: &mut Findings) {
+pub(super) fn parts(file: &Topology, access: &SshAccess, out: &mut TopologyFindings) {
     if file.members.len() > MEMBER_LIMIT {
         let message = format!("no cluster has more than {MEMBER_LIMIT} members");
         return out.report("E0211", ["/members#"], message, "write each cluster into its own file");
@@ -57,7 +57,7 @@ pub(super) fn parts(file: &Topology, access: &SshAccess, out: &mut Findings) {
     }
 
     driver(file, access, out);
-    urls("/connect/endpoints", &file.connect.endpoints, Sockets::Never, out);
+    urls("/connect/endpoints", &file.connect.endpoints, UnixSocketPolicy::Never, out);
 
     // etcd allows `:` in a name. Without a `passwordFile` it is more likely etcdctl's `name:password`.
     let user = file.connect.user.as_ref().filter(|_| file.connect.password_file.is_none());
@@ -78,11 +78,21 @@ pub(super) fn parts(file: &Topology, access: &SshAccess, out: &mut Findings) {
             let help = "write the value of etcd's --name: `name: infra0`";
             out.report("E0115", [&format!("{at}/name")], problem, help);
         }
-        advertised(&format!("{at}/peerURLs"), &member.peer_urls, Sockets::Never, out);
-        advertised(&format!("{at}/clientURLs"), &member.client_urls, Sockets::AfterFirst, out);
+        advertised(&format!("{at}/peerURLs"), &member.peer_urls, UnixSocketPolicy::Never, out);
+        advertised(
+            &format!("{at}/clientURLs"),
+            &member.client_urls,
+            UnixSocketPolicy::AfterFirst,
+            out,
+        );
         let (at, host) = (format!("{at}/host"), &member.host);
-        urls(&format!("{at}/listenPeerURLs"), &host.listen_peer_urls, Sockets::Never, out);
-        urls(&format!("{at}/listenClientURLs"), &host.listen_client_urls, Sockets::AfterFirst, out);
+        urls(&format!("{at}/listenPeerURLs"), &host.listen_peer_urls, UnixSocketPolicy::Never, out);
+        urls(
+            &format!("{at}/listenClientURLs"),
+            &host.listen_client_urls,
+            UnixSocketPolicy::AfterFirst,
+            out,
+        );
         environment(&at, &host.env, file, out);
     }
 
@@ -96,7 +106,7 @@ fn members(file: &Topology) -> impl Iterator<Item = (String, &MemberSpec)> {
 }
 
 /// Checks that the `driver` section is complete, and that the file has no settings for a different driver.
-fn driver(file: &Topology, access: &SshAccess, out: &mut Findings) {
+fn driver(file: &Topology, access: &SshAccess, out: &mut TopologyFindings) {
     let driver = &file.driver;
     for (section, is_there, kind) in [
         ("ssh", driver.ssh.is_some() && !access.is_needed(), DriverKind::Ssh),
@@ -140,15 +150,15 @@ fn driver(file: &Topology, access: &SshAccess, out: &mut Findings) {
 
 /// Whether a list of URLs may have Unix sockets.
 #[derive(Clone, Copy)]
-enum Sockets {
+enum UnixSocketPolicy {
     Never,
     /// Sockets are allowed after the first URL, which must name the host.
     AfterFirst,
 }
 
-fn urls(at: &str, urls: &Urls, sockets: Sockets, out: &mut Findings) {
+fn urls(at: &str, urls: &Urls, sockets: UnixSocketPolicy, out: &mut TopologyFindings) {
     let is_socket = |index: usize| {
-        matches!(sockets, Sockets::AfterFirst)
+        matches!(sockets, UnixSocketPolicy::AfterFirst)
             && index > 0
             && urls.get(index).is_some_and(Url::is_socket)
     };
@@ -161,7 +171,7 @@ fn urls(at: &str, urls: &Urls, sockets: Sockets, out: &mut Findings) {
 }
 
 /// Checks that a list of advertised URLs is not empty, is valid, and has no wildcard address.
-fn advertised(at: &str, list: &Urls, sockets: Sockets, out: &mut Findings) {
+fn advertised(at: &str, list: &Urls, sockets: UnixSocketPolicy, out: &mut TopologyFindings) {
     if list.is_empty() {
         let help = "write at least one URL: [http://10.0.4.11:2380]";
         out.report("E0113", [at], "empty list", help);
@@ -176,7 +186,12 @@ fn advertised(at: &str, list: &Urls, sockets: Sockets, out: &mut Findings) {
 }
 
 /// Checks `host.env` for unknown names, invalid values and reserved variables.
-fn environment(at: &str, env: &BTreeMap<String, String>, file: &Topology, out: &mut Findings) {
+fn environment(
+    at: &str,
+    env: &BTreeMap<String, String>,
+    file: &Topology,
+    out: &mut TopologyFindings,
+) {
     let has_v2 = env.get("ETCD_ENABLE_V2").is_some_and(|value| value != "false");
     if has_v2 && file.cluster.version >= Some(Version::new(3, 6, 0)) {
         let message = "etcd 3.6 has no v2 API, and does not start on data that contains v2 keys";
@@ -187,11 +202,11 @@ fn environment(at: &str, env: &BTreeMap<String, String>, file: &Topology, out: &
     for (name, value) in
         env.iter().filter(|(name, value)| !value.is_empty() && identity(name).is_none())
     {
-        let (key, at) = (Key::from_variable(name), format!("{at}/env/{}", escaped(name)));
-        if let Some(Mistake { problem, remedy }) = Mistake::in_name(&key) {
+        let (key, at) = (SettingName::from_variable(name), format!("{at}/env/{}", escaped(name)));
+        if let Some(SettingMistake { problem, remedy }) = SettingMistake::in_name(&key) {
             out.report("W0206", [&format!("{at}#")], problem, remedy);
-        } else if let Some(Mistake { problem, remedy }) =
-            Mistake::in_value(&key, value, file.cluster.version)
+        } else if let Some(SettingMistake { problem, remedy }) =
+            SettingMistake::in_value(&key, value, file.cluster.version)
         {
             out.report(code::INVALID_VALUE, [&at], problem, remedy);
         }
@@ -209,7 +224,7 @@ fn environment(at: &str, env: &BTreeMap<String, String>, file: &Topology, out: &
 }
 
 /// Checks that names, ids, addresses and data directories are unique.
-fn unique(file: &Topology, out: &mut Findings) {
+fn unique(file: &Topology, out: &mut TopologyFindings) {
     let names = members(file).map(|(at, member)| {
         let name = &*member.name;
         (name, format!("{at}/name"), format!("the name `{name}`"))
@@ -260,7 +275,7 @@ fn once<K: Ord>(
     code: &'static str,
     values: impl Iterator<Item = (K, String, String)>,
     help: &str,
-    out: &mut Findings,
+    out: &mut TopologyFindings,
 ) {
     let mut seen: BTreeMap<K, String> = BTreeMap::new();
     for (value, at, called) in values {
@@ -272,7 +287,7 @@ fn once<K: Ord>(
 }
 
 /// Checks for an odd number of voters, spread over zones. Runs only if the file parsed without errors.
-pub(super) fn voters(file: &Topology, out: &mut Findings) {
+pub(super) fn voters(file: &Topology, out: &mut TopologyFindings) {
     let (voters, learners): (Vec<_>, Vec<_>) =
         members(file).partition(|(_, member)| member.role == Role::Voter);
     let count = voters.len();
@@ -298,7 +313,7 @@ pub(super) fn voters(file: &Topology, out: &mut Findings) {
 }
 
 /// Checks that losing one zone would not lose quorum, as `policy.zoneSpread` asks.
-fn zones(file: &Topology, voters: &[(String, &MemberSpec)], out: &mut Findings) {
+fn zones(file: &Topology, voters: &[(String, &MemberSpec)], out: &mut TopologyFindings) {
     let is_required = match file.policy.zone_spread {
         ZoneSpread::Off => return,
         ZoneSpread::Warn => false,

@@ -33,8 +33,13 @@ impl PositionTree {
     /// Parses a text, and reports its YAML errors.
     pub(super) fn read(source: &SourceText) -> Result<(Self, Vec<Finding>), Finding> {
         let parser = Parser::new_from_str(source.text());
-        let mut reader =
-            Reader { source, parser, findings: Vec::new(), size: 0, anchor_sizes: BTreeMap::new() };
+        let mut reader = PositionReader {
+            source,
+            parser,
+            findings: Vec::new(),
+            size: 0,
+            anchor_sizes: BTreeMap::new(),
+        };
         let mut root = None;
         loop {
             match reader.next()? {
@@ -103,7 +108,7 @@ impl PositionTree {
     }
 }
 
-struct Reader<'t> {
+struct PositionReader<'t> {
     source: &'t SourceText,
     parser: Parser<'t, StrInput<'t>>,
     findings: Vec<Finding>,
@@ -112,7 +117,7 @@ struct Reader<'t> {
     anchor_sizes: BTreeMap<usize, usize>,
 }
 
-impl<'t> Reader<'t> {
+impl<'t> PositionReader<'t> {
     fn next(&mut self) -> Result<(Event<'t>, Range<usize>), Finding> {
         let end = self.source.text().len();
         match self.parser.next_event() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use etcdplan::apply::{Look, Next, RunOptions};
 use etcdplan::internal::{
-    BrokenLink, ChangeRequest, Observed, Recording, Request, Run, Task, make,
+    BrokenLink, ChangeRequest, PlanRequest, PlanTask, Recording, Run, RunObservation, make,
 };
 use etcdplan::member::MemberId;
 use etcdplan::observation::Observation;
@@ -17,10 +17,10 @@ fn with_broken_link(live: &str) -> Recording {
     seen
 }
 
-fn restart(names: &str) -> Request {
+fn restart(names: &str) -> PlanRequest {
     let mut asked = ChangeRequest::default();
     asked.members.restart = names.split(' ').map(Into::into).collect();
-    Request { task: Task::Change(asked), ..Request::default() }
+    PlanRequest { task: PlanTask::Change(asked), ..PlanRequest::default() }
 }
 
 #[test]
@@ -37,7 +37,7 @@ fn either_end_of_a_broken_link_may_go_down() {
     for end in ["m2", "m3"] {
         let mut asked = ChangeRequest::default();
         asked.members.replace = [end.into()].into();
-        let replace = Request { task: Task::Change(asked), ..Request::default() };
+        let replace = PlanRequest { task: PlanTask::Change(asked), ..PlanRequest::default() };
         for request in [restart(end), replace] {
             let plan = make(&file, &seen, &request);
             assert!(plan.applyable, "{end}: {:?}", plan.findings);
@@ -67,7 +67,7 @@ fn no_restart_cuts_a_member_off() {
     let repaired = "voters=(m1* m2 m3)".parse::<Observation>().unwrap().into();
     assert!(make(&file, &repaired, &all).applyable);
     assert!(make(&file, &seen, &restart("m3")).applyable);
-    let allowed = make(&file, &seen, &Request { allow_outage: true, ..all });
+    let allowed = make(&file, &seen, &PlanRequest { allow_outage: true, ..all });
     assert!(allowed.applyable && allowed.findings.iter().any(|found| found.code == "W0329"));
 }
 
@@ -82,7 +82,7 @@ fn one_end_of_a_broken_link_restarts_while_the_other_serves() {
         let seen = with_broken_link(live);
         let cluster = Ok(plan.observed(&seen.live));
         let look = Look { since: Duration::ZERO, cluster, evidence: Vec::new(), interrupts: 0 };
-        let observed = Observed { seen, ..look.into() };
+        let observed = RunObservation { seen, ..look.into() };
         let mut run = Run::new(Cow::Borrowed(&plan), RunOptions::from(&*plan));
         run.next(&observed, Duration::ZERO) == Next::Act(plan.steps[0].action.clone())
     };

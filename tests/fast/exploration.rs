@@ -28,7 +28,8 @@ use etcdplan::apply::{Look, Next, RunOptions};
 use etcdplan::diff::Change;
 use etcdplan::finding::Finding;
 use etcdplan::internal::{
-    Document, Evidence, Intent, Observed, Progress, Recording, Restarted, Restarts, Run, Task, make,
+    Evidence, Intent, PlanDocument, PlanTask, Progress, Recording, RestartTracker, Restarted, Run,
+    RunObservation, make,
 };
 use etcdplan::member::{Health, MemberId, Name};
 use etcdplan::model::{ClusterModel, Member};
@@ -93,13 +94,13 @@ enum Hazard {
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct State<'p> {
-    plan: &'p Document,
+    plan: &'p PlanDocument,
     run: Run<'p>,
     /// The members that the run saw last, and what it has done on machines.
     seen: Option<ClusterModel>,
     done: Vec<Action>,
     /// Absent until the run has read the intent.
-    restarts: Option<Restarts>,
+    restarts: Option<RestartTracker>,
     /// The part of the recorded intent that varies.
     recorded: Option<Restarted>,
     /// What the new host has recorded before the only voter was stopped for a move over ssh.
@@ -213,7 +214,7 @@ impl States for State<'_> {
 }
 
 impl<'p> State<'p> {
-    fn new(plan: &'p Document, faults_left: u8) -> Self {
+    fn new(plan: &'p PlanDocument, faults_left: u8) -> Self {
         let (run, seen, done) = (Run::new(Cow::Borrowed(plan), TERMS), None, Vec::new());
         let (servers, dead) = (plan.stages[0].clone().into(), BTreeSet::new());
         Self {
@@ -291,9 +292,9 @@ impl<'p> State<'p> {
         let seen = self.with_evidence(progress.seen.clone());
         let unfinished_upkeep = progress.unfinished_upkeep(&seen.evidence.databases, false);
         (self.done, self.finished_upkeep) = (progress.done, progress.finished_upkeep);
-        let next = self.run.next(&Observed { seen, unfinished_upkeep, ..look.into() }, WHILE);
+        let next = self.run.next(&RunObservation { seen, unfinished_upkeep, ..look.into() }, WHILE);
         if matches!(next, Next::Act(_)) && self.servers.cluster.leader.is_some() {
-            self.recorded = self.restarts.as_ref().map(Restarts::done);
+            self.recorded = self.restarts.as_ref().map(RestartTracker::done);
         }
         next
     }
@@ -340,7 +341,7 @@ impl<'p> State<'p> {
     }
 
     /// What a new run of a plan would still do to members.
-    fn work_left(&self, plan: &Document) -> Option<Vec<Action>> {
+    fn work_left(&self, plan: &PlanDocument) -> Option<Vec<Action>> {
         let mut progress = Progress::new(plan, plan.base.clone());
         let recorded =
             self.recorded.clone().filter(|_| plan.base.members == self.plan.base.members);
@@ -578,7 +579,7 @@ fn observe(plan: &Plan, cluster: &ClusterModel) -> Observation {
 }
 
 fn explore_plan(
-    plan: &Document,
+    plan: &PlanDocument,
     inputs: Option<&Inputs>,
     faults_left: u8,
 ) -> Result<usize, String> {
@@ -591,7 +592,7 @@ fn explore_plan(
 fn check(live: &str, wanted: &str) {
     let inputs = inputs(live, wanted);
     // A plan of upkeep is not rebuilt from the intent: it leaves out the members that are done.
-    let replanned = Some(&inputs).filter(|it| matches!(it.request.task, Task::Change(_)));
+    let replanned = Some(&inputs).filter(|it| matches!(it.request.task, PlanTask::Change(_)));
     match explore_plan(&inputs.document(), replanned, 1) {
         Ok(states) => println!("{live} -> {wanted}: {states} states"),
         Err(story) => panic!("{story}"),
@@ -663,7 +664,7 @@ fn hosts_are_rebooted() {
 }
 
 #[track_caller]
-fn check_hazards(plan: &Document, hazards: &[Hazard]) {
+fn check_hazards(plan: &PlanDocument, hazards: &[Hazard]) {
     assert!(plan.applyable, "{:#?}", plan.findings);
     let (mut finished, mut arisen) = (HashSet::new(), HashSet::new());
     let states = explore(State { hazards, ..State::new(plan, 1) }, |state| {
@@ -756,7 +757,7 @@ fn a_cluster_is_rolled_back() {
 }
 
 /// A plan that ends a cluster counts it as one without a quorum. It still serves.
-fn check_while_it_serves(plan: &Document) {
+fn check_while_it_serves(plan: &PlanDocument) {
     let mut start = State::new(plan, 1);
     start.servers.settle();
     assert!(start.servers.cluster.lost_quorum().is_none());

@@ -1,6 +1,6 @@
 //! Plans that end in another cluster than they began with: roll-backs and bootstraps.
 
-use etcdplan::internal::{Document, Recording, Request, Task, make};
+use etcdplan::internal::{PlanDocument, PlanRequest, PlanTask, Recording, make};
 use etcdplan::json;
 use etcdplan::member::ClusterId;
 use etcdplan::observation::Observation;
@@ -14,7 +14,7 @@ use etcdplan::url::Urls;
 use crate::recovery::same_as;
 
 /// `recover --backup FILE`, on a survey in the notation.
-pub fn roll_back(left: &str, lost: &[&str], allow_outage: bool) -> Document {
+pub fn roll_back(left: &str, lost: &[&str], allow_outage: bool) -> PlanDocument {
     roll_back_with(left, lost, allow_outage, |_| {})
 }
 
@@ -23,7 +23,7 @@ fn roll_back_with(
     lost: &[&str],
     allow_outage: bool,
     edit: impl Fn(&mut Recording),
-) -> Document {
+) -> PlanDocument {
     let list: Observation = split_logs(left).0.parse().unwrap();
     let mut survey: Survey = left.parse().unwrap();
     let members = list.members.iter().map(ListedMember::from).collect();
@@ -32,14 +32,18 @@ fn roll_back_with(
     let mut seen = Recording::default();
     seen.evidence.remains.survey = survey;
     edit(&mut seen);
-    let task = Task::Recover { in_place: false };
-    make(&same_as(&list), &seen, &Request { task, allow_outage, ..Request::default() })
+    let task = PlanTask::Recover { in_place: false };
+    make(&same_as(&list), &seen, &PlanRequest { task, allow_outage, ..PlanRequest::default() })
 }
 
-pub fn bootstrapped(file: &Topology) -> Document {
+pub fn bootstrapped(file: &Topology) -> PlanDocument {
     let nothing =
         Observation { observed_at: "2026-11-28T09:59:04Z".into(), ..Observation::default() };
-    make(file, &nothing.into(), &Request { task: Task::Bootstrap, ..Request::default() })
+    make(
+        file,
+        &nothing.into(),
+        &PlanRequest { task: PlanTask::Bootstrap, ..PlanRequest::default() },
+    )
 }
 
 fn actions(plan: &Plan) -> String {
@@ -47,9 +51,9 @@ fn actions(plan: &Plan) -> String {
 }
 
 /// It is read back whole, and only by a program that knows what it requires.
-fn assert_is_saved(plan: &Document) {
+fn assert_is_saved(plan: &PlanDocument) {
     let saved = json::write(plan);
-    assert_eq!(Document::from_json(&saved).as_ref(), Ok(plan));
+    assert_eq!(PlanDocument::from_json(&saved).as_ref(), Ok(plan));
     assert_eq!(Plan::from_json(&saved).unwrap_err()[0].code, "E0411");
 }
 

@@ -8,7 +8,8 @@ use etcdplan::amount::Size;
 use etcdplan::diff::ChangeKind;
 use etcdplan::finding::Finding;
 use etcdplan::internal::{
-    ChangeRequest, Databases, Document, Evidence, Recording, Request, Task, UpkeepRequest, make,
+    ChangeRequest, Databases, Evidence, PlanDocument, PlanRequest, PlanTask, Recording,
+    UpkeepRequest, make,
 };
 use etcdplan::member::{ClusterId, MemberId, Name};
 use etcdplan::observation::Observation;
@@ -44,11 +45,11 @@ pub(crate) fn planned(live: &str, wanted: &str) -> Plan {
 pub(crate) struct Inputs {
     pub topology: Topology,
     pub recording: Recording,
-    pub request: Request,
+    pub request: PlanRequest,
 }
 
 impl Inputs {
-    pub(crate) fn document(&self) -> Document {
+    pub(crate) fn document(&self) -> PlanDocument {
         make(&self.topology, &self.recording, &self.request)
     }
 }
@@ -60,7 +61,7 @@ pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
     let mut topology: Topology = words.next().unwrap().parse().unwrap();
     let mut live: Observation = live.parse().unwrap();
     live.members.iter_mut().for_each(|member| member.started_at = Some(LONG_AGO));
-    let (mut request, mut destroys) = (Request::default(), false);
+    let (mut request, mut destroys) = (PlanRequest::default(), false);
     for flag in words {
         let (flag, value) = flag.split_once(' ').unwrap_or((flag, ""));
         let names = || value.split(' ').map(Into::into).collect();
@@ -139,8 +140,11 @@ pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
             _ => panic!("unknown flag: {flag}"),
         }
     }
-    request.task =
-        if destroys { Task::Destroy } else { upkeep.map_or(Task::Change(change), Task::Upkeep) };
+    request.task = if destroys {
+        PlanTask::Destroy
+    } else {
+        upkeep.map_or(PlanTask::Change(change), PlanTask::Upkeep)
+    };
     Inputs { topology, recording: Recording { live, evidence }, request }
 }
 
@@ -308,7 +312,7 @@ fn the_data_of_a_silent_member_is_renamed_and_not_wiped() {
     let mut live: Observation = "voters=(m1* m2 m3!)".parse().unwrap();
     for (is_silent, expected) in [(false, "wipe m3"), (true, "putAside m3")] {
         live.members[2].connected = is_silent;
-        let plan = make(&topology, &live.clone().into(), &Request::default());
+        let plan = make(&topology, &live.clone().into(), &PlanRequest::default());
         let steps = plan.steps.iter().map(|step| step.action.to_string());
         let of_m3: Vec<_> = steps.filter(|step| step.ends_with("m3")).collect();
         assert_eq!(of_m3, ["remove m3", "stop m3", expected]);

@@ -1,7 +1,7 @@
 //! A law: every document that is written reads back equal. `recovery.rs` checks it for recoveries.
 
 use etcdplan::amount::Size;
-use etcdplan::internal::Document;
+use etcdplan::internal::PlanDocument;
 use etcdplan::internal::Recording;
 use etcdplan::json;
 use etcdplan::member::ClusterId;
@@ -22,7 +22,7 @@ fn the_plan_of_every_story() {
         inputs.recording.live.members.sort_by_key(|member| member.id);
         let plan = inputs.document();
         assert_eq!(Recording::from_json(&inputs.recording.to_json()), Ok(inputs.recording));
-        assert_eq!(Document::from_json(&json::write(&plan)), Ok(plan), "{live} -> {wanted}");
+        assert_eq!(PlanDocument::from_json(&json::write(&plan)), Ok(plan), "{live} -> {wanted}");
     }
 }
 

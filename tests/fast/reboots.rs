@@ -1,6 +1,6 @@
 //! What a plan with `--reboot` says. `tests/simulation` runs such plans.
 
-use etcdplan::internal::{Document, report_of_plan};
+use etcdplan::internal::{PlanDocument, report_of_plan};
 use etcdplan::plan::Plan;
 use etcdplan::topology::DriverKind;
 
@@ -23,7 +23,7 @@ fn a_reboot_never_passes_for_a_restart() {
         (reboot("m2").document(), inputs(THREE, "m1 m2 m3 --restart m2").document());
     assert_ne!(plan.change_id(), restart.change_id());
     let saved = serde_json::to_string(&plan).unwrap();
-    assert_eq!(Document::from_json(&saved).unwrap(), plan);
+    assert_eq!(PlanDocument::from_json(&saved).unwrap(), plan);
     assert!(Plan::from_json(&saved).is_err());
     assert!(format!("{:?}", report_of_plan(&plan)).contains("reboot the host of `m2` (by hand)"));
 }

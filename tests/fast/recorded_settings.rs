@@ -1,7 +1,7 @@
 //! `policy.syncSettings`, planned from a recording.
 
 use etcdplan::amount::Size;
-use etcdplan::internal::{Document, Job, StepKind};
+use etcdplan::internal::{Job, PlanDocument, StepKind};
 use etcdplan::topology::DriverKind;
 use serde_json::{Value, json};
 
@@ -35,7 +35,7 @@ fn reverted(name: &str, given: &str, original: &str) -> Inputs {
     inputs
 }
 
-fn restarts(plan: &Document) -> usize {
+fn restarts(plan: &PlanDocument) -> usize {
     assert!(plan.applyable, "{:?}", plan.findings);
     plan.steps.iter().filter(|step| StepKind::of(&step.action) == StepKind::Restart).count()
 }

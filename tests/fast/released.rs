@@ -208,9 +208,9 @@ fn unfinished_reboots_and_changes_of_settings_are_continued() {
     }
 }
 
-fn released_comment(release: &Release, name: &str) -> etcdplan::internal::Comment {
+fn released_comment(release: &Release, name: &str) -> etcdplan::internal::PullRequestComment {
     let text = fs::read_to_string(release.folder().join(format!("comments/{name}.md"))).unwrap();
-    let comment = etcdplan::internal::Comment::parse(&text).unwrap();
+    let comment = etcdplan::internal::PullRequestComment::parse(&text).unwrap();
     assert_eq!(comment.to_string(), text);
     comment
 }
@@ -226,7 +226,7 @@ fn a_failure_of_an_earlier_release_is_a_stop() {
 #[test]
 fn a_stop_keeps_its_commit() {
     let comment = released_comment(&Release("60abddbd"), "failed");
-    let stop = etcdplan::internal::Stop::At(comment.commit.clone().unwrap());
+    let stop = etcdplan::internal::RolloutStop::At(comment.commit.clone().unwrap());
     assert_eq!(comment.stops(None, "13"), [stop]);
     assert!(comment.has_stopped("6001cf3c8b88", "12"));
 }

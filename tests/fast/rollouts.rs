@@ -12,7 +12,7 @@ use std::collections::{HashSet, VecDeque};
 use std::fmt::Arguments;
 use std::ops::Range;
 
-use etcdplan::internal::Cause;
+use etcdplan::internal::StopReason;
 
 use job::{Judge, Mishap, Rule, Start};
 use world::{CLUSTERS, Edit, Sum, World};
@@ -164,7 +164,7 @@ fn way_on(mut world: World, judge: &mut Judge) -> Result<(), &'static str> {
             }
             stops.push((index, cause));
             world = match cause {
-                Cause::Unreviewed | Cause::Changed | Cause::Undone => {
+                StopReason::Unreviewed | StopReason::Changed | StopReason::Undone => {
                     ran.world.applied_by_hand(index)
                 }
                 _ => ran.world.repaired(index),

@@ -140,7 +140,7 @@ fn what_a_file_cannot_say_is_made_up_and_told() {
 fn schemas() {
     let schemas = [
         ("topology.v1", etcdplan::internal::file_schema()),
-        ("plan.v2", schemars::schema_for!(etcdplan::internal::Document)),
+        ("plan.v2", schemars::schema_for!(etcdplan::internal::PlanDocument)),
         ("observation.v2", schemars::schema_for!(etcdplan::internal::Recording)),
         ("result.v1", etcdplan::cli::result_schema()),
     ];

@@ -11,7 +11,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 use std::{env, fs, thread};
 
-use etcdplan::internal::Purpose;
+use etcdplan::internal::PlanPurpose;
 use strum::IntoEnumIterator as _;
 use support::{PASSWORD, Request, Servers};
 
@@ -97,7 +97,7 @@ fn trial(kind: Kind, mishap: Mishap) -> Result<fn(&Scene), &'static str> {
 #[ignore = "mixed: needs 3.5 to 3.7"]
 fn every_kind_of_plan_keeps_every_law() {
     let chosen = env::var("LAWS").unwrap_or_default();
-    let kinds = || Purpose::iter().flat_map(Kind::all_for).copied();
+    let kinds = || PlanPurpose::iter().flat_map(Kind::all_for).copied();
     let cells = Mishap::iter().flat_map(|mishap| kinds().map(move |kind| (kind, mishap)));
     let cells = cells.filter(|cell| format!("{cell:?}").contains(&chosen));
     let (cells, broken) =

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use etcdplan::internal::{Purpose, StepKind};
+use etcdplan::internal::{PlanPurpose, StepKind};
 use strum::IntoEnumIterator as _;
 
 use crate::generator::{Errand, errand_for_plan, errand_for_step};
@@ -15,7 +15,7 @@ use crate::story::{Accident, Blow, FaultKind, Poison, PoisonSource, RepairKind, 
 enum Thing {
     Step(StepKind),
     /// An action of a plan with this purpose.
-    Plan(Purpose),
+    Plan(PlanPurpose),
     FaultBetweenCommands(FaultKind),
     FaultInACommand(FaultKind),
     Accident(Accident),
@@ -34,7 +34,7 @@ enum Thing {
 pub struct Coverage(BTreeMap<Thing, u64>);
 
 impl Coverage {
-    pub fn count_step(&mut self, kind: StepKind, purpose: Purpose) {
+    pub fn count_step(&mut self, kind: StepKind, purpose: PlanPurpose) {
         self.count(Thing::Step(kind), 1);
         self.count(Thing::Plan(purpose), 1);
     }
@@ -104,7 +104,7 @@ impl Coverage {
 
 fn singles() -> impl Iterator<Item = Thing> {
     (StepKind::iter().map(Thing::Step))
-        .chain(Purpose::iter().map(Thing::Plan))
+        .chain(PlanPurpose::iter().map(Thing::Plan))
         .chain(FaultKind::iter().map(Thing::FaultBetweenCommands))
         .chain(FaultKind::iter().map(Thing::FaultInACommand))
         .chain(Accident::iter().map(Thing::Accident))

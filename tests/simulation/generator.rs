@@ -5,7 +5,7 @@ mod handovers;
 mod reverts;
 mod wrong_repairs;
 
-use etcdplan::internal::{Purpose, StepKind};
+use etcdplan::internal::{PlanPurpose, StepKind};
 use fastrand::Rng;
 use strum::{Display, EnumIter, IntoEnumIterator as _};
 
@@ -90,14 +90,14 @@ pub const fn errand_for_step(kind: StepKind) -> Errand {
 }
 
 /// An errand that leads to this kind of plan.
-pub const fn errand_for_plan(purpose: Purpose) -> Errand {
+pub const fn errand_for_plan(purpose: PlanPurpose) -> Errand {
     match purpose {
-        Purpose::Change => Errand::Add,
-        Purpose::Upkeep => Errand::Defragment,
-        Purpose::Recovery => Errand::Recover,
-        Purpose::RollBack => Errand::RollBack,
-        Purpose::Bootstrap => Errand::Bootstrap,
-        Purpose::Destroy => Errand::Destroy,
+        PlanPurpose::Change => Errand::Add,
+        PlanPurpose::Upkeep => Errand::Defragment,
+        PlanPurpose::Recovery => Errand::Recover,
+        PlanPurpose::RollBack => Errand::RollBack,
+        PlanPurpose::Bootstrap => Errand::Bootstrap,
+        PlanPurpose::Destroy => Errand::Destroy,
     }
 }
 

@@ -15,7 +15,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use etcdplan::action::Action;
-use etcdplan::internal::{Document, Hook, HookCall, Job};
+use etcdplan::internal::{Hook, HookCall, Job, PlanDocument};
 use etcdplan::member::{Health, MemberId, Name};
 use etcdplan::survey::ListedMember;
 use strum::Display;
@@ -130,7 +130,7 @@ struct CommandRecord {
 }
 
 /// Whether a plan says that acknowledged writes are lost, or may be.
-pub fn warns_of_lost_writes(plan: &Document) -> bool {
+pub fn warns_of_lost_writes(plan: &PlanDocument) -> bool {
     plan.findings
         .iter()
         .any(|finding| ["W0480", "W0481", "W0482", "W0491", "W0495"].contains(&&*finding.code))
@@ -227,7 +227,7 @@ impl Judge {
     }
 
     /// Judges a plan that was just made for the live cluster.
-    pub fn plan_is_made(&mut self, plan: &Document, world: &World) {
+    pub fn plan_is_made(&mut self, plan: &PlanDocument, world: &World) {
         self.command.plan_made_at = world.now;
         let Some(replica) = world.leading().filter(|_| plan.applyable) else { return };
         let is_misshown = plan.base.members.iter().any(|member| {

@@ -18,10 +18,10 @@ use etcdplan::amount::TimeSpan;
 use etcdplan::apply::RunOptions;
 use etcdplan::finding::Finding;
 use etcdplan::internal::{
-    Backend, Document, Ending, EvidenceFlags, Exit, JournalLine, Notices as _, PlanAge, Purpose,
-    Recording, Request, SessionFlags, StepKind, Task, check_before_first_step, client_for,
-    end_without_run, host_problems, look, make, plan_live, prepare_recovery, report_of_plan,
-    run_session, status_findings, survey,
+    ApplyEnding, Backend, EvidenceFlags, Exit, JournalLine, Notices as _, PlanAge, PlanDocument,
+    PlanPurpose, PlanRequest, PlanTask, Recording, SessionFlags, StepKind, check_before_first_step,
+    client_for, end_without_run, host_problems, look, make, plan_live, prepare_recovery,
+    report_of_plan, run_session, status_findings, survey,
 };
 use etcdplan::journal::Fact;
 use etcdplan::member::{ClusterId, Name};
@@ -60,7 +60,7 @@ pub struct Life {
     pub transcript: Option<Vec<String>>,
     topology: Rc<Topology>,
     /// Each with the time at which it was made.
-    saved: Vec<(Rc<Document>, Duration)>,
+    saved: Vec<(Rc<PlanDocument>, Duration)>,
     /// The last change that `plan` has shown.
     review: Option<Rc<review::Review>>,
     before_edit: Option<revert::Snapshot>,
@@ -207,7 +207,7 @@ impl Life {
         &mut self,
         command: &Command,
         mishap: Option<Mishap>,
-    ) -> (Option<Rc<Document>>, Output) {
+    ) -> (Option<Rc<PlanDocument>>, Output) {
         let world = std::mem::take(&mut self.world);
         let scene = Scene::new(world, std::mem::take(&mut self.judge), &self.site, mishap);
         scene.with(|state| state.second_operator = self.second_operator(mishap));
@@ -241,7 +241,8 @@ impl Life {
         match command {
             Command::Apply(flags) => {
                 let (plan, task) = self.plan(flags, true, scene).await?;
-                (output.is_from_file, output.is_upkeep) = (true, matches!(task, Task::Upkeep(_)));
+                (output.is_from_file, output.is_upkeep) =
+                    (true, matches!(task, PlanTask::Upkeep(_)));
                 self.apply(Rc::new(plan), Some(&task), flags.until, scene, output).await
             }
             Command::Plan(flags) => {
@@ -300,7 +301,7 @@ impl Life {
         flags: &Flags,
         is_for_apply: bool,
         scene: &Scene,
-    ) -> Result<(Document, Task), Vec<Finding>> {
+    ) -> Result<(PlanDocument, PlanTask), Vec<Finding>> {
         let request = self.request(task(flags, &self.topology), flags);
         let newest = scene.with(|state| state.world.newest().map(|replica| replica.cluster));
         let topology =
@@ -319,7 +320,11 @@ impl Life {
         Ok((plan, request.task))
     }
 
-    async fn plan_recovery(&self, flags: &Flags, scene: &Scene) -> Result<Document, Vec<Finding>> {
+    async fn plan_recovery(
+        &self,
+        flags: &Flags,
+        scene: &Scene,
+    ) -> Result<PlanDocument, Vec<Finding>> {
         let mut remains = scene.with(|state| named_remains(flags, &state.world))?;
         remains.survey.lost.extend(flags.lost.iter().map(|name| Name::from(name.as_str())));
         let topology = self.topology_with(self.cluster_id);
@@ -327,7 +332,8 @@ impl Life {
         let mut seen = Recording::default();
         seen.evidence.remains =
             survey(&topology, remains, [].into(), &cluster, &hosts, drop).await?;
-        let request = self.request(Task::Recover { in_place: flags.has(Switch::InPlace) }, flags);
+        let request =
+            self.request(PlanTask::Recover { in_place: flags.has(Switch::InPlace) }, flags);
         let plan = make(&topology, &seen, &request);
         // The operator names every member whose host is gone, also one that no disk lists.
         let is_unknown = |name: &Name| {
@@ -346,13 +352,13 @@ impl Life {
     }
 
     /// The plan goes through its file, so it must mean the same afterwards.
-    fn save(&mut self, plan: &Document, scene: &Scene, output: &mut Output) -> Exit {
+    fn save(&mut self, plan: &PlanDocument, scene: &Scene, output: &mut Output) -> Exit {
         output.findings.extend(plan.findings.iter().cloned());
         if !plan.applyable {
             output.findings = report_of_plan(plan).findings;
             return Exit::after(&plan.findings);
         }
-        let read = Document::from_json(&serde_json::to_string(plan).unwrap());
+        let read = PlanDocument::from_json(&serde_json::to_string(plan).unwrap());
         scene.with(|state| {
             let is_same = read.as_ref().is_ok_and(|read| read == plan);
             state.judge.require(
@@ -383,8 +389,8 @@ impl Life {
 
     async fn apply(
         &mut self,
-        plan: Rc<Document>,
-        task: Option<&Task>,
+        plan: Rc<PlanDocument>,
+        task: Option<&PlanTask>,
         until: Option<usize>,
         scene: &Scene,
         output: &mut Output,
@@ -392,7 +398,7 @@ impl Life {
         output.findings.extend(plan.findings.iter().cloned());
         scene.with(|state| {
             state.shown = Some(Rc::clone(&plan));
-            if plan.purpose() == Purpose::Bootstrap {
+            if plan.purpose() == PlanPurpose::Bootstrap {
                 state.world.make_room_for(&plan.topology);
             }
         });
@@ -414,7 +420,7 @@ impl Life {
         let disks = prepare_recovery(&plan, &mut options, &*cluster, &hosts, output).await?;
         let mut flags =
             SessionFlags { lock_timeout: Some(30 * SECOND), disks, ..SessionFlags::default() };
-        if let Some(Task::Change(change)) = task {
+        if let Some(PlanTask::Change(change)) = task {
             flags.replace.clone_from(&change.members.replace);
         }
         let interrupts = scene.with(|state| state.interrupts.subscribe());
@@ -427,7 +433,8 @@ impl Life {
         };
 
         let end = run_session(&plan, options, &flags, &mut desk, output).await;
-        let ending = Ending::after(&plan, end, true, &desk, &mut |line| output.say(line)).await;
+        let ending =
+            ApplyEnding::after(&plan, end, true, &desk, &mut |line| output.say(line)).await;
         (output.has_acted, output.is_complete) = (ending.has_acted, ending.result.is_ok());
         output.needs_replace = plan.still_needs_replace(output.done);
         let exit = ending.exit();
@@ -457,13 +464,13 @@ impl Life {
         topology
     }
 
-    fn request(&self, task: Task, flags: &Flags) -> Request {
+    fn request(&self, task: PlanTask, flags: &Flags) -> PlanRequest {
         let program = |is_set: bool| is_set.then_some(["hook"]);
         let (install, drain) =
             (program(self.site.installs()), program(self.site.has(HookKind::Drain)));
         let hooks = json!({ "install": install, "beforeStop": drain,
             "beforeReboot": install, "afterStart": drain });
-        Request {
+        PlanRequest {
             task,
             allow_outage: flags.has(Switch::AllowOutage),
             removes_failed_joins: self.site.policies.contains(&Policy::RemoveFailedJoins),
@@ -474,7 +481,7 @@ impl Life {
             min_healthy_time: self.site.poison.is_none().then_some(TimeSpan(SECOND)),
             reboot_program: Some(vec!["reboot".to_owned()]),
             hooks: serde_json::from_value(hooks).unwrap(),
-            ..Request::default()
+            ..PlanRequest::default()
         }
     }
 }

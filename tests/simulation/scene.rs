@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use etcdplan::internal::Document;
+use etcdplan::internal::PlanDocument;
 use etcdplan::topology::Topology;
 use etcdplan::url::Url;
 use tokio::sync::watch;
@@ -33,7 +33,7 @@ pub struct State {
     pub judge: Judge,
     pub site: Site,
     /// The plan that was shown.
-    pub shown: Option<Rc<Document>>,
+    pub shown: Option<Rc<PlanDocument>>,
     /// The file that is planned, if its driver probes the hosts.
     pub probed_file: Option<Rc<Topology>>,
     /// Where the members answered in the last observation.

@@ -1,7 +1,7 @@
 //! What a run does when a member fails after its start has succeeded: it stops, and never starts that member again.
 
 use crate::apply::Next;
-use crate::apply::run::{Observed, Run};
+use crate::apply::run::{Run, RunObservation};
 use crate::base::finding::{Finding, Severity, code};
 use crate::cluster::member::Name;
 use crate::cluster::model::ClusterModel;
@@ -16,7 +16,7 @@ pub struct FailedMember {
 
 impl Run<'_> {
     /// Ends the run if a member has failed. A move that is under way is finished first, or two members would be down.
-    pub(super) fn stop_for_failed_member(&mut self, observed: &Observed) -> Option<Next> {
+    pub(super) fn stop_for_failed_member(&mut self, observed: &RunObservation) -> Option<Next> {
         let FailedMember { name, why } = observed.failed_member.as_ref()?;
         let is_current = self.current().is_some_and(|step| step.action.member == *name);
 

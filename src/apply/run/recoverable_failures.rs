@@ -1,17 +1,17 @@
 //! Failed steps that do not end the run at once. A member that could not be moved is put back first.
 //! Clean-ups after removed members are retried at the end, and then left to the operator.
 
-use crate::apply::run::{Condition, Run};
+use crate::apply::run::{Run, StepCondition};
 use crate::base::finding::{Finding, code};
 use crate::cluster::action::Action;
 use crate::cluster::member::Health;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::op::Op;
 use crate::plan::Step;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Failure {
+pub(super) struct RecoverableFailure {
     why: Finding,
     tried_again: bool,
 }
@@ -32,7 +32,7 @@ impl Run<'_> {
         let aftermath = is_put_back.then_some("the member is started again on its old host");
         let why = why.clone().details(aftermath);
         let id = step.id;
-        self.failed.insert(id, Failure { why, tried_again: false });
+        self.failed.insert(id, RecoverableFailure { why, tried_again: false });
         true
     }
 
@@ -68,9 +68,9 @@ impl Run<'_> {
         };
 
         // Only a stop that has failed is passed over. A member that still answers after its stop is waited for.
-        if self.plan.purpose() == Purpose::Destroy {
+        if self.plan.purpose() == PlanPurpose::Destroy {
             return self.turn.sent.is_some()
-                && self.turn.condition != Some(Condition::AwaitsEffect);
+                && self.turn.condition != Some(StepCondition::AwaitsEffect);
         }
 
         let needs_machine = |later: &Step| matches!(later.op(), Op::Start { at: location } if location.host == at.host);

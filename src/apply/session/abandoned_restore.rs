@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use crate::apply::operator::Operator;
-use crate::apply::session::Session;
+use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Clock as _, HostOperations as _};
 use crate::base::amount::seconds;
 use crate::base::finding::Finding;
@@ -32,7 +32,7 @@ pub(super) struct StoppedMembers {
     restarted: Option<Name>,
 }
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Records the current time for each finished `stop` step that has no time yet.
     pub(super) fn note_stops(&mut self) {
         let Some(now) = seconds(&self.etcd.date()) else { return };

@@ -1,14 +1,14 @@
 //! What a run leaves behind: the cluster's standing, and the members that went down without being asked to.
 
 use crate::apply::operator::Operator;
-use crate::apply::session::Session;
+use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd as _};
 use crate::base::finding::{Finding, code};
 use crate::cluster::member::Health;
 use crate::cluster::model::is_same_process;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::quorum::Standing;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 use crate::plan::way_back::ChangeReach;
 
 /// The cluster after a run that has acted.
@@ -23,7 +23,7 @@ pub struct Aftermath {
     pub(crate) reach: Option<ChangeReach>,
 }
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Returns the state in which the run left the cluster. If the run stopped early, the cluster is observed again: a
     /// hook or a job may have taken a member down since the last observation.
     pub(super) async fn aftermath(&mut self, has_stopped_early: bool) -> Aftermath {
@@ -70,7 +70,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 
     /// Sorts the members by whether they have the change. `is_current` says whether they were just observed.
     pub(super) fn change_reach(&self, is_current: bool) -> Option<ChangeReach> {
-        if self.plan.purpose() != Purpose::Change || self.plan.steps.is_empty() {
+        if self.plan.purpose() != PlanPurpose::Change || self.plan.steps.is_empty() {
             return None;
         }
 

@@ -10,8 +10,8 @@ use futures_util::future::join_all;
 
 use crate::apply::operator::Operator;
 use crate::apply::run::out_of_time;
-use crate::apply::run_loop::Environment as _;
-use crate::apply::session::Session;
+use crate::apply::run_loop::RunEnvironment as _;
+use crate::apply::session::ApplySession;
 use crate::apply::session::when_to_lock::LONG_ABSENCE;
 use crate::backend::{Backend, Clock as _, HostOperations as _};
 use crate::base::amount::TimeSpan;
@@ -72,7 +72,7 @@ impl ApiServerState {
     }
 }
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Stops the API servers that the plan names. A failure on a host is only a warning, and does not block the
     /// recovery.
     pub(super) async fn stop_api_servers(&mut self) -> Result<(), Finding> {

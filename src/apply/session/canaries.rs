@@ -11,10 +11,10 @@ use std::time::Duration;
 use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::apply::run::interrupted;
-use crate::apply::run_loop::Environment as _;
-use crate::apply::session::Session;
+use crate::apply::run_loop::RunEnvironment as _;
+use crate::apply::session::ApplySession;
 use crate::apply::session::changed_members::{ChangedMembers, StartedWith};
-use crate::apply::session::last_apply_record::Record;
+use crate::apply::session::last_apply_record::ApplyRecordStatus;
 use crate::backend::Backend;
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, code};
@@ -24,14 +24,14 @@ use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::plan::Step;
 use crate::plan::progress::Progress;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 
 /// The pause between two observations of a watch.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// A member that the run waits for.
 #[derive(Debug)]
-pub(super) struct Watch {
+pub(super) struct CanaryWatch {
     member: LiveMember,
     kind: WatchKind,
     healthy_for: Duration,
@@ -74,17 +74,19 @@ impl<'a> CanaryGate<'a, '_> {
             Some(action) if self.spreads_change(action) => {
                 untracked.find(|member| self.must_pass_before(member, action))
             }
-            None if self.progress.plan.purpose() == Purpose::Change => untracked.find(|member| {
-                self.started_with(member) == Some(StartedWith::SameFile)
-                    && member.health == Health::Healthy
-                    && self.pending_step(member).is_none()
-            }),
+            None if self.progress.plan.purpose() == PlanPurpose::Change => {
+                untracked.find(|member| {
+                    self.started_with(member) == Some(StartedWith::SameFile)
+                        && member.health == Health::Healthy
+                        && self.pending_step(member).is_none()
+                })
+            }
             Some(_) | None => None,
         }
     }
 
     /// Returns the next member that the run must wait for, and why.
-    pub(super) fn next_watch(&self) -> Option<Watch> {
+    pub(super) fn next_watch(&self) -> Option<CanaryWatch> {
         let plan = self.progress.plan;
         if self.changed.tracked.is_empty()
             || self.action.is_some_and(|action| !self.spreads_change(action))
@@ -98,7 +100,8 @@ impl<'a> CanaryGate<'a, '_> {
         let mut watches = Vec::new();
         for member in self.other_members() {
             let Some(tracked) = self.changed.tracked.get(&member.id) else { continue };
-            let watch = |kind, healthy_for| Watch { member: member.clone(), kind, healthy_for };
+            let watch =
+                |kind, healthy_for| CanaryWatch { member: member.clone(), kind, healthy_for };
 
             let is_canary = canaries.iter().any(|start| {
                 start.action.member == plan.name(member)
@@ -125,7 +128,7 @@ impl<'a> CanaryGate<'a, '_> {
     fn spreads_change(&self, action: &Action) -> bool {
         let (plan, op) = (self.progress.plan, action.op());
         let Some(step) = plan.steps.get(self.steps_done) else { return false };
-        if plan.purpose() != Purpose::Change {
+        if plan.purpose() != PlanPurpose::Change {
             return false;
         }
 
@@ -199,12 +202,12 @@ impl<'a> CanaryGate<'a, '_> {
     }
 }
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Shows the countdown of a watch, and pauses until the next observation. Fails if the member does not stay
     /// healthy.
     pub(super) async fn watch(
         &mut self,
-        Watch { member, kind, healthy_for }: Watch,
+        CanaryWatch { member, kind, healthy_for }: CanaryWatch,
     ) -> Result<(), Finding> {
         if *self.limits.interrupts.borrow() > 0 {
             return Err(interrupted());
@@ -228,7 +231,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         {
             self.show_and_journal(format!("watching {member}{role} for {required}"))?;
             // This spares the member a second restart if the run is killed now. The next action reports a failure.
-            if matches!(self.record.status, Record::Written(_)) {
+            if matches!(self.record.status, ApplyRecordStatus::Written(_)) {
                 let _ = self.record_intent().await;
             }
         }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use crate::apply::crashes::{ProcessStatus, ServingProcess, with_remedies};
 use crate::apply::operator::Operator;
 use crate::apply::run::FailedMember;
-use crate::apply::run_loop::Environment as _;
-use crate::apply::session::Session;
+use crate::apply::run_loop::RunEnvironment as _;
+use crate::apply::session::ApplySession;
 use crate::apply::session::write_check::WriteCheck;
 use crate::backend::Backend;
 use crate::base::finding::Finding;
@@ -44,20 +44,20 @@ pub(super) enum StartedWith {
 pub(super) struct TrackedMember {
     pub process: ServingProcess,
     pub write_check: WriteCheck,
-    pub healthy: Streak,
-    pub healthy_as_leader: Streak,
+    pub healthy: HealthStreak,
+    pub healthy_as_leader: HealthStreak,
 }
 
 /// How long a condition has held without a break.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Streak {
+pub(super) struct HealthStreak {
     since: Option<Duration>,
     pub length: Duration,
     /// Whether the condition has ever held for `policy.minHealthyTime`.
     pub has_passed: bool,
 }
 
-impl Streak {
+impl HealthStreak {
     /// Counts an observation that took from `began` to `ended`. Only the time between two observations is certain.
     fn record(&mut self, holds: bool, began: Duration, ended: Duration, required: Duration) {
         self.since = if holds { self.since.or(Some(ended)) } else { None };
@@ -79,7 +79,7 @@ impl ChangedMembers {
     }
 }
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Stops tracking the member of an action that ends its process, and expects the new process of a start.
     pub(super) fn expect_effect_on_process(&mut self, action: &Action) {
         let Some(id) = self.progress.member(action).map(|member| member.id) else { return };

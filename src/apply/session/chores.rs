@@ -8,10 +8,10 @@
 //! ```
 
 use crate::apply::session::api_servers::ApiServerState;
-use crate::apply::session::canaries::{CanaryGate, Watch, WatchTimer};
+use crate::apply::session::canaries::{CanaryGate, CanaryWatch, WatchTimer};
 use crate::apply::session::changed_members::ChangedMembers;
-use crate::apply::session::downgrade_conversions::Conversions;
-use crate::apply::session::evidence::{GatheredEvidence, StartQuestions};
+use crate::apply::session::downgrade_conversions::ConvertedMembers;
+use crate::apply::session::evidence::{GatheredEvidence, StartEvidenceRequest};
 use crate::apply::session::hooks::HookState;
 use crate::apply::session::install_hook::InstallState;
 use crate::apply::session::reboot::RebootState;
@@ -24,16 +24,16 @@ use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::plan::Step;
 use crate::plan::api_servers::PausedApiServer;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::hooks::takes_out_of_service;
-use crate::plan::preparation::{Preparation, Prepared};
+use crate::plan::preparation::{CompletedPreparations, Preparation};
 use crate::plan::progress::Progress;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 use crate::topology::Hook;
 
 /// An auxiliary task of a run that is not a step of the plan, such as a hook or a check.
 #[derive(Debug)]
-pub(super) enum Chore<'p> {
+pub(super) enum AuxiliaryTask<'p> {
     /// Deletes the record of the `install` hook for a host whose member has started since.
     ForgetInstall {
         host: String,
@@ -43,7 +43,7 @@ pub(super) enum Chore<'p> {
     /// Begins to track a member that an earlier run has changed.
     Track(LiveMember),
     CheckWrites(LiveMember, WriteCheck),
-    Watch(Watch),
+    Watch(CanaryWatch),
     /// Runs `afterStart`, and deletes the record that the member is out of service.
     ReturnToService(LiveMember),
     /// Lets the operator hold the run before this action.
@@ -53,7 +53,7 @@ pub(super) enum Chore<'p> {
     /// Waits until the API servers that were ready are ready again.
     AwaitApiServers(Action),
     /// Gathers the evidence that a start is judged by.
-    GatherEvidence(StartQuestions),
+    GatherEvidence(StartEvidenceRequest),
     Prepare(Preparation),
     /// Ends a downgrade that this version does not report.
     EndUnseenDowngrade(&'p Step, Version),
@@ -71,12 +71,12 @@ pub(super) enum Chore<'p> {
 
 /// The progress of a run's auxiliary tasks.
 #[derive(Debug, Default)]
-pub(super) struct ChoreState {
+pub(super) struct AuxiliaryTaskState {
     /// The last action that the operator has allowed.
     pub allowed: Option<Action>,
     pub evidence: GatheredEvidence,
-    pub prepared: Prepared,
-    pub conversions: Conversions,
+    pub prepared: CompletedPreparations,
+    pub conversions: ConvertedMembers,
     pub has_awaited_downgrade: bool,
     pub hooks: HookState,
     pub installs: InstallState,
@@ -99,88 +99,88 @@ pub(super) enum RunPhase<'a> {
 /// as short a time as possible.
 pub(super) fn next<'p>(
     progress: &Progress<'p>,
-    state: &ChoreState,
+    state: &AuxiliaryTaskState,
     steps_done: usize,
     phase: RunPhase<'_>,
-) -> Option<Chore<'p>> {
+) -> Option<AuxiliaryTask<'p>> {
     let list = [
         // What earlier steps have left.
-        Moment::forget_install,
-        Moment::forget_removed,
-        Moment::track,
-        Moment::check_writes,
-        Moment::return_to_service,
-        Moment::start_api_server,
-        Moment::watch,
+        AuxiliaryTaskContext::forget_install,
+        AuxiliaryTaskContext::forget_removed,
+        AuxiliaryTaskContext::track,
+        AuxiliaryTaskContext::check_writes,
+        AuxiliaryTaskContext::return_to_service,
+        AuxiliaryTaskContext::start_api_server,
+        AuxiliaryTaskContext::watch,
         // What the next action needs.
-        Moment::leave_to_kubeadm,
-        Moment::refuse_unconverted,
-        Moment::pause,
-        Moment::await_api_servers,
-        Moment::end_unseen_downgrade,
-        Moment::gather_evidence,
-        Moment::prepare,
-        Moment::stop_api_servers,
-        Moment::install,
-        Moment::refuse_second_reboot,
-        Moment::record_reboots,
-        Moment::record_out_of_service,
-        Moment::before_stop,
-        Moment::before_reboot,
-        Moment::check_host,
+        AuxiliaryTaskContext::leave_to_kubeadm,
+        AuxiliaryTaskContext::refuse_unconverted,
+        AuxiliaryTaskContext::pause,
+        AuxiliaryTaskContext::await_api_servers,
+        AuxiliaryTaskContext::end_unseen_downgrade,
+        AuxiliaryTaskContext::gather_evidence,
+        AuxiliaryTaskContext::prepare,
+        AuxiliaryTaskContext::stop_api_servers,
+        AuxiliaryTaskContext::install,
+        AuxiliaryTaskContext::refuse_second_reboot,
+        AuxiliaryTaskContext::record_reboots,
+        AuxiliaryTaskContext::record_out_of_service,
+        AuxiliaryTaskContext::before_stop,
+        AuxiliaryTaskContext::before_reboot,
+        AuxiliaryTaskContext::check_host,
     ];
 
     let action = if let RunPhase::BeforeAction(action) = phase { Some(action) } else { None };
     let gate = CanaryGate { progress, changed: &state.changed, steps_done, action };
     let has_ended = matches!(phase, RunPhase::Ended) || state.changed.failed.is_some();
     let gate = if has_ended { None } else { Some(gate) };
-    let moment = Moment { plan: progress.plan, progress, state, action, gate };
+    let moment = AuxiliaryTaskContext { plan: progress.plan, progress, state, action, gate };
     list.into_iter().find_map(|if_due| if_due(&moment))
 }
 
 /// The inputs that decide which auxiliary task is due. Each method listed in `next` returns its task only if it is due.
-struct Moment<'a, 'p> {
-    plan: &'p Document,
+struct AuxiliaryTaskContext<'a, 'p> {
+    plan: &'p PlanDocument,
     progress: &'a Progress<'p>,
-    state: &'a ChoreState,
+    state: &'a AuxiliaryTaskState,
     action: Option<&'a Action>,
     /// The canary checks, or `None` once the run has ended or a member has failed.
     gate: Option<CanaryGate<'a, 'p>>,
 }
 
-impl<'p> Moment<'_, 'p> {
+impl<'p> AuxiliaryTaskContext<'_, 'p> {
     /// Picks an `install` record to delete because its member has started since. A start by this run counts with any
     /// version, because no hook is running while this run holds the lock.
-    fn forget_install(&self) -> Option<Chore<'p>> {
+    fn forget_install(&self) -> Option<AuxiliaryTask<'p>> {
         let (host, _) = self.state.installs.records.0.iter().find(|(host, install)| {
             install.is_proven(&self.progress.seen) || self.has_started_on(host)
         })?;
-        Some(Chore::ForgetInstall { host: host.clone() })
+        Some(AuxiliaryTask::ForgetInstall { host: host.clone() })
     }
 
     /// Picks a removed member whose out-of-service record can be deleted.
     ///
     /// A new member with the same name is first recorded as out of service: hooks know members by name, so `beforeStop`
     /// may have drained it.
-    fn forget_removed(&self) -> Option<Chore<'p>> {
+    fn forget_removed(&self) -> Option<AuxiliaryTask<'p>> {
         let (seen, out_of_service) = (&self.progress.seen, &self.state.hooks.out_of_service);
         let removed = *out_of_service.iter().find(|id| seen.member(**id).is_none())?;
         if let Some(name) = self.plan.base.member(removed).and_then(|old| old.name.as_ref())
             && let Some(new) = seen.members.iter().find(|new| new.name.as_ref() == Some(name))
             && !out_of_service.contains(&new.id)
         {
-            return Some(Chore::RecordOutOfService(new.clone()));
+            return Some(AuxiliaryTask::RecordOutOfService(new.clone()));
         }
-        Some(Chore::ForgetRemoved(removed))
+        Some(AuxiliaryTask::ForgetRemoved(removed))
     }
 
-    fn track(&self) -> Option<Chore<'p>> {
-        self.gate.as_ref()?.untracked_member().cloned().map(Chore::Track)
+    fn track(&self) -> Option<AuxiliaryTask<'p>> {
+        self.gate.as_ref()?.untracked_member().cloned().map(AuxiliaryTask::Track)
     }
 
     /// Picks a tracked voter that still needs its write check. A learner accepts no writes, so it is checked once it
     /// votes.
-    fn check_writes(&self) -> Option<Chore<'p>> {
+    fn check_writes(&self) -> Option<AuxiliaryTask<'p>> {
         let tracked = &self.gate.as_ref()?.changed.tracked;
         self.progress.seen.members.iter().find_map(|member| {
             let state = tracked.get(&member.id)?.write_check;
@@ -188,17 +188,17 @@ impl<'p> Moment<'_, 'p> {
                 && member.role == Role::Voter
                 && member.endpoint.is_some()
                 && self.progress.seen.leader.is_some();
-            is_due.then(|| Chore::CheckWrites(member.clone(), state))
+            is_due.then(|| AuxiliaryTask::CheckWrites(member.clone(), state))
         })
     }
 
-    fn watch(&self) -> Option<Chore<'p>> {
-        self.gate.as_ref()?.next_watch().map(Chore::Watch)
+    fn watch(&self) -> Option<AuxiliaryTask<'p>> {
+        self.gate.as_ref()?.next_watch().map(AuxiliaryTask::Watch)
     }
 
     /// Picks a member for which `afterStart` is due. Skips the member of the next action, a failed member, and one
     /// whose host may still reboot.
-    fn return_to_service(&self) -> Option<Chore<'p>> {
+    fn return_to_service(&self) -> Option<AuxiliaryTask<'p>> {
         let is_due = |member: &&LiveMember| {
             self.state.hooks.out_of_service.contains(&member.id)
                 && self.has_yet_to_call(Hook::AfterStart, member)
@@ -207,58 +207,67 @@ impl<'p> Moment<'_, 'p> {
                 && !self.state.reboots.record.is_requested(member.id)
                 && self.action.is_none_or(|next| next.member != self.plan.name(member))
         };
-        self.progress.seen.members.iter().find(is_due).cloned().map(Chore::ReturnToService)
+        self.progress.seen.members.iter().find(is_due).cloned().map(AuxiliaryTask::ReturnToService)
     }
 
-    fn start_api_server(&self) -> Option<Chore<'p>> {
+    fn start_api_server(&self) -> Option<AuxiliaryTask<'p>> {
         let done = self.planned()?.id - 1;
-        self.state.api_servers.next_start(self.progress, done).map(Chore::StartApiServer)
+        self.state.api_servers.next_start(self.progress, done).map(AuxiliaryTask::StartApiServer)
     }
 
     /// Refuses to add a member that `kubeadm join` must add.
-    fn leave_to_kubeadm(&self) -> Option<Chore<'p>> {
+    fn leave_to_kubeadm(&self) -> Option<AuxiliaryTask<'p>> {
         let add = self.action.filter(|action| matches!(action.op(), Op::AddLearner { .. }))?;
-        self.state.api_servers.known.left_to_kubeadm.get(&add.member).cloned().map(Chore::Refuse)
+        self.state
+            .api_servers
+            .known
+            .left_to_kubeadm
+            .get(&add.member)
+            .cloned()
+            .map(AuxiliaryTask::Refuse)
     }
 
     /// Requests a wait for the API servers before a member goes down or leadership moves. The repair of a member that
     /// is not serving does not wait.
-    fn await_api_servers(&self) -> Option<Chore<'p>> {
+    fn await_api_servers(&self) -> Option<AuxiliaryTask<'p>> {
         let (action, state) = (self.action?, &self.state.api_servers);
         let is_due = !state.known.api_servers.is_empty()
-            && matches!(self.plan.purpose(), Purpose::Change | Purpose::Upkeep)
+            && matches!(self.plan.purpose(), PlanPurpose::Change | PlanPurpose::Upkeep)
             && (action.op().takes_down() || matches!(action.op(), Op::MoveLeader { .. }))
             && matches!(self.progress.member(action)?.health, Health::Healthy | Health::Isolated)
             && state.ready_for.as_ref() != Some(action);
-        is_due.then(|| Chore::AwaitApiServers(action.clone()))
+        is_due.then(|| AuxiliaryTask::AwaitApiServers(action.clone()))
     }
 
-    fn stop_api_servers(&self) -> Option<Chore<'p>> {
+    fn stop_api_servers(&self) -> Option<AuxiliaryTask<'p>> {
         let is_due = self.plan.paused_api_servers().next().is_some()
             && self.planned()?.id <= self.plan.first_start_of_restored()?.id
             && !self.state.api_servers.has_stopped;
-        is_due.then_some(Chore::StopApiServers)
+        is_due.then_some(AuxiliaryTask::StopApiServers)
     }
 
     /// Refuses to downgrade a member that may not have converted its data. A record of the `install` hook also proves
     /// the conversion, because a run calls that hook only afterwards.
-    fn refuse_unconverted(&self) -> Option<Chore<'p>> {
+    fn refuse_unconverted(&self) -> Option<AuxiliaryTask<'p>> {
         let (step, member) = self.step()?;
         if self.state.installs.records.of(member).is_some() {
             return None;
         }
         let version = step.op().started_version(self.plan.topology.cluster.version)?;
-        self.state.conversions.refusal(version, member, &self.progress.seen).map(Chore::Refuse)
+        self.state
+            .conversions
+            .refusal(version, member, &self.progress.seen)
+            .map(AuxiliaryTask::Refuse)
     }
 
-    fn pause(&self) -> Option<Chore<'p>> {
+    fn pause(&self) -> Option<AuxiliaryTask<'p>> {
         let action = self.action?;
-        (self.state.allowed.as_ref() != Some(action)).then(|| Chore::Pause(action.clone()))
+        (self.state.allowed.as_ref() != Some(action)).then(|| AuxiliaryTask::Pause(action.clone()))
     }
 
     /// Requests the end of a downgrade in a recovered cluster, where it would keep members from joining. etcd 3.5 does
     /// not report a downgrade, so the step that cancels it seems done.
-    fn end_unseen_downgrade(&self) -> Option<Chore<'p>> {
+    fn end_unseen_downgrade(&self) -> Option<AuxiliaryTask<'p>> {
         let step = self.plan.steps.iter().find(|step| step.op() == Op::CancelDowngrade)?;
         let newest = self.progress.seen.members.iter().filter_map(|member| member.version).max()?;
         let is_due = self.action.is_none_or(|next| matches!(next.op(), Op::AddLearner { .. }))
@@ -267,67 +276,74 @@ impl<'p> Moment<'_, 'p> {
             && self.progress.seen.leader.is_some()
             && newest < Version::new(3, 6, 0)
             && !self.state.has_awaited_downgrade;
-        is_due.then_some(Chore::EndUnseenDowngrade(step, newest))
+        is_due.then_some(AuxiliaryTask::EndUnseenDowngrade(step, newest))
     }
 
-    fn gather_evidence(&self) -> Option<Chore<'p>> {
-        self.state.evidence.open_questions(self.progress, self.action?).map(Chore::GatherEvidence)
+    fn gather_evidence(&self) -> Option<AuxiliaryTask<'p>> {
+        self.state
+            .evidence
+            .open_questions(self.progress, self.action?)
+            .map(AuxiliaryTask::GatherEvidence)
     }
 
-    fn prepare(&self) -> Option<Chore<'p>> {
-        self.state.prepared.next(self.plan, self.action?, &self.progress.seen).map(Chore::Prepare)
+    fn prepare(&self) -> Option<AuxiliaryTask<'p>> {
+        self.state
+            .prepared
+            .next(self.plan, self.action?, &self.progress.seen)
+            .map(AuxiliaryTask::Prepare)
     }
 
-    fn install(&self) -> Option<Chore<'p>> {
+    fn install(&self) -> Option<AuxiliaryTask<'p>> {
         let (step, member) = self.step()?;
         let version = self.plan.version_to_install(step)?;
         let is_due = !self.state.installs.called.contains(&step.action.member);
-        is_due.then(|| Chore::Install(step, member.clone(), version))
+        is_due.then(|| AuxiliaryTask::Install(step, member.clone(), version))
     }
 
-    fn refuse_second_reboot(&self) -> Option<Chore<'p>> {
+    fn refuse_second_reboot(&self) -> Option<AuxiliaryTask<'p>> {
         let (_, member) = self.reboot()?;
         let mut others = self.progress.seen.members.iter().filter(|other| other.id != member.id);
         let other = others.find(|other| self.state.reboots.record.is_requested(other.id))?;
         let message = format!("the reboot for {other} was requested, and may still happen");
         let help = format!("plan again, and name {other} in `--reboot` too");
-        Some(Chore::Refuse(Finding::refusal(code::NOT_BACK, message).help(help)))
+        Some(AuxiliaryTask::Refuse(Finding::refusal(code::NOT_BACK, message).help(help)))
     }
 
-    fn record_reboots(&self) -> Option<Chore<'p>> {
-        (self.reboot().is_some() && !self.state.reboots.is_stored()).then_some(Chore::RecordReboots)
+    fn record_reboots(&self) -> Option<AuxiliaryTask<'p>> {
+        (self.reboot().is_some() && !self.state.reboots.is_stored())
+            .then_some(AuxiliaryTask::RecordReboots)
     }
 
-    fn record_out_of_service(&self) -> Option<Chore<'p>> {
+    fn record_out_of_service(&self) -> Option<AuxiliaryTask<'p>> {
         let (step, member) = self.step()?;
         let is_due = self.plan.hooks().program(Hook::AfterStart).is_some()
             && !self.state.hooks.out_of_service.contains(&member.id)
             && (takes_out_of_service(step, &self.progress.cluster())
                 || self.plan.puts_into_service(step));
-        is_due.then(|| Chore::RecordOutOfService(member.clone()))
+        is_due.then(|| AuxiliaryTask::RecordOutOfService(member.clone()))
     }
 
-    fn before_stop(&self) -> Option<Chore<'p>> {
+    fn before_stop(&self) -> Option<AuxiliaryTask<'p>> {
         let (step, member) = self.step()?;
         let is_due = self.has_yet_to_call(Hook::BeforeStop, member)
             && takes_out_of_service(step, &self.progress.cluster());
-        is_due.then(|| Chore::RunHook(Hook::BeforeStop, step, member.clone()))
+        is_due.then(|| AuxiliaryTask::RunHook(Hook::BeforeStop, step, member.clone()))
     }
 
     /// Requests the `beforeReboot` hook, unless the reboot was already requested: the host could then go down in the
     /// middle of an update.
-    fn before_reboot(&self) -> Option<Chore<'p>> {
+    fn before_reboot(&self) -> Option<AuxiliaryTask<'p>> {
         let (step, member) = self.reboot()?;
         let is_due = self.has_yet_to_call(Hook::BeforeReboot, member)
             && !self.state.reboots.record.has_begun(member.id);
-        is_due.then(|| Chore::RunHook(Hook::BeforeReboot, step, member.clone()))
+        is_due.then(|| AuxiliaryTask::RunHook(Hook::BeforeReboot, step, member.clone()))
     }
 
-    fn check_host(&self) -> Option<Chore<'p>> {
+    fn check_host(&self) -> Option<AuxiliaryTask<'p>> {
         let ((step, member), reboots) = (self.reboot()?, &self.state.reboots);
         let is_due =
             !reboots.record.is_done(member.id) && !reboots.checked.contains_key(&member.id);
-        is_due.then(|| Chore::CheckHost(step, member.clone()))
+        is_due.then(|| AuxiliaryTask::CheckHost(step, member.clone()))
     }
 
     /// Returns the step of the next action, or `None` if that action is not in the plan.

@@ -1,58 +1,74 @@
 //! Dispatches each action and each auxiliary task to the code that performs it.
 
-use super::Session;
-use super::chores::{self, Chore, RunPhase};
+use super::ApplySession;
+use super::chores::{self, AuxiliaryTask, RunPhase};
 use crate::apply::operator::Operator;
-use crate::apply::run_loop::AfterChores;
-use crate::backend::{Backend, Call, Etcd as _};
+use crate::apply::run_loop::AfterAuxiliaryTasks;
+use crate::backend::{Backend, Etcd as _, EtcdCall};
 use crate::base::finding::Finding;
 use crate::cluster::action::{Action, MemberCall};
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
 
-impl<'p, B: Backend, O: Operator + Send> Session<'p, B, O> {
-    pub(super) fn next_chore(&self, phase: RunPhase<'_>) -> Option<Chore<'p>> {
+impl<'p, B: Backend, O: Operator + Send> ApplySession<'p, B, O> {
+    pub(super) fn next_chore(&self, phase: RunPhase<'_>) -> Option<AuxiliaryTask<'p>> {
         chores::next(&self.progress, &self.chores, self.history.steps_done, phase)
     }
 
     /// Performs auxiliary tasks until one of them outdates the last observation, or none is left.
-    pub(super) async fn do_chores(&mut self, phase: RunPhase<'_>) -> Result<AfterChores, Finding> {
+    pub(super) async fn do_chores(
+        &mut self,
+        phase: RunPhase<'_>,
+    ) -> Result<AfterAuxiliaryTasks, Finding> {
         while let Some(chore) = self.next_chore(phase) {
             let after = Box::pin(self.do_chore(chore)).await?;
-            if after != AfterChores::Ready {
+            if after != AfterAuxiliaryTasks::Ready {
                 return Ok(after);
             }
         }
         self.chores.watch_timer = <_>::default();
-        Ok(AfterChores::Ready)
+        Ok(AfterAuxiliaryTasks::Ready)
     }
 
     /// Performs an auxiliary task, and returns whether the cluster must be observed again.
-    pub(super) async fn do_chore(&mut self, chore: Chore<'_>) -> Result<AfterChores, Finding> {
+    pub(super) async fn do_chore(
+        &mut self,
+        chore: AuxiliaryTask<'_>,
+    ) -> Result<AfterAuxiliaryTasks, Finding> {
         match chore {
-            Chore::ForgetInstall { host } => self.forget_install(&host).await,
-            Chore::ForgetRemoved(member) => self.record_in_service(member).await,
-            Chore::Track(member) => self.track(&member).await,
-            Chore::CheckWrites(member, state) => self.check_writes(&member, state).await?,
-            Chore::Watch(watch) => return self.watch(watch).await.map(|()| AfterChores::Watched),
-            Chore::ReturnToService(member) => self.return_to_service(&member).await?,
-            Chore::Pause(action) => return self.pause(action).await,
-            Chore::StartApiServer(paused) => self.start_api_server(paused).await?,
-            Chore::StopApiServers => self.stop_api_servers().await?,
-            Chore::AwaitApiServers(action) => self.await_api_servers_before(action).await?,
-            Chore::GatherEvidence(questions) => self.gather_for_start(questions).await,
-            Chore::Prepare(preparation) => self.prepare(&preparation).await?,
-            Chore::EndUnseenDowngrade(step, version) => {
+            AuxiliaryTask::ForgetInstall { host } => self.forget_install(&host).await,
+            AuxiliaryTask::ForgetRemoved(member) => self.record_in_service(member).await,
+            AuxiliaryTask::Track(member) => self.track(&member).await,
+            AuxiliaryTask::CheckWrites(member, state) => self.check_writes(&member, state).await?,
+            AuxiliaryTask::Watch(watch) => {
+                return self.watch(watch).await.map(|()| AfterAuxiliaryTasks::Watched);
+            }
+            AuxiliaryTask::ReturnToService(member) => self.return_to_service(&member).await?,
+            AuxiliaryTask::Pause(action) => return self.pause(action).await,
+            AuxiliaryTask::StartApiServer(paused) => self.start_api_server(paused).await?,
+            AuxiliaryTask::StopApiServers => self.stop_api_servers().await?,
+            AuxiliaryTask::AwaitApiServers(action) => self.await_api_servers_before(action).await?,
+            AuxiliaryTask::GatherEvidence(questions) => self.gather_for_start(questions).await,
+            AuxiliaryTask::Prepare(preparation) => self.prepare(&preparation).await?,
+            AuxiliaryTask::EndUnseenDowngrade(step, version) => {
                 self.end_unseen_downgrade(&step.action, version).await;
             }
-            Chore::Install(step, member, version) => self.install(step, &member, version).await?,
-            Chore::Refuse(refusal) => return Err(refusal),
-            Chore::RecordReboots => self.record_reboots().await?,
-            Chore::RecordOutOfService(member) => self.record_out_of_service(&member).await?,
-            Chore::RunHook(hook, step, member) => self.call_hook(hook, Some(step), &member).await?,
-            Chore::CheckHost(step, member) => self.check_before_reboot(step, &member).await?,
+            AuxiliaryTask::Install(step, member, version) => {
+                self.install(step, &member, version).await?
+            }
+            AuxiliaryTask::Refuse(refusal) => return Err(refusal),
+            AuxiliaryTask::RecordReboots => self.record_reboots().await?,
+            AuxiliaryTask::RecordOutOfService(member) => {
+                self.record_out_of_service(&member).await?
+            }
+            AuxiliaryTask::RunHook(hook, step, member) => {
+                self.call_hook(hook, Some(step), &member).await?
+            }
+            AuxiliaryTask::CheckHost(step, member) => {
+                self.check_before_reboot(step, &member).await?
+            }
         }
-        Ok(AfterChores::ObserveAgain)
+        Ok(AfterAuxiliaryTasks::ObserveAgain)
     }
 
     pub(super) fn has_last_chore(&self) -> bool {
@@ -66,10 +82,10 @@ impl<'p, B: Backend, O: Operator + Send> Session<'p, B, O> {
         Ok(())
     }
 
-    async fn pause(&mut self, action: Action) -> Result<AfterChores, Finding> {
+    async fn pause(&mut self, action: Action) -> Result<AfterAuxiliaryTasks, Finding> {
         let has_waited = self.operator.pause(&action).await?;
         self.chores.allowed = Some(action);
-        Ok(if has_waited { AfterChores::ObserveAgain } else { AfterChores::Ready })
+        Ok(if has_waited { AfterAuxiliaryTasks::ObserveAgain } else { AfterAuxiliaryTasks::Ready })
     }
 
     pub(super) async fn perform(&mut self, action: &Action) -> Result<(), Finding> {
@@ -102,14 +118,18 @@ impl<'p, B: Backend, O: Operator + Send> Session<'p, B, O> {
             Op::Backup { dir } => self.back_up(action, dir).await,
             Op::Compact { revision } => self.compact(action, revision).await,
             Op::Defragment { .. } => self.defragment(action).await,
-            Op::Disarm { alarm } => self.call(action, Call::Disarm(alarm)).await,
-            Op::EnableDowngrade { to } => self.call(action, Call::EnableDowngrade(to)).await,
-            Op::CancelDowngrade => self.call(action, Call::CancelDowngrade).await,
+            Op::Disarm { alarm } => self.call(action, EtcdCall::Disarm(alarm)).await,
+            Op::EnableDowngrade { to } => self.call(action, EtcdCall::EnableDowngrade(to)).await,
+            Op::CancelDowngrade => self.call(action, EtcdCall::CancelDowngrade).await,
         }
     }
 
     /// Sends a call to the cluster, using the last observation to find its members.
-    pub(super) async fn call(&mut self, action: &Action, call: Call<'_>) -> Result<(), Finding> {
+    pub(super) async fn call(
+        &mut self,
+        action: &Action,
+        call: EtcdCall<'_>,
+    ) -> Result<(), Finding> {
         self.etcd.call(action, call, &self.progress.seen).await
     }
 
@@ -124,6 +144,6 @@ impl<'p, B: Backend, O: Operator + Send> Session<'p, B, O> {
         if self.plan.disarms_corruption() {
             seen.disturbances.remove(&Disturbance::Corrupt);
         }
-        self.etcd.call(action, Call::Members(call, self.plan), &seen).await
+        self.etcd.call(action, EtcdCall::Members(call, self.plan), &seen).await
     }
 }

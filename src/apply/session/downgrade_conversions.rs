@@ -11,9 +11,9 @@ use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 
 /// The members that this run, or one that it continues, has seen with converted data.
 #[derive(Debug, Default)]
-pub(super) struct Conversions(pub BTreeSet<MemberId>);
+pub(super) struct ConvertedMembers(pub BTreeSet<MemberId>);
 
-impl Conversions {
+impl ConvertedMembers {
     /// Records the answering members as converted once the cluster version has dropped. Clears the set after the
     /// downgrade.
     pub(super) fn note(&mut self, seen: &Observation) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::apply::MAX_AGE;
 use crate::apply::operator::Operator;
-use crate::apply::session::Session;
+use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Clock as _, Etcd as _, HostOperations as _};
 use crate::base::version::Version;
 use crate::cluster::action::Action;
@@ -25,8 +25,8 @@ const COMPARISON_LASTS: Duration = Duration::from_secs(30);
 /// The evidence that is too costly to gather at every observation.
 #[derive(Debug, Default)]
 pub(super) struct GatheredEvidence {
-    data: Option<Dated<Comparison>>,
-    for_start: Option<Dated<StartEvidence>>,
+    data: Option<ExpiringEvidence<Comparison>>,
+    for_start: Option<ExpiringEvidence<StartEvidence>>,
 }
 
 /// The evidence that the safety rules need before a step starts a member.
@@ -39,7 +39,7 @@ struct StartEvidence {
 
 /// Which evidence must be gathered before an action starts a member.
 #[derive(Debug)]
-pub(super) struct StartQuestions {
+pub(super) struct StartEvidenceRequest {
     action: Action,
     needs_certificates: bool,
     upgrade: Option<Version>,
@@ -48,14 +48,14 @@ pub(super) struct StartQuestions {
 /// Evidence with the time and the healthy members' processes when it was gathered. It expires after a while, or when a
 /// member joins, leaves, restarts or is promoted.
 #[derive(Debug)]
-struct Dated<T> {
+struct ExpiringEvidence<T> {
     value: T,
     gathered_at: Duration,
-    processes: BTreeMap<MemberId, Process>,
+    processes: BTreeMap<MemberId, ProcessFingerprint>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-struct Process {
+struct ProcessFingerprint {
     role: Role,
     started_at: Option<u64>,
 }
@@ -75,7 +75,7 @@ impl GatheredEvidence {
         &self,
         progress: &Progress<'_>,
         action: &Action,
-    ) -> Option<StartQuestions> {
+    ) -> Option<StartEvidenceRequest> {
         if self.for_start.as_ref().is_some_and(|start| start.value.action == *action) {
             return None;
         }
@@ -84,7 +84,7 @@ impl GatheredEvidence {
         let mut versions = progress.seen.members.iter().filter_map(|member| member.version);
         let started = action.op().started_version(progress.plan.topology.cluster.version);
         let upgrade = started.filter(|to| versions.any(|from| from.is_minor_before(*to)));
-        (needs_certificates || upgrade.is_some()).then(|| StartQuestions {
+        (needs_certificates || upgrade.is_some()).then(|| StartEvidenceRequest {
             action: action.clone(),
             needs_certificates,
             upgrade,
@@ -98,7 +98,7 @@ impl GatheredEvidence {
     }
 }
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Keeps the comparison of the data current, and drops the evidence for a start once it is outdated.
     pub(super) async fn refresh_evidence(&mut self) {
         if !self.sees_ending_cluster() {
@@ -154,10 +154,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     pub(super) fn keep_comparison(&mut self, data: Comparison) {
-        self.chores.evidence.data = Some(Dated::new(data, &self.progress.seen, self.etcd.now()));
+        self.chores.evidence.data =
+            Some(ExpiringEvidence::new(data, &self.progress.seen, self.etcd.now()));
     }
 
-    pub(super) async fn gather_for_start(&mut self, questions: StartQuestions) {
+    pub(super) async fn gather_for_start(&mut self, questions: StartEvidenceRequest) {
         let (cluster, seen) = (&self.etcd, &self.progress.seen);
         let (mut certificates, mut features) = Default::default();
         if questions.needs_certificates {
@@ -168,11 +169,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
 
         let answers = StartEvidence { action: questions.action, certificates, features };
-        self.chores.evidence.for_start = Some(Dated::new(answers, seen, cluster.now()));
+        self.chores.evidence.for_start = Some(ExpiringEvidence::new(answers, seen, cluster.now()));
     }
 }
 
-impl<T> Dated<T> {
+impl<T> ExpiringEvidence<T> {
     fn new(value: T, seen: &Observation, now: Duration) -> Self {
         Self { value, gathered_at: now, processes: processes(seen) }
     }
@@ -182,9 +183,11 @@ impl<T> Dated<T> {
     }
 }
 
-fn processes(seen: &Observation) -> BTreeMap<MemberId, Process> {
+fn processes(seen: &Observation) -> BTreeMap<MemberId, ProcessFingerprint> {
     let healthy = seen.members.iter().filter(|member| member.health == Health::Healthy);
     healthy
-        .map(|member| (member.id, Process { role: member.role, started_at: member.started_at }))
+        .map(|member| {
+            (member.id, ProcessFingerprint { role: member.role, started_at: member.started_at })
+        })
         .collect()
 }

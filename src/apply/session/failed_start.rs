@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use crate::apply::operator::Operator;
-use crate::apply::run_loop::Environment as _;
-use crate::apply::session::Session;
+use crate::apply::run_loop::RunEnvironment as _;
+use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::{Finding, code};
 use crate::base::help::Hint;
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
-use crate::diagnosis::outage::{Fault, MemberOnHost};
+use crate::diagnosis::outage::{MemberFault, MemberOnHost};
 use crate::evidence::hosts::LastStart;
 use crate::plan::job::Job;
-use crate::plan::start_obstacles::Cause;
+use crate::plan::start_obstacles::FailureCause;
 
 /// The pause between two probes of a member that shows no sign of life.
 const INTERVAL: Duration = Duration::from_secs(3);
@@ -23,7 +23,7 @@ const INTERVAL: Duration = Duration::from_secs(3);
 const PATIENCE: u32 = 6;
 
 /// The last start that the driver has performed.
-pub(super) struct LastStarted {
+pub(super) struct WatchedStart {
     job: Job,
     /// When to probe the host next, or `None` once the run has continued with its next action.
     next_probe: Option<Duration>,
@@ -32,7 +32,7 @@ pub(super) struct LastStarted {
     exit: Option<Finding>,
 }
 
-impl LastStarted {
+impl WatchedStart {
     pub(super) fn new(job: Job, now: Duration) -> Self {
         Self { job, next_probe: Some(now + INTERVAL), shows_life: false, exits_seen: 0, exit: None }
     }
@@ -51,7 +51,7 @@ impl LastStarted {
     }
 }
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Returns an error with the cause if the member that was started last has exited. A start that is only slow still
     /// has its process.
     pub(super) async fn detect_exit(&mut self) -> Option<Finding> {
@@ -67,7 +67,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 
         let (fault, last) = found?;
         start.exits_seen += 1;
-        let may_pass = matches!(fault.cause, Cause::Unknown | Cause::Killed | Cause::Stopped);
+        let may_pass = matches!(
+            fault.cause,
+            FailureCause::Unknown | FailureCause::Killed | FailureCause::Stopped
+        );
         if last.is_retried && may_pass && start.exits_seen < PATIENCE {
             return None;
         }
@@ -76,7 +79,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let mut exit = Finding::error("E0529", format!("{member} exited after starting"));
         let help = if fault.needs_replacement() && !start.job.is_new() {
             Hint::replace_if_lost(member)
-        } else if !fault.repairs.is_empty() && fault.cause != Cause::Unknown {
+        } else if !fault.repairs.is_empty() && fault.cause != FailureCause::Unknown {
             Hint::new("run the same command again").next()
         } else {
             Hint::new("fix that, and run the same command again")
@@ -142,7 +145,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             // The hints of a timeout are guesses, which a diagnosis replaces.
             if failure.code == code::NO_EFFECT_YET
                 && fault.is_from_facts
-                && fault.cause != Cause::Unknown
+                && fault.cause != FailureCause::Unknown
                 && !fault.repairs.is_empty()
             {
                 failure.help = vec![Hint::new("run the same command again").next().into()];
@@ -157,7 +160,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     /// Diagnoses a started member from its host's report.
-    async fn fault_of(&self, start: &Job) -> Option<(Fault, LastStart)> {
+    async fn fault_of(&self, start: &Job) -> Option<(MemberFault, LastStart)> {
         let live = &self.progress.seen;
         let report = self.backend.hosts().report(start, live).await?;
         let (facts, last_start) = (report.site.facts().ok()?, report.last_start.as_ref()?);
@@ -189,8 +192,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 }
 
 /// Adds a fault's cause, repairs and evidence to a failure.
-fn explain(failure: &mut Finding, fault: Fault, start: &Job) {
-    if fault.cause != Cause::Unknown {
+fn explain(failure: &mut Finding, fault: MemberFault, start: &Job) {
+    if fault.cause != FailureCause::Unknown {
         failure.details.push(fault.headline(std::slice::from_ref(&start.member)).into());
         failure.help.splice(0..0, fault.repairs);
     }
@@ -204,7 +207,7 @@ mod tests {
 
     #[test]
     fn a_member_that_dies_after_it_has_served_is_probed() {
-        let mut start = LastStarted::new(Job::at_home(&MemberSpec::default()), Duration::ZERO);
+        let mut start = WatchedStart::new(Job::at_home(&MemberSpec::default()), Duration::ZERO);
         for (health, is_probed) in [(Health::Healthy, false), (Health::Dead, true)] {
             start.note(Some(&LiveMember { health, ..LiveMember::default() }));
             assert_eq!(start.needs_probe(INTERVAL), is_probed);

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::apply::Event;
 use crate::apply::operator::Operator;
-use crate::apply::session::Session;
+use crate::apply::session::ApplySession;
 use crate::backend::keys::out_of_service;
 use crate::backend::{Backend, Etcd as _, HostOperations as _, JournalLine};
 use crate::base::finding::{Finding, code};
@@ -28,7 +28,7 @@ pub(super) struct HookState {
     pub out_of_service: BTreeSet<MemberId>,
 }
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     pub(super) async fn return_to_service(&mut self, member: &LiveMember) -> Result<(), Finding> {
         let (plan, name) = (self.plan, self.plan.name(member));
         let step = plan.steps_with(Hook::AfterStart).find(|step| step.action.member == name);

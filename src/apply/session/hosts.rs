@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use crate::apply::Event;
 use crate::apply::operator::Operator;
-use crate::apply::run_loop::Environment as _;
-use crate::apply::session::Session;
-use crate::apply::session::failed_start::LastStarted;
+use crate::apply::run_loop::RunEnvironment as _;
+use crate::apply::session::ApplySession;
+use crate::apply::session::failed_start::WatchedStart;
 use crate::backend::{Backend, HostOperations as _};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, Severity, code};
@@ -19,7 +19,7 @@ use crate::plan::job::Job;
 /// The pause between two probes for a process that is starting.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Does the work of a step on a machine, or has a person do it.
     pub(super) async fn work_on_host(&mut self, action: &Action) -> Result<(), Finding> {
         let mut job = Job::for_action(self.plan, action, &self.progress.seen).ok_or_else(|| {
@@ -47,7 +47,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 return Ok(());
             }
 
-            self.history.last_start = Some(LastStarted::new(job.clone(), self.now()));
+            self.history.last_start = Some(WatchedStart::new(job.clone(), self.now()));
             Box::pin(self.restart_if_stalled(&job, began)).await?;
             return self.await_settings(&job).await;
         };

@@ -10,15 +10,15 @@ use std::collections::BTreeSet;
 
 use crate::apply::Event;
 use crate::apply::operator::Operator;
-use crate::apply::session::Session;
+use crate::apply::session::ApplySession;
 use crate::backend::keys::installs;
 use crate::backend::{Backend, HostOperations as _};
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, Hint, Verb};
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
-use crate::evidence::installs::{Install, Installs};
+use crate::evidence::installs::{InstallRecord, InstallRecords};
 use crate::plan::Step;
 use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
@@ -28,19 +28,19 @@ use crate::topology::Hook;
 #[derive(Debug, Default)]
 pub(super) struct InstallState {
     /// The records in the cluster, and the calls of this run that could not be recorded.
-    pub records: Installs,
+    pub records: InstallRecords,
     /// The members that this run has called the hook for.
     pub called: BTreeSet<Name>,
 }
 
 /// The step that the hook is called for, with its member and its job.
-struct Occasion<'a> {
+struct InstallTarget<'a> {
     step: &'a Step,
     member: &'a LiveMember,
     job: Job,
 }
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Runs the hook before a step, and checks what it has installed.
     pub(super) async fn install(
         &mut self,
@@ -50,7 +50,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     ) -> Result<(), Finding> {
         self.chores.installs.called.insert(step.action.member.clone());
         let Some(job) = Job::for_step(self.plan, step, &self.progress.seen) else { return Ok(()) };
-        let at = &Occasion { step, member, job };
+        let at = &InstallTarget { step, member, job };
         self.record_install(version, at).await?;
 
         let installed = match self.call_install(version, at).await {
@@ -89,7 +89,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             && let Some(newer) = plan.version_to_put_back(step)
             && let Some(job) = Job::for_step(plan, step, &seen)
         {
-            let at = &Occasion { step, member: &member, job };
+            let at = &InstallTarget { step, member: &member, job };
             *failure = self.put_back(newer, at, failure.clone()).await;
         }
     }
@@ -115,9 +115,13 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     ///
     /// A failed write is ignored if a record exists, or if the member is down: its version counts as unknown anyway,
     /// and an alarm must not block its repair.
-    async fn record_install(&mut self, version: Version, at: &Occasion<'_>) -> Result<(), Finding> {
-        let Occasion { member, job, .. } = at;
-        let (host, install) = (&job.place().host, Install::new(version, member));
+    async fn record_install(
+        &mut self,
+        version: Version,
+        at: &InstallTarget<'_>,
+    ) -> Result<(), Finding> {
+        let InstallTarget { member, job, .. } = at;
+        let (host, install) = (&job.place().host, InstallRecord::new(version, member));
         let is_marked =
             self.chores.installs.records.unproven(&self.progress.seen).of(member).is_some();
 
@@ -133,7 +137,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 .detail(why)
                 .help(
                     Hint::when("if the cluster is out of space")
-                        .run(Verb::Apply.with([Flag::FreeSpace])),
+                        .run(HintSubcommand::Apply.with([HintFlag::FreeSpace])),
                 )
                 .help("run the same command again"));
         }
@@ -142,8 +146,12 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Ok(())
     }
 
-    async fn call_install(&mut self, version: Version, at: &Occasion<'_>) -> Result<(), Finding> {
-        let Occasion { step, member, job } = at;
+    async fn call_install(
+        &mut self,
+        version: Version,
+        at: &InstallTarget<'_>,
+    ) -> Result<(), Finding> {
+        let InstallTarget { step, member, job } = at;
         let start = if step.op().restarts() {
             Job::start_of(self.plan, Some(step), member, &self.progress.seen)
         } else {
@@ -154,7 +162,12 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     /// Installs the newer etcd again, after the older one has failed in a downgrade. Returns that failure with the result.
-    async fn put_back(&mut self, newer: Version, at: &Occasion<'_>, failure: Finding) -> Finding {
+    async fn put_back(
+        &mut self,
+        newer: Version,
+        at: &InstallTarget<'_>,
+        failure: Finding,
+    ) -> Finding {
         let member = at.member;
         // The host is recorded already, so this does not fail.
         let _ = self.record_install(newer, at).await;

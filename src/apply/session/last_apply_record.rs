@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::mem;
 
 use crate::apply::operator::Operator;
-use crate::apply::session::Session;
+use crate::apply::session::ApplySession;
 use crate::apply::session::changed_members::StartedWith;
 use crate::apply::session::settings::SettingsState;
-use crate::backend::keys::last_apply::{self, ApplyState, Written};
+use crate::backend::keys::last_apply::{self, ApplyStateToRecord, RecordDestination};
 use crate::backend::keys::{deferred, installs, out_of_service};
 use crate::backend::{Backend, Etcd as _};
 use crate::base::finding::{Finding, code};
@@ -17,19 +17,19 @@ use crate::cluster::op::Op;
 use crate::etcd::lock::key_unavailable;
 use crate::evidence::intent::{Intent, Restarted};
 use crate::evidence::last_change::LastChange;
-use crate::evidence::reviewed_scope::Scope;
+use crate::evidence::reviewed_scope::ReviewedScope;
 use crate::plan::outline::outline;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 use crate::topology::Hook;
 
 /// What a run knows about the cluster's record of the last apply.
 #[derive(Default)]
 pub(super) struct RecordState {
-    pub status: Record,
+    pub status: ApplyRecordStatus,
     /// The observation's `last_apply` when this run last read the record.
     read: Option<LastApply>,
     /// The interrupted changes that this plan continues.
-    continued: Vec<Scope>,
+    continued: Vec<ReviewedScope>,
     pub settings: SettingsState,
     /// The unfinished change that an outage interrupted, if this run only brings the quorum back.
     suspended: Option<Intent>,
@@ -44,7 +44,7 @@ pub(super) struct RecordState {
 
 /// How the cluster's record of the last apply relates to this run's change.
 #[derive(Default, PartialEq)]
-pub(super) enum Record {
+pub(super) enum ApplyRecordStatus {
     #[default]
     Unread,
     /// The record is about another change, or a finished one.
@@ -67,11 +67,12 @@ impl RecordState {
     /// outdated record, and had no lock to keep it from changing.
     pub(super) fn must_be_read(&self, seen: &Observation) -> bool {
         let is_newer = seen.last_apply.is_some() && seen.last_apply != self.read;
-        self.status == Record::Unread || (self.status == Record::Other && is_newer)
+        self.status == ApplyRecordStatus::Unread
+            || (self.status == ApplyRecordStatus::Other && is_newer)
     }
 }
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Reads the records of earlier runs from the cluster, and inherits the progress of an interrupted run of this
     /// change.
     pub(super) async fn read_intent(&mut self, seen: &Observation) -> Result<(), Finding> {
@@ -115,7 +116,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let changes_no_member =
             own.is_upkeep() || (own.steps.is_empty() && self.plan.leaves_earlier_work());
         if changes_no_member && earlier.as_ref().is_some_and(|intent| !intent.is_upkeep()) {
-            self.record.status = Record::Kept;
+            self.record.status = ApplyRecordStatus::Kept;
             return Ok(());
         }
 
@@ -138,7 +139,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 .last_apply
                 .iter()
                 .any(|last| !last.finished && last.plan_id.as_str() == self.plan.plan_id);
-        self.record.status = if is_begun { Record::Inherited } else { Record::Other };
+        self.record.status =
+            if is_begun { ApplyRecordStatus::Inherited } else { ApplyRecordStatus::Other };
         Ok(())
     }
 
@@ -199,19 +201,19 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             ..self.plan.intent(self.successful_restarts())
         };
 
-        let written = Record::Written(intent.clone().into());
+        let written = ApplyRecordStatus::Written(intent.clone().into());
         let is_stored = self.record.status == written
             && self.record.settings.is_stored()
             && self.record.started == self.record.stored_started;
         if is_stored
-            || self.record.status == Record::Kept
+            || self.record.status == ApplyRecordStatus::Kept
             || self.progress.seen.leader.is_none()
             || self.sees_ending_cluster()
         {
             return Ok(());
         }
 
-        match self.write_record(ApplyState::Begun(Some(&intent))).await {
+        match self.write_record(ApplyStateToRecord::Begun(Some(&intent))).await {
             Ok(()) => {
                 self.record.status = written;
                 self.chores.reboots.stored = intent.reboots;
@@ -221,13 +223,17 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Err(finding) if self.lock.is_held() && finding.code != code::ALARM_BLOCKS_WRITE => {
                 return Err(finding);
             }
-            Err(_) if matches!(self.record.status, Record::Unwritable | Record::Rejected) => {}
+            Err(_)
+                if matches!(
+                    self.record.status,
+                    ApplyRecordStatus::Unwritable | ApplyRecordStatus::Rejected
+                ) => {}
             Err(finding) if finding.code == code::STUCK_LOCK => {
-                self.record.status = Record::Rejected;
+                self.record.status = ApplyRecordStatus::Rejected;
                 self.show("the cluster rejects writes, so this apply is recorded only once it accepts them again");
             }
             Err(finding) => {
-                self.record.status = Record::Unwritable;
+                self.record.status = ApplyRecordStatus::Unwritable;
                 if self.plan.steps.iter().any(|step| matches!(step.op(), Op::Restart { .. })) {
                     self.say_unrecorded(
                         "this apply, so a second run would repeat its restarts",
@@ -251,7 +257,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         self.confirm_starts();
 
         // The run has acted only while there was no leader, so it has recorded nothing yet.
-        let has_news = self.plan.purpose() == Purpose::Bootstrap
+        let has_news = self.plan.purpose() == PlanPurpose::Bootstrap
             || (!is_finished && self.plan.has_step(Op::replaces_cluster))
             || !self.record.settings.is_stored();
         let has_started = self.plan.is_recovery()
@@ -260,21 +266,27 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             && ((self.history.has_acted && has_news) || has_started);
 
         let written = match self.record.status {
-            Record::Other if is_overdue && is_finished => {
-                self.write_record(ApplyState::Finished(Some(outline(self.plan)))).await
+            ApplyRecordStatus::Other if is_overdue && is_finished => {
+                self.write_record(ApplyStateToRecord::Finished(Some(outline(self.plan)))).await
             }
-            Record::Other if is_overdue && has_lock => self.record_intent().await,
-            Record::Inherited | Record::Written(_) | Record::Rejected if is_finished => {
-                self.write_record(ApplyState::Finished(Some(outline(self.plan)))).await
+            ApplyRecordStatus::Other if is_overdue && has_lock => self.record_intent().await,
+            ApplyRecordStatus::Inherited
+            | ApplyRecordStatus::Written(_)
+            | ApplyRecordStatus::Rejected
+                if is_finished =>
+            {
+                self.write_record(ApplyStateToRecord::Finished(Some(outline(self.plan)))).await
             }
-            Record::Written(_) | Record::Rejected if has_lock => self.record_intent().await,
-            Record::Unread
-            | Record::Other
-            | Record::Kept
-            | Record::Inherited
-            | Record::Written(_)
-            | Record::Unwritable
-            | Record::Rejected => Ok(()),
+            ApplyRecordStatus::Written(_) | ApplyRecordStatus::Rejected if has_lock => {
+                self.record_intent().await
+            }
+            ApplyRecordStatus::Unread
+            | ApplyRecordStatus::Other
+            | ApplyRecordStatus::Kept
+            | ApplyRecordStatus::Inherited
+            | ApplyRecordStatus::Written(_)
+            | ApplyRecordStatus::Unwritable
+            | ApplyRecordStatus::Rejected => Ok(()),
         };
 
         match written {
@@ -297,18 +309,18 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
-    async fn write_record(&mut self, state: ApplyState<'_>) -> Result<(), Finding> {
+    async fn write_record(&mut self, state: ApplyStateToRecord<'_>) -> Result<(), Finding> {
         // During an alarm, etcd cannot check the lock.
         Box::pin(self.confirm_lock()).await?;
 
-        let is_finished = matches!(state, ApplyState::Finished(_));
+        let is_finished = matches!(state, ApplyStateToRecord::Finished(_));
         let (etcd, seen, record) = (&*self.etcd, &self.progress.seen, &self.record);
         let (settings, change) = (&record.settings.current, record.earlier_change.clone());
         let written = if let (Some(intent), Some(last)) = (&record.suspended, &record.read) {
             // Only the settings change, so that the command of that apply still continues it.
             let then = &Observation { raft_index: Some(last.raft_index), ..seen.clone() };
             let (by, id, state) =
-                (last.by.as_str(), last.plan_id.as_str(), ApplyState::Begun(Some(intent)));
+                (last.by.as_str(), last.plan_id.as_str(), ApplyStateToRecord::Begun(Some(intent)));
             last_apply::write(etcd, by, id, then, state, settings, change).await?
         } else {
             let (by, change) = (
@@ -318,7 +330,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             last_apply::write(etcd, &by, &self.plan.plan_id, seen, state, settings, change).await?
         };
 
-        if written == Written::Deferred && !mem::replace(&mut self.record.was_deferred, true) {
+        if written == RecordDestination::Deferred
+            && !mem::replace(&mut self.record.was_deferred, true)
+        {
             self.show("until the alarm is gone, only this machine has the record of this apply");
         }
         self.record.stored_started.clone_from(&self.record.started);

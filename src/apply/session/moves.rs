@@ -1,7 +1,7 @@
 //! How a run streams the data of a move, and keeps a record that can be read while the only voter is down.
 
 use crate::apply::operator::Operator;
-use crate::apply::session::Session;
+use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::Finding;
 use crate::cluster::action::Action;
@@ -11,7 +11,7 @@ use crate::machines::CopyProgress;
 use crate::plan::job::Job;
 use crate::plan::progress::interrupted_move::{is_outage_of, moves_only_voter, outage_record};
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Performs the `moveData` step by streaming.
     pub(super) async fn move_data(&mut self, job: &Job) -> Result<(), Finding> {
         let mut on_progress = |progress: &CopyProgress| self.operator.show_copy(progress);

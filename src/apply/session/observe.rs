@@ -1,13 +1,13 @@
 //! The observations of a run, which count only while it holds the lock.
 
 use crate::apply::operator::Operator;
-use crate::apply::session::Session;
+use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd as _};
 use crate::base::finding::{Finding, code};
 use crate::cluster::model::ClusterModel;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Observes the cluster while this run holds the lock.
     pub(super) async fn observe_with_lock(&mut self) -> Result<ClusterModel, Vec<Finding>> {
         let mut cluster = self.lock_and_observe().await?;
@@ -22,7 +22,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             .into());
         }
 
-        if self.plan.purpose() == Purpose::Recovery && self.etcd.awaits_silence() {
+        if self.plan.purpose() == PlanPurpose::Recovery && self.etcd.awaits_silence() {
             let message = "checking that the lost members send nothing to the survivors";
             return Err(Finding::not_yet(code::MAY_HAVE_QUORUM, message).into());
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::apply::run::out_of_time;
-use crate::apply::session::Session;
+use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd as _, HostOperations as _, JournalLine};
 use crate::base::finding::{Finding, code};
 use crate::cluster::member::Name;
@@ -14,7 +14,7 @@ use crate::machines::CopyProgress;
 use crate::plan::job::Job;
 use crate::plan::preparation::Preparation;
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Performs a preparation. A preparation changes no member, so the first Ctrl-C ends it, and the run with it.
     pub(super) async fn prepare(&mut self, preparation: &Preparation) -> Result<(), Finding> {
         self.chores.prepared.mark_done(preparation);

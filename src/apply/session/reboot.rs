@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use crate::apply::Event;
 use crate::apply::operator::Operator;
-use crate::apply::run_loop::Environment as _;
-use crate::apply::session::Session;
-use crate::apply::session::failed_start::LastStarted;
+use crate::apply::run_loop::RunEnvironment as _;
+use crate::apply::session::ApplySession;
+use crate::apply::session::failed_start::WatchedStart;
 use crate::backend::{Backend, HostOperations as _};
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
@@ -22,7 +22,7 @@ use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::model::{ClusterModel, is_same_start};
 use crate::cluster::observation::LiveMember;
-use crate::evidence::reboots::{BootId, Reboot, Reboots};
+use crate::evidence::reboots::{BootId, HostRebootState, Reboots};
 use crate::machines::Script;
 use crate::plan::Step;
 use crate::plan::job::Job;
@@ -51,17 +51,17 @@ impl RebootState {
     }
 }
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Takes over the reboots that an unfinished apply has begun, whatever its file and its flags were.
     pub(super) fn inherit_reboots(&mut self, earlier: Reboots) {
         self.chores.reboots.record = self.plan.due_reboots();
         for (member, reboot) in earlier.0 {
             match reboot {
-                Reboot::Due => {}
-                Reboot::Requested { .. } => {
+                HostRebootState::Due => {}
+                HostRebootState::Requested { .. } => {
                     self.chores.reboots.record.0.insert(member, reboot);
                 }
-                Reboot::Done => self.note_boot(member),
+                HostRebootState::Done => self.note_boot(member),
             }
         }
     }
@@ -121,7 +121,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
 
         // Otherwise the host has booted, and the step waits for something else, such as the planned version.
-        let Some(Reboot::Requested { boot, .. }) =
+        let Some(HostRebootState::Requested { boot, .. }) =
             self.chores.reboots.record.0.get(&member.id).cloned()
         else {
             return Ok(());
@@ -166,7 +166,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             let state = match self.backend.hosts().boot_id(&job).await {
                 Ok(now) if now.as_ref() == Some(old) => "has not begun to shut down",
                 Ok(_) => {
-                    self.history.last_start = Some(LastStarted::new(job.clone(), self.now()));
+                    self.history.last_start = Some(WatchedStart::new(job.clone(), self.now()));
                     "has rebooted"
                 }
                 Err(_) => "is down, or is not accepting logins",
@@ -177,7 +177,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 
     /// Whether a requested reboot has happened. Returns *not yet* while it is under way, or may be.
     async fn has_just_booted(&mut self, member: &LiveMember) -> Result<bool, Finding> {
-        let Some(Reboot::Requested { boot, started_at }) =
+        let Some(HostRebootState::Requested { boot, started_at }) =
             self.chores.reboots.record.0.get(&member.id).cloned()
         else {
             return Ok(false);
@@ -212,7 +212,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     fn note_boot(&mut self, member: MemberId) {
-        self.chores.reboots.record.0.insert(member, Reboot::Done);
+        self.chores.reboots.record.0.insert(member, HostRebootState::Done);
         self.progress.done.extend(self.plan.reboot_of(member).map(|step| step.action.clone()));
     }
 
@@ -239,11 +239,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             return Err(no_start_time(member));
         }
 
-        let request = Reboot::Requested { boot, started_at: member.started_at };
+        let request = HostRebootState::Requested { boot, started_at: member.started_at };
         self.chores.reboots.record.0.insert(member.id, request);
         let recorded = self.record_reboots().await;
         if recorded.is_err() {
-            self.chores.reboots.record.0.insert(member.id, Reboot::Due);
+            self.chores.reboots.record.0.insert(member.id, HostRebootState::Due);
         }
         recorded
     }
@@ -278,8 +278,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// Returns the boot id that a member's host had when its pending reboot was requested.
     fn boot_to_end(&self, member: &LiveMember) -> Option<&BootId> {
         match self.chores.reboots.record.0.get(&member.id)? {
-            Reboot::Requested { boot, .. } => boot.as_ref(),
-            Reboot::Due | Reboot::Done => None,
+            HostRebootState::Requested { boot, .. } => boot.as_ref(),
+            HostRebootState::Due | HostRebootState::Done => None,
         }
     }
 

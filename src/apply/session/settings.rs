@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::mem;
 
 use crate::apply::operator::Operator;
-use crate::apply::session::Session;
+use crate::apply::session::ApplySession;
 use crate::backend::keys::last_apply;
 use crate::backend::{Backend, HostOperations as _};
 use crate::base::finding::Finding;
@@ -12,7 +12,7 @@ use crate::cluster::action::Action;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::config::Values;
+use crate::config::SettingValues;
 use crate::evidence::originals::StartOriginals;
 use crate::evidence::settings_record::SettingsRecord;
 use crate::plan::host_settings::reverts::cleanup_jobs;
@@ -25,7 +25,7 @@ pub(super) struct SettingsState {
     pub stored: SettingsRecord,
     pub current: SettingsRecord,
     /// The original values of the settings of each member that this run has begun to start.
-    originals: BTreeMap<Name, Values>,
+    originals: BTreeMap<Name, SettingValues>,
     /// The actions of this run after which another apply ran, before this run had the lock.
     overtaken: Vec<Action>,
 }
@@ -44,7 +44,7 @@ impl SettingsState {
     }
 }
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Reads the settings record from the cluster. If that fails, the run continues with the plan's copy or with none,
     /// which costs extra restarts at worst.
     pub(super) async fn read_settings(&mut self, seen: &Observation) {
@@ -89,7 +89,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             return Ok(());
         }
 
-        let mut originals = Values::new();
+        let mut originals = SettingValues::new();
         if let Some(job) = Job::for_action(plan, action, seen) {
             StartOriginals(originals) = self.backend.hosts().originals(&job);
             let mut reverted = job.managed.recorded;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use crate::apply::Event;
 use crate::apply::operator::Operator;
-use crate::apply::run_loop::Environment as _;
-use crate::apply::session::Session;
+use crate::apply::run_loop::RunEnvironment as _;
+use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Clock as _, Etcd as _, HostOperations as _};
 use crate::base::finding::Finding;
 use crate::base::text::Text;
@@ -28,7 +28,7 @@ const INTERVAL: Duration = Duration::from_millis(50);
 /// How soon a learner must serve after installing its snapshot, or else it counts as stalled.
 const GRACE: Duration = Duration::from_millis(150);
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Restarts a new learner if it stalls right after its start. A learner has no vote and no clients, so no hook is
     /// due.
     pub(super) async fn restart_if_stalled(

@@ -4,15 +4,15 @@ use std::path::Path;
 
 use crate::apply::Event;
 use crate::apply::operator::Operator;
-use crate::apply::session::Session;
-use crate::backend::{Backend, Call, Clock as _, Etcd as _};
+use crate::apply::session::ApplySession;
+use crate::backend::{Backend, Clock as _, Etcd as _, EtcdCall};
 use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::action::Action;
 use crate::etcd::with_warning;
 use crate::plan::progress::stale::health::check_survived;
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Saves the database, once for each plan. If members hold different data, it comes from a trusted one.
     pub(super) async fn back_up(&mut self, action: &Action, dir: &str) -> Result<(), Finding> {
         let (plan, seen) = (self.plan, &self.progress.seen);
@@ -24,7 +24,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             plan.requires().divergence.clone().or(self.chores.evidence.comparison().by_majority());
         let sources = divergence.map_or_else(|| seen.clone(), |found| found.backup_sources(seen));
 
-        let saving = self.etcd.call(action, Call::Backup(&file), &sources);
+        let saving = self.etcd.call(action, EtcdCall::Backup(&file), &sources);
         let warn = |warning: Finding| {
             let line = format!("{}: `etcdplan explain {}`", warning.message.as_str(), warning.code);
             self.operator.show(Event::Output(&line.into()));
@@ -33,7 +33,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     pub(super) async fn compact(&mut self, action: &Action, revision: u64) -> Result<(), Finding> {
-        self.call(action, Call::Compact(revision, self.limits.step_timeout)).await?;
+        self.call(action, EtcdCall::Compact(revision, self.limits.step_timeout)).await?;
         self.tell_sizes(action).await
     }
 
@@ -46,7 +46,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 
         let answer = self
             .etcd
-            .call(action, Call::Defragment(member, self.limits.step_timeout), &self.progress.seen)
+            .call(
+                action,
+                EtcdCall::Defragment(member, self.limits.step_timeout),
+                &self.progress.seen,
+            )
             .await;
         // A sole voter renews no lease while it defragments. The next observation takes the lock again.
         if self.lock.may_be_lost() {
@@ -77,7 +81,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     pub(super) async fn end_unseen_downgrade(&mut self, cancel: &Action, version: Version) {
         self.chores.has_awaited_downgrade = true;
         if !self.etcd.wait_for_end_of_downgrade(version).await
-            && self.call(cancel, Call::CancelDowngrade).await.is_err()
+            && self.call(cancel, EtcdCall::CancelDowngrade).await.is_err()
         {
             self.wait_for_end_of_downgrade(version).await;
         }

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use crate::apply::MAX_AGE;
 use crate::apply::operator::Operator;
-use crate::apply::session::Session;
-use crate::apply::session::last_apply_record::Record;
+use crate::apply::session::ApplySession;
+use crate::apply::session::last_apply_record::ApplyRecordStatus;
 use crate::backend::{Backend, Clock as _, Etcd, Lease as _};
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::help::{Flag, Hint, Verb};
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::cluster::member::Health;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Observation;
@@ -65,7 +65,7 @@ impl<E: Etcd> RunLock<E> {
     }
 }
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Whether the cluster has a quorum, so that the lock could be taken, and this run does not hold it yet.
     pub(super) fn lacks_lock(&self, cluster: &ClusterModel) -> bool {
         let has_quorum = if self.sees_ending_cluster() {
@@ -95,7 +95,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         !seen.standing().has_quorum()
             && !all_follow(&seen)
             && self.read_intent(&seen).await.is_ok()
-            && self.record.status == Record::Inherited
+            && self.record.status == ApplyRecordStatus::Inherited
     }
 
     /// Adds hints to a lock failure that waiting cannot fix, because too many members are down or the only voter keeps
@@ -115,7 +115,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if self.may_be_in_crash_loop(&no_lock).await {
             let start = Hint::when("if etcd is down or keeps crashing, so that no lock expires")
                 .say("start it with the file's settings")
-                .run(Verb::Apply.with([Flag::RESTART_ALL]));
+                .run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL]));
             no_lock.help.insert(0, start.unchecked().into());
         }
         no_lock

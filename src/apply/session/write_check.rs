@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::apply::run::{interrupted, out_of_time};
-use crate::apply::run_loop::Environment as _;
-use crate::apply::session::Session;
+use crate::apply::run_loop::RunEnvironment as _;
+use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd as _, WriteError};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, code};
@@ -29,7 +29,7 @@ pub(super) enum WriteCheck {
     Done,
 }
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Tries one write through a tracked member. After a transient error, the check stays due until the step timeout.
     pub(super) async fn check_writes(
         &mut self,

@@ -23,11 +23,11 @@ pub(super) const START_ORIGINALS: &str = "etcdplan/start-originals";
 
 /// The deferred writes of one cluster, by key.
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct Deferred(BTreeMap<String, Write>);
+pub(crate) struct DeferredWrites(BTreeMap<String, DeferredWrite>);
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Write {
+struct DeferredWrite {
     value: String,
     /// The digest of the key's value when the write was deferred. If the value has changed since, this write is
     /// outdated.
@@ -37,7 +37,7 @@ struct Write {
     raft_index: Option<u64>,
 }
 
-impl Deferred {
+impl DeferredWrites {
     /// Reads a cluster's deferred writes, and skips those that are ahead of its raft log.
     pub(crate) fn load(etcd: &impl Etcd, seen: &Observation) -> Self {
         let text = etcd.read_deferred(seen.cluster_id);
@@ -76,10 +76,10 @@ pub(super) fn add(
     value: String,
     present: Option<&[u8]>,
 ) -> Result<(), Finding> {
-    let mut all = Deferred::load(etcd, seen);
+    let mut all = DeferredWrites::load(etcd, seen);
     all.0.insert(
         key.to_owned(),
-        Write { value, replaces: present.map(sha256), raft_index: seen.raft_index },
+        DeferredWrite { value, replaces: present.map(sha256), raft_index: seen.raft_index },
     );
     all.store(etcd, seen)
 }
@@ -87,7 +87,7 @@ pub(super) fn add(
 /// Removes a deferred write. A failure is ignored: the leftover write is outdated or repeats a hook, which hooks must
 /// allow.
 pub(super) fn remove(etcd: &impl Etcd, seen: &Observation, key: &str) {
-    let mut all = Deferred::load(etcd, seen);
+    let mut all = DeferredWrites::load(etcd, seen);
     if all.0.remove(key).is_some() {
         let _ = all.store(etcd, seen);
     }
@@ -95,7 +95,7 @@ pub(super) fn remove(etcd: &impl Etcd, seen: &Observation, key: &str) {
 
 /// Sends the deferred writes to the cluster. On a failure, the rest stay deferred, and the error is etcd's message.
 pub(crate) async fn flush(etcd: &impl Etcd, seen: &Observation) -> Result<(), String> {
-    let all = Deferred::load(etcd, seen);
+    let all = DeferredWrites::load(etcd, seen);
     for key in all.keys() {
         let present = etcd.read_keys(Keys::One(key), true).await?.remove(key);
         if let Some(value) = all.value(key, present.as_deref()) {

@@ -3,7 +3,7 @@
 use crate::backend::{Etcd, Keys};
 use crate::base::finding::{Finding, code};
 use crate::cluster::observation::Observation;
-use crate::evidence::installs::{Install, Installs};
+use crate::evidence::installs::{InstallRecord, InstallRecords};
 
 /// The prefix of these keys. The host's address follows it.
 const PREFIX: &str = "etcdplan/install/";
@@ -12,9 +12,9 @@ const PREFIX: &str = "etcdplan/install/";
 ///
 /// An alarm or missing permissions may hide them. That must not block a repair, so the error is a warning. Without a
 /// leader nothing is read: no hook runs then, and the request would only prolong the outage.
-pub(crate) async fn read(etcd: &impl Etcd, seen: &Observation) -> Result<Installs, Finding> {
+pub(crate) async fn read(etcd: &impl Etcd, seen: &Observation) -> Result<InstallRecords, Finding> {
     if seen.leader.is_none() {
-        return Ok(Installs::default());
+        return Ok(InstallRecords::default());
     }
 
     let found = etcd.read_keys(Keys::Below(PREFIX), seen.standing().has_quorum()).await;
@@ -28,11 +28,15 @@ pub(crate) async fn read(etcd: &impl Etcd, seen: &Observation) -> Result<Install
     let records = found.into_iter().filter_map(|(key, value)| {
         Some((key.strip_prefix(PREFIX)?.to_owned(), serde_json::from_slice(&value).ok()?))
     });
-    Ok(Installs(records.collect()))
+    Ok(InstallRecords(records.collect()))
 }
 
 /// Records a call of the `install` hook for a host. The error is etcd's message.
-pub(crate) async fn write(etcd: &impl Etcd, host: &str, install: Install) -> Result<(), String> {
+pub(crate) async fn write(
+    etcd: &impl Etcd,
+    host: &str,
+    install: InstallRecord,
+) -> Result<(), String> {
     // Serializing a version and numbers cannot fail.
     let value = serde_json::to_string(&install).unwrap_or_default();
     etcd.write_key(&format!("{PREFIX}{host}"), &value).await

@@ -3,14 +3,14 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::backend::keys::deferred::{self, Deferred, START_ORIGINALS, STARTS};
+use crate::backend::keys::deferred::{self, DeferredWrites, START_ORIGINALS, STARTS};
 use crate::backend::{Etcd, Keys};
 use crate::base::finding::{Finding, code};
 use crate::base::json;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::observation::{LastApply, Observation};
 use crate::cluster::op::Op;
-use crate::config::Values;
+use crate::config::SettingValues;
 use crate::etcd::{is_auth_error, key_unavailable};
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::intent::{Intent, LAST_APPLY_KEY};
@@ -23,13 +23,13 @@ use crate::topology::MemberSpec;
 /// The value of the last-apply key. All parts share one value. An earlier release therefore drops those that it does
 /// not know with its first write, and never leaves a stale one.
 #[derive(Serialize)]
-struct Record<'a> {
+struct LastApplyValue<'a> {
     #[serde(flatten)]
     apply: LastApply,
     #[serde(skip_serializing_if = "Option::is_none")]
     intent: Option<&'a Intent>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    settings: Option<Settings>,
+    settings: Option<LastApplySettings>,
     #[serde(skip_serializing_if = "Option::is_none")]
     change: Option<LastChange>,
     #[serde(flatten)]
@@ -37,7 +37,7 @@ struct Record<'a> {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Settings {
+struct LastApplySettings {
     #[serde(rename = "clusterID")]
     cluster: ClusterId,
     members: GivenSettings,
@@ -47,8 +47,8 @@ struct Settings {
     kubespray: bool,
 }
 
-impl From<Settings> for SettingsRecord {
-    fn from(settings: Settings) -> Self {
+impl From<LastApplySettings> for SettingsRecord {
+    fn from(settings: LastApplySettings) -> Self {
         Self {
             given: settings.members,
             originals: settings.originals,
@@ -71,12 +71,12 @@ struct ChangePart {
 
 #[derive(Deserialize)]
 struct SettingsPart {
-    settings: Option<Settings>,
+    settings: Option<LastApplySettings>,
 }
 
 /// How far an apply has come.
 #[derive(Debug)]
-pub(crate) enum ApplyState<'a> {
+pub(crate) enum ApplyStateToRecord<'a> {
     Begun(Option<&'a Intent>),
     /// The apply has finished. Holds the outline of its plan.
     Finished(Option<String>),
@@ -84,7 +84,7 @@ pub(crate) enum ApplyState<'a> {
 
 /// Where a record has been written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Written {
+pub(crate) enum RecordDestination {
     InCluster,
     /// An alarm blocks writes, so the record waits on this machine.
     Deferred,
@@ -96,13 +96,13 @@ pub(crate) async fn write(
     holder: &str,
     plan_id: &str,
     seen: &Observation,
-    state: ApplyState<'_>,
+    state: ApplyStateToRecord<'_>,
     settings: &SettingsRecord,
     change: Option<LastChange>,
-) -> Result<Written, Finding> {
+) -> Result<RecordDestination, Finding> {
     let (finished, intent, summary) = match state {
-        ApplyState::Begun(intent) => (false, intent, None),
-        ApplyState::Finished(outline) => (true, None, outline.map(Into::into)),
+        ApplyStateToRecord::Begun(intent) => (false, intent, None),
+        ApplyStateToRecord::Finished(outline) => (true, None, outline.map(Into::into)),
     };
     let outcome = ApplyOutcome { finished_at: finished.then(|| etcd.date().into()), summary };
     let raft_index = seen.raft_index.unwrap_or_default();
@@ -110,14 +110,15 @@ pub(crate) async fn write(
     let settings = settings_to_store(settings, seen);
 
     // Serializing strings and numbers cannot fail.
-    let record = serde_json::to_string(&Record { apply, intent, settings, change, outcome })
-        .unwrap_or_default();
+    let record =
+        serde_json::to_string(&LastApplyValue { apply, intent, settings, change, outcome })
+            .unwrap_or_default();
 
     let Err(failure) = etcd.write_key(LAST_APPLY_KEY, &record).await.map_err(key_unavailable)
     else {
         deferred::remove(etcd, seen, LAST_APPLY_KEY);
         forget_noted_starts(etcd, seen);
-        return Ok(Written::InCluster);
+        return Ok(RecordDestination::InCluster);
     };
 
     // A reboot must not be repeated from any machine, so only the cluster's own record will do.
@@ -128,7 +129,7 @@ pub(crate) async fn write(
     {
         deferred::add(etcd, seen, LAST_APPLY_KEY, record, present.as_deref())?;
         forget_noted_starts(etcd, seen);
-        return Ok(Written::Deferred);
+        return Ok(RecordDestination::Deferred);
     }
 
     Err(failure)
@@ -136,7 +137,7 @@ pub(crate) async fn write(
 
 /// Puts this machine's deferred record into an observation, unless the cluster is known to have a newer record.
 pub(crate) async fn with_deferred(etcd: &impl Etcd, mut seen: Observation) -> Observation {
-    let deferred = Deferred::load(etcd, &seen);
+    let deferred = DeferredWrites::load(etcd, &seen);
     let Some(waiting) = deferred.last_value(LAST_APPLY_KEY) else { return seen };
     let Ok(waiting) = json::read::<LastApply>(waiting) else { return seen };
 
@@ -153,7 +154,7 @@ pub(crate) async fn with_deferred(etcd: &impl Etcd, mut seen: Observation) -> Ob
 /// Reads the newest record, from the cluster or from this machine's deferred writes. The error is etcd's message.
 async fn read(etcd: &impl Etcd, seen: &Observation) -> Result<Option<Vec<u8>>, String> {
     let present = in_cluster(etcd, seen).await?;
-    Ok(Deferred::load(etcd, seen)
+    Ok(DeferredWrites::load(etcd, seen)
         .value(LAST_APPLY_KEY, present.as_deref())
         .map(Vec::from)
         .or(present))
@@ -176,7 +177,7 @@ pub(crate) async fn intent(
 
     match read_intent(etcd, seen).await {
         // The CORRUPT alarm also blocks reads, and must not block its own remedy.
-        Err(_) if Deferred::load(etcd, seen).last_value(LAST_APPLY_KEY).is_some() => Ok(None),
+        Err(_) if DeferredWrites::load(etcd, seen).last_value(LAST_APPLY_KEY).is_some() => Ok(None),
         intent => intent,
     }
 }
@@ -267,12 +268,12 @@ pub(crate) async fn write_settings(
 
 /// Builds the settings part of the record for the members that still exist. Returns `None` if there is nothing to
 /// store.
-fn settings_to_store(settings: &SettingsRecord, seen: &Observation) -> Option<Settings> {
+fn settings_to_store(settings: &SettingsRecord, seen: &Observation) -> Option<LastApplySettings> {
     let SettingsRecord { given: mut members, mut originals, is_managed_by_kubespray: kubespray } =
         settings.clone();
     members.0.retain(|id, _| seen.member(*id).is_some());
     originals.retain(|id, key| members.contains(id, key));
-    (kubespray || !members.0.is_empty()).then_some(Settings {
+    (kubespray || !members.0.is_empty()).then_some(LastApplySettings {
         cluster: seen.cluster_id,
         members,
         originals,
@@ -306,7 +307,7 @@ pub(crate) async fn settings(
     let mut record = settings.map(SettingsRecord::from).unwrap_or_default();
 
     // A run on another machine cannot know of the starts whose record is deferred here.
-    if let Some(waiting) = Deferred::load(etcd, seen).last_value(LAST_APPLY_KEY)
+    if let Some(waiting) = DeferredWrites::load(etcd, seen).last_value(LAST_APPLY_KEY)
         && let Ok(SettingsPart { settings: Some(waiting) }) = json::read(waiting)
     {
         add_unrecorded_starts(&mut record, &waiting.into());
@@ -335,7 +336,7 @@ pub(crate) fn note_start(
     seen: &Observation,
     id: MemberId,
     entry: &MemberSpec,
-    originals: &Values,
+    originals: &SettingValues,
 ) -> Result<(), Finding> {
     let earlier = noted_starts(etcd, seen);
     let mut starts = earlier.clone();
@@ -355,7 +356,7 @@ pub(crate) fn has_noted_starts(etcd: &impl Etcd, seen: &Observation) -> bool {
 
 /// Reads the settings that `note_start` saved on this machine.
 fn noted_starts(etcd: &impl Etcd, seen: &Observation) -> SettingsRecord {
-    let deferred = Deferred::load(etcd, seen);
+    let deferred = DeferredWrites::load(etcd, seen);
     let given = deferred.last_value(STARTS).and_then(|text| json::read(text).ok());
     let originals = deferred.last_value(START_ORIGINALS).and_then(|text| json::read(text).ok());
     SettingsRecord {

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::backend::keys::deferred::{self, Deferred};
+use crate::backend::keys::deferred::{self, DeferredWrites};
 use crate::backend::{Etcd, Keys};
 use crate::base::finding::Finding;
 use crate::cluster::member::MemberId;
@@ -19,7 +19,7 @@ const PREFIX: &str = "etcdplan/out-of-service/";
 /// still finds the keys.
 pub(crate) async fn read(etcd: &impl Etcd, seen: &Observation) -> BTreeSet<MemberId> {
     let found = etcd.read_keys(Keys::Below(PREFIX), seen.standing().has_quorum()).await;
-    let (found, waiting) = (found.unwrap_or_default(), Deferred::load(etcd, seen));
+    let (found, waiting) = (found.unwrap_or_default(), DeferredWrites::load(etcd, seen));
     let keys = found.keys().map(String::as_str).chain(waiting.keys());
     keys.filter_map(|key| key.strip_prefix(PREFIX)?.parse().ok()).collect()
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::backend::{Call, Clock, Etcd, Keys, Lease, WriteError, journal};
+use crate::backend::{Clock, Etcd, EtcdCall, Keys, Lease, WriteError, journal};
 use crate::base::amount::{Size, now};
 use crate::base::finding::Finding;
 use crate::base::url::{Url, Urls};
@@ -174,20 +174,20 @@ impl Etcd for Cluster {
     async fn call(
         &self,
         action: &Action,
-        call: Call<'_>,
+        call: EtcdCall<'_>,
         live: &Observation,
     ) -> Result<(), Finding> {
         match call {
-            Call::Members(call, plan) => {
+            EtcdCall::Members(call, plan) => {
                 self.call(live, &action.member, call, |member| plan.name(member)).await
             }
-            Call::Backup(file) if file.exists() => Ok(()),
-            Call::Backup(file) => self.backup(live, file).await.map(drop),
-            Call::Compact(revision, limit) => self.compact(live, action, revision, limit).await,
-            Call::Defragment(member, limit) => self.defragment(member, action, limit).await,
-            Call::Disarm(alarm) => self.disarm(live, action, alarm).await,
-            Call::EnableDowngrade(to) => self.enable_downgrade(action, to).await,
-            Call::CancelDowngrade => self.cancel_downgrade(action).await,
+            EtcdCall::Backup(file) if file.exists() => Ok(()),
+            EtcdCall::Backup(file) => self.backup(live, file).await.map(drop),
+            EtcdCall::Compact(revision, limit) => self.compact(live, action, revision, limit).await,
+            EtcdCall::Defragment(member, limit) => self.defragment(member, action, limit).await,
+            EtcdCall::Disarm(alarm) => self.disarm(live, action, alarm).await,
+            EtcdCall::EnableDowngrade(to) => self.enable_downgrade(action, to).await,
+            EtcdCall::CancelDowngrade => self.cancel_downgrade(action).await,
         }
     }
 

@@ -17,7 +17,7 @@ use crate::evidence::reboots::BootId;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
 use crate::machines::{Machines, Script};
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
 use crate::topology::Topology;
@@ -27,7 +27,11 @@ impl HostOperations for Machines {
         Box::pin(self.log_in_ahead()).await;
     }
 
-    async fn facts(&self, live: &Observation, recorded: &SettingsBase) -> Option<hosts::Sites> {
+    async fn facts(
+        &self,
+        live: &Observation,
+        recorded: &SettingsBase,
+    ) -> Option<hosts::MemberSites> {
         self.host_facts(live, recorded).await
     }
 
@@ -47,7 +51,7 @@ impl HostOperations for Machines {
         self.inspect_disks(topology).await
     }
 
-    async fn check(&mut self, plan: &Document) -> Result<Vec<Finding>, Vec<Finding>> {
+    async fn check(&mut self, plan: &PlanDocument) -> Result<Vec<Finding>, Vec<Finding>> {
         self.check_hosts(plan, plan.settings()).await
     }
 
@@ -130,7 +134,7 @@ impl HostOperations for Machines {
 
     async fn run_hook(
         &self,
-        plan: &Document,
+        plan: &PlanDocument,
         call: &HookCall,
         limit: Duration,
         say: &mut Say<'_>,
@@ -138,7 +142,7 @@ impl HostOperations for Machines {
         Box::pin(self.run_hook(plan, call, limit, say)).await
     }
 
-    async fn check_reboots(&self, plan: &Document) -> Result<(), Finding> {
+    async fn check_reboots(&self, plan: &PlanDocument) -> Result<(), Finding> {
         Box::pin(self.check_reboots(plan)).await
     }
 
@@ -148,7 +152,7 @@ impl HostOperations for Machines {
 
     async fn reboot(
         &self,
-        plan: &Document,
+        plan: &PlanDocument,
         job: &Job,
         boot: Option<&BootId>,
         limit: Duration,
@@ -176,11 +180,11 @@ impl HostOperations for Machines {
         Box::pin(self.recorded_outage()).await
     }
 
-    async fn prepare_restore(&self, plan: &Document, say: &mut Say<'_>) -> Result<(), Finding> {
+    async fn prepare_restore(&self, plan: &PlanDocument, say: &mut Say<'_>) -> Result<(), Finding> {
         self.prepare_restore(plan, say).await
     }
 
-    async fn delete_uploaded_backup(&self, plan: &Document) -> Result<(), Finding> {
+    async fn delete_uploaded_backup(&self, plan: &PlanDocument) -> Result<(), Finding> {
         self.delete_uploaded_backup(plan).await
     }
 }

@@ -4,15 +4,15 @@ use std::fmt;
 
 /// A whole command, or flags to add to the command that has just failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Command {
-    pub verb: Option<Verb>,
-    pub flags: Vec<Flag>,
+pub(crate) struct HintCommand {
+    pub verb: Option<HintSubcommand>,
+    pub flags: Vec<HintFlag>,
 }
 
 /// An etcdplan subcommand that a hint can suggest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
 #[strum(serialize_all = "lowercase")]
-pub(crate) enum Verb {
+pub(crate) enum HintSubcommand {
     Plan,
     Apply,
     Recover,
@@ -22,13 +22,13 @@ pub(crate) enum Verb {
 
 /// An etcdplan flag that a hint can suggest.
 #[derive(Clone, Debug, PartialEq, Eq, strum::Display)]
-pub(crate) enum Flag {
+pub(crate) enum HintFlag {
     #[strum(to_string = "--restart {0}")]
-    Restart(Members),
+    Restart(HintMembers),
     #[strum(to_string = "--reboot {0}")]
-    Reboot(Members),
+    Reboot(HintMembers),
     #[strum(to_string = "--replace {0}")]
-    Replace(Members),
+    Replace(HintMembers),
     #[strum(to_string = "--trust NAME")]
     Trust,
     #[strum(to_string = "--refresh")]
@@ -42,11 +42,11 @@ pub(crate) enum Flag {
     #[strum(to_string = "--defragment all --if-free {percent}%")]
     Defragment { percent: u8 },
     #[strum(to_string = "--defragment {0}")]
-    DefragmentMembers(Members),
+    DefragmentMembers(HintMembers),
     #[strum(to_string = "--allow-outage")]
     AllowOutage,
     #[strum(to_string = "--lost {0}")]
-    Lost(Members),
+    Lost(HintMembers),
     #[strum(to_string = "--in-place")]
     InPlace,
     /// The path of the backup, quoted for a shell.
@@ -60,17 +60,17 @@ pub(crate) enum Flag {
 
 /// The members that a suggested flag names.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Members {
+pub(crate) enum HintMembers {
     All,
     Named(Vec<String>),
     /// A placeholder such as `NAME`, which the operator replaces with member names.
     Placeholder(&'static str),
 }
 
-impl Command {
+impl HintCommand {
     /// Adds a flag, and drops the flags that conflict with it. A flag of a different subcommand replaces
     /// the whole command.
-    pub(crate) fn with(mut self, flag: Flag) -> Self {
+    pub(crate) fn with(mut self, flag: HintFlag) -> Self {
         if let Some((own, needed)) = self.planner().zip(flag.planner())
             && own != needed
         {
@@ -79,11 +79,12 @@ impl Command {
 
         // A member is restarted or replaced, and `all` names every member.
         self.flags.retain(|old| match (old, &flag) {
-            (Flag::Restart(_), Flag::Restart(Members::All)) => false,
-            (Flag::Restart(restarted), Flag::Replace(replaced)) => restarted != replaced,
-            (Flag::FreeSpace | Flag::Defragment { .. } | Flag::DefragmentMembers(_), _) => {
-                flag == Flag::AllowOutage
-            }
+            (HintFlag::Restart(_), HintFlag::Restart(HintMembers::All)) => false,
+            (HintFlag::Restart(restarted), HintFlag::Replace(replaced)) => restarted != replaced,
+            (
+                HintFlag::FreeSpace | HintFlag::Defragment { .. } | HintFlag::DefragmentMembers(_),
+                _,
+            ) => flag == HintFlag::AllowOutage,
             _ => *old != flag,
         });
         self.flags.push(flag);
@@ -92,8 +93,10 @@ impl Command {
 
     /// Returns the subcommand that previews this command: its own, with `plan` for `apply`, or else the one that its
     /// flags require.
-    pub(crate) fn planner(&self) -> Option<Verb> {
-        self.verb.map(Verb::read_only).or_else(|| self.flags.iter().find_map(Flag::planner))
+    pub(crate) fn planner(&self) -> Option<HintSubcommand> {
+        self.verb
+            .map(HintSubcommand::read_only)
+            .or_else(|| self.flags.iter().find_map(HintFlag::planner))
     }
 
     /// Returns the command without the file, as in `apply --replace m3`.
@@ -105,44 +108,46 @@ impl Command {
     fn after(&self, start: Option<String>) -> String {
         start
             .into_iter()
-            .chain(self.flags.iter().map(Flag::to_string))
+            .chain(self.flags.iter().map(HintFlag::to_string))
             .collect::<Vec<_>>()
             .join(" ")
     }
 }
 
-impl Verb {
+impl HintSubcommand {
     pub(super) fn read_only(self) -> Self {
         if self == Self::Apply { Self::Plan } else { self }
     }
 
-    pub(crate) fn with(self, flags: impl IntoIterator<Item = Flag>) -> Command {
-        Command { verb: Some(self), flags: flags.into_iter().collect() }
+    pub(crate) fn with(self, flags: impl IntoIterator<Item = HintFlag>) -> HintCommand {
+        HintCommand { verb: Some(self), flags: flags.into_iter().collect() }
     }
 }
 
-impl Flag {
-    pub(crate) const RESTART_ALL: Self = Self::Restart(Members::All);
+impl HintFlag {
+    pub(crate) const RESTART_ALL: Self = Self::Restart(HintMembers::All);
 
     pub(crate) fn restart(member: impl fmt::Display) -> Self {
-        Self::Restart(Members::named([member]))
+        Self::Restart(HintMembers::named([member]))
     }
 
     pub(crate) fn replace(member: impl fmt::Display) -> Self {
-        Self::Replace(Members::named([member]))
+        Self::Replace(HintMembers::named([member]))
     }
 
     pub(crate) fn lost(member: impl fmt::Display) -> Self {
-        Self::Lost(Members::named([member]))
+        Self::Lost(HintMembers::named([member]))
     }
 
-    pub(crate) fn and(self, other: Self) -> Command {
-        Command::from(self).with(other)
+    pub(crate) fn and(self, other: Self) -> HintCommand {
+        HintCommand::from(self).with(other)
     }
 
     /// Returns `plan` or `recover` if the flag is specific to that subcommand.
-    const fn planner(&self) -> Option<Verb> {
-        use Flag::{Bootstrap, Defragment, Downgrade, FreeSpace, Refresh, Replace, Restart, Trust};
+    const fn planner(&self) -> Option<HintSubcommand> {
+        use HintFlag::{
+            Bootstrap, Defragment, Downgrade, FreeSpace, Refresh, Replace, Restart, Trust,
+        };
         match self {
             Restart(_)
             | Replace(_)
@@ -153,16 +158,16 @@ impl Flag {
             | Downgrade
             | Bootstrap
             | FreeSpace
-            | Defragment { .. } => Some(Verb::Plan),
+            | Defragment { .. } => Some(HintSubcommand::Plan),
             Self::Lost(_) | Self::InPlace | Self::Backup(_) | Self::ForeignBackup => {
-                Some(Verb::Recover)
+                Some(HintSubcommand::Recover)
             }
             Self::AllowOutage | Self::Hosts => None,
         }
     }
 }
 
-impl Members {
+impl HintMembers {
     pub(crate) const NAME: Self = Self::Placeholder("NAME");
     pub(crate) const OTHERS: Self = Self::Placeholder("OTHERS");
 
@@ -173,27 +178,27 @@ impl Members {
     }
 }
 
-impl From<Verb> for Command {
-    fn from(verb: Verb) -> Self {
+impl From<HintSubcommand> for HintCommand {
+    fn from(verb: HintSubcommand) -> Self {
         verb.with([])
     }
 }
 
-impl From<Flag> for Command {
-    fn from(flag: Flag) -> Self {
+impl From<HintFlag> for HintCommand {
+    fn from(flag: HintFlag) -> Self {
         Self { verb: None, flags: vec![flag] }
     }
 }
 
 /// Prints the placeholder `FILE`, which the output formats fill in, so that no plan id depends on how a
 /// command was typed.
-impl fmt::Display for Command {
+impl fmt::Display for HintCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.after(self.verb.map(|verb| format!("etcdplan {verb} -f FILE"))))
     }
 }
 
-impl fmt::Display for Members {
+impl fmt::Display for HintMembers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::All => f.write_str("all"),

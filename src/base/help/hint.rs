@@ -1,22 +1,22 @@
 //! A hint, which is one step of a remedy, and how it is rendered as English.
 
-use super::command::{Command, Verb};
+use super::command::{HintCommand, HintSubcommand};
 
 /// One step of a remedy. It is rendered as `ORDER TITLE: CONDITIONS, WORDS: STEP`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Hint {
-    pub order: Order,
+    pub order: HintOrder,
     /// The goal of the remedy that begins with this step.
     pub title: Option<String>,
     pub conditions: Vec<String>,
     pub words: Option<String>,
-    pub step: Step,
-    pub check: Check,
+    pub step: HintStep,
+    pub check: HintCheckStatus,
 }
 
 /// Whether the planner has checked the command that a hint suggests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Check {
+pub(crate) enum HintCheckStatus {
     #[default]
     Pending,
     Planned,
@@ -26,7 +26,7 @@ pub(crate) enum Check {
 
 /// How a hint relates to the one before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Order {
+pub(crate) enum HintOrder {
     #[default]
     Independent,
     Next,
@@ -35,11 +35,11 @@ pub(crate) enum Order {
 
 /// The action that a hint asks for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum HintStep {
     /// Follow the hint's text manually.
     #[default]
     Manual,
-    Run(Command),
+    Run(HintCommand),
     /// Run the failed command again, with the flags that the words describe.
     ChangeFlags,
     /// Edit the topology file.
@@ -51,14 +51,14 @@ pub(crate) enum Step {
     },
     /// Look something up on a host. With a `manifest`, etcd runs as that static pod.
     Inspect {
-        subject: Subject,
+        subject: InspectionSubject,
         manifest: Option<String>,
     },
 }
 
 /// The information that a hint tells the operator to look up on a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Subject {
+pub(crate) enum InspectionSubject {
     Log { pattern: &'static str },
     CpuLimits,
 }
@@ -75,70 +75,70 @@ impl Hint {
 
     /// Creates the first step of an alternative remedy.
     pub(crate) fn alternative(title: impl Into<String>) -> Self {
-        Self { order: Order::Alternative, title: Some(title.into()), ..Self::default() }
+        Self { order: HintOrder::Alternative, title: Some(title.into()), ..Self::default() }
     }
 
     pub(crate) fn say(self, words: impl Into<String>) -> Self {
         Self { words: Some(words.into()), ..self }
     }
 
-    pub(crate) fn run(self, command: impl Into<Command>) -> Self {
-        Self { step: Step::Run(command.into()), ..self }
+    pub(crate) fn run(self, command: impl Into<HintCommand>) -> Self {
+        Self { step: HintStep::Run(command.into()), ..self }
     }
 
     pub(crate) fn changes_flags(self) -> Self {
-        Self { step: Step::ChangeFlags, ..self }
+        Self { step: HintStep::ChangeFlags, ..self }
     }
 
     pub(crate) fn edits_file(self) -> Self {
-        Self { step: Step::Edit, ..self }
+        Self { step: HintStep::Edit, ..self }
     }
 
     pub(crate) fn on_host(self) -> Self {
-        Self { step: Step::OnHost { host: None, command: None }, ..self }
+        Self { step: HintStep::OnHost { host: None, command: None }, ..self }
     }
 
     pub(crate) fn run_on_host(self, command: impl Into<String>) -> Self {
-        Self { step: Step::OnHost { host: None, command: Some(command.into()) }, ..self }
+        Self { step: HintStep::OnHost { host: None, command: Some(command.into()) }, ..self }
     }
 
-    pub(crate) fn inspect(self, subject: Subject) -> Self {
-        Self { step: Step::Inspect { subject, manifest: None }, ..self }
+    pub(crate) fn inspect(self, subject: InspectionSubject) -> Self {
+        Self { step: HintStep::Inspect { subject, manifest: None }, ..self }
     }
 
     /// Sets the host of an `OnHost` step. Other steps are unchanged.
     pub(crate) fn at(mut self, name: impl Into<String>) -> Self {
-        if let Step::OnHost { host, .. } = &mut self.step {
+        if let HintStep::OnHost { host, .. } = &mut self.step {
             *host = Some(name.into());
         }
         self
     }
 
     pub(crate) fn next(self) -> Self {
-        Self { order: Order::Next, ..self }
+        Self { order: HintOrder::Next, ..self }
     }
 
     pub(crate) fn planned(self) -> Self {
-        Self { check: Check::Planned, ..self }
+        Self { check: HintCheckStatus::Planned, ..self }
     }
 
     /// Marks the hint's command as unchecked, and turns `apply` into `plan` so that it changes nothing. Bare flags,
     /// `doctor` and `backup` are left alone.
     pub(crate) fn unchecked(mut self) -> Self {
-        if let Step::Run(Command { verb: Some(verb), .. }) = &mut self.step
-            && !matches!(verb, Verb::Doctor | Verb::Backup)
+        if let HintStep::Run(HintCommand { verb: Some(verb), .. }) = &mut self.step
+            && !matches!(verb, HintSubcommand::Doctor | HintSubcommand::Backup)
         {
-            (*verb, self.check) = (verb.read_only(), Check::Unchecked);
+            (*verb, self.check) = (verb.read_only(), HintCheckStatus::Unchecked);
         }
         self
     }
 
     /// Turns flags into a whole command, unless the command that has just run `accepts` them.
-    pub(crate) fn fitted(mut self, accepts: impl FnOnce(&Command) -> bool) -> Self {
-        if let Step::Run(command @ Command { verb: None, .. }) = &mut self.step
+    pub(crate) fn fitted(mut self, accepts: impl FnOnce(&HintCommand) -> bool) -> Self {
+        if let HintStep::Run(command @ HintCommand { verb: None, .. }) = &mut self.step
             && !accepts(command)
         {
-            command.verb = Some(command.planner().unwrap_or(Verb::Plan));
+            command.verb = Some(command.planner().unwrap_or(HintSubcommand::Plan));
         }
         self
     }
@@ -148,36 +148,36 @@ impl Hint {
         [Self { order: self.order, title: self.title.take(), ..first }, self.next()]
     }
 
-    pub(crate) const fn command(&self) -> Option<&Command> {
-        if let Step::Run(command) = &self.step { Some(command) } else { None }
+    pub(crate) const fn command(&self) -> Option<&HintCommand> {
+        if let HintStep::Run(command) = &self.step { Some(command) } else { None }
     }
 
-    pub(crate) fn runs(&self, verb: Verb) -> bool {
+    pub(crate) fn runs(&self, verb: HintSubcommand) -> bool {
         self.command().is_some_and(|command| command.verb == Some(verb))
     }
 
     pub(crate) fn render(&self) -> String {
         let order = match self.order {
-            Order::Independent => "",
-            Order::Next => "then ",
-            Order::Alternative => "or, ",
+            HintOrder::Independent => "",
+            HintOrder::Next => "then ",
+            HintOrder::Alternative => "or, ",
         };
 
         let clauses =
             self.conditions.iter().chain(&self.words).cloned().collect::<Vec<_>>().join(", ");
         let sentence = match &self.step {
-            Step::Manual | Step::ChangeFlags | Step::Edit => clauses,
-            Step::Run(command) if self.check == Check::Unchecked => {
+            HintStep::Manual | HintStep::ChangeFlags | HintStep::Edit => clauses,
+            HintStep::Run(command) if self.check == HintCheckStatus::Unchecked => {
                 format!("{clauses}: `{command}` (unchecked)")
             }
-            Step::Run(command) => format!("{clauses}: `{command}`"),
-            Step::OnHost { host, command } => {
+            HintStep::Run(command) => format!("{clauses}: `{command}`"),
+            HintStep::OnHost { host, command } => {
                 let host = host.as_deref().unwrap_or("that host");
                 let command = command.as_ref().map(|command| format!(": `{command}`"));
                 let comma = if self.words.is_none() && !clauses.is_empty() { "," } else { "" };
                 format!("{clauses}{comma} on {host}{}", command.unwrap_or_default())
             }
-            Step::Inspect { subject, manifest } => {
+            HintStep::Inspect { subject, manifest } => {
                 format!("{clauses}: {}", subject.commands(manifest.as_deref()))
             }
         };
@@ -187,7 +187,7 @@ impl Hint {
     }
 }
 
-impl Subject {
+impl InspectionSubject {
     fn commands(self, manifest: Option<&str>) -> String {
         match (self, manifest.map(shell_words::quote)) {
             (Self::Log { pattern }, None) => format!("`journalctl -u etcd -g '{pattern}'`"),

@@ -9,14 +9,14 @@ use crate::base::text::Text;
 
 /// A stored hint, split into prose and code spans.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Markup(pub Vec<Part>);
+pub(crate) struct HintMarkup(pub Vec<MarkupSpan>);
 
 /// One span of a stored hint.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Part {
+pub(crate) enum MarkupSpan {
     Prose(String),
     Command {
-        program: Program,
+        program: HintProgram,
         arguments: Vec<String>,
     },
     /// Flags of etcdplan or etcd. `name` is the first flag without its dashes, and `rest` is the remaining text.
@@ -32,36 +32,36 @@ pub(crate) enum Part {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::Display, strum::EnumString)]
 #[strum(serialize_all = "lowercase")]
-pub(crate) enum Program {
+pub(crate) enum HintProgram {
     Etcdplan,
     Etcdctl,
     Etcdutl,
     Ssh,
 }
 
-impl Markup {
+impl HintMarkup {
     /// Removes the commands, so that the same hint for different hosts compares equal.
     pub(crate) fn without_commands(mut self) -> Self {
-        self.0.retain(|part| !matches!(part, Part::Command { .. }));
+        self.0.retain(|part| !matches!(part, MarkupSpan::Command { .. }));
         self
     }
 }
 
-impl From<&Text> for Markup {
+impl From<&Text> for HintMarkup {
     fn from(stored: &Text) -> Self {
         let (mut parts, mut rest) = (Vec::new(), stored.as_str());
         while let Some((prose, after)) = rest.split_once('`')
             && let Some((code, after)) = after.split_once('`')
         {
-            parts.extend([Part::Prose(prose.to_owned()), Part::from_code(code)]);
+            parts.extend([MarkupSpan::Prose(prose.to_owned()), MarkupSpan::from_code(code)]);
             rest = after;
         }
-        parts.extend((!rest.is_empty()).then(|| Part::Prose(rest.to_owned())));
+        parts.extend((!rest.is_empty()).then(|| MarkupSpan::Prose(rest.to_owned())));
         Self(parts)
     }
 }
 
-impl Part {
+impl MarkupSpan {
     /// Classifies the text between two backticks.
     fn from_code(code: &str) -> Self {
         if let Some((program, arguments)) = code.split_once(' ')
@@ -91,15 +91,15 @@ impl Part {
     }
 }
 
-impl fmt::Display for Markup {
+impl fmt::Display for HintMarkup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().try_for_each(|part| match part {
-            Part::Prose(words) => f.write_str(words),
-            Part::Command { program, arguments } => {
+            MarkupSpan::Prose(words) => f.write_str(words),
+            MarkupSpan::Command { program, arguments } => {
                 write!(f, "`{program} {}`", arguments.join(" "))
             }
-            Part::Flag { name, rest } => write!(f, "`--{name}{rest}`"),
-            Part::Field(code) | Part::Code(code) => write!(f, "`{code}`"),
+            MarkupSpan::Flag { name, rest } => write!(f, "`--{name}{rest}`"),
+            MarkupSpan::Field(code) | MarkupSpan::Code(code) => write!(f, "`{code}`"),
         })
     }
 }
@@ -111,7 +111,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn a_help_keeps_its_text(words in "(`|`|--|-|=| |a|etcdplan |host\\.){0,12}") {
-            assert_eq!(Markup::from(&Text::from(&words)).to_string(), words);
+            assert_eq!(HintMarkup::from(&Text::from(&words)).to_string(), words);
         }
     }
 }

@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use strum::{EnumIter, IntoEnumIterator as _};
 
-use super::{Flag, Hint, Verb};
+use super::{Hint, HintFlag, HintSubcommand};
 use crate::base::text::Text;
 
 /// The hint for a panic, and for a failure whose cause etcdplan has not found.
@@ -23,7 +23,7 @@ pub(crate) const NEW_HOST: &str =
 /// The stock hints that other code recognizes, in order to drop or reword them. Saved plans hold their text, so the
 /// text must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter)]
-pub(crate) enum Remedy {
+pub(crate) enum StockHint {
     FreeSpace,
     Recover,
     LookElsewhere,
@@ -35,34 +35,34 @@ pub(crate) enum Remedy {
     SkipLock,
 }
 
-impl Remedy {
+impl StockHint {
     /// Returns the stock hint whose text is `help`, if there is one.
     pub(crate) fn stored_as(help: &Text) -> Option<Self> {
         Self::iter().find(|remedy| Text::from(*remedy) == *help)
     }
 }
 
-impl From<Remedy> for Text {
-    fn from(remedy: Remedy) -> Self {
+impl From<StockHint> for Text {
+    fn from(remedy: StockHint) -> Self {
         Self::from(match remedy {
-            Remedy::FreeSpace => Hint::new("free space").run(Verb::Apply.with([Flag::FreeSpace])),
-            Remedy::Recover => Hint::when("if a majority is lost for good").run(Verb::Recover),
-            Remedy::LookElsewhere => Hint::new(
+            StockHint::FreeSpace => Hint::new("free space").run(HintSubcommand::Apply.with([HintFlag::FreeSpace])),
+            StockHint::Recover => Hint::when("if a majority is lost for good").run(HintSubcommand::Recover),
+            StockHint::LookElsewhere => Hint::new(
                 "if only this machine cannot reach the members: run the command elsewhere, or pass `--endpoints`",
             ).changes_flags(),
-            Remedy::NameKeyPair => Hint::new("name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`"),
-            Remedy::RenewInPlace => Hint::new("renew the certificate at the same path: etcd reloads it at each TLS handshake"),
-            Remedy::RenewOnHost => Hint::new("renew the certificate; if it is new, check the clock of the host"),
-            Remedy::RenewOnMember => Hint::new("renew it on that member; if it should be valid, check this machine's clock"),
-            Remedy::RenewOwn => Hint::new("renew it"),
-            Remedy::SkipLock => Hint::skip_lock("--lock none"),
+            StockHint::NameKeyPair => Hint::new("name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`"),
+            StockHint::RenewInPlace => Hint::new("renew the certificate at the same path: etcd reloads it at each TLS handshake"),
+            StockHint::RenewOnHost => Hint::new("renew the certificate; if it is new, check the clock of the host"),
+            StockHint::RenewOnMember => Hint::new("renew it on that member; if it should be valid, check this machine's clock"),
+            StockHint::RenewOwn => Hint::new("renew it"),
+            StockHint::SkipLock => Hint::skip_lock("--lock none"),
         })
     }
 }
 
 impl Hint {
     pub(crate) fn replace_if_lost(member: impl Display) -> Self {
-        Self::when("if its data is lost").say("replace it").run(Flag::replace(member))
+        Self::when("if its data is lost").say("replace it").run(HintFlag::replace(member))
     }
 
     pub(crate) fn new_cluster_id(id: impl Display) -> Self {
@@ -79,12 +79,12 @@ impl Hint {
     }
 
     pub(crate) fn ask_doctor(purpose: &str) -> Self {
-        Self::when(purpose).run(Verb::Doctor.with([Flag::Hosts]))
+        Self::when(purpose).run(HintSubcommand::Doctor.with([HintFlag::Hosts]))
     }
 
     /// Suggests an edit of `host.env`, and the restart that applies it.
     pub(crate) fn new_settings(edit: impl Into<String>) -> Self {
-        Self::new(edit).run(Verb::Apply.with([Flag::RESTART_ALL]))
+        Self::new(edit).run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL]))
     }
 }
 
@@ -101,7 +101,7 @@ mod tests {
             "if only this machine cannot reach the members: run the command elsewhere, or pass `--endpoints`",
             "name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`",
         ] {
-            assert!(Remedy::stored_as(&released.into()).is_some(), "{released}");
+            assert!(StockHint::stored_as(&released.into()).is_some(), "{released}");
         }
     }
 }

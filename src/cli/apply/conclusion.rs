@@ -1,30 +1,30 @@
 //! The final output of `apply`: the result, or how to continue or back out.
 
-use crate::apply::ending::{Ending, Outcome, Shortfall};
+use crate::apply::ending::{ApplyEnding, ClusterAfterApply, Shortfall};
 use crate::apply::session::aftermath::Aftermath;
 use crate::base::finding::{Finding, code};
-use crate::base::help::Flag;
-use crate::cli::args::Apply;
+use crate::base::help::HintFlag;
+use crate::cli::args::ApplyArgs;
 use crate::cli::console::Console;
 use crate::cli::progress::{ProgressView, in_words};
 use crate::cluster::observation::Disturbance;
 use crate::cluster::quorum::Standing;
 use crate::machines::Machines;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
-use crate::plan::purpose::Purpose;
-use crate::plan::way_back::WayBack;
+use crate::plan::purpose::PlanPurpose;
+use crate::plan::way_back::UndoAdvice;
 use crate::plan::{Performer, Summary};
 
 pub(super) const DIFFERENT_DATA: &str = "the members hold different data";
 
 /// Reports how the run has ended.
 pub(super) fn conclude(
-    plan: &Document,
-    ending: &Ending,
+    plan: &PlanDocument,
+    ending: &ApplyEnding,
     progress: &ProgressView,
     machines: &Machines,
-    args: &Apply,
+    args: &ApplyArgs,
     console: Console,
 ) -> Result<(), Vec<Finding>> {
     let follow_up =
@@ -52,7 +52,7 @@ pub(super) fn conclude(
         }
     };
 
-    if plan.purpose() == Purpose::Destroy {
+    if plan.purpose() == PlanPurpose::Destroy {
         name_data_left(plan, machines, console);
     }
 
@@ -74,10 +74,10 @@ pub(super) fn conclude(
 }
 
 /// Describes the cluster's voters and fault tolerance. A plan that destroys the cluster uses `if_destroyed` instead.
-fn state(plan: &Document, standing: Option<Standing>, if_destroyed: &str) -> String {
+fn state(plan: &PlanDocument, standing: Option<Standing>, if_destroyed: &str) -> String {
     let cluster = &plan.topology.cluster.name;
     match standing {
-        _ if plan.purpose() == Purpose::Destroy => format!("`{cluster}` {if_destroyed}"),
+        _ if plan.purpose() == PlanPurpose::Destroy => format!("`{cluster}` {if_destroyed}"),
         Some(standing) => format!("`{cluster}` has {}", in_words(standing)),
         None => format!("`{cluster}` could not be observed at the end"),
     }
@@ -85,8 +85,8 @@ fn state(plan: &Document, standing: Option<Standing>, if_destroyed: &str) -> Str
 
 /// Prints the result of a complete run: its findings, its verification, the summary line, and any remaining problem.
 fn print_outcome(
-    plan: &Document,
-    outcome: &Outcome,
+    plan: &PlanDocument,
+    outcome: &ClusterAfterApply,
     has_acted: bool,
     console: Console,
 ) -> Result<(), Vec<Finding>> {
@@ -104,7 +104,7 @@ fn print_outcome(
 }
 
 /// Describes the problem that remains although every step is done, if there is one.
-pub(super) fn reservation(outcome: &Outcome) -> Option<&'static str> {
+pub(super) fn reservation(outcome: &ClusterAfterApply) -> Option<&'static str> {
     Some(match (outcome.shortfall, outcome.alarms.first()) {
         (Some(Shortfall::DifferentData), _) => DIFFERENT_DATA,
         (Some(Shortfall::NewAlarm), _) => "a new alarm blocks all writes",
@@ -119,10 +119,10 @@ pub(super) fn reservation(outcome: &Outcome) -> Option<&'static str> {
 
 /// Prints the cluster's standing, the steps that are left, and the command that continues.
 fn say_how_to_continue(
-    plan: &Document,
+    plan: &PlanDocument,
     progress: &ProgressView,
-    ending: &Ending,
-    args: &Apply,
+    ending: &ApplyEnding,
+    args: &ApplyArgs,
     console: Console,
 ) {
     let (done, all) = (progress.done, progress.steps.len());
@@ -147,7 +147,7 @@ fn say_how_to_continue(
             let apply = console.invocation.apply_of(file);
             console.note(format!(
                 "If {member} cannot start with the file's settings, {edit}, then run: `{apply} {}`",
-                Flag::RESTART_ALL
+                HintFlag::RESTART_ALL
             ));
         }
 
@@ -168,7 +168,7 @@ fn say_how_to_continue(
 }
 
 /// Prints which members have the change, and how to undo it.
-fn say_how_to_back_out(plan: &Document, aftermath: &Aftermath, console: Console) {
+fn say_how_to_back_out(plan: &PlanDocument, aftermath: &Aftermath, console: Console) {
     let Some(reach) = &aftermath.reach else { return };
     let groups = [
         ("Changed", &reach.changed),
@@ -184,18 +184,18 @@ fn say_how_to_back_out(plan: &Document, aftermath: &Aftermath, console: Console)
 
     let has_quorum = aftermath.standing.map_or(reach.unchanged.len() > 1, Standing::has_quorum);
     match plan.way_back(reach, has_quorum) {
-        WayBack::Closed(why) => console.note(format!("You cannot back out: {why}.")),
-        WayBack::Apply { first, mut flags } => {
-            flags.extend((plan.limits.allow_outage && has_quorum).then_some(Flag::AllowOutage));
+        UndoAdvice::Closed(why) => console.note(format!("You cannot back out: {why}.")),
+        UndoAdvice::Apply { first, mut flags } => {
+            flags.extend((plan.limits.allow_outage && has_quorum).then_some(HintFlag::AllowOutage));
             let mut words = vec![console.invocation.apply_of(&plan.source.file)];
-            words.extend(flags.iter().map(Flag::to_string));
+            words.extend(flags.iter().map(HintFlag::to_string));
             console.note(format!("To back out, {first}, then run: `{}`", words.join(" ")));
         }
     }
 }
 
 /// Builds the command that continues a run that stopped after `done` steps.
-fn next_command(plan: &Document, done: usize, args: &Apply, console: Console) -> String {
+fn next_command(plan: &PlanDocument, done: usize, args: &ApplyArgs, console: Console) -> String {
     // Once the quorum is back, `--restart` would restart the members that this run has started.
     if plan.is_recovery() && !args.requests.restart.is_empty() {
         let left = plan.steps.iter().skip(done).flat_map(|step| ["--restart", &step.action.member]);
@@ -209,7 +209,7 @@ fn next_command(plan: &Document, done: usize, args: &Apply, console: Console) ->
 
 /// After a recovery that changed the cluster id, warns never to start the lost members: they may still have the old
 /// cluster's data and settings.
-fn warn_of_the_lost(plan: &Document, console: Console) {
+fn warn_of_the_lost(plan: &PlanDocument, console: Console) {
     let names: Vec<&str> = plan.confirm_lost.iter().map(|name| &**name).collect();
     if !names.is_empty() && plan.goal().id != plan.base.cluster_id {
         let names = names.join(", ");
@@ -220,7 +220,7 @@ fn warn_of_the_lost(plan: &Document, console: Console) {
 }
 
 /// Names the directories that a destroyed cluster leaves behind.
-fn name_data_left(plan: &Document, machines: &Machines, console: Console) {
+fn name_data_left(plan: &PlanDocument, machines: &Machines, console: Console) {
     console.note("");
     for job in Job::all(plan) {
         let dir = machines
@@ -235,7 +235,7 @@ fn name_data_left(plan: &Document, machines: &Machines, console: Console) {
 }
 
 /// Prints the id of a new cluster, which the file does not contain yet.
-pub(super) fn print_new_cluster_id(plan: &Document, args: &Apply, console: Console) {
+pub(super) fn print_new_cluster_id(plan: &PlanDocument, args: &ApplyArgs, console: Console) {
     let is_unnamed = args.requests.bootstrap && plan.topology.cluster.id.is_none();
     if let Some(id) = plan.new_cluster().or(is_unnamed.then_some(plan.base.cluster_id)) {
         console

@@ -5,19 +5,19 @@ use std::thread;
 use std::time::Duration;
 
 use crate::base::finding::{Finding, code};
-use crate::cli::args::Apply;
+use crate::cli::args::ApplyArgs;
 use crate::cli::console::{Console, cancelled};
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::plan::Step;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::outline::{outline, restores_backup};
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 use crate::report::concerns_data_or_tls;
 
 /// Fails if this apply may need a prompt and cannot show one. This is checked even if nothing would change, so that a
 /// pipeline fails now and not on its first real change.
-pub(super) fn check_can_ask(args: &Apply, console: Console) -> Result<(), Finding> {
+pub(super) fn check_can_ask(args: &ApplyArgs, console: Console) -> Result<(), Finding> {
     if args.pause && !console.can_ask {
         let message = "`--pause` needs a terminal: to stop after a step, pass `--until`";
         return Err(Finding::error(code::CANNOT_ASK, message));
@@ -30,8 +30,12 @@ pub(super) fn check_can_ask(args: &Apply, console: Console) -> Result<(), Findin
 }
 
 /// Gets every confirmation that a plan needs, from the flags or from prompts.
-pub(super) fn confirm(plan: &Document, args: &Apply, console: Console) -> Result<(), Finding> {
-    if plan.purpose() == Purpose::Destroy {
+pub(super) fn confirm(
+    plan: &PlanDocument,
+    args: &ApplyArgs,
+    console: Console,
+) -> Result<(), Finding> {
+    if plan.purpose() == PlanPurpose::Destroy {
         return confirm_destruction(&plan.topology.cluster.name, args, console);
     }
 
@@ -57,8 +61,8 @@ pub(super) fn confirm(plan: &Document, args: &Apply, console: Console) -> Result
 /// Confirms all plans with one prompt, unless `--yes` is given. If any cluster loses a member, data or writes, the
 /// operator must type the name of the last such cluster instead of `yes`.
 pub(super) fn confirm_all<'p>(
-    plans: impl Iterator<Item = &'p Document>,
-    args: &Apply,
+    plans: impl Iterator<Item = &'p PlanDocument>,
+    args: &ApplyArgs,
     console: Console,
 ) -> Result<(), Finding> {
     let plans: Vec<_> = plans.filter(|plan| plan.needs_run()).collect();
@@ -66,7 +70,7 @@ pub(super) fn confirm_all<'p>(
         return Ok(());
     }
 
-    let name = |plan: &&'p Document| plan.topology.cluster.name.as_str();
+    let name = |plan: &&'p PlanDocument| plan.topology.cluster.name.as_str();
     let answers = match plans.iter().rfind(|plan| needs_name(plan)) {
         Some(plan) => vec![name(plan)],
         None => ["yes"].into_iter().chain(plans.iter().map(name)).collect(),
@@ -78,7 +82,7 @@ pub(super) fn confirm_all<'p>(
 }
 
 /// Asks whether to drop the record of an earlier apply's unfinished work. `--yes` never agrees to that.
-pub(super) fn agrees_to_drop(args: &Apply, console: Console) -> bool {
+pub(super) fn agrees_to_drop(args: &ApplyArgs, console: Console) -> bool {
     let lines =
         ["An earlier apply has left work undone. Press Enter to keep it on record.".to_owned()];
     console.can_ask
@@ -88,7 +92,10 @@ pub(super) fn agrees_to_drop(args: &Apply, console: Console) -> bool {
 
 /// Refuses a plan with a warning about data or TLS that is not among the `confirmed` findings. The single prompt for
 /// several clusters does not cover a danger that appeared after it.
-pub(super) fn check_was_confirmed(plan: &Document, confirmed: &[Finding]) -> Result<(), Finding> {
+pub(super) fn check_was_confirmed(
+    plan: &PlanDocument,
+    confirmed: &[Finding],
+) -> Result<(), Finding> {
     let is_new =
         |finding: &&Finding| confirmed.iter().all(|known| known.message != finding.message);
     let grave = plan.findings.iter().filter(|finding| concerns_data_or_tls(finding));
@@ -103,7 +110,7 @@ pub(super) fn check_was_confirmed(plan: &Document, confirmed: &[Finding]) -> Res
 }
 
 /// Summarizes a plan for the prompt: its changes, and any loss of data, writes or fault tolerance.
-fn summary(plan: &Document) -> String {
+fn summary(plan: &PlanDocument) -> String {
     let cost = loss(plan).or_else(|| {
         let is_tight = plan.summary.min_can_lose == 0 && plan.base.standing().can_lose() > 0;
         let when = if plan.ends_without_spare_voter() { "From then on" } else { "Meanwhile" };
@@ -116,12 +123,12 @@ fn summary(plan: &Document) -> String {
 }
 
 /// Whether the operator must confirm this plan by typing the cluster's name.
-fn needs_name(plan: &Document) -> bool {
+fn needs_name(plan: &PlanDocument) -> bool {
     loss(plan).is_some() || !plan.turnover().leaving.is_empty()
 }
 
 /// Describes the data loss and the write outage that a plan causes, if any.
-fn loss(plan: &Document) -> Option<String> {
+fn loss(plan: &PlanDocument) -> Option<String> {
     let stops_writes =
         plan.summary.min_can_lose < 0 && (plan.base.serves() || plan.base.standing().has_quorum());
     let deletes =
@@ -136,7 +143,7 @@ fn loss(plan: &Document) -> Option<String> {
             !restores_backup(plan) && plan.has_step(Op::replaces_cluster),
             "Only one member's data is used.",
         ),
-        (stops_writes && plan.purpose() != Purpose::Bootstrap, "Writes stop for a while."),
+        (stops_writes && plan.purpose() != PlanPurpose::Bootstrap, "Writes stop for a while."),
         (plan.steps.iter().any(deletes), "The old data is deleted."),
         (plan.has_step(|op| matches!(op, Op::Compact { .. })), "Old revisions are discarded."),
     ];
@@ -148,7 +155,7 @@ fn loss(plan: &Document) -> Option<String> {
 
 /// Requires the cluster's name, from `--confirm-destroy` or a prompt. `--yes` is not enough, because a script that
 /// contains it may be run with a different file.
-fn confirm_destruction(cluster: &str, args: &Apply, console: Console) -> Result<(), Finding> {
+fn confirm_destruction(cluster: &str, args: &ApplyArgs, console: Console) -> Result<(), Finding> {
     match &args.confirm_destroy {
         Some(name) if name == cluster => Ok(()),
         Some(name) => Err(Finding::error(

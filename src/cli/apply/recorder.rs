@@ -15,11 +15,11 @@ use crate::cli::console::{Console, FinalResult};
 
 /// Collects the result while the command runs.
 #[derive(Debug)]
-pub(in crate::cli) struct Recorder(Mutex<State>);
+pub(in crate::cli) struct ResultRecorder(Mutex<RecorderState>);
 
 /// How the results are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::cli) enum Form {
+pub(in crate::cli) enum ResultFormat {
     /// One document, for one cluster.
     Document,
     /// One line of JSON for each cluster.
@@ -29,19 +29,19 @@ pub(in crate::cli) enum Form {
 }
 
 #[derive(Debug)]
-struct State {
-    form: Form,
+struct RecorderState {
+    form: ResultFormat,
     results: Vec<ApplyResult>,
     /// The index of the cluster that is being applied.
     turn: Option<usize>,
-    phase: Phase,
+    phase: RecorderPhase,
     /// Whether a signal has arrived. If so, no further cluster is applied.
     is_cancelled: bool,
 }
 
 /// The phase of the command, which decides how a signal is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Phase {
+enum RecorderPhase {
     /// Before the run and after it, a signal ends the program at once.
     Idle,
     /// The run handles signals itself.
@@ -51,16 +51,22 @@ enum Phase {
     Ending,
 }
 
-impl Recorder {
+impl ResultRecorder {
     /// Creates the recorder, and starts a thread that handles signals. The calling thread cannot handle them, because
     /// it may be blocked on a prompt.
     pub(in crate::cli) fn start(
-        form: Form,
+        form: ResultFormat,
         expected_id: Option<String>,
         console: Console,
     ) -> Result<&'static Self, Finding> {
         let results = vec![ApplyResult::new(expected_id)];
-        let state = State { form, results, turn: Some(0), phase: Phase::Idle, is_cancelled: false };
+        let state = RecorderState {
+            form,
+            results,
+            turn: Some(0),
+            phase: RecorderPhase::Idle,
+            is_cancelled: false,
+        };
         let state = Mutex::new(state);
         let recorder: &Self = Box::leak(Box::new(Self(state)));
 
@@ -89,11 +95,11 @@ impl Recorder {
 
     /// Creates a recorder that records nothing and handles no signals, for the text output of one cluster.
     pub(super) const fn unused() -> Self {
-        Self(Mutex::new(State {
-            form: Form::Text,
+        Self(Mutex::new(RecorderState {
+            form: ResultFormat::Text,
             results: Vec::new(),
             turn: None,
-            phase: Phase::Idle,
+            phase: RecorderPhase::Idle,
             is_cancelled: false,
         }))
     }
@@ -108,7 +114,7 @@ impl Recorder {
         let mut state = self.state();
         let count = state.results.len().max(index + 1);
         state.results.resize_with(count, ApplyResult::default);
-        (state.turn, state.phase) = (Some(index), Phase::Idle);
+        (state.turn, state.phase) = (Some(index), RecorderPhase::Idle);
     }
 
     pub(super) fn end_turn(&self) {
@@ -117,7 +123,7 @@ impl Recorder {
 
     /// Marks the end of all applies. From now on, a signal does not stop the command from reporting its results.
     pub(in crate::cli) fn end_turns(&self) {
-        self.state().phase = Phase::Ending;
+        self.state().phase = RecorderPhase::Ending;
     }
 
     pub(in crate::cli) fn is_cancelled(&self) -> bool {
@@ -139,7 +145,7 @@ impl Recorder {
     }
 
     pub(super) fn begin_run(&self) {
-        self.state().phase = Phase::Running;
+        self.state().phase = RecorderPhase::Running;
     }
 
     /// Marks the end of one cluster's run. `is_aborted` means that the operator pressed Ctrl-C a second time.
@@ -147,14 +153,14 @@ impl Recorder {
         let mut state = self.state();
         let is_over = is_aborted
             || state.results.iter().any(ApplyResult::is_destroyed)
-            || (state.is_cancelled && state.form == Form::Text);
-        state.phase = if is_over { Phase::Ending } else { Phase::Idle };
+            || (state.is_cancelled && state.form == ResultFormat::Text);
+        state.phase = if is_over { RecorderPhase::Ending } else { RecorderPhase::Idle };
     }
 
     /// Whether the cluster should be observed again, to record its final health in the result.
     pub(super) fn needs_health(&self) -> bool {
         let state = self.state();
-        state.phase == Phase::Idle && state.turn.is_some()
+        state.phase == RecorderPhase::Idle && state.turn.is_some()
     }
 
     pub(super) fn print(&self, exit: Exit, console: Console) {
@@ -170,35 +176,35 @@ impl Recorder {
     fn exit_if_idle(&self, console: Console) {
         let mut state = self.state();
         state.is_cancelled = true;
-        if state.phase == Phase::Idle {
+        if state.phase == RecorderPhase::Idle {
             let has_acted = state.results.iter().any(ApplyResult::has_applied);
             let exit = if has_acted { Exit::Partial } else { Exit::Interrupted };
             let _ = state.print(exit, console);
-            let own = state.results.first().filter(|_| state.form == Form::Document);
+            let own = state.results.first().filter(|_| state.form == ResultFormat::Document);
             process::exit(own.map_or(exit.code(), |result| result.exit_code).into());
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, RecorderState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl State {
+impl RecorderState {
     fn print(&mut self, exit: Exit, console: Console) -> Result<Exit, Vec<Finding>> {
         self.results.iter_mut().for_each(|result| result.set_exit_if_not_reached(exit));
         let results = self.results.iter().map(|result| match self.form {
-            Form::Document => json::write(result),
-            Form::Lines => serde_json::to_string(result).unwrap_or_default() + "\n",
-            Form::Text => String::new(),
+            ResultFormat::Document => json::write(result),
+            ResultFormat::Lines => serde_json::to_string(result).unwrap_or_default() + "\n",
+            ResultFormat::Text => String::new(),
         });
         console.print_json(&results.collect::<String>())
     }
 }
 
-impl FinalResult for Recorder {
+impl FinalResult for ResultRecorder {
     fn is_printed(&self) -> bool {
-        self.state().form != Form::Text
+        self.state().form != ResultFormat::Text
     }
 
     fn add_findings(&self, findings: &[Finding]) {

@@ -5,7 +5,7 @@ use std::path::Path;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::apply::ending::Ending;
+use crate::apply::ending::ApplyEnding;
 use crate::base::exit_code::Exit;
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
@@ -14,9 +14,9 @@ use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::AlarmKind;
 use crate::cluster::quorum::Standing;
-use crate::plan::document::Document;
-use crate::plan::purpose::Purpose;
-use crate::report::rollout::Turn;
+use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
+use crate::report::rollout::ClusterApplyResult;
 use crate::report::{OUTPUT_VERSION, bare, checked_title};
 
 /// The result of an apply to one cluster. Later releases may add fields and values, but never remove any.
@@ -25,7 +25,7 @@ use crate::report::{OUTPUT_VERSION, bare, checked_title};
 pub(in crate::cli) struct ApplyResult {
     /// The version of this format.
     format_version: &'static str,
-    outcome: Outcome,
+    outcome: ApplyResultOutcome,
     /// Why the change is not complete, in one sentence.
     reason: Option<Text>,
     /// The exit code of the command.
@@ -53,7 +53,7 @@ pub(in crate::cli) struct ApplyResult {
     cluster: Option<ClusterHealth>,
     /// The plan of this apply. A rollout uses it and `live`, the final observation, to decide whether to continue.
     #[serde(skip)]
-    pub(super) plan: Option<Document>,
+    pub(super) plan: Option<PlanDocument>,
     #[serde(skip)]
     pub(super) live: Option<Observation>,
 }
@@ -61,7 +61,8 @@ pub(in crate::cli) struct ApplyResult {
 /// How the apply ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-enum Outcome {
+#[schemars(rename = "Outcome")]
+enum ApplyResultOutcome {
     /// This run has completed the change.
     Applied,
     /// This run has stopped and disabled every member.
@@ -121,9 +122,9 @@ impl ApplyResult {
     }
 
     /// Creates the result of a cluster that the rollout has not reached yet.
-    pub(super) fn not_reached(file: &Path, plan: &Result<Document, Vec<Finding>>) -> Self {
+    pub(super) fn not_reached(file: &Path, plan: &Result<PlanDocument, Vec<Finding>>) -> Self {
         let file = Some(file.to_string_lossy().into_owned());
-        let mut result = Self { outcome: Outcome::NotReached, file, ..Self::new(None) };
+        let mut result = Self { outcome: ApplyResultOutcome::NotReached, file, ..Self::new(None) };
         match plan {
             Ok(plan) => result.set_plan(plan),
             Err(why) => result.add_findings(why),
@@ -133,8 +134,8 @@ impl ApplyResult {
 
     /// Records that the rollout stopped at this cluster, which can happen even if its own change is complete.
     pub(super) fn set_stop(&mut self, exit: Exit, reason: Option<Text>) {
-        if self.outcome == Outcome::NotReached {
-            self.outcome = Outcome::Interrupted;
+        if self.outcome == ApplyResultOutcome::NotReached {
+            self.outcome = ApplyResultOutcome::Interrupted;
         }
         self.reason = self.reason.take().or(reason);
         self.set_exit(exit);
@@ -142,15 +143,15 @@ impl ApplyResult {
 
     /// Sets the exit code to that of the whole command, if the rollout never reached this cluster.
     pub(super) fn set_exit_if_not_reached(&mut self, exit: Exit) {
-        if self.outcome == Outcome::NotReached {
+        if self.outcome == ApplyResultOutcome::NotReached {
             self.exit_code = exit.code();
         }
     }
 
     /// Converts the result for the rollout's report.
-    pub(super) fn as_turn(&self, exit: Exit, warnings: Vec<Text>) -> Turn {
-        let steps = self.steps_left.iter().filter(|_| self.outcome == Outcome::Stopped);
-        Turn {
+    pub(super) fn as_turn(&self, exit: Exit, warnings: Vec<Text>) -> ClusterApplyResult {
+        let steps = self.steps_left.iter().filter(|_| self.outcome == ApplyResultOutcome::Stopped);
+        ClusterApplyResult {
             exit,
             has_applied: self.has_applied(),
             has_destroyed: self.is_destroyed(),
@@ -165,15 +166,15 @@ impl ApplyResult {
     }
 
     pub(super) fn is_complete(&self) -> bool {
-        self.has_applied() || self.outcome == Outcome::Unchanged
+        self.has_applied() || self.outcome == ApplyResultOutcome::Unchanged
     }
 
     pub(super) fn has_applied(&self) -> bool {
-        self.outcome == Outcome::Applied || self.is_destroyed()
+        self.outcome == ApplyResultOutcome::Applied || self.is_destroyed()
     }
 
     pub(super) fn is_destroyed(&self) -> bool {
-        self.outcome == Outcome::Destroyed
+        self.outcome == ApplyResultOutcome::Destroyed
     }
 
     pub(super) fn add_findings(&mut self, findings: &[Finding]) {
@@ -188,7 +189,7 @@ impl ApplyResult {
         }
     }
 
-    pub(super) fn set_plan(&mut self, plan: &Document) {
+    pub(super) fn set_plan(&mut self, plan: &PlanDocument) {
         self.file = Some(plan.source.file.clone());
         self.cluster_name = Some(plan.topology.cluster.name.clone());
         self.cluster_id = plan.new_cluster().or(plan.base.cluster_id.known());
@@ -207,16 +208,17 @@ impl ApplyResult {
     }
 
     /// Records the outcome of a plan that needs no run: unchanged, unless the members hold different data.
-    pub(super) fn set_unchanged(&mut self, plan: &Document, exit: Exit) {
-        self.outcome = Outcome::Unchanged;
+    pub(super) fn set_unchanged(&mut self, plan: &PlanDocument, exit: Exit) {
+        self.outcome = ApplyResultOutcome::Unchanged;
         if plan.requires().divergence.is_some() {
-            (self.outcome, self.reason) = (Outcome::FellShort, Some(DIFFERENT_DATA.into()));
+            (self.outcome, self.reason) =
+                (ApplyResultOutcome::FellShort, Some(DIFFERENT_DATA.into()));
         }
         self.set_exit(exit);
     }
 
     /// Records how the run ended. If it stopped early, `done` is the number of completed steps.
-    pub(super) fn set_ending(&mut self, plan: &Document, ending: &Ending, done: usize) {
+    pub(super) fn set_ending(&mut self, plan: &PlanDocument, ending: &ApplyEnding, done: usize) {
         let all = self.steps_left.len();
         let done = if ending.result.is_ok() { all } else { done.min(all) };
         self.steps_done = self.steps_left.drain(..done).collect();
@@ -224,15 +226,19 @@ impl ApplyResult {
         self.outcome = match &ending.result {
             Ok(outcome) if outcome.shortfall.is_some() => {
                 self.reason = reservation(outcome).map(Text::from);
-                Outcome::FellShort
+                ApplyResultOutcome::FellShort
             }
-            Ok(_) if plan.purpose() == Purpose::Destroy => Outcome::Destroyed,
-            Ok(_) if ending.has_acted => Outcome::Applied,
-            Ok(_) => Outcome::Unchanged,
+            Ok(_) if plan.purpose() == PlanPurpose::Destroy => ApplyResultOutcome::Destroyed,
+            Ok(_) if ending.has_acted => ApplyResultOutcome::Applied,
+            Ok(_) => ApplyResultOutcome::Unchanged,
             Err(findings) => {
                 self.add_findings(findings);
                 let has_stopped = ending.has_acted || ending.is_ended_by(code::STOPPED_AS_ASKED);
-                if has_stopped { Outcome::Stopped } else { Outcome::Interrupted }
+                if has_stopped {
+                    ApplyResultOutcome::Stopped
+                } else {
+                    ApplyResultOutcome::Interrupted
+                }
             }
         };
 
@@ -244,9 +250,11 @@ impl ApplyResult {
     pub(super) fn set_exit(&mut self, exit: Exit) {
         self.exit_code = exit.code();
         self.outcome = match (self.outcome, exit) {
-            (Outcome::Interrupted, Exit::Refused) => Outcome::Refused,
-            (Outcome::Interrupted, Exit::Stale) => Outcome::Stale,
-            (Outcome::Interrupted, Exit::Error | Exit::Usage) => Outcome::Failed,
+            (ApplyResultOutcome::Interrupted, Exit::Refused) => ApplyResultOutcome::Refused,
+            (ApplyResultOutcome::Interrupted, Exit::Stale) => ApplyResultOutcome::Stale,
+            (ApplyResultOutcome::Interrupted, Exit::Error | Exit::Usage) => {
+                ApplyResultOutcome::Failed
+            }
             (outcome, _) => outcome,
         };
 

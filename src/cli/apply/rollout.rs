@@ -6,41 +6,43 @@ use crate::apply::expected_change_id;
 use crate::backend::keys::last_apply;
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
-use crate::cli::apply::recorder::Recorder;
+use crate::cli::apply::recorder::ResultRecorder;
 use crate::cli::apply::{ApplyResult, apply_one};
-use crate::cli::args::{Apply, ChangeIds, HostFlags, Requests};
-use crate::cli::connection::Connection;
+use crate::cli::args::{ApplyArgs, ChangeIds, ChangeRequestFlags, HostFlags};
+use crate::cli::connection::ConnectionFlags;
 use crate::cli::console::Console;
 use crate::cli::fleet::{self, Fleet, FleetFile};
 use crate::cli::plan::{plan_file, request, with_duplicates};
 use crate::cli::{Exit, block_on};
 use crate::evidence::last_change::LastChange;
-use crate::evidence::reviewed_scope::Scope;
+use crate::evidence::reviewed_scope::ReviewedScope;
 use crate::gather::planning::EvidenceFlags;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::report;
-use crate::report::rollout::{Row, Turn};
-use crate::rollout::decision::{Cause, Need, Seen, Shown, Target, Verdict, decide};
+use crate::report::rollout::{ClusterApplyResult, RolloutResultRow};
+use crate::rollout::decision::{
+    LiveClusterState, PlanStatus, ReviewedPlan, RolloutCluster, RolloutDecision, StopReason, decide,
+};
 use crate::rollout::footprint::members_digest;
 use crate::safety::unfinished_apply;
 
 /// One cluster of a rollout.
-pub(in crate::cli) struct Stage<'f> {
+pub(in crate::cli) struct RolloutStage<'f> {
     pub file: &'f FleetFile,
     /// The cluster's initial plan, made before any cluster was changed.
-    pub plan: Result<Document, Vec<Finding>>,
-    pub target: Target,
+    pub plan: Result<PlanDocument, Vec<Finding>>,
+    pub target: RolloutCluster,
     /// The [`LastChange::stamp`] of the cluster, if its record could be read.
     stamp: Option<String>,
     /// The result of this cluster's apply, once it has run.
-    pub turn: Option<Turn>,
+    pub turn: Option<ClusterApplyResult>,
     /// Whether the hosts were checked for `plan`. If so, any additional warning during the apply is new.
     is_checked: bool,
 }
 
 /// A cluster's plan, with the cluster's record of earlier applies.
-pub(in crate::cli) struct Sighting {
-    plan: Document,
+pub(in crate::cli) struct SurveyedCluster {
+    plan: PlanDocument,
     last_change: Option<LastChange>,
     stamp: Option<String>,
     /// The ids of the interrupted changes that this plan continues.
@@ -51,11 +53,11 @@ pub(in crate::cli) struct Sighting {
 
 /// The clusters of a rollout in order, and its progress through them.
 pub(in crate::cli) struct Rollout<'f> {
-    pub stages: Vec<Stage<'f>>,
+    pub stages: Vec<RolloutStage<'f>>,
     /// The clusters of later CI jobs. It is empty unless one of this job's clusters may hold them back.
-    pub later: Vec<Target>,
+    pub later: Vec<RolloutCluster>,
     /// The index of the cluster at which the rollout stopped, and the reason.
-    pub stop: Option<(usize, Cause)>,
+    pub stop: Option<(usize, StopReason)>,
     /// How many clusters the rollout has already handled or skipped.
     passed: usize,
 }
@@ -65,7 +67,7 @@ impl<'f> Rollout<'f> {
     pub(in crate::cli) fn survey(
         fleet: &Fleet,
         files: &[&'f FleetFile],
-        see: impl AsyncFn(&'f FleetFile) -> Result<Sighting, Vec<Finding>>,
+        see: impl AsyncFn(&'f FleetFile) -> Result<SurveyedCluster, Vec<Finding>>,
     ) -> Result<Self, Vec<Finding>> {
         let tasks = files.iter().map(|file| Box::pin(see(file)));
         let sightings = block_on(async { Ok(fleet::concurrently(tasks).await) })?;
@@ -79,10 +81,10 @@ impl<'f> Rollout<'f> {
             let stamp = sighting.as_ref().and_then(|it| it.stamp.clone());
             let is_checked = sighting.as_ref().is_some_and(|it| it.is_checked);
             let seen = sighting.zip(plan.as_ref().ok()).map(|(it, plan)| it.seen(plan));
-            Stage {
+            RolloutStage {
                 file,
                 plan,
-                target: Target { seen, ..Target::default() },
+                target: RolloutCluster { seen, ..RolloutCluster::default() },
                 stamp,
                 turn: None,
                 is_checked,
@@ -92,19 +94,19 @@ impl<'f> Rollout<'f> {
         Ok(Self { stages: stages.collect(), later: Vec::new(), stop: None, passed: 0 })
     }
 
-    pub(in crate::cli) fn verdicts(&self) -> Vec<Verdict> {
+    pub(in crate::cli) fn verdicts(&self) -> Vec<RolloutDecision> {
         decide(&self.targets(), &self.later)
     }
 
-    pub(in crate::cli) fn targets(&self) -> Vec<Target> {
+    pub(in crate::cli) fn targets(&self) -> Vec<RolloutCluster> {
         self.stages.iter().map(|stage| stage.target.clone()).collect()
     }
 
     /// Advances to the next cluster with an open review, and returns its index. Returns `None` if the rollout has
     /// finished, has stopped or was cancelled.
-    pub(in crate::cli) fn next_turn(&mut self, recorder: &Recorder) -> Option<usize> {
+    pub(in crate::cli) fn next_turn(&mut self, recorder: &ResultRecorder) -> Option<usize> {
         let verdicts = self.verdicts().into_iter().skip(self.passed);
-        self.passed += verdicts.take_while(|verdict| *verdict == Verdict::Pass).count();
+        self.passed += verdicts.take_while(|verdict| *verdict == RolloutDecision::Pass).count();
         let goes_on = self.stop.is_none() && !recorder.is_cancelled();
         (goes_on && self.passed < self.stages.len()).then_some(self.passed)
     }
@@ -113,35 +115,37 @@ impl<'f> Rollout<'f> {
     /// cluster that matched its file, because it may have changed since the initial plan.
     pub(in crate::cli) fn take_turn(
         &mut self,
-        args: &Apply,
-        recorder: &'static Recorder,
+        args: &ApplyArgs,
+        recorder: &'static ResultRecorder,
         console: Console,
     ) {
         let (index, verdict) = (self.passed, self.verdicts().get(self.passed).copied());
         let is_current = self.stages.iter().take(index + 1).all(|it| !it.target.is_outdated);
         let Some(stage) = self.stages.get_mut(index) else { return };
 
-        if verdict == Some(Verdict::Apply) || (verdict == Some(Verdict::Done) && is_current) {
+        if verdict == Some(RolloutDecision::Apply)
+            || (verdict == Some(RolloutDecision::Done) && is_current)
+        {
             recorder.begin_turn(index);
             stage.apply(args, recorder, console);
             recorder.end_turn();
         }
 
-        if let Some(Verdict::Stop(cause)) = self.verdicts().get(index) {
+        if let Some(RolloutDecision::Stop(cause)) = self.verdicts().get(index) {
             self.stop = Some((index, *cause));
         }
         self.passed += 1;
     }
 
     /// Returns one report row for each cluster.
-    pub(in crate::cli) fn rows(&self) -> Vec<Row> {
+    pub(in crate::cli) fn rows(&self) -> Vec<RolloutResultRow> {
         let stages = self.stages.iter().zip(self.verdicts()).enumerate();
-        let rows = stages.map(|(index, (stage, verdict))| Row {
+        let rows = stages.map(|(index, (stage, verdict))| RolloutResultRow {
             file: stage.file.path.to_string_lossy().into_owned(),
             verdict: match self.stop {
-                Some((at, cause)) if at == index => Verdict::Stop(cause),
+                Some((at, cause)) if at == index => RolloutDecision::Stop(cause),
                 _ if verdict.is_settled() => verdict,
-                _ => Verdict::Wait,
+                _ => RolloutDecision::Wait,
             },
             differs: stage.differs(),
             trouble: stage.trouble(),
@@ -154,36 +158,40 @@ impl<'f> Rollout<'f> {
     pub(in crate::cli) fn exit(&self) -> Exit {
         let stop = self.stop.and_then(|(index, cause)| Some((self.stages.get(index)?, cause)));
         let Some((stage, cause)) = stop else {
-            let is_cut_short = !self.verdicts().into_iter().all(Verdict::is_settled);
+            let is_cut_short = !self.verdicts().into_iter().all(RolloutDecision::is_settled);
             return if is_cut_short { Exit::Partial } else { Exit::Done };
         };
 
         let of_turn = stage.turn.as_ref().map(|turn| turn.exit).filter(|exit| *exit != Exit::Done);
         match cause {
-            Cause::Unseen => {
+            StopReason::Unseen => {
                 stage.plan.as_ref().err().map_or(Exit::Refused, |why| Exit::after(why))
             }
-            Cause::Refused | Cause::Unwell => Exit::Refused,
-            Cause::Unreviewed | Cause::Changed | Cause::Undone | Cause::Outdated => Exit::Stale,
-            Cause::Failed | Cause::FailedBefore | Cause::Stopped | Cause::Reverted => {
-                of_turn.unwrap_or(Exit::Partial)
-            }
+            StopReason::Refused | StopReason::Unwell => Exit::Refused,
+            StopReason::Unreviewed
+            | StopReason::Changed
+            | StopReason::Undone
+            | StopReason::Outdated => Exit::Stale,
+            StopReason::Failed
+            | StopReason::FailedBefore
+            | StopReason::Stopped
+            | StopReason::Reverted => of_turn.unwrap_or(Exit::Partial),
         }
     }
 }
 
-impl Stage<'_> {
+impl RolloutStage<'_> {
     /// Returns the record of what this plan shows to a reviewer, or `None` if there is no plan that can be applied.
-    pub(in crate::cli) fn shown(&self) -> Option<Shown> {
+    pub(in crate::cli) fn shown(&self) -> Option<ReviewedPlan> {
         let (plan, seen) = self.plan.as_ref().ok().zip(self.target.seen.as_ref())?;
         let (id, footprint) = (plan.change_id()?.to_owned(), Some(seen.footprint.clone()));
         let (stamp, members) = (self.stamp.clone(), Some(seen.members.clone()));
-        Some(Shown { id, is_change: self.differs(), footprint, stamp, members })
+        Some(ReviewedPlan { id, is_change: self.differs(), footprint, stamp, members })
     }
 
     /// Whether the cluster's plan has changes or is refused.
     pub(in crate::cli) fn differs(&self) -> bool {
-        self.target.seen.as_ref().is_some_and(|seen| seen.need != Need::Nothing)
+        self.target.seen.as_ref().is_some_and(|seen| seen.need != PlanStatus::Nothing)
     }
 
     /// Whether the file is valid, but the cluster could not be observed, accepts no writes, or has diverged.
@@ -196,13 +204,13 @@ impl Stage<'_> {
     }
 
     /// Applies this cluster's file as `apply -f FILE --expect ID --yes` would, and records the result.
-    fn apply(&mut self, args: &Apply, recorder: &'static Recorder, console: Console) {
+    fn apply(&mut self, args: &ApplyArgs, recorder: &'static ResultRecorder, console: Console) {
         let (Ok(surveyed), Some(seen)) = (&self.plan, &self.target.seen) else { return };
 
         // The comment may have shown more steps than remain. In that case, expect the id of the remaining change.
         let shown = self.target.reviews.first().and_then(|review| review.shown.as_ref());
         let is_accepted =
-            |id: &String| !matches!(&seen.need, Need::Change(ids) if !ids.contains(id));
+            |id: &String| !matches!(&seen.need, PlanStatus::Change(ids) if !ids.contains(id));
         let id = shown.map(|shown| shown.id.clone()).filter(is_accepted);
         let id = id.unwrap_or_else(|| surveyed.scope().id());
 
@@ -214,7 +222,7 @@ impl Stage<'_> {
         recorder.record(|result| *result = ApplyResult::new(Some(id.clone())));
 
         let (file, expect) = (vec![self.file.path.clone()], vec![ChangeIds(vec![id])]);
-        let args = &Apply { file, expect, yes: true, ..args.clone() };
+        let args = &ApplyArgs { file, expect, yes: true, ..args.clone() };
         let console = Console { final_result: Some(recorder), ..console };
         let confirmed = self.is_checked.then_some(surveyed.findings.as_slice());
         let exit =
@@ -241,7 +249,7 @@ impl Stage<'_> {
         self.target.has_failed = !result.is_complete();
 
         if result.is_destroyed() {
-            self.target = Target::default();
+            self.target = RolloutCluster::default();
         } else if let (Some(seen), true) = (self.target.seen.take(), result.is_complete()) {
             let earlier = seen.last_change;
             // A failed attempt may have taken a member down, and so may the change that was already made.
@@ -249,8 +257,8 @@ impl Stage<'_> {
             let own = result.plan.as_ref().filter(|_| result.has_applied());
             let last_change =
                 own.and_then(|plan| plan.last_change(kept.as_ref(), &[].into(), true)).or(kept);
-            self.target.seen = result.live.as_ref().map(|live| Seen {
-                need: Need::Nothing,
+            self.target.seen = result.live.as_ref().map(|live| LiveClusterState {
+                need: PlanStatus::Nothing,
                 is_sound: live.takes_writes(),
                 down: live.down().collect(),
                 last_change,
@@ -291,13 +299,13 @@ impl Stage<'_> {
     }
 }
 
-impl Sighting {
+impl SurveyedCluster {
     /// Plans a file against its live cluster, and reads the record of the last apply. With `is_for_apply`, also checks
     /// the hosts that the steps touch.
     pub(in crate::cli) async fn live(
         file: &FleetFile,
         is_for_apply: bool,
-        (requests, hosts, connection): (&Requests, HostFlags, &Connection),
+        (requests, hosts, connection): (&ChangeRequestFlags, HostFlags, &ConnectionFlags),
         console: Console,
     ) -> Result<Self, Vec<Finding>> {
         let wanted = file.wanted()?;
@@ -319,7 +327,7 @@ impl Sighting {
         };
         let scope = plan.scope();
         let continued =
-            intent.iter().flat_map(|it| it.continued_by(&scope)).map(Scope::id).collect();
+            intent.iter().flat_map(|it| it.continued_by(&scope)).map(ReviewedScope::id).collect();
         let stamp = last_change.as_ref().ok().map(|last| LastChange::stamp(last.as_ref()));
         let last_change = last_change.unwrap_or_default();
 
@@ -339,7 +347,7 @@ impl Sighting {
     }
 
     /// Wraps a plan that was made from a recording, without any record of earlier applies.
-    pub(in crate::cli) const fn recorded(plan: Document) -> Self {
+    pub(in crate::cli) const fn recorded(plan: PlanDocument) -> Self {
         Self {
             plan,
             last_change: None,
@@ -352,18 +360,18 @@ impl Sighting {
 
     /// Converts to the cluster state that the rollout decides on. `plan` is the same plan, with an added finding if a
     /// second file describes this cluster.
-    fn seen(self, plan: &Document) -> Seen {
+    fn seen(self, plan: &PlanDocument) -> LiveClusterState {
         let (scope, last_change) = (plan.scope(), self.last_change);
         let is_unfinished = unfinished_apply(&plan.base).is_some() || !self.continued.is_empty();
         let need = match plan.change_id() {
-            None => Need::Refused,
-            Some(_) if !plan.needs_run() => Need::Nothing,
-            Some(id) => Need::Change([vec![id.to_owned()], self.continued].concat()),
+            None => PlanStatus::Refused,
+            Some(_) if !plan.needs_run() => PlanStatus::Nothing,
+            Some(id) => PlanStatus::Change([vec![id.to_owned()], self.continued].concat()),
         };
 
         let is_sound = plan.base.takes_writes() && !self.has_different_data;
         let down = plan.base.down().collect();
         let (footprint, members) = ((&scope).into(), members_digest(&plan.base));
-        Seen { need, footprint, members, is_sound, down, is_unfinished, last_change }
+        LiveClusterState { need, footprint, members, is_sound, down, is_unfinished, last_change }
     }
 }

@@ -4,19 +4,20 @@ use crate::base::finding::{Finding, code};
 use crate::cli::Exit;
 use crate::cli::apply::ApplyResult;
 use crate::cli::apply::confirmation::{check_can_ask, confirm_all};
-use crate::cli::apply::recorder::{Form, Recorder};
-use crate::cli::apply::rollout::{Rollout, Sighting, Stage};
-use crate::cli::args::{Apply, Format, TextOrJson};
+use crate::cli::apply::recorder::{ResultFormat, ResultRecorder};
+use crate::cli::apply::rollout::{Rollout, RolloutStage, SurveyedCluster};
+use crate::cli::args::{ApplyArgs, PlanOutputFormat, TextOrJson};
 use crate::cli::console::Console;
 use crate::cli::fleet::{self, Fleet};
-use crate::cli::output::Results;
+use crate::cli::output::PlanResults;
 use crate::cli::plan::refuse_flags_for_one;
 use crate::report::rollout;
-use crate::rollout::decision::{Cause, Need, Review, Shown, Verdict};
+use crate::rollout::decision::{PlanStatus, Review, ReviewedPlan, RolloutDecision, StopReason};
 
-pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> {
-    let form = if args.format == TextOrJson::Json { Form::Lines } else { Form::Text };
-    let recorder = Recorder::start(form, None, console)?;
+pub(super) fn run(args: &ApplyArgs, console: Console) -> Result<Exit, Vec<Finding>> {
+    let form =
+        if args.format == TextOrJson::Json { ResultFormat::Lines } else { ResultFormat::Text };
+    let recorder = ResultRecorder::start(form, None, console)?;
     let recording = Console { final_result: Some(recorder), ..console };
     let exit = apply_all(args, recorder, recording).unwrap_or_else(|why| recording.fail(&why));
     recorder.print(exit, console);
@@ -24,8 +25,8 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
 }
 
 fn apply_all(
-    args: &Apply,
-    recorder: &'static Recorder,
+    args: &ApplyArgs,
+    recorder: &'static ResultRecorder,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
     check_can_ask(args, console)?;
@@ -52,7 +53,7 @@ fn apply_all(
 /// Plans all clusters, checks their hosts, and prints the plans.
 pub(in crate::cli) fn survey<'f>(
     fleet: &'f Fleet,
-    args: &Apply,
+    args: &ApplyArgs,
     console: Console,
 ) -> Result<Rollout<'f>, Vec<Finding>> {
     fleet.name_skipped(console);
@@ -71,11 +72,11 @@ pub(in crate::cli) fn survey<'f>(
 
     let flags = (&args.requests, args.hosts, &args.connection);
     let rollout = Rollout::survey(fleet, &files, async |file| {
-        Sighting::live(file, true, flags, console).await
+        SurveyedCluster::live(file, true, flags, console).await
     })?;
 
     let results = results(rollout.stages.iter());
-    console.print(&results.render(Format::Text, args.verbose, console))?;
+    console.print(&results.render(PlanOutputFormat::Text, args.verbose, console))?;
     if files.len() > 1 {
         console.print(&rollout::overview(results.files()))?;
     }
@@ -89,8 +90,10 @@ pub(in crate::cli) fn survey<'f>(
     Ok(rollout)
 }
 
-pub(in crate::cli) fn results<'s>(stages: impl Iterator<Item = &'s Stage<'s>>) -> Results {
-    let mut results = Results::default();
+pub(in crate::cli) fn results<'s>(
+    stages: impl Iterator<Item = &'s RolloutStage<'s>>,
+) -> PlanResults {
+    let mut results = PlanResults::default();
     for stage in stages {
         match &stage.plan {
             Ok(plan) => results.add_plan(plan),
@@ -103,8 +106,8 @@ pub(in crate::cli) fn results<'s>(stages: impl Iterator<Item = &'s Stage<'s>>) -
 /// Asks for confirmation, and applies the clusters in order. Changes no cluster unless each has the expected plan.
 pub(in crate::cli) fn roll_out(
     rollout: &mut Rollout<'_>,
-    args: &Apply,
-    recorder: &'static Recorder,
+    args: &ApplyArgs,
+    recorder: &'static ResultRecorder,
     console: Console,
 ) -> Result<(), Finding> {
     let stages = rollout.stages.iter();
@@ -113,18 +116,24 @@ pub(in crate::cli) fn roll_out(
 
     for (index, stage) in rollout.stages.iter_mut().enumerate() {
         let need = stage.target.seen.as_ref().map(|seen| &seen.need);
-        let is_its = |id: &&String| matches!(need, Some(Need::Change(ids)) if ids.contains(id));
+        let is_its =
+            |id: &&String| matches!(need, Some(PlanStatus::Change(ids)) if ids.contains(id));
         let expected = args.expected_ids().find(is_its).or(args.expected_ids().nth(index));
         let id = expected.cloned().or_else(|| Some(stage.shown()?.id));
         // An earlier attempt may have made the change already. The cluster must then be as healthy as it was before.
-        let shown =
-            id.map(|id| Shown { id, is_change: true, footprint: None, stamp: None, members: None });
+        let shown = id.map(|id| ReviewedPlan {
+            id,
+            is_change: true,
+            footprint: None,
+            stamp: None,
+            members: None,
+        });
         stage.target.reviews = vec![Review { shown, ..Review::default() }];
         stage.target.is_in_push = true;
 
         let cause = match stage.target.verdict(false) {
-            Verdict::Stop(Cause::Unreviewed) => Cause::Refused,
-            Verdict::Stop(cause) if cause != Cause::Unwell => cause,
+            RolloutDecision::Stop(StopReason::Unreviewed) => StopReason::Refused,
+            RolloutDecision::Stop(cause) if cause != StopReason::Unwell => cause,
             _ => continue,
         };
         rollout.stop.get_or_insert((index, cause));
@@ -142,16 +151,16 @@ pub(in crate::cli) fn roll_out(
 }
 
 /// Builds the hint for continuing a stopped rollout. `again` is the instruction to repeat it, such as "re-run the job".
-pub(in crate::cli) fn way_on(cause: Cause, exit: Exit, again: &str) -> String {
+pub(in crate::cli) fn way_on(cause: StopReason, exit: Exit, again: &str) -> String {
     if exit == Exit::Stale {
         return "That cluster was not touched. Review its current plan, and apply it with the new id.".to_owned();
     }
-    let or = if cause == Cause::Unwell { ", or leave that cluster out" } else { "" };
+    let or = if cause == StopReason::Unwell { ", or leave that cluster out" } else { "" };
     format!("Repair the cause{or}, and {again} to continue.")
 }
 
 /// Refuses the `apply` flags that only work with a single cluster.
-pub(in crate::cli) fn check_flags(args: &Apply) -> Result<(), Finding> {
+pub(in crate::cli) fn check_flags(args: &ApplyArgs) -> Result<(), Finding> {
     refuse_flags_for_one(&args.requests, &args.connection)?;
     fleet::refuse_flags(&[
         (args.until.is_some(), "--until"),

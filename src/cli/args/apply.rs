@@ -6,8 +6,8 @@ use clap::{ArgGroup, Args, ValueEnum};
 use color_print::cstr;
 
 use crate::base::amount::TimeSpan;
-use crate::cli::args::{HostFlags, Requests, TextOrJson, recovery};
-use crate::cli::connection::Connection;
+use crate::cli::args::{ChangeRequestFlags, HostFlags, TextOrJson, recovery};
+use crate::cli::connection::ConnectionFlags;
 use crate::evidence::reviewed_scope::CHANGE_ID_LENGTH;
 
 #[derive(Clone, Debug, Args)]
@@ -21,7 +21,7 @@ use crate::evidence::reviewed_scope::CHANGE_ID_LENGTH;
 
 Ctrl-C stops after the current step. Run the same command again to continue.
 Exit codes: 0 done, 1 error, 3 refused, 4 stale or unexpected plan, 5 stopped before the end"))]
-pub(in crate::cli) struct Apply {
+pub(in crate::cli) struct ApplyArgs {
     /// Saved plan to apply, as written by `plan -o`
     #[arg(group = "what", conflicts_with_all = ["restart", "replace", "trust", "allow_outage"])]
     #[arg(conflicts_with_all = ["check_hosts", "sync_settings", "bootstrap", "defragment", "free_space"])]
@@ -56,7 +56,7 @@ pub(in crate::cli) struct Apply {
     #[arg(long, value_name = "NAME", help_heading = "Recovery")]
     pub confirm_lost: Vec<String>,
     #[command(flatten)]
-    pub host_program: recovery::HostProgram,
+    pub host_program: recovery::HostProgramFlag,
     /// Skip the check that all members have the same data
     #[arg(long)]
     pub no_verify: bool,
@@ -74,7 +74,7 @@ pub(in crate::cli) struct Apply {
     pub timeout: Option<TimeSpan>,
     /// Lock that prevents concurrent applies
     #[arg(long, default_value = "etcd")]
-    pub lock: Lock,
+    pub lock: LockMode,
     /// How long to wait for another apply to finish
     #[arg(long, value_name = "30s", default_value = "30s")]
     pub lock_timeout: TimeSpan,
@@ -82,12 +82,12 @@ pub(in crate::cli) struct Apply {
     #[command(flatten)]
     pub hosts: HostFlags,
     #[command(flatten)]
-    pub requests: Requests,
+    pub requests: ChangeRequestFlags,
     #[command(flatten)]
-    pub connection: Connection,
+    pub connection: ConnectionFlags,
 }
 
-impl Apply {
+impl ApplyArgs {
     pub(in crate::cli) fn expected_ids(&self) -> impl Iterator<Item = &String> {
         self.expect.iter().flat_map(|ids| &ids.0)
     }
@@ -98,7 +98,7 @@ impl Apply {
 pub(in crate::cli) struct ChangeIds(pub Vec<String>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(in crate::cli) enum Lock {
+pub(in crate::cli) enum LockMode {
     Etcd,
     None,
 }

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand, value_parser};
 use color_print::cstr;
 
 use crate::base::amount::TimeSpan;
-use crate::cli::args::{Cluster, TextOrJson};
+use crate::cli::args::{ClusterArgs, TextOrJson};
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, after_help = cstr!("\
@@ -15,7 +15,7 @@ use crate::cli::args::{Cluster, TextOrJson};
   etcdplan backup -f prod.yaml - | gzip > prod.db.gz
   etcdplan backup verify /var/backups --max-age 26h
   etcdplan backup verify --restore /var/backups/newest.db"))]
-pub(in crate::cli) struct Backup {
+pub(in crate::cli) struct BackupArgs {
     #[command(subcommand)]
     pub command: Option<BackupCommand>,
     /// Like `--out`, but print only the new file's name. Use `-` to write the backup to standard output
@@ -37,17 +37,17 @@ pub(in crate::cli) struct Backup {
     #[arg(long, global = true, value_name = "FORMAT", default_value = "text")]
     pub format: TextOrJson,
     #[command(flatten)]
-    pub cluster: Cluster,
+    pub cluster: ClusterArgs,
 }
 
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum BackupCommand {
     /// Verify backup integrity
-    Verify(Verify),
+    Verify(VerifyArgs),
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Verify {
+pub(in crate::cli) struct VerifyArgs {
     /// Backup files or directories. For a directory, checks each cluster's newest backup
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,

@@ -6,7 +6,7 @@ use clap::{ArgGroup, Args, ValueEnum};
 use color_print::cstr;
 
 use crate::base::amount::TimeSpan;
-use crate::cli::args::{Cluster, Login};
+use crate::cli::args::{ClusterArgs, HostLoginFlags};
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("source").args(["file", "from_host"])))]
@@ -20,7 +20,7 @@ use crate::cli::args::{Cluster, Login};
 
 This command changes nothing, and never shows the values of keys.
 Exit codes: 0 no action needed, 3 action needed, 1 no member responds"))]
-pub(in crate::cli) struct Doctor {
+pub(in crate::cli) struct DoctorArgs {
     /// Output format
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub format: DoctorFormat,
@@ -37,9 +37,9 @@ pub(in crate::cli) struct Doctor {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["no_keys", "window", "file", "from_host", "hosts"])]
     pub backup: Option<PathBuf>,
     #[command(flatten)]
-    pub cluster: Cluster,
+    pub cluster: ClusterArgs,
     #[command(flatten)]
-    pub login: Login,
+    pub login: HostLoginFlags,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

@@ -23,7 +23,7 @@ pub(in crate::cli) struct HostFlags {
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Machines")]
-pub(in crate::cli) struct Login {
+pub(in crate::cli) struct HostLoginFlags {
     /// Also inspect each host over ssh
     #[arg(long, group = "over_ssh")]
     pub hosts: bool,

@@ -5,21 +5,21 @@ use std::path::PathBuf;
 use clap::Args;
 use color_print::cstr;
 
-use crate::cli::args::Login;
-use crate::cli::connection::Connection;
+use crate::cli::args::HostLoginFlags;
+use crate::cli::connection::ConnectionFlags;
 
 /// A live cluster, by its file or its endpoints.
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Cluster {
+pub(in crate::cli) struct ClusterArgs {
     /// Topology file
     #[arg(short, long)]
     pub file: Option<PathBuf>,
     #[command(flatten)]
-    pub connection: Connection,
+    pub connection: ConnectionFlags,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Observe {
+pub(in crate::cli) struct ObserveArgs {
     /// Also record each host's state and etcd settings. Secrets are omitted
     #[arg(long, requires = "file")]
     pub check_hosts: bool,
@@ -27,7 +27,7 @@ pub(in crate::cli) struct Observe {
     #[arg(long)]
     pub check_data: bool,
     #[command(flatten)]
-    pub cluster: Cluster,
+    pub cluster: ClusterArgs,
 }
 
 #[derive(Debug, Args)]
@@ -36,7 +36,7 @@ pub(in crate::cli) struct Observe {
   etcdplan adopt --from-host cp1 --name prod -o prod.yaml
   etcdplan adopt --endpoints https://10.0.4.11:2379 --name prod > prod.yaml
   etcdplan adopt --endpoints https://10.0.4.11:2379 --hosts --ssh-user ops -o prod.yaml"))]
-pub(in crate::cli) struct Adopt {
+pub(in crate::cli) struct AdoptArgs {
     /// Cluster name
     #[arg(long)]
     pub name: Option<String>,
@@ -50,7 +50,7 @@ pub(in crate::cli) struct Adopt {
     #[arg(long, value_name = "FILE", conflicts_with = "from_host")]
     pub live: Option<PathBuf>,
     #[command(flatten)]
-    pub login: Login,
+    pub login: HostLoginFlags,
     #[command(flatten)]
-    pub connection: Connection,
+    pub connection: ConnectionFlags,
 }

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::Args;
 use color_print::cstr;
 
-use crate::cli::args::{HostFlags, Output, Requests};
-use crate::cli::connection::Connection;
+use crate::cli::args::{ChangeRequestFlags, HostFlags, OutputFlags};
+use crate::cli::connection::ConnectionFlags;
 
 #[derive(Debug, Args)]
 #[command(after_help = cstr!("\
@@ -37,7 +37,7 @@ use crate::cli::connection::Connection;
 
   Alert when a cluster no longer matches its file (exit code 2):
     etcdplan plan -f prod.yaml --detailed-exitcode"))]
-pub(in crate::cli) struct Plan {
+pub(in crate::cli) struct PlanArgs {
     /// Topology files, directories containing them, or `-` for standard input
     #[arg(short, long, value_name = "FILE", required = true, num_args = 1..)]
     pub file: Vec<PathBuf>,
@@ -51,7 +51,7 @@ pub(in crate::cli) struct Plan {
     #[arg(short, long, value_name = "PLAN")]
     pub out: Option<PathBuf>,
     #[command(flatten)]
-    pub output: Output,
+    pub output: OutputFlags,
     /// Exit with code 2 if there are pending changes, including any left by an unfinished apply
     #[arg(long)]
     pub detailed_exitcode: bool,
@@ -62,7 +62,7 @@ pub(in crate::cli) struct Plan {
     #[command(flatten)]
     pub hosts: HostFlags,
     #[command(flatten)]
-    pub requests: Requests,
+    pub requests: ChangeRequestFlags,
     #[command(flatten)]
-    pub connection: Connection,
+    pub connection: ConnectionFlags,
 }

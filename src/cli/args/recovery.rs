@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use clap::Args;
 use color_print::cstr;
 
-use crate::cli::args::Output;
-use crate::cli::connection::Connection;
+use crate::cli::args::OutputFlags;
+use crate::cli::connection::ConnectionFlags;
 
 #[derive(Debug, Args)]
 #[command(after_help = cstr!("\
@@ -15,7 +15,7 @@ use crate::cli::connection::Connection;
   etcdplan recover -f prod.yaml --lost infra1 --lost infra2 -o recovery.json
   etcdplan recover -f prod.yaml --backup night.db --allow-outage -o recovery.json
   etcdplan apply recovery.json"))]
-pub(in crate::cli) struct Recover {
+pub(in crate::cli) struct RecoverArgs {
     /// Topology file
     #[arg(short, long)]
     pub file: PathBuf,
@@ -32,7 +32,7 @@ pub(in crate::cli) struct Recover {
     #[arg(long, requires = "backup")]
     pub allow_outage: bool,
     #[command(flatten)]
-    pub host_program: HostProgram,
+    pub host_program: HostProgramFlag,
     /// Accept a backup from another cluster and ignore its member list
     #[arg(long, requires = "backup")]
     pub foreign_backup: bool,
@@ -46,20 +46,20 @@ pub(in crate::cli) struct Recover {
     #[arg(short, long, value_name = "PLAN")]
     pub out: Option<PathBuf>,
     #[command(flatten)]
-    pub output: Output,
+    pub output: OutputFlags,
     #[command(flatten)]
-    pub connection: Connection,
+    pub connection: ConnectionFlags,
 }
 
 #[derive(Clone, Debug, Args)]
-pub(in crate::cli) struct HostProgram {
+pub(in crate::cli) struct HostProgramFlag {
     /// The etcdplan binary to upload to the hosts if this one cannot run there
     #[arg(long, value_name = "FILE", env = "ETCDPLAN_HOST_PROGRAM", hide_env_values = true)]
     #[arg(help_heading = "Recovery")]
     host_program: Option<PathBuf>,
 }
 
-impl HostProgram {
+impl HostProgramFlag {
     /// Returns the etcdplan binary to upload to the hosts. The default is the running one.
     pub(in crate::cli) fn path(&self) -> Option<PathBuf> {
         self.host_program.clone().or_else(|| env::current_exe().ok())
@@ -73,7 +73,7 @@ fn named_file(text: &str) -> Result<(String, PathBuf), &'static str> {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct DataDir {
+pub(in crate::cli) struct DataDirArgs {
     /// etcd's data directory
     pub dir: PathBuf,
     /// The WAL directory, if etcd runs with `--wal-dir`
@@ -82,9 +82,9 @@ pub(in crate::cli) struct DataDir {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Salvage {
+pub(in crate::cli) struct SalvageArgs {
     #[command(flatten)]
-    pub data: DataDir,
+    pub data: DataDirArgs,
     /// Database file to write
     #[arg(short, long, value_name = "FILE", required_unless_present = "in_place")]
     pub out: Option<PathBuf>,

@@ -12,7 +12,7 @@ const NOT_WITH_UPKEEP: [&str; 7] =
 /// Changes requested by flags, in addition to those in the file.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "More changes")]
-pub(in crate::cli) struct Requests {
+pub(in crate::cli) struct ChangeRequestFlags {
     /// Restart this member. Use `all` for a rolling restart of every member
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub restart: Vec<String>,
@@ -50,7 +50,7 @@ pub(in crate::cli) struct Requests {
     pub destroy: bool,
 }
 
-impl Requests {
+impl ChangeRequestFlags {
     /// Returns the maintenance that `--defragment` or `--free-space` requests, if either is given.
     pub(in crate::cli) fn upkeep(&self) -> Option<UpkeepRequest> {
         let members = match self.defragment.as_slice() {

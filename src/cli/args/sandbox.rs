@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::{Subcommand, value_parser};
 
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum Sandbox {
+pub(in crate::cli) enum SandboxCommand {
     /// Start a new cluster on this machine
     Up {
         /// The etcd binary: a path or a name on PATH

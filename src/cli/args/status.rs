@@ -6,14 +6,14 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 
 use crate::base::amount::TimeSpan;
-use crate::cli::args::Login;
-use crate::cli::connection::Connection;
+use crate::cli::args::HostLoginFlags;
+use crate::cli::connection::ConnectionFlags;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Exit codes: 0 healthy, 3 not healthy, 1 no member responds or `--check-data` cannot compare
 With `--format prometheus`, the exit code is 0 whenever metrics are printed.")]
-pub(in crate::cli) struct Status {
+pub(in crate::cli) struct StatusArgs {
     /// Output format
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub format: StatusFormat,
@@ -34,9 +34,9 @@ pub(in crate::cli) struct Status {
     #[arg(long, requires = "file")]
     pub recursive: bool,
     #[command(flatten)]
-    pub connection: Connection,
+    pub connection: ConnectionFlags,
     #[command(flatten)]
-    pub login: Login,
+    pub login: HostLoginFlags,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

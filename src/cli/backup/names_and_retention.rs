@@ -9,12 +9,12 @@ use crate::cluster::member::ClusterId;
 use crate::storage::entries;
 
 /// The file name prefixes of one cluster's backups, in the short and the long form. Scripts rely on both.
-pub(super) struct Names {
+pub(super) struct BackupNames {
     short: String,
     long: String,
 }
 
-impl Names {
+impl BackupNames {
     pub(super) fn new(name: Option<&str>, id: ClusterId) -> Self {
         let short = name.map_or_else(|| id.to_string(), |name| name.replace('/', "_"));
         let long = portable(name.unwrap_or_default());
@@ -66,7 +66,7 @@ impl Names {
 
     /// Parses the time and the revision from a file name. Returns `None` unless the whole name is that of a backup of
     /// this cluster.
-    fn taken(&self, name: &str) -> Option<Taken> {
+    fn taken(&self, name: &str) -> Option<BackupTimestamp> {
         let stem = name.strip_suffix(".db")?;
         let (revision, time, shape) = match stem.strip_prefix(&self.long) {
             Some(rest) => {
@@ -77,13 +77,13 @@ impl Names {
         };
 
         let is_time = time.replace(|c: char| c.is_ascii_digit(), "0") == shape;
-        is_time.then(|| Taken { time: time.replace('-', ""), revision })
+        is_time.then(|| BackupTimestamp { time: time.replace('-', ""), revision })
     }
 }
 
 /// When a backup was taken. The revision orders backups from the same second.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Taken {
+struct BackupTimestamp {
     time: String,
     revision: Option<u64>,
 }
@@ -105,8 +105,8 @@ mod tests {
     #[test]
     fn only_names_of_the_same_form_and_cluster_are_deleted() {
         let clusters = [("eu", 1), ("eu", 2), ("eu-2", 3), ("us", 1)];
-        let all = clusters.map(|(name, id)| Names::new(Some(name), ClusterId(id)));
-        let both_forms = |names: &Names, time| [names.short(time), names.long(5, time)];
+        let all = clusters.map(|(name, id)| BackupNames::new(Some(name), ClusterId(id)));
+        let both_forms = |names: &BackupNames, time| [names.short(time), names.long(5, time)];
         let (old, new) = ("2020-01-01T00:00:00Z", "2021-01-01T00:00:00Z");
 
         let folder = tempfile::tempdir().unwrap();

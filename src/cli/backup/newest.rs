@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::base::amount::{TimeSpan, age, date};
 use crate::base::finding::Finding;
-use crate::cli::backup::parsed_name::{NamedCluster, NamedTime, ParsedName};
+use crate::cli::backup::parsed_name::{NamedCluster, NamedTime, ParsedBackupName};
 use crate::cli::file::unreadable;
 use crate::report::code;
 use crate::storage::{KUBESPRAY_SNAPSHOT, entries};
@@ -82,13 +82,13 @@ fn kubespray_name(directory: &Path) -> Option<&str> {
     (name.replace(|it: char| it.is_ascii_digit(), "") == "etcd---_::").then_some(name)
 }
 
-fn parse_name(path: &Path) -> Option<ParsedName> {
+fn parse_name(path: &Path) -> Option<ParsedBackupName> {
     if path.ends_with(KUBESPRAY_SNAPSHOT)
         && let Some(folder) = path.parent().and_then(kubespray_name)
     {
-        return ParsedName::parse(&format!("{folder}.db"));
+        return ParsedBackupName::parse(&format!("{folder}.db"));
     }
-    ParsedName::parse(&path.file_name()?.to_string_lossy())
+    ParsedBackupName::parse(&path.file_name()?.to_string_lossy())
 }
 
 impl BackupFile {

@@ -13,7 +13,7 @@ pub(super) struct NamedCluster {
 }
 
 /// The cluster and the time in a backup's file name.
-pub(super) struct ParsedName {
+pub(super) struct ParsedBackupName {
     pub cluster: NamedCluster,
     pub time: Option<NamedTime>,
 }
@@ -28,13 +28,13 @@ pub(super) enum NamedTime {
 
 /// When a backup was taken, if its name has both the time and the time zone.
 pub(in crate::cli) fn exact_time(backup: &Path) -> Option<i64> {
-    match ParsedName::parse(backup.file_name()?.to_str()?)?.time? {
+    match ParsedBackupName::parse(backup.file_name()?.to_str()?)?.time? {
         NamedTime::Exact(time) => Some(time),
         NamedTime::Latest(_) => None,
     }
 }
 
-impl ParsedName {
+impl ParsedBackupName {
     /// Parses a file name. Returns `None` if it lacks a backup's extension, or is hidden and so is still being written.
     pub(super) fn parse(file: &str) -> Option<Self> {
         if file.starts_with('.') {

@@ -13,18 +13,18 @@ use tokio::task::spawn_blocking;
 use crate::base::amount::{Size, date, latency, now, seconds};
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
-use crate::cli::args::{Backup, TextOrJson, Verify};
+use crate::cli::args::{BackupArgs, TextOrJson, VerifyArgs};
 use crate::cli::backup::newest::{BackupFile, select};
 use crate::cli::console::Console;
 use crate::cli::{Exit, activity};
-use crate::etcd::{Drill, EtcdPrograms, snapshot_tool, tool_command};
+use crate::etcd::{DrillResult, EtcdPrograms, snapshot_tool, tool_command};
 use crate::report::{OUTPUT_VERSION, counted};
-use crate::storage::{Contents, UnpackedBackup, contents, count_keys};
+use crate::storage::{BackupContents, UnpackedBackup, contents, count_keys};
 
 /// A backup whose digest and pages are intact.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Verified {
+pub(super) struct VerifiedBackup {
     path: String,
     /// The archive or compression format, if the file has one. The size and digest are those of the database inside.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -43,25 +43,25 @@ pub(super) struct Verified {
     needs_etcd: Option<String>,
     /// The result of the test restore, if `--restore` was given.
     #[serde(skip_serializing_if = "Option::is_none")]
-    restored: Option<Drill>,
+    restored: Option<DrillResult>,
 }
 
 /// The result for one backup, or for an argument in which none could be checked.
-struct Checked<'a> {
+struct BackupCheckResult<'a> {
     argument: &'a Path,
     file: Option<BackupFile>,
-    result: Result<Verified, Finding>,
+    result: Result<VerifiedBackup, Finding>,
 }
 
-impl<'a> Checked<'a> {
+impl<'a> BackupCheckResult<'a> {
     fn failed(argument: &'a Path, why: Finding) -> Self {
         Self { argument, file: None, result: Err(why) }
     }
 }
 
 pub(super) async fn run(
-    asked: &Verify,
-    args: &Backup,
+    asked: &VerifyArgs,
+    args: &BackupArgs,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
     metrics::check_is_replaceable(asked)?;
@@ -72,7 +72,8 @@ pub(super) async fn run(
         let found = EtcdPrograms::find(asked.etcd.as_deref(), etcdutl).await;
         // Record the failure, so that the previous drill's metrics are not mistaken for this one's.
         if let Err(why) = &found {
-            let failed = asked.files.iter().map(|path| Checked::failed(path, why.clone()));
+            let failed =
+                asked.files.iter().map(|path| BackupCheckResult::failed(path, why.clone()));
             metrics::write(asked, &failed.collect::<Vec<_>>(), now)?;
         }
         Some(found?)
@@ -83,7 +84,7 @@ pub(super) async fn run(
     let mut all = Vec::new();
     for argument in &asked.files {
         let files = select(argument).unwrap_or_else(|why| {
-            all.push(Checked::failed(argument, why));
+            all.push(BackupCheckResult::failed(argument, why));
             Vec::new()
         });
         for file in files {
@@ -96,9 +97,9 @@ pub(super) async fn run(
                 if let Some(limit) = asked.max_age {
                     file.check_age(limit, now)?;
                 }
-                Ok(Verified { taken_at: file.taken_at.map(date), ..verified })
+                Ok(VerifiedBackup { taken_at: file.taken_at.map(date), ..verified })
             });
-            all.push(Checked { argument, file: Some(file), result });
+            all.push(BackupCheckResult { argument, file: Some(file), result });
         }
     }
 
@@ -109,13 +110,13 @@ pub(super) async fn run(
 }
 
 fn print(
-    all: Vec<Checked<'_>>,
+    all: Vec<BackupCheckResult<'_>>,
     format: TextOrJson,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
     let files = all.iter().filter(|checked| checked.file.is_some()).count();
     let (mut good, mut bad, mut findings) = (Vec::new(), Vec::new(), Vec::new());
-    for Checked { argument, file, result } in all {
+    for BackupCheckResult { argument, file, result } in all {
         match result {
             Ok(backup) => good.push(backup),
             Err(finding) => {
@@ -131,7 +132,7 @@ fn print(
         let document = json!({ "formatVersion": OUTPUT_VERSION, "backups": good, "bad": bad });
         console.print_json(&format!("{document:#}\n"))?;
     } else if files > 0 {
-        console.print(&good.iter().map(Verified::text).collect::<String>())?;
+        console.print(&good.iter().map(VerifiedBackup::text).collect::<String>())?;
         // A backup that this etcd cannot restore may still be intact, so it is not counted as bad.
         let untested =
             findings.iter().filter(|finding| finding.code == code::NO_ETCD_FOR_DRILL).count();
@@ -151,7 +152,7 @@ fn print(
 }
 
 /// Checks a backup, and reads it back with the given `etcdutl`, or else with the one on `PATH`.
-pub(super) async fn verify(path: &Path, etcdutl: Option<&Path>) -> Result<Verified, Finding> {
+pub(super) async fn verify(path: &Path, etcdutl: Option<&Path>) -> Result<VerifiedBackup, Finding> {
     let (file, _, verified) = read(path).await?;
 
     let program = match etcdutl {
@@ -160,7 +161,7 @@ pub(super) async fn verify(path: &Path, etcdutl: Option<&Path>) -> Result<Verifi
     };
     let Some(program) = program else { return Ok(verified) };
     read_back(&file, &program).await?;
-    Ok(Verified { read_back: true, ..verified })
+    Ok(VerifiedBackup { read_back: true, ..verified })
 }
 
 /// Checks a backup, and restores it into a private etcd.
@@ -168,16 +169,16 @@ async fn drill(
     path: &Path,
     programs: &EtcdPrograms,
     console: Console,
-) -> Result<Verified, Finding> {
+) -> Result<VerifiedBackup, Finding> {
     let (file, contents, verified) = read(path).await?;
     let restored = programs.drill(&file, &contents.facts, verified.keys).await?;
     let in_file = |warning: Finding| warning.detail(format!("the file is `{}`", path.display()));
     console.report(&contents.alarms().map(in_file).collect::<Vec<_>>());
-    Ok(Verified { read_back: true, restored: Some(restored), ..verified })
+    Ok(VerifiedBackup { read_back: true, restored: Some(restored), ..verified })
 }
 
 /// Checks the digest and the pages, and counts the keys. This runs on another thread, so that Ctrl-C is noticed.
-async fn read(path: &Path) -> Result<(UnpackedBackup, Contents, Verified), Finding> {
+async fn read(path: &Path) -> Result<(UnpackedBackup, BackupContents, VerifiedBackup), Finding> {
     let path = path.to_owned();
     let read = spawn_blocking(move || {
         let file = UnpackedBackup::open(&path)?;
@@ -187,7 +188,7 @@ async fn read(path: &Path) -> Result<(UnpackedBackup, Contents, Verified), Findi
 
         // A new cluster records 3.0 for its first seconds.
         let version = facts.version.filter(|version| version.minor > 0);
-        let verified = Verified {
+        let verified = VerifiedBackup {
             path: backup.path,
             packed: file.format(),
             taken_at: None,
@@ -227,9 +228,9 @@ pub(in crate::cli) async fn read_back(
     serde_json::from_slice::<IgnoredAny>(&output.stdout).map(drop).map_err(|error| failed(&error))
 }
 
-impl Verified {
+impl VerifiedBackup {
     pub(super) fn text(&self) -> String {
-        let restored = |drill: Drill| {
+        let restored = |drill: DrillResult| {
             format!("in {}, and read with etcd {}", latency(drill.time), drill.etcd_version)
         };
         let unread = "this optional check was skipped: there is no etcdutl on PATH";

@@ -4,15 +4,15 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
-use crate::cli::apply::rollout::Stage;
-use crate::cli::ci::job::Job;
+use crate::cli::apply::rollout::RolloutStage;
+use crate::cli::ci::job::CiJob;
 use crate::cli::ci::other_jobs::later_clusters;
 use crate::cli::ci::reverts::RevertFinder;
-use crate::cli::ci::reviews::{Request, Reviews};
+use crate::cli::ci::reviews::{MergedPullRequest, ReviewFinder};
 use crate::cli::fleet::Fleet;
 use crate::report::rollout::{IF_CLUSTER_IS_DOWN, alert, span};
-use crate::rollout::decision::{Cause, Review, Target, Verdict, own_verdicts};
-use crate::rollout::markers::Comment;
+use crate::rollout::decision::{Review, RolloutCluster, RolloutDecision, StopReason, own_verdicts};
+use crate::rollout::markers::PullRequestComment;
 use crate::rollout::revert::RevertExtent;
 use crate::rollout::stop::fixed_rollouts;
 
@@ -21,7 +21,7 @@ const LISTED: usize = 5;
 
 /// The predicted effects of a merge on the rollout, for the pull request's comment.
 #[derive(Default)]
-pub(super) struct Forecast {
+pub(super) struct MergeForecast {
     /// The pull requests whose stopped rollouts the merge resumes.
     pub resumes: BTreeSet<u64>,
     /// The other pull requests whose changes the run after the merge will apply.
@@ -32,16 +32,16 @@ pub(super) struct Forecast {
     lines: Vec<(bool, String)>,
 }
 
-impl Forecast {
+impl MergeForecast {
     /// Predicts the run after the merge of pull request `number`. `stages` has all clusters, with `is_in_push` set for
     /// those that the pull request touches.
     pub(super) fn new(
         number: u64,
-        stages: &[Stage<'_>],
+        stages: &[RolloutStage<'_>],
         fleet: &Fleet,
-        job: &Job,
+        job: &CiJob,
     ) -> Result<Self, Finding> {
-        let (mut forecast, mut reviews) = (Self::default(), Reviews::after_merge(job)?);
+        let (mut forecast, mut reviews) = (Self::default(), ReviewFinder::after_merge(job)?);
         let targets = stages.iter().map(|stage| after_merge(number, stage, &mut reviews));
         let mut targets = targets.collect::<Result<Vec<_>, _>>()?;
         let later = later_clusters(&targets, fleet, &mut reviews)?;
@@ -72,11 +72,11 @@ impl Forecast {
         {
             let file = span(&stage.file.path.to_string_lossy());
             if let Some(mut what) = forecast.add(&file, target, verdict, &reviews, job) {
-                if matches!(verdict, Verdict::Stop(_)) && stage.may_be_down() {
+                if matches!(verdict, RolloutDecision::Stop(_)) && stage.may_be_down() {
                     what = format!("{what}. {IF_CLUSTER_IS_DOWN}");
                 }
                 forecast.lines.push((
-                    target.is_in_push && verdict == Verdict::Apply,
+                    target.is_in_push && verdict == RolloutDecision::Apply,
                     format!("- {file}: {what}."),
                 ));
             }
@@ -89,7 +89,7 @@ impl Forecast {
 
     /// Returns the text to add to the comment's heading: which other pull requests the merge applies, and what holds it
     /// back.
-    pub(super) fn heading(&self, job: &Job) -> Option<String> {
+    pub(super) fn heading(&self, job: &CiJob) -> Option<String> {
         let applies = (!self.applies.is_empty())
             .then(|| format!("The merge also applies {}.", names(&self.applies, job)));
         applies
@@ -113,10 +113,10 @@ impl Forecast {
     fn add(
         &mut self,
         file: &str,
-        target: &Target,
-        verdict: Verdict,
-        reviews: &Reviews<'_>,
-        job: &Job,
+        target: &RolloutCluster,
+        verdict: RolloutDecision,
+        reviews: &ReviewFinder<'_>,
+        job: &CiJob,
     ) -> Option<String> {
         let earlier = target.open_reviews().skip(target.is_in_push.into());
         let open: BTreeSet<_> = earlier.filter_map(|review| review.request).collect();
@@ -124,7 +124,9 @@ impl Forecast {
             target.awaited_requests().filter(|it| open.contains(it)).collect();
         let requests = names(if awaited.is_empty() { &open } else { &awaited }, job);
         let comments = awaited.iter().filter_map(|it| reviews.requests.get(it));
-        let is_running = comments.flat_map(Request::comments).any(Comment::is_being_applied);
+        let is_running = comments
+            .flat_map(MergedPullRequest::comments)
+            .any(PullRequestComment::is_being_applied);
         let is_stopped = target.open_reviews().any(|review| review.stop_age.is_some());
 
         let included = format!(
@@ -133,11 +135,11 @@ impl Forecast {
         );
 
         match verdict {
-            Verdict::Stop(Cause::Unwell) if target.is_in_push => {
+            RolloutDecision::Stop(StopReason::Unwell) if target.is_in_push => {
                 self.hold.get_or_insert(format!("Held back by {file}."));
                 Some("it is not healthy, and holds back the clusters after it until it is repaired".to_owned())
             }
-            Verdict::Stop(Cause::Stopped | Cause::FailedBefore) if is_running => {
+            RolloutDecision::Stop(StopReason::Stopped | StopReason::FailedBefore) if is_running => {
                 self.hold.get_or_insert(format!("Waits for {requests}."));
                 Some(if target.is_in_push {
                     format!("{included}. **If that rollout stops, a merge after the stop resumes it for this cluster**")
@@ -145,21 +147,21 @@ impl Forecast {
                     format!("{requests} is being applied. If its run stops, this cluster holds back all after it until somebody resumes the rollout")
                 })
             }
-            Verdict::Stop(Cause::Reverted) => {
+            RolloutDecision::Stop(StopReason::Reverted) => {
                 let held = names(&target.held_reviews().filter_map(|review| review.request).collect(), job);
                 self.hold.get_or_insert(format!("Held back by {held}."));
                 Some(format!(
                     "it still waits for the change of {held}, which is reverted in an earlier cluster. Runs stop here until you revert that change here too, or resume the rollout to apply it"
                 ))
             }
-            Verdict::Stop(_) if !open.is_empty() => {
+            RolloutDecision::Stop(_) if !open.is_empty() => {
                 self.hold.get_or_insert(format!("Held back by {requests}."));
                 Some(format!("the rollout of {requests} has not got past this cluster, which holds back all after it"))
             }
-            Verdict::Apply if target.is_in_push && is_stopped && !awaited.is_empty() => Some(format!(
+            RolloutDecision::Apply if target.is_in_push && is_stopped && !awaited.is_empty() => Some(format!(
                 "the rollout of {requests} has stopped. **The merge resumes it for this cluster,** with the plan below"
             )),
-            Verdict::Apply if !awaited.is_empty() => {
+            RolloutDecision::Apply if !awaited.is_empty() => {
                 let when = if self.hold.is_some() {
                     "once nothing holds it back, the next run"
                 } else if awaited.is_disjoint(&self.resumes) {
@@ -170,11 +172,11 @@ impl Forecast {
                 self.applies.extend(awaited.iter().filter(|_| self.hold.is_none() && !target.is_in_push));
                 Some(if target.is_in_push { included } else { format!("{when} also applies the change of {requests}") })
             }
-            Verdict::Apply if target.seen.as_ref().is_some_and(|seen| !seen.is_sound) => {
+            RolloutDecision::Apply if target.seen.as_ref().is_some_and(|seen| !seen.is_sound) => {
                 Some("it is not healthy. Unless its change repairs that, it holds back the clusters after it".to_owned())
             }
             // This pull request reverts a pending change, which its rollout may still apply before the merge.
-            Verdict::Done if target.is_in_push && target.waits() => Some(included),
+            RolloutDecision::Done if target.is_in_push && target.waits() => Some(included),
             _ => None,
         }
     }
@@ -183,9 +185,9 @@ impl Forecast {
 /// Returns a cluster and its reviews as the run after the merge will find them, if nothing changes until then.
 fn after_merge(
     number: u64,
-    stage: &Stage<'_>,
-    reviews: &mut Reviews<'_>,
-) -> Result<Target, Finding> {
+    stage: &RolloutStage<'_>,
+    reviews: &mut ReviewFinder<'_>,
+) -> Result<RolloutCluster, Finding> {
     let mut target = stage.target.clone();
     if target.is_in_push {
         target.reviews.push(Review {
@@ -201,7 +203,7 @@ fn after_merge(
 }
 
 /// Formats pull request numbers as a list, such as `#12, #15`.
-fn names(requests: &BTreeSet<u64>, job: &Job) -> String {
+fn names(requests: &BTreeSet<u64>, job: &CiJob) -> String {
     let names = requests.iter().map(|number| format!("{}{number}", job.sign));
     names.collect::<Vec<_>>().join(", ")
 }

@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::base::finding::{Finding, code};
-use crate::cli::ci::job::Job;
+use crate::cli::ci::job::CiJob;
 use crate::cli::fleet::{ChangedPaths, Fleet, FleetFile, resolved};
 
 /// Limits how many commits `git log` reads. An older review counts as absent.
@@ -32,7 +32,7 @@ impl Commit {
 }
 
 /// Reads the first-parent history of `revisions`, newest first.
-pub(super) fn read(job: &Job, revisions: &str) -> Result<Vec<Commit>, Finding> {
+pub(super) fn read(job: &CiJob, revisions: &str) -> Result<Vec<Commit>, Finding> {
     let log = "log --first-parent --diff-merges=first-parent --root --name-status --find-renames --relative -z \
         --no-show-signature --format=%H%x20%ct%x20%P";
     let arguments: Vec<&OsStr> =

@@ -12,14 +12,14 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use crate::base::finding::{Finding, code};
-use crate::cli::apply::rollout::Stage;
+use crate::cli::apply::rollout::RolloutStage;
 use crate::cli::fleet::{Fleet, FleetFile};
 use crate::report::rollout::span;
 
 /// The description of the running CI job. It is read from standard input, so that no hook inherits the token.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Job {
+pub(super) struct CiJob {
     script: PathBuf,
     token: String,
     /// The folder for the summary and the outputs.
@@ -55,7 +55,7 @@ pub(super) struct Job {
 
 /// A merged pull request, as GitHub or GitLab reports it.
 #[derive(Clone, Deserialize)]
-pub(super) struct Merge {
+pub(super) struct MergeInfo {
     pub number: u64,
     /// The last commit of the pull request.
     pub commit: String,
@@ -64,25 +64,25 @@ pub(super) struct Merge {
     /// Whether the platform may have rebased the commit during the merge without reporting the new one.
     #[serde(default, rename = "mayBeRebased")]
     pub may_be_rebased: bool,
-    pub time: Time,
+    pub time: ApiTimestamp,
 }
 
 /// A comment on a pull request, as GitHub or GitLab returns it.
 #[derive(Clone, Deserialize)]
-pub(super) struct Posted {
+pub(super) struct PostedComment {
     pub id: u64,
     pub body: String,
     author: Option<String>,
-    pub created: Time,
-    pub updated: Time,
+    pub created: ApiTimestamp,
+    pub updated: ApiTimestamp,
 }
 
 /// A timestamp from GitHub or GitLab, truncated to whole seconds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "String")]
-pub(super) struct Time(pub SystemTime);
+pub(super) struct ApiTimestamp(pub SystemTime);
 
-impl Job {
+impl CiJob {
     pub(super) fn read() -> Result<Self, Finding> {
         serde_json::from_reader(io::stdin().lock()).map_err(|_| {
             Finding::error(
@@ -114,7 +114,7 @@ impl Job {
         Ok(String::from_utf8_lossy(&commit).trim().to_owned())
     }
 
-    pub(super) fn merges_of(&self, commit: &str) -> Result<Vec<Merge>, Finding> {
+    pub(super) fn merges_of(&self, commit: &str) -> Result<Vec<MergeInfo>, Finding> {
         self.ask("merges", commit)
     }
 
@@ -124,14 +124,14 @@ impl Job {
     }
 
     /// Returns the comments that this job's account wrote on a pull request, oldest first.
-    pub(super) fn comments(&self, number: u64) -> Result<Vec<Posted>, Finding> {
-        let mut all: Vec<Posted> = self.ask("comments", &number.to_string())?;
+    pub(super) fn comments(&self, number: u64) -> Result<Vec<PostedComment>, Finding> {
+        let mut all: Vec<PostedComment> = self.ask("comments", &number.to_string())?;
         all.retain(|posted| posted.author.as_ref() == Some(&self.account));
         all.sort_by_key(|posted| posted.id);
         Ok(all)
     }
 
-    pub(super) fn approvals(&self, number: u64) -> Result<Vec<Time>, Finding> {
+    pub(super) fn approvals(&self, number: u64) -> Result<Vec<ApiTimestamp>, Finding> {
         self.ask("approvals", &number.to_string())
     }
 
@@ -179,7 +179,7 @@ impl Job {
     }
 
     /// Writes `plans.json` and `applied.json`, from which the script builds the action's outputs.
-    pub(super) fn set_outputs<'s>(&self, stages: impl Iterator<Item = &'s Stage<'s>>) {
+    pub(super) fn set_outputs<'s>(&self, stages: impl Iterator<Item = &'s RolloutStage<'s>>) {
         for (stage, plan) in stages.filter_map(|stage| Some((stage, stage.plan.as_ref().ok()?))) {
             let file = &plan.source.file;
             let output = json!({ "source": { "file": file }, "changeID": plan.change_id(), "summary": plan.summary });
@@ -225,7 +225,7 @@ fn failed(call: &str) -> Finding {
         .detail("the job can be re-run once that answers again")
 }
 
-impl TryFrom<String> for Time {
+impl TryFrom<String> for ApiTimestamp {
     type Error = String;
 
     /// Parses an RFC 3339 timestamp, including its UTC offset: the server may use its local time zone.

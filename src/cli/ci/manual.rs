@@ -2,21 +2,21 @@
 
 use crate::base::finding::Finding;
 use crate::cli::Exit;
-use crate::cli::apply::recorder::{Form, Recorder};
-use crate::cli::apply::rollout::Stage;
+use crate::cli::apply::recorder::{ResultFormat, ResultRecorder};
+use crate::cli::apply::rollout::RolloutStage;
 use crate::cli::apply::several;
-use crate::cli::args::{Apply, Format};
-use crate::cli::ci::job::Job;
+use crate::cli::args::{ApplyArgs, PlanOutputFormat};
+use crate::cli::ci::job::CiJob;
 use crate::cli::console::Console;
 use crate::cli::fleet::Fleet;
 use crate::report::rollout::list;
 
-pub(super) fn run(args: &Apply, job: &Job, console: Console) -> Result<Exit, Vec<Finding>> {
-    let recorder = Recorder::start(Form::Text, None, console)?;
+pub(super) fn run(args: &ApplyArgs, job: &CiJob, console: Console) -> Result<Exit, Vec<Finding>> {
+    let recorder = ResultRecorder::start(ResultFormat::Text, None, console)?;
     let fleet = Fleet::in_order(&args.file, args.recursive)?;
     let mut rollout = several::survey(&fleet, args, console)?;
     job.summarize(&several::results(rollout.stages.iter()).render(
-        Format::Markdown,
+        PlanOutputFormat::Markdown,
         false,
         console,
     ));
@@ -37,7 +37,7 @@ pub(super) fn run(args: &Apply, job: &Job, console: Console) -> Result<Exit, Vec
 }
 
 /// Returns the message and exit code of a run that only plans. The message has the ids for the second run.
-fn ids(stages: &[Stage<'_>], job: &Job) -> (String, Exit) {
+fn ids(stages: &[RolloutStage<'_>], job: &CiJob) -> (String, Exit) {
     let ids: Option<Vec<_>> = stages.iter().map(|stage| Some(stage.shown()?.id)).collect();
     let Some(ids) = ids else {
         let exits: Vec<_> = stages.iter().map(|stage| Exit::after(stage.findings())).collect();

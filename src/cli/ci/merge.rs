@@ -8,35 +8,35 @@ use std::slice;
 
 use crate::base::finding::{Finding, code};
 use crate::cli::Exit;
-use crate::cli::apply::recorder::{Form, Recorder};
-use crate::cli::apply::rollout::{Rollout, Sighting, Stage};
+use crate::cli::apply::recorder::{ResultFormat, ResultRecorder};
+use crate::cli::apply::rollout::{Rollout, RolloutStage, SurveyedCluster};
 use crate::cli::apply::several;
-use crate::cli::args::Apply;
-use crate::cli::ci::job::Job;
+use crate::cli::args::ApplyArgs;
+use crate::cli::ci::job::CiJob;
 use crate::cli::ci::reverts::RevertFinder;
-use crate::cli::ci::reviews::{Place, Reviews};
+use crate::cli::ci::reviews::{ReviewFinder, ReviewLocation};
 use crate::cli::ci::{history, other_jobs};
 use crate::cli::console::Console;
 use crate::cli::fleet::Fleet;
-use crate::rollout::decision::Verdict;
+use crate::rollout::decision::RolloutDecision;
 use crate::rollout::revert::RevertExtent;
-use crate::rollout::stop::Stop;
+use crate::rollout::stop::RolloutStop;
 
-use outcome::Interruption;
+use outcome::JobInterruption;
 
 /// The reverts of unfinished rollouts, by pull request and then by the cluster's index.
 type Reverts = BTreeMap<u64, BTreeMap<usize, RevertExtent>>;
 
 /// The state of one run of the `apply` job.
-struct Run<'a> {
-    job: &'a Job,
+struct ApplyJobRun<'a> {
+    job: &'a CiJob,
     fleet: &'a Fleet,
     rollout: Rollout<'a>,
-    reviews: Reviews<'a>,
+    reviews: ReviewFinder<'a>,
     /// For each cluster, the pull request and file path of each of its reviews. A direct push has `None`.
-    places: Vec<Vec<Option<Place>>>,
+    places: Vec<Vec<Option<ReviewLocation>>>,
     /// The rollout stops that earlier runs of this job recorded, by pull request.
-    stops: BTreeMap<u64, Stop<String>>,
+    stops: BTreeMap<u64, RolloutStop<String>>,
     /// The pull requests that a person has resumed with this run.
     resumed: BTreeSet<u64>,
     reverts: Reverts,
@@ -49,26 +49,27 @@ struct Run<'a> {
     console: Console,
 }
 
-pub(super) fn run(args: &Apply, job: &Job, console: Console) -> Result<Exit, Vec<Finding>> {
+pub(super) fn run(args: &ApplyArgs, job: &CiJob, console: Console) -> Result<Exit, Vec<Finding>> {
     if args.no_verify {
         let message = "`--no-verify` would delete data that the reviewed plan keeps";
         return Err(Finding::error(code::USAGE, message).into());
     }
 
-    let recorder = Recorder::start(Form::Text, None, console)?;
+    let recorder = ResultRecorder::start(ResultFormat::Text, None, console)?;
     let fleet = &Fleet::in_order(&args.file, args.recursive)?;
     fleet.name_skipped(console);
 
     let flags = (&args.requests, args.hosts, &args.connection);
-    let see = async |file| Sighting::live(file, false, flags, console).await;
+    let see = async |file| SurveyedCluster::live(file, false, flags, console).await;
     let rollout = Rollout::survey(fleet, &fleet.at_least_one_cluster()?, see)?;
 
-    let mut run = Run::new(job, fleet, rollout, console)?;
+    let mut run = ApplyJobRun::new(job, fleet, rollout, console)?;
     for path in &args.file {
         history::check_exists_or_is_deleted(&run.reviews.commits, path, fleet)?;
     }
 
-    let due = run.rollout.stages.iter().filter(|it| it.target.verdict(false) == Verdict::Apply);
+    let due =
+        run.rollout.stages.iter().filter(|it| it.target.verdict(false) == RolloutDecision::Apply);
     let due: Vec<_> = due.map(|stage| stage.file).collect();
     job.warn_of_unknown_order(fleet, &args.file, &due);
     if due.len() > 1 {
@@ -78,25 +79,25 @@ pub(super) fn run(args: &Apply, job: &Job, console: Console) -> Result<Exit, Vec
     let interruption = run.take_turns(args, recorder).err();
     recorder.end_turns();
     let outcome =
-        run.outcome(recorder.is_cancelled().then_some(Interruption::Cancel).or(interruption));
+        run.outcome(recorder.is_cancelled().then_some(JobInterruption::Cancel).or(interruption));
 
     run.report(&outcome);
     run.write_results(&outcome);
     Ok(outcome.exit)
 }
 
-impl<'a> Run<'a> {
+impl<'a> ApplyJobRun<'a> {
     /// Loads the reviews, reverts and stops that the rollout needs.
     ///
     /// It looks up the clusters that differ from their files, are unhealthy or are touched by the push, and the changes
     /// just before the push.
     fn new(
-        job: &'a Job,
+        job: &'a CiJob,
         fleet: &'a Fleet,
         mut rollout: Rollout<'a>,
         console: Console,
     ) -> Result<Self, Finding> {
-        let mut reviews = Reviews::new(job, "HEAD")?;
+        let mut reviews = ReviewFinder::new(job, "HEAD")?;
 
         // After a forced push, or the first one, there is nothing to compare with.
         let pushed = reviews.commits.iter().take_while(|commit| commit.id != job.base).count();
@@ -113,7 +114,8 @@ impl<'a> Run<'a> {
         }
         let own = reviews.request_of(0)?;
 
-        let is_asked = |stage: &Stage<'_>| stage.target.is_in_push || !stage.target.is_settled();
+        let is_asked =
+            |stage: &RolloutStage<'_>| stage.target.is_in_push || !stage.target.is_settled();
         for stage in rollout.stages.iter().filter(|stage| is_asked(stage)) {
             reviews.of(stage.file)?;
         }
@@ -156,14 +158,14 @@ impl<'a> Run<'a> {
     /// Applies the clusters in order. Before each one, checks the branch for newer commits and records the start.
     fn take_turns(
         &mut self,
-        args: &Apply,
-        recorder: &'static Recorder,
-    ) -> Result<(), Interruption> {
+        args: &ApplyArgs,
+        recorder: &'static ResultRecorder,
+    ) -> Result<(), JobInterruption> {
         let console = self.console;
         let report = |why: &Finding| console.report(slice::from_ref(why));
         while let Some(index) = self.rollout.next_turn(recorder) {
-            self.look_at_branch().inspect_err(report).or(Err(Interruption::NoFetch))?;
-            self.begin(index).inspect_err(report).or(Err(Interruption::NoRecord))?;
+            self.look_at_branch().inspect_err(report).or(Err(JobInterruption::NoFetch))?;
+            self.begin(index).inspect_err(report).or(Err(JobInterruption::NoRecord))?;
             self.rollout.take_turn(args, recorder, console);
         }
         Ok(())
@@ -203,7 +205,7 @@ impl<'a> Run<'a> {
     /// Records the start of the apply in each pull request that the cluster at `index` is about to receive. This comes
     /// first, because a cancelled job may never write again.
     fn begin(&mut self, index: usize) -> Result<(), Finding> {
-        let applies = self.rollout.verdicts().get(index) == Some(&Verdict::Apply);
+        let applies = self.rollout.verdicts().get(index) == Some(&RolloutDecision::Apply);
         let stage = self.rollout.stages.get(index).filter(|_| applies);
         let numbers: Vec<_> = stage.iter().flat_map(|it| it.target.awaited_requests()).collect();
         for number in numbers {
@@ -218,10 +220,10 @@ impl<'a> Run<'a> {
 
 /// Holds back the changes that an earlier cluster has reverted, and returns the reverts in the job's own clusters.
 fn find_reverts<'j>(
-    job: &'j Job,
+    job: &'j CiJob,
     fleet: &Fleet,
-    stages: &mut [Stage<'_>],
-    reviews: &mut Reviews<'j>,
+    stages: &mut [RolloutStage<'_>],
+    reviews: &mut ReviewFinder<'j>,
 ) -> Result<Reverts, Finding> {
     let unfinished = reviews.requests.iter().filter(|(_, request)| request.is_unfinished());
     let unfinished: Vec<_> = unfinished.map(|(number, _)| *number).collect();

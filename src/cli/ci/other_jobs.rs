@@ -6,14 +6,14 @@ use std::slice;
 
 use crate::base::finding::Finding;
 use crate::cli::ci::history;
-use crate::cli::ci::reviews::{Request, Reviews};
+use crate::cli::ci::reviews::{MergedPullRequest, ReviewFinder};
 use crate::cli::fleet::{Fleet, FleetFile, resolved};
-use crate::rollout::decision::{Review, Target};
-use crate::rollout::markers::Comment;
+use crate::rollout::decision::{Review, RolloutCluster};
+use crate::rollout::markers::PullRequestComment;
 use crate::topology::is_yaml;
 
 /// A cluster that a comment lists.
-struct Listed {
+struct ListedCluster {
     /// The cluster's topology file, as the comment names it.
     file: String,
     /// The current path of that file, after any renames.
@@ -24,11 +24,11 @@ struct Listed {
 /// Returns the clusters of later jobs with their reviews. The list is empty unless one of the job's `own` clusters may
 /// hold them back.
 pub(super) fn later_clusters(
-    own: &[Target],
+    own: &[RolloutCluster],
     fleet: &Fleet,
-    reviews: &mut Reviews<'_>,
-) -> Result<Vec<Target>, Finding> {
-    let may_hold = |target: &Target| {
+    reviews: &mut ReviewFinder<'_>,
+) -> Result<Vec<RolloutCluster>, Finding> {
+    let may_hold = |target: &RolloutCluster| {
         target.open_reviews().any(|review| review.request.is_some())
             && target.verdict(true) != target.verdict(false)
     };
@@ -41,7 +41,7 @@ pub(super) fn later_clusters(
     for others in read_each(&paths) {
         for file in others.clusters().into_iter().filter(|it| !fleet.has(&it.real_path)) {
             let reviews = reviews.under_any_name(file)?.into_iter().map(|(it, _)| it).collect();
-            later.push(Target { reviews, ..Target::default() });
+            later.push(RolloutCluster { reviews, ..RolloutCluster::default() });
         }
     }
 
@@ -52,7 +52,7 @@ pub(super) fn later_clusters(
 pub(super) fn fleets_with_earlier_clusters(
     number: u64,
     fleet: &Fleet,
-    reviews: &Reviews<'_>,
+    reviews: &ReviewFinder<'_>,
 ) -> Vec<Fleet> {
     if let Some(order) = &fleet.order {
         return read_each(&order.paths);
@@ -78,7 +78,7 @@ pub(super) fn comes_before(
     own: &FleetFile,
     number: u64,
     fleet: &Fleet,
-    reviews: &Reviews<'_>,
+    reviews: &ReviewFinder<'_>,
 ) -> bool {
     let in_job =
         |file: &FleetFile| fleet.files.iter().position(|known| known.real_path == file.real_path);
@@ -94,7 +94,8 @@ pub(super) fn comes_before(
 
     // A comment's order may be only alphabetical. So `other` counts as later only if it is also not done, as an earlier
     // job's cluster would be.
-    let mut comments = reviews.requests.get(&number).into_iter().flat_map(Request::comments);
+    let mut comments =
+        reviews.requests.get(&number).into_iter().flat_map(MergedPullRequest::comments);
     !comments.any(|comment| {
         let [other, own] = [other, own].map(|file| reviews.position_in(comment, number, file));
         other.zip(own).is_some_and(|(other, own)| other > own && !comment.review(other).is_done)
@@ -103,9 +104,9 @@ pub(super) fn comes_before(
 
 /// The files of a pull request whose reviewed changes this job cannot make, and no other job has made.
 pub(super) fn waiting_files(
-    request: &Request,
+    request: &MergedPullRequest,
     fleet: &Fleet,
-    reviews: &Reviews<'_>,
+    reviews: &ReviewFinder<'_>,
 ) -> BTreeSet<String> {
     let all = request.comments().flat_map(|comment| listed(comment, request, reviews));
     let waits = |review: &Review| review.is_change() && !review.is_done && !review.is_used_up;
@@ -128,7 +129,7 @@ fn by_written_order(fleet: &Fleet) -> Option<Vec<PathBuf>> {
 
 /// Returns the files of all clusters that the comments list as not done. Without an order file, only the workflow knows
 /// the order of its jobs, so any of them may come later.
-fn by_comments(reviews: &Reviews<'_>) -> Vec<PathBuf> {
+fn by_comments(reviews: &ReviewFinder<'_>) -> Vec<PathBuf> {
     let all = reviews.requests.values().flat_map(|request| {
         request.comments().flat_map(|comment| listed(comment, request, reviews))
     });
@@ -136,9 +137,13 @@ fn by_comments(reviews: &Reviews<'_>) -> Vec<PathBuf> {
     open.map(|it| it.path).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-fn listed(comment: &Comment, request: &Request, reviews: &Reviews<'_>) -> Vec<Listed> {
+fn listed(
+    comment: &PullRequestComment,
+    request: &MergedPullRequest,
+    reviews: &ReviewFinder<'_>,
+) -> Vec<ListedCluster> {
     let since = reviews.commits.get(..request.age).unwrap_or_default();
-    let all = comment.files().map(|(position, file)| Listed {
+    let all = comment.files().map(|(position, file)| ListedCluster {
         path: history::path_after(since, resolved(file.as_ref())),
         review: comment.review(position),
         file,

@@ -7,39 +7,43 @@ use std::path::PathBuf;
 use crate::base::finding::{Finding, code};
 use crate::base::text::sha256;
 use crate::cli::Exit;
-use crate::cli::apply::rollout::{Rollout, Sighting, Stage};
-use crate::cli::args::{self, Format};
-use crate::cli::ci::forecast::Forecast;
-use crate::cli::ci::job::{Job, Posted};
+use crate::cli::apply::rollout::{Rollout, RolloutStage, SurveyedCluster};
+use crate::cli::args::{self, PlanOutputFormat};
+use crate::cli::ci::forecast::MergeForecast;
+use crate::cli::ci::job::{CiJob, PostedComment};
 use crate::cli::ci::reviews::position_of;
 use crate::cli::console::Console;
 use crate::cli::file::unreadable;
 use crate::cli::fleet::{FileNames, Fleet};
-use crate::cli::plan::{self, OneFile};
+use crate::cli::plan::{self, FilePlanner};
 use crate::report::rollout::{alert, spans};
 use crate::report::{failure, markdown};
-use crate::rollout::decision::Shown;
-use crate::rollout::markers::Comment;
+use crate::rollout::decision::ReviewedPlan;
+use crate::rollout::markers::PullRequestComment;
 use crate::topology::is_yaml;
 
 /// The start of the hidden marker in a comment that warns of a grown plan.
 const NOTICE: &str = "<!-- etcdplan:notice ";
 
 /// The plans made for a pull request, with their Markdown report and exit code.
-struct Planned<'f> {
-    stages: Vec<Stage<'f>>,
+struct PullRequestPlans<'f> {
+    stages: Vec<RolloutStage<'f>>,
     markdown: String,
     exit: Exit,
 }
 
-impl Planned<'_> {
+impl PullRequestPlans<'_> {
     /// Returns the clusters that the pull request touches.
-    fn own(&self) -> impl Iterator<Item = &Stage<'_>> + Clone {
+    fn own(&self) -> impl Iterator<Item = &RolloutStage<'_>> + Clone {
         self.stages.iter().filter(|stage| stage.target.is_in_push)
     }
 }
 
-pub(super) fn run(args: &args::Plan, job: &Job, console: Console) -> Result<Exit, Vec<Finding>> {
+pub(super) fn run(
+    args: &args::PlanArgs,
+    job: &CiJob,
+    console: Console,
+) -> Result<Exit, Vec<Finding>> {
     let number =
         job.request.ok_or_else(|| Finding::error(code::USAGE, "the event has no pull request"))?;
 
@@ -52,7 +56,7 @@ pub(super) fn run(args: &args::Plan, job: &Job, console: Console) -> Result<Exit
     let mut planned = planned.unwrap_or_else(|why| {
         let file = args.file.first().cloned().unwrap_or_default();
         let markdown = markdown(&failure(&file.to_string_lossy(), &why));
-        Planned { stages: Vec::new(), markdown, exit: console.fail(&why) }
+        PullRequestPlans { stages: Vec::new(), markdown, exit: console.fail(&why) }
     });
 
     job.set_outputs(planned.own());
@@ -61,7 +65,7 @@ pub(super) fn run(args: &args::Plan, job: &Job, console: Console) -> Result<Exit
         check_queue(number, &planned, job)?
     } else {
         let forecast =
-            fleet.as_ref().ok().map(|it| Forecast::new(number, &planned.stages, it, job));
+            fleet.as_ref().ok().map(|it| MergeForecast::new(number, &planned.stages, it, job));
         let forecast = forecast.transpose()?.unwrap_or_default();
         comment_on(number, &mut planned, &forecast, args, job)?
     };
@@ -91,20 +95,27 @@ fn check_paths_exist(paths: &[PathBuf]) -> Result<(), Finding> {
 /// too, because the run after the merge also applies their pending changes.
 fn plan<'f>(
     fleet: &'f Fleet,
-    args: &args::Plan,
-    job: &Job,
+    args: &args::PlanArgs,
+    job: &CiJob,
     console: Console,
-) -> Result<Planned<'f>, Vec<Finding>> {
+) -> Result<PullRequestPlans<'f>, Vec<Finding>> {
     fleet.name_skipped(console);
     let touched = plan::files_to_plan(fleet, args, console)?;
     let files = if job.is_merge_queue { touched.clone() } else { fleet.clusters() };
 
     let names = &FileNames::new(fleet, &args.file);
     let see = async |file| match args.live {
-        Some(_) => OneFile::new(file, names, args).plan(console).await.map(Sighting::recorded),
+        Some(_) => {
+            FilePlanner::new(file, names, args).plan(console).await.map(SurveyedCluster::recorded)
+        }
         None => {
-            Sighting::live(file, false, (&args.requests, args.hosts, &args.connection), console)
-                .await
+            SurveyedCluster::live(
+                file,
+                false,
+                (&args.requests, args.hosts, &args.connection),
+                console,
+            )
+            .await
         }
     };
     let mut stages = Rollout::survey(fleet, &files, see)?.stages;
@@ -115,7 +126,7 @@ fn plan<'f>(
     let own = stages.iter().filter(|stage| stage.target.is_in_push);
     let plans = own.clone().map(|stage| stage.plan.clone()).collect();
     let (results, exit) = plan::report(&touched, plans, names, args, console)?;
-    let mut markdown = results.render(Format::Markdown, false, console);
+    let mut markdown = results.render(PlanOutputFormat::Markdown, false, console);
 
     let changing: Vec<_> = own
         .filter(|stage| stage.differs() || stage.plan.is_err())
@@ -125,21 +136,21 @@ fn plan<'f>(
         markdown = format!("{markdown}\n{}\n", alert("WARNING", &[words]));
     }
 
-    Ok(Planned { stages, markdown, exit })
+    Ok(PullRequestPlans { stages, markdown, exit })
 }
 
 /// Returns an error message and exit code if a cluster would get a change that the comment did not show. A merge queue
 /// can combine a pull request with others that it was not planned with.
 fn check_queue(
     number: u64,
-    planned: &Planned<'_>,
-    job: &Job,
+    planned: &PullRequestPlans<'_>,
+    job: &CiJob,
 ) -> Result<Option<(String, Exit)>, Finding> {
     let commit = job.open_commit(number)?;
     let comment = own_comment(&job.comments(number)?, job).map(|(_, comment)| comment);
     let comment = comment.filter(|comment| comment.commit == commit).unwrap_or_default();
 
-    let is_unshown = |stage: &&Stage<'_>| {
+    let is_unshown = |stage: &&RolloutStage<'_>| {
         let shown = shown_in(&comment, stage).zip(stage.target.seen.as_ref());
         stage.differs() && !shown.is_some_and(|(shown, seen)| shown.covers(seen))
     };
@@ -157,10 +168,10 @@ fn check_queue(
 /// plans may be valid.
 fn comment_on(
     number: u64,
-    planned: &mut Planned<'_>,
-    forecast: &Forecast,
-    args: &args::Plan,
-    job: &Job,
+    planned: &mut PullRequestPlans<'_>,
+    forecast: &MergeForecast,
+    args: &args::PlanArgs,
+    job: &CiJob,
 ) -> Result<Option<(String, Exit)>, Finding> {
     let notes = [forecast.note(), deleted(planned, args, job)?];
     let mut posted = job.comments(number)?;
@@ -175,7 +186,7 @@ fn comment_on(
     }
 
     let footer = format!("Planned for commit {} in {}.", job.request_commit, job.run_link());
-    let mut comment = Comment::new(
+    let mut comment = PullRequestComment::new(
         &job.name,
         Some(&job.request_commit),
         &format!("{}\n{footer}", planned.markdown),
@@ -222,7 +233,7 @@ fn comment_on(
         job.write(number, Some(own.id), &written.to_string())?;
     }
 
-    let lacks_id = |stage: &&Stage<'_>| {
+    let lacks_id = |stage: &&RolloutStage<'_>| {
         stage.shown().is_some_and(|it| it.is_change) && shown_in(&comment, stage).is_none()
     };
     if let Some(files) = named(planned.own().filter(lacks_id)) {
@@ -239,13 +250,13 @@ fn comment_on(
 /// Builds an extra comment if a plan now does more than was shown before, unless that is already posted. Editing the
 /// plan comment is not enough: an edit notifies nobody, and dismisses no approval.
 fn notice(
-    planned: &Planned<'_>,
-    earlier: &Comment,
-    posted: &[Posted],
-    job: &Job,
+    planned: &PullRequestPlans<'_>,
+    earlier: &PullRequestComment,
+    posted: &[PostedComment],
+    job: &CiJob,
 ) -> Option<String> {
     let is_same_commit = earlier.commit.as_ref() == Some(&job.request_commit);
-    let does_more = |stage: &&Stage<'_>| {
+    let does_more = |stage: &&RolloutStage<'_>| {
         let Some(seen) =
             stage.target.seen.as_ref().filter(|_| stage.shown().is_some_and(|it| it.is_change))
         else {
@@ -280,8 +291,8 @@ fn notice(
 /// Returns an error message and exit code if the latest approval predates the latest notice that the plan has grown.
 fn check_approvals(
     number: u64,
-    posted: &[Posted],
-    job: &Job,
+    posted: &[PostedComment],
+    job: &CiJob,
 ) -> Result<Option<(String, Exit)>, Finding> {
     let marker = format!("{NOTICE}name={} ", job.name);
     let Some(notice) = posted.iter().rfind(|it| it.body.starts_with(&marker)) else {
@@ -296,7 +307,11 @@ fn check_approvals(
 
 /// Builds a warning about the cluster files that the pull request deletes. A file is not listed if it has a peer URL of
 /// a cluster that the pull request plans, because that cluster still has a file.
-fn deleted(planned: &Planned<'_>, args: &args::Plan, job: &Job) -> Result<Option<String>, Finding> {
+fn deleted(
+    planned: &PullRequestPlans<'_>,
+    args: &args::PlanArgs,
+    job: &CiJob,
+) -> Result<Option<String>, Finding> {
     let diff =
         "--literal-pathspecs diff --name-only --relative --find-renames=100% --diff-filter=D -z";
     let diff = diff.split(' ').chain([&job.base, "HEAD", "--"]).map(OsStr::new);
@@ -322,17 +337,21 @@ fn deleted(planned: &Planned<'_>, args: &args::Plan, job: &Job) -> Result<Option
         .then(|| alert("WARNING", &[format!("**Deleted:** {}", spans(&files)), words.to_owned()])))
 }
 
-fn own_comment(posted: &[Posted], job: &Job) -> Option<(Posted, Comment)> {
-    let mut all = posted.iter().filter_map(|it| Some((it.clone(), Comment::parse(&it.body)?)));
+fn own_comment(
+    posted: &[PostedComment],
+    job: &CiJob,
+) -> Option<(PostedComment, PullRequestComment)> {
+    let mut all =
+        posted.iter().filter_map(|it| Some((it.clone(), PullRequestComment::parse(&it.body)?)));
     all.find(|(_, comment)| comment.name == job.name)
 }
 
-fn shown_in(comment: &Comment, stage: &Stage<'_>) -> Option<Shown> {
+fn shown_in(comment: &PullRequestComment, stage: &RolloutStage<'_>) -> Option<ReviewedPlan> {
     comment.shown(position_of(comment, &stage.file.real_path)?)
 }
 
 /// Formats the clusters' files as a list. Returns `None` if there are none.
-fn named<'s>(stages: impl Iterator<Item = &'s Stage<'s>>) -> Option<String> {
+fn named<'s>(stages: impl Iterator<Item = &'s RolloutStage<'s>>) -> Option<String> {
     let files: Vec<_> =
         stages.map(|stage| stage.file.path.to_string_lossy().into_owned()).collect();
     (!files.is_empty()).then(|| spans(&files))

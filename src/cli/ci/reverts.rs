@@ -5,25 +5,25 @@ use std::path::{Path, PathBuf};
 
 use crate::base::finding::Finding;
 use crate::cli::ci::history::path_after;
-use crate::cli::ci::job::Job;
+use crate::cli::ci::job::CiJob;
 use crate::cli::ci::other_jobs::{comes_before, fleets_with_earlier_clusters};
-use crate::cli::ci::reviews::Reviews;
+use crate::cli::ci::reviews::ReviewFinder;
 use crate::cli::file::ExtendedFiles;
 use crate::cli::fleet::{Fleet, FleetFile, resolved};
-use crate::rollout::decision::Target;
+use crate::rollout::decision::RolloutCluster;
 use crate::rollout::revert::{FileHistory, RevertExtent, TopologyValues};
 use crate::topology::{SharedFiles, merged_values};
 
 /// Compares the newest topologies with those around a merged pull request.
 pub(super) struct RevertFinder<'r, 'j> {
-    job: &'j Job,
-    reviews: &'r mut Reviews<'j>,
+    job: &'j CiJob,
+    reviews: &'r mut ReviewFinder<'j>,
     commits: BTreeMap<String, CommittedFiles<'j>>,
 }
 
 /// The files of one commit, each of which is read once.
 struct CommittedFiles<'j> {
-    job: &'j Job,
+    job: &'j CiJob,
     commit: String,
     contents: BTreeMap<PathBuf, Option<Vec<u8>>>,
     topologies: BTreeMap<PathBuf, Option<TopologyValues>>,
@@ -32,7 +32,7 @@ struct CommittedFiles<'j> {
 }
 
 impl<'r, 'j> RevertFinder<'r, 'j> {
-    pub(super) const fn new(job: &'j Job, reviews: &'r mut Reviews<'j>) -> Self {
+    pub(super) const fn new(job: &'j CiJob, reviews: &'r mut ReviewFinder<'j>) -> Self {
         Self { job, reviews, commits: BTreeMap::new() }
     }
 
@@ -40,7 +40,7 @@ impl<'r, 'j> RevertFinder<'r, 'j> {
     pub(super) fn hold_reverted_changes<'t>(
         &mut self,
         fleet: &Fleet,
-        clusters: impl Iterator<Item = (&'t FleetFile, &'t mut Target)>,
+        clusters: impl Iterator<Item = (&'t FleetFile, &'t mut RolloutCluster)>,
     ) -> Result<(), Finding> {
         let mut other_fleets = BTreeMap::new();
         for (file, target) in clusters {

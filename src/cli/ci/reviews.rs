@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use crate::base::finding::Finding;
 use crate::cli::ci::history::{self, Commit};
-use crate::cli::ci::job::{Job, Merge, Posted, Time};
+use crate::cli::ci::job::{ApiTimestamp, CiJob, MergeInfo, PostedComment};
 use crate::cli::fleet::{FleetFile, resolved};
 use crate::rollout::decision::Review;
-use crate::rollout::markers::Comment;
-use crate::rollout::stop::Stop;
+use crate::rollout::markers::PullRequestComment;
+use crate::rollout::stop::RolloutStop;
 
 /// How many commits without a plan comment are looked up for one cluster. The limit is needed because a cluster that
 /// predates its pipeline has no comment in its whole history.
@@ -21,8 +21,8 @@ const DEPTH: usize = 8;
 const REBASED: usize = 20;
 
 /// A branch's history, with a cache of the pull requests and comments fetched from GitHub or GitLab.
-pub(super) struct Reviews<'j> {
-    job: &'j Job,
+pub(super) struct ReviewFinder<'j> {
+    job: &'j CiJob,
     pub commits: Vec<Commit>,
     /// The commits that are newer than `commits`: those of the pull request being planned, or those pushed since the
     /// run began.
@@ -31,23 +31,23 @@ pub(super) struct Reviews<'j> {
     numbers: BTreeMap<usize, Option<u64>>,
     /// The indexes of the commits whose pull request was guessed from their commit time.
     guessed: BTreeSet<usize>,
-    pub requests: BTreeMap<u64, Request>,
+    pub requests: BTreeMap<u64, MergedPullRequest>,
 }
 
 /// A merged pull request.
-pub(super) struct Request {
-    merge: Merge,
+pub(super) struct MergedPullRequest {
+    merge: MergeInfo,
     /// How many commits are newer than this pull request's merge.
     pub age: usize,
     /// The comment with the job's `name`, and its id.
-    pub own: Option<(u64, Comment)>,
+    pub own: Option<(u64, PullRequestComment)>,
     /// The comments of jobs with a different `name`, and their ids.
-    pub others: Vec<(u64, Comment)>,
+    pub others: Vec<(u64, PullRequestComment)>,
 }
 
 /// The location of a review: a pull request, and a file in it.
 #[derive(Clone)]
-pub(super) struct Place {
+pub(super) struct ReviewLocation {
     pub number: u64,
     /// The path of the cluster's file in that pull request.
     pub path: PathBuf,
@@ -55,25 +55,25 @@ pub(super) struct Place {
 
 /// A cluster's reviews with their locations, newest first, back to the first one that is done. A direct push has no
 /// location.
-pub(super) type Found = Vec<(Review, Option<Place>)>;
+pub(super) type LocatedReviews = Vec<(Review, Option<ReviewLocation>)>;
 
-impl Request {
-    pub(super) fn comment(&self) -> Option<&Comment> {
+impl MergedPullRequest {
+    pub(super) fn comment(&self) -> Option<&PullRequestComment> {
         self.own.as_ref().map(|(_, comment)| comment)
     }
 
-    pub(super) fn comments(&self) -> impl Iterator<Item = &Comment> {
+    pub(super) fn comments(&self) -> impl Iterator<Item = &PullRequestComment> {
         self.own.iter().chain(&self.others).map(|(_, comment)| comment)
     }
 
     /// Whether this run resumes the pull request's rollout: a person started it, or it re-runs the run that stopped.
-    pub(super) fn is_resumed_by(&self, job: &Job) -> bool {
+    pub(super) fn is_resumed_by(&self, job: &CiJob) -> bool {
         job.is_resume || self.comment().is_some_and(|it| it.has_stopped(&job.files, &job.run))
     }
 
     /// Whether a person has asked to apply this pull request despite a revert. Re-running a failed revert does not
     /// count.
-    pub(super) fn is_released_by(&self, job: &Job) -> bool {
+    pub(super) fn is_released_by(&self, job: &CiJob) -> bool {
         job.is_resume
             || self.comment().is_some_and(|comment| comment.was_held(&job.files, &job.run))
     }
@@ -85,8 +85,8 @@ impl Request {
     }
 }
 
-impl<'j> Reviews<'j> {
-    pub(super) fn new(job: &'j Job, commit: &str) -> Result<Self, Finding> {
+impl<'j> ReviewFinder<'j> {
+    pub(super) fn new(job: &'j CiJob, commit: &str) -> Result<Self, Finding> {
         let commits = history::read(job, commit)?;
         Ok(Self {
             job,
@@ -100,7 +100,7 @@ impl<'j> Reviews<'j> {
 
     /// Reads the history as the run after the merge of the job's pull request will find it, without that pull request's
     /// own review.
-    pub(super) fn after_merge(job: &'j Job) -> Result<Self, Finding> {
+    pub(super) fn after_merge(job: &'j CiJob) -> Result<Self, Finding> {
         let mut reviews = Self::new(job, &job.base)?;
         reviews.commits.insert(0, Commit::default());
         reviews.newer = history::read(job, &format!("{}..HEAD", job.base))?;
@@ -108,24 +108,24 @@ impl<'j> Reviews<'j> {
     }
 
     /// Returns the reviews of one of the job's clusters, from the comments with the job's `name`.
-    pub(super) fn of(&mut self, file: &FleetFile) -> Result<Found, Finding> {
+    pub(super) fn of(&mut self, file: &FleetFile) -> Result<LocatedReviews, Finding> {
         self.find(file, |request| request.comment().into_iter().collect())
     }
 
     /// Returns the reviews of another job's cluster. All comments are searched, because that job's `name` is unknown.
-    pub(super) fn under_any_name(&mut self, file: &FleetFile) -> Result<Found, Finding> {
+    pub(super) fn under_any_name(&mut self, file: &FleetFile) -> Result<LocatedReviews, Finding> {
         self.find(file, |request| request.comments().collect())
     }
 
     fn find(
         &mut self,
         file: &FleetFile,
-        comments: fn(&Request) -> Vec<&Comment>,
-    ) -> Result<Found, Finding> {
+        comments: fn(&MergedPullRequest) -> Vec<&PullRequestComment>,
+    ) -> Result<LocatedReviews, Finding> {
         let touches = history::touches(&self.commits, file);
         let touches: Vec<_> = touches.map(|(index, path)| (index, path.to_owned())).collect();
 
-        let (mut all, mut last) = (Found::new(), None);
+        let (mut all, mut last) = (LocatedReviews::new(), None);
         for (index, path) in touches {
             let misses = all.iter().filter(|(review, _)| review.request.is_none()).count();
             if misses >= DEPTH && !self.is_known(index) {
@@ -133,8 +133,9 @@ impl<'j> Reviews<'j> {
             }
 
             let number = self.request_of(index)?;
-            let lists_it =
-                |request: &Request| request.comments().any(|it| position_of(it, &path).is_some());
+            let lists_it = |request: &MergedPullRequest| {
+                request.comments().any(|it| position_of(it, &path).is_some())
+            };
             let number = number.filter(|it| {
                 !self.guessed.contains(&index) || self.requests.get(it).is_some_and(lists_it)
             });
@@ -147,7 +148,7 @@ impl<'j> Reviews<'j> {
             let review =
                 request.map(|it| self.review(it, &comments(it), &path)).unwrap_or_default();
             let is_done = review.is_done;
-            all.push((review, number.map(|number| Place { number, path })));
+            all.push((review, number.map(|number| ReviewLocation { number, path })));
             if is_done {
                 break;
             }
@@ -237,7 +238,7 @@ impl<'j> Reviews<'j> {
     /// The position of a cluster in a comment of this pull request, even if its file was renamed since.
     pub(super) fn position_in(
         &self,
-        comment: &Comment,
+        comment: &PullRequestComment,
         number: u64,
         file: &FleetFile,
     ) -> Option<usize> {
@@ -274,15 +275,17 @@ impl<'j> Reviews<'j> {
 
     /// Reads a pull request's comments again.
     pub(super) fn reload(&mut self, number: u64) -> Result<(), Finding> {
-        let Some(Request { merge, age, .. }) = self.requests.get(&number) else { return Ok(()) };
+        let Some(MergedPullRequest { merge, age, .. }) = self.requests.get(&number) else {
+            return Ok(());
+        };
         self.load(merge.clone(), *age).map(drop)
     }
 
     /// Fetches and caches the comments of a merged pull request, and returns its number.
-    fn load(&mut self, merge: Merge, age: usize) -> Result<u64, Finding> {
+    fn load(&mut self, merge: MergeInfo, age: usize) -> Result<u64, Finding> {
         let (number, mut own, mut others) = (merge.number, None, Vec::new());
         for posted in self.job.comments(number)? {
-            let Some(mut comment) = Comment::parse(&posted.body) else { continue };
+            let Some(mut comment) = PullRequestComment::parse(&posted.body) else { continue };
             // A plan written after the merge is not a review. That happens if the merge comes just after the `plan` job
             // saw the pull request open. A comment with a result has been through this check, and a new plan would have
             // replaced it entirely.
@@ -295,7 +298,7 @@ impl<'j> Reviews<'j> {
             }
         }
 
-        self.requests.insert(number, Request { merge, age, own, others });
+        self.requests.insert(number, MergedPullRequest { merge, age, own, others });
         Ok(number)
     }
 
@@ -314,7 +317,12 @@ impl<'j> Reviews<'j> {
         self.numbers.get(&index).is_some_and(Option::is_some)
     }
 
-    fn review(&self, request: &Request, comments: &[&Comment], path: &Path) -> Review {
+    fn review(
+        &self,
+        request: &MergedPullRequest,
+        comments: &[&PullRequestComment],
+        path: &Path,
+    ) -> Review {
         let listed = comments.iter().find_map(|it| Some(it.review(position_of(it, path)?)));
         Review {
             request: request.comments().next().map(|_| request.merge.number),
@@ -329,25 +337,27 @@ impl<'j> Reviews<'j> {
     /// stopped.
     ///
     /// A stop counts for every job, under any name, until a later pull request resumes the rollout.
-    fn stop_age(&self, request: &Request) -> Option<usize> {
-        let Job { files, run, .. } = self.job;
+    fn stop_age(&self, request: &MergedPullRequest) -> Option<usize> {
+        let CiJob { files, run, .. } = self.job;
         let own = request.comment().into_iter().flat_map(|it| it.stops(Some(files), run));
         let others = request.others.iter().flat_map(|(_, it)| it.stops(None, run));
         let ages = own.chain(others).map(|stop| match stop {
-            Stop::At(commit) => self.commits.iter().position(|it| it.id == commit).unwrap_or(0),
-            Stop::Undated => 0,
+            RolloutStop::At(commit) => {
+                self.commits.iter().position(|it| it.id == commit).unwrap_or(0)
+            }
+            RolloutStop::Undated => 0,
         });
         let age = ages.min()?;
 
         let mut later =
-            self.requests.values().filter(|it| it.age < age).filter_map(Request::comment);
+            self.requests.values().filter(|it| it.age < age).filter_map(MergedPullRequest::comment);
         (!later.any(|comment| comment.resumes(request.merge.number))).then_some(age)
     }
 }
 
 /// Returns the position of a file in a comment. Resolved paths are compared, because jobs may spell one path
 /// differently.
-pub(super) fn position_of(comment: &Comment, path: &Path) -> Option<usize> {
+pub(super) fn position_of(comment: &PullRequestComment, path: &Path) -> Option<usize> {
     let is_it = |file: &str| {
         // A link has another name than its target.
         let file = Path::new(file);
@@ -356,6 +366,6 @@ pub(super) fn position_of(comment: &Comment, path: &Path) -> Option<usize> {
     comment.files().find(|(_, file)| is_it(file)).map(|(position, _)| position)
 }
 
-fn written_at(comment: &Comment, posted: &Posted) -> Time {
+fn written_at(comment: &PullRequestComment, posted: &PostedComment) -> ApiTimestamp {
     comment.written.clone().and_then(|time| time.try_into().ok()).unwrap_or(posted.updated)
 }

@@ -10,12 +10,12 @@ use tempfile::NamedTempFile;
 use super::{is_descriptor, is_plan, read, unwritable};
 use crate::base::finding::Finding;
 use crate::base::json;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 
 /// Saves a plan atomically, readable only by its owner.
 ///
 /// It overwrites only an earlier plan or an empty file.
-pub(in crate::cli) fn save(plan: &Document, path: &Path) -> Result<(), Finding> {
+pub(in crate::cli) fn save(plan: &PlanDocument, path: &Path) -> Result<(), Finding> {
     read_back(plan)?;
     let folder = path.parent().filter(|folder| *folder != Path::new(""));
     let exists = path.exists();
@@ -39,8 +39,8 @@ pub(in crate::cli) fn save(plan: &Document, path: &Path) -> Result<(), Finding> 
 }
 
 /// Checks that `apply` will be able to read a plan that is about to be written as JSON.
-pub(in crate::cli) fn read_back(plan: &Document) -> Result<(), Finding> {
-    let Err(findings) = Document::from_json(&json::write(plan)) else { return Ok(()) };
+pub(in crate::cli) fn read_back(plan: &PlanDocument) -> Result<(), Finding> {
+    let Err(findings) = PlanDocument::from_json(&json::write(plan)) else { return Ok(()) };
     let reasons = findings.into_iter().flat_map(|why| [why.message].into_iter().chain(why.details));
     Err(Finding::error("E0009", "this plan is not saved, because `apply` could not read it")
         .details(reasons)

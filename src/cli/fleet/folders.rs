@@ -11,22 +11,22 @@ use crate::report::{code, counted};
 use crate::topology::is_yaml;
 
 #[derive(Default)]
-pub(super) struct Listing {
+pub(super) struct TopologyFileListing {
     pub(super) files: Vec<PathBuf>,
     skipped_folders: BTreeSet<PathBuf>,
 }
 
 /// Expands each directory in `paths` into its YAML files. A file that is named twice keeps its first position, so
 /// `-f all/staging all` puts staging first.
-pub(super) fn list(paths: &[PathBuf], is_recursive: bool) -> Result<Listing, Finding> {
-    let mut listing = Listing::default();
+pub(super) fn list(paths: &[PathBuf], is_recursive: bool) -> Result<TopologyFileListing, Finding> {
+    let mut listing = TopologyFileListing::default();
     for path in paths {
         if !path.is_dir() {
             listing.files.push(path.clone());
             continue;
         }
 
-        let mut found = Listing::default();
+        let mut found = TopologyFileListing::default();
         found.search(path, is_recursive)?;
         if found.files.is_empty() {
             let mut error = unreadable(path, &"it has no .yaml file");
@@ -45,7 +45,7 @@ pub(super) fn list(paths: &[PathBuf], is_recursive: bool) -> Result<Listing, Fin
     Ok(listing)
 }
 
-impl Listing {
+impl TopologyFileListing {
     /// Builds the warning about skipped directories. Omits those whose YAML files were all `read` anyway.
     pub(super) fn warning(&self, read: &BTreeSet<&PathBuf>) -> Option<Finding> {
         let skipped = self.skipped_folders.iter().filter(|folder| has_unread_file(folder, read));

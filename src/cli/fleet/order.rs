@@ -13,12 +13,12 @@ pub(super) const BY_NAME: &str = "The clusters in a directory are applied by nam
     Write their order into `etcdplan-order.txt`.";
 
 /// A parsed order file. It lists files and directories, one per line, relative to itself.
-pub(in crate::cli) struct Order {
+pub(in crate::cli) struct RolloutOrder {
     file: PathBuf,
     pub(in crate::cli) paths: Vec<PathBuf>,
 }
 
-impl Order {
+impl RolloutOrder {
     /// Reads the nearest order file in `path` or its ancestors, up to the root of the repository.
     pub(super) fn find(path: &Path) -> Result<Option<Self>, Finding> {
         for folder in resolved(path).ancestors() {

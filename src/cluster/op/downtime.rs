@@ -4,7 +4,7 @@ use crate::cluster::op::Op;
 
 /// What a step does to its member's process.
 #[derive(Clone, Copy)]
-enum OnProcess {
+enum ProcessEffect {
     Nothing,
     Starts,
     Stops,
@@ -16,7 +16,10 @@ enum OnProcess {
 impl Op<'_> {
     /// Whether the member is unavailable during the step.
     pub(crate) const fn interrupts(self) -> bool {
-        matches!(self.on_process(), OnProcess::Stops | OnProcess::Restarts | OnProcess::Blocks)
+        matches!(
+            self.on_process(),
+            ProcessEffect::Stops | ProcessEffect::Restarts | ProcessEffect::Blocks
+        )
     }
 
     /// Whether the step removes or interrupts its member.
@@ -26,7 +29,7 @@ impl Op<'_> {
 
     /// Whether the step starts a process, which a restart does too.
     pub(crate) const fn starts(self) -> bool {
-        matches!(self.on_process(), OnProcess::Starts | OnProcess::Restarts)
+        matches!(self.on_process(), ProcessEffect::Starts | ProcessEffect::Restarts)
     }
 
     /// Whether the step starts a process with the file's settings. A reboot does not: it uses the host's stored
@@ -37,17 +40,17 @@ impl Op<'_> {
 
     /// Whether the step replaces a running process by a new one.
     pub(crate) const fn restarts(self) -> bool {
-        matches!(self.on_process(), OnProcess::Restarts)
+        matches!(self.on_process(), ProcessEffect::Restarts)
     }
 
     /// Returns the step's effect on the member's process. This match has no wildcard: a new kind of step would
     /// otherwise count as harmless, and pass the quorum rules.
-    const fn on_process(self) -> OnProcess {
+    const fn on_process(self) -> ProcessEffect {
         match self {
-            Self::Start { .. } => OnProcess::Starts,
-            Self::Stop { .. } => OnProcess::Stops,
-            Self::Restart { .. } | Self::Reboot { .. } => OnProcess::Restarts,
-            Self::Defragment { .. } => OnProcess::Blocks,
+            Self::Start { .. } => ProcessEffect::Starts,
+            Self::Stop { .. } => ProcessEffect::Stops,
+            Self::Restart { .. } | Self::Reboot { .. } => ProcessEffect::Restarts,
+            Self::Defragment { .. } => ProcessEffect::Blocks,
             Self::AddLearner { .. }
             | Self::Promote
             | Self::MoveLeader { .. }
@@ -62,7 +65,7 @@ impl Op<'_> {
             | Self::Compact { .. }
             | Self::Disarm { .. }
             | Self::EnableDowngrade { .. }
-            | Self::CancelDowngrade => OnProcess::Nothing,
+            | Self::CancelDowngrade => ProcessEffect::Nothing,
         }
     }
 }

@@ -3,20 +3,20 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::backend::journal::{LineKind, ShownLine};
+use crate::backend::journal::{JournalLineKind, ParsedJournalLine};
 use crate::cluster::member::MemberId;
 use crate::compat::format1::plan::StepId;
 
 #[derive(Deserialize)]
-struct Line {
+struct Format1JournalLine {
     at: String,
     #[serde(flatten)]
-    entry: Entry,
+    entry: Format1JournalEntry,
 }
 
 #[derive(Deserialize)]
 #[serde(tag = "entry", rename_all = "camelCase")]
-enum Entry {
+enum Format1JournalEntry {
     /// The start of a run. Only the first run of a plan holds the plan.
     Begun {
         by: String,
@@ -30,7 +30,7 @@ enum Entry {
     },
     Outcome {
         step: StepId,
-        outcome: Outcome,
+        outcome: Format1StepOutcome,
     },
     Stopped {
         code: String,
@@ -41,7 +41,7 @@ enum Entry {
 
 #[derive(Deserialize, strum::Display)]
 #[serde(rename_all = "camelCase")]
-enum Outcome {
+enum Format1StepOutcome {
     #[strum(to_string = "already done")]
     AlreadyDone,
     #[strum(to_string = "done")]
@@ -49,33 +49,37 @@ enum Outcome {
 }
 
 /// Parses a journal line of format 1. Returns `None` if it is damaged or has a different format.
-pub(crate) fn journal_line(line: &str) -> Option<ShownLine> {
-    let Line { at, entry } = serde_json::from_str(line).ok()?;
+pub(crate) fn journal_line(line: &str) -> Option<ParsedJournalLine> {
+    let Format1JournalLine { at, entry } = serde_json::from_str(line).ok()?;
 
     let text = match &entry {
-        Entry::Begun { by, plan: Some(plan) } => {
+        Format1JournalEntry::Begun { by, plan: Some(plan) } => {
             format!("{by} applies plan {}", plan.get("planID")?.as_str()?)
         }
-        Entry::Begun { by, plan: None } => format!("{by} continues"),
-        Entry::Intent { step, act, member, via } => {
+        Format1JournalEntry::Begun { by, plan: None } => format!("{by} continues"),
+        Format1JournalEntry::Intent { step, act, member, via } => {
             let via = via.map(|id| format!(", sent to member {id}")).unwrap_or_default();
             format!("step {}: {act} {member}{via}", step.0)
         }
-        Entry::Outcome { step, outcome } => format!("step {}: {outcome}", step.0),
-        Entry::Stopped { code, reason } => format!("{code}: {reason}"),
-        Entry::Complete => "every step is done".to_owned(),
+        Format1JournalEntry::Outcome { step, outcome } => format!("step {}: {outcome}", step.0),
+        Format1JournalEntry::Stopped { code, reason } => format!("{code}: {reason}"),
+        Format1JournalEntry::Complete => "every step is done".to_owned(),
     };
 
     let kind = match &entry {
-        Entry::Begun { by, .. } => LineKind::Begin { by: by.clone() },
-        Entry::Stopped { code, .. } => LineKind::End { code: Some(code.clone()) },
-        Entry::Complete => LineKind::End { code: None },
-        Entry::Intent { .. } | Entry::Outcome { .. } => LineKind::Other,
+        Format1JournalEntry::Begun { by, .. } => JournalLineKind::Begin { by: by.clone() },
+        Format1JournalEntry::Stopped { code, .. } => {
+            JournalLineKind::End { code: Some(code.clone()) }
+        }
+        Format1JournalEntry::Complete => JournalLineKind::End { code: None },
+        Format1JournalEntry::Intent { .. } | Format1JournalEntry::Outcome { .. } => {
+            JournalLineKind::Other
+        }
     };
     let plan = match entry {
-        Entry::Begun { plan, .. } => plan.map(|plan| plan.to_string()),
+        Format1JournalEntry::Begun { plan, .. } => plan.map(|plan| plan.to_string()),
         _ => None,
     };
 
-    Some(ShownLine { at, text, plan, kind })
+    Some(ParsedJournalLine { at, text, plan, kind })
 }

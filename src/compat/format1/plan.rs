@@ -16,7 +16,7 @@ use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, MemberId, Name, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
-use crate::compat::format1::recording::{Disturbance, add_disturbances};
+use crate::compat::format1::recording::{Format1Disturbance, add_disturbances};
 use crate::plan::{Performer, Source, Summary};
 use crate::topology::Cluster;
 
@@ -25,7 +25,7 @@ pub(super) const HELP: &str = "make the plan again: `etcdplan plan -f FILE -o PL
 /// A plan of format 1.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct SavedPlan {
+pub(crate) struct Format1Plan {
     /// The whole document.
     #[serde(skip)]
     pub(super) json: Value,
@@ -35,29 +35,29 @@ pub(crate) struct SavedPlan {
     pub(super) source: Source,
     pub(super) topology: Value,
     pub(super) cluster: Cluster,
-    base: Base,
+    base: Format1Base,
     #[serde(default)]
-    pub(super) requests: Requests,
-    overrides: Vec<Override>,
+    pub(super) requests: Format1Requests,
+    overrides: Vec<Format1Override>,
     pub(super) applyable: bool,
     pub(super) summary: Summary,
-    pub(super) changes: Vec<Change>,
-    pub(super) steps: Vec<Step>,
+    pub(super) changes: Vec<Format1Change>,
+    pub(super) steps: Vec<Format1Step>,
     #[serde(default)]
-    pub(super) zones: Vec<Zone>,
-    pub(super) clients: Clients,
-    refusals: Vec<Notice>,
-    diagnostics: Vec<Notice>,
-    pub(super) recovery: Option<Recovery>,
+    pub(super) zones: Vec<Format1Zone>,
+    pub(super) clients: Format1Clients,
+    refusals: Vec<Format1Finding>,
+    diagnostics: Vec<Format1Finding>,
+    pub(super) recovery: Option<Format1Recovery>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Base {
+struct Format1Base {
     members: Vec<BaseMember>,
     version: Option<Version>,
     db_size: Option<Size>,
-    disturbances: Vec<Disturbance>,
+    disturbances: Vec<Format1Disturbance>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -69,19 +69,19 @@ struct BaseMember {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Requests {
+pub(super) struct Format1Requests {
     pub(super) restart: BTreeSet<Name>,
     pub(super) replace: BTreeSet<Name>,
 }
 
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
-enum Override {
+enum Format1Override {
     AllowOutage,
 }
 
 #[derive(Debug, Deserialize)]
-pub(super) struct Change {
+pub(super) struct Format1Change {
     pub(super) member: Name,
     pub(super) action: String,
     pub(super) reason: String,
@@ -101,14 +101,14 @@ pub(super) struct ChangedMember {
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Step {
+pub(super) struct Format1Step {
     pub(super) id: StepId,
-    pub(super) kind: StepKind,
+    pub(super) kind: Format1StepKind,
     pub(super) member: Name,
     #[serde(rename = "memberID")]
     pub(super) member_id: Option<MemberId>,
-    pub(super) parameters: Parameters,
-    pub(super) depends_on: Vec<Dependency>,
+    pub(super) parameters: Format1StepParameters,
+    pub(super) depends_on: Vec<Format1Dependency>,
     pub(super) reason: Text,
     pub(super) by: Performer,
     pub(super) before: Standing,
@@ -124,7 +124,7 @@ pub(super) struct StepId(pub(super) usize);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, strum::IntoStaticStr)]
 #[serde(rename_all = "camelCase")]
 #[strum(serialize_all = "camelCase")]
-pub(super) enum StepKind {
+pub(super) enum Format1StepKind {
     AddLearner,
     Start,
     Promote,
@@ -147,7 +147,7 @@ pub(super) enum StepKind {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(super) struct Parameters {
+pub(super) struct Format1StepParameters {
     #[serde(rename = "peerURLs")]
     pub(super) peer_urls: Urls,
     pub(super) to: Option<Successor>,
@@ -162,14 +162,14 @@ pub(super) struct Successor {
 }
 
 #[derive(Debug, Deserialize)]
-pub(super) struct Dependency {
+pub(super) struct Format1Dependency {
     pub(super) step: StepId,
     pub(super) why: String,
 }
 
 /// How many voters the cluster can lose besides a whole zone: before, during and after the steps.
 #[derive(Debug, Deserialize)]
-pub(super) struct Zone {
+pub(super) struct Format1Zone {
     #[serde(rename = "zone")]
     pub(super) name: String,
     pub(super) now: i64,
@@ -179,7 +179,7 @@ pub(super) struct Zone {
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Clients {
+pub(super) struct Format1Clients {
     pub(super) before: Urls,
     pub(super) after: Urls,
     pub(super) cut_off_after: Option<StepId>,
@@ -188,7 +188,7 @@ pub(super) struct Clients {
 /// A refusal or a warning.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Notice {
+struct Format1Finding {
     code: Text,
     message: Text,
     details: Vec<Text>,
@@ -200,11 +200,11 @@ struct Notice {
 }
 
 #[derive(Debug, Deserialize)]
-pub(super) struct Recovery {
+pub(super) struct Format1Recovery {
     pub(super) way: String,
     pub(super) reason: String,
     pub(super) lost: Vec<Name>,
-    pub(super) survivors: Vec<Survivor>,
+    pub(super) survivors: Vec<Format1Survivor>,
     /// Descriptions of the data that may be missing after the recovery.
     pub(super) missing: Vec<String>,
     #[serde(rename = "rebirth")]
@@ -212,21 +212,21 @@ pub(super) struct Recovery {
 }
 
 #[derive(Debug, Deserialize)]
-pub(super) struct Survivor {
+pub(super) struct Format1Survivor {
     pub(super) name: Name,
-    pub(super) last: LogEnd,
+    pub(super) last: Format1LogEnd,
     pub(super) running: bool,
 }
 
 #[derive(Debug, Deserialize)]
-pub(super) struct LogEnd {
+pub(super) struct Format1LogEnd {
     pub(super) term: u64,
     pub(super) index: u64,
 }
 
 #[derive(Debug, Deserialize)]
 pub(super) struct NewCluster {
-    pub(super) from: Origin,
+    pub(super) from: Format1RestoreSource,
     #[serde(rename = "clusterID")]
     pub(super) id: ClusterId,
     /// What is appended to the names of the old data directories.
@@ -235,12 +235,12 @@ pub(super) struct NewCluster {
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) enum Origin {
+pub(super) enum Format1RestoreSource {
     Member(Name),
     Backup { path: String, sha256: String },
 }
 
-impl SavedPlan {
+impl Format1Plan {
     /// Parses a plan of format 1. Fails if its id shows that it was edited.
     pub(crate) fn from_json(text: &str) -> Result<Self, Finding> {
         let json: Value = json::read(text).map_err(unreadable)?;
@@ -274,7 +274,7 @@ impl SavedPlan {
 
     /// Reconstructs the observation that the plan was made from.
     pub(super) fn observation(&self) -> Observation {
-        let Base { members, version, db_size, disturbances } = &self.base;
+        let Format1Base { members, version, db_size, disturbances } = &self.base;
         let member = |BaseMember { live, .. }: &BaseMember| {
             let mut steps = self.steps.iter().filter(|step| step.member_id == Some(live.id));
             let started_at = steps.find_map(|step| step.parameters.started_before);
@@ -298,7 +298,7 @@ impl SavedPlan {
     }
 
     pub(super) fn allows_outage(&self) -> bool {
-        self.overrides.contains(&Override::AllowOutage)
+        self.overrides.contains(&Format1Override::AllowOutage)
     }
 
     /// Returns the plan's refusals, followed by its warnings.
@@ -311,7 +311,7 @@ impl SavedPlan {
     }
 }
 
-impl Notice {
+impl Format1Finding {
     fn finding(&self, severity: Severity, file: &str) -> Finding {
         let at = |line| Location { line, ..Location::new(&file.into(), &"".into(), 0..0) };
         let steps: Vec<_> = self.steps.iter().map(|step| step.0.to_string()).collect();

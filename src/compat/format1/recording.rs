@@ -14,19 +14,19 @@ use crate::cluster::quorum::Standing;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Recording {
+struct Format1Recording {
     observed_at: String,
     #[serde(rename = "clusterID")]
     cluster_id: ClusterId,
-    members: Vec<Member>,
+    members: Vec<Format1Member>,
     leader: Option<MemberId>,
-    disturbances: Vec<Disturbance>,
+    disturbances: Vec<Format1Disturbance>,
     cluster_version: Option<Version>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Member {
+struct Format1Member {
     id: MemberId,
     name: Option<Name>,
     #[serde(rename = "peerURLs")]
@@ -34,18 +34,18 @@ struct Member {
     #[serde(rename = "clientURLs")]
     client_urls: Urls,
     role: Role,
-    condition: Condition,
-    seen_by_leader: V2KeysReport,
-    seen_by_peers: V2KeysReport,
-    peer_port: V2KeysReport,
+    condition: Format1MemberCondition,
+    seen_by_leader: Witness,
+    seen_by_peers: Witness,
+    peer_port: Witness,
 }
 
 /// What a member's client URL answered.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-enum Condition {
+enum Format1MemberCondition {
     Unstarted,
-    Running(Status),
+    Running(Format1MemberStatus),
     /// The member rejected the client's certificate or user.
     Barred {
         reason: Text,
@@ -57,11 +57,11 @@ enum Condition {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Status {
+struct Format1MemberStatus {
     endpoint: Url,
     version: Version,
     leader: Option<MemberId>,
-    linearizable: V2KeysReport,
+    linearizable: Witness,
     raft_index: u64,
     applied_index: u64,
     db_size: Size,
@@ -71,7 +71,7 @@ struct Status {
 /// The answer to a yes-or-no check of a member, such as whether the leader sees it.
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
-enum V2KeysReport {
+enum Witness {
     Yes,
     No,
     Unknown,
@@ -79,7 +79,7 @@ enum V2KeysReport {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", tag = "kind")]
-pub(super) enum Disturbance {
+pub(super) enum Format1Disturbance {
     NoSpace { member: AlarmedMember },
     Corrupt { member: AlarmedMember },
     DowngradeEnabled,
@@ -102,14 +102,14 @@ impl From<String> for AlarmedMember {
 
 /// Parses a recording of format 1, and converts it to an observation.
 pub(crate) fn observation(text: &str) -> Result<Observation, Finding> {
-    let old: Recording = serde_json::from_str(text).map_err(|error| {
+    let old: Format1Recording = serde_json::from_str(text).map_err(|error| {
         Finding::error("E0131", "cannot read this as a recorded observation")
             .detail(error)
             .help("record the cluster again: `etcdplan observe > live.json`")
     })?;
 
     let leader = old.members.iter().find(|member| Some(member.id) == old.leader);
-    let raft_index = leader.and_then(Member::status).map(|status| status.raft_index);
+    let raft_index = leader.and_then(Format1Member::status).map(|status| status.raft_index);
     let mut live = Observation {
         format_version: json::FORMAT_VERSION.to_owned(),
         observed_at: old.observed_at,
@@ -127,10 +127,10 @@ pub(crate) fn observation(text: &str) -> Result<Observation, Finding> {
 }
 
 /// Adds disturbances with their evidence, and marks the members that are corrupt.
-pub(super) fn add_disturbances(live: &mut Observation, all: &[Disturbance]) {
+pub(super) fn add_disturbances(live: &mut Observation, all: &[Format1Disturbance]) {
     use observation::Disturbance as Today;
 
-    let is_corrupt = |id| all.contains(&Disturbance::Corrupt { member: AlarmedMember(id) });
+    let is_corrupt = |id| all.contains(&Format1Disturbance::Corrupt { member: AlarmedMember(id) });
     for member in &mut live.members {
         if is_corrupt(Some(member.id)) && member.health.may_run() {
             member.health = Health::Corrupt;
@@ -144,14 +144,16 @@ pub(super) fn add_disturbances(live: &mut Observation, all: &[Disturbance]) {
 
     for disturbance in all {
         let (kind, evidence) = match disturbance {
-            Disturbance::NoSpace { member } => (Today::NoSpace, member.evidence(live)),
-            Disturbance::Corrupt { member } => (corrupt, member.evidence(live)),
-            Disturbance::DowngradeEnabled => (Today::Downgrade, "a downgrade is enabled".into()),
-            Disturbance::LeaderDisputed => (Today::Election, "leaders differ".into()),
-            Disturbance::TermMoving => (Today::Election, "the term is rising".into()),
-            Disturbance::ListsDiffer => (Today::ListsDiffer, "member lists differ".into()),
+            Format1Disturbance::NoSpace { member } => (Today::NoSpace, member.evidence(live)),
+            Format1Disturbance::Corrupt { member } => (corrupt, member.evidence(live)),
+            Format1Disturbance::DowngradeEnabled => {
+                (Today::Downgrade, "a downgrade is enabled".into())
+            }
+            Format1Disturbance::LeaderDisputed => (Today::Election, "leaders differ".into()),
+            Format1Disturbance::TermMoving => (Today::Election, "the term is rising".into()),
+            Format1Disturbance::ListsDiffer => (Today::ListsDiffer, "member lists differ".into()),
             // The members' health already shows a lost quorum.
-            Disturbance::NoQuorum => continue,
+            Format1Disturbance::NoQuorum => continue,
         };
         live.disturbances
             .entry(kind)
@@ -167,12 +169,13 @@ impl AlarmedMember {
     }
 }
 
-impl Member {
+impl Format1Member {
     fn converted(&self, leader_index: Option<u64>) -> LiveMember {
         let status = self.status();
         let reason = match &self.condition {
-            Condition::Barred { reason } | Condition::Silent { reason } => Some(reason.clone()),
-            Condition::Unstarted | Condition::Running(_) => None,
+            Format1MemberCondition::Barred { reason }
+            | Format1MemberCondition::Silent { reason } => Some(reason.clone()),
+            Format1MemberCondition::Unstarted | Format1MemberCondition::Running(_) => None,
         };
 
         LiveMember {
@@ -195,35 +198,36 @@ impl Member {
         }
     }
 
-    fn status(&self) -> Option<&Status> {
+    fn status(&self) -> Option<&Format1MemberStatus> {
         match &self.condition {
-            Condition::Running(status) => Some(status),
-            Condition::Unstarted | Condition::Barred { .. } | Condition::Silent { .. } => None,
+            Format1MemberCondition::Running(status) => Some(status),
+            Format1MemberCondition::Unstarted
+            | Format1MemberCondition::Barred { .. }
+            | Format1MemberCondition::Silent { .. } => None,
         }
     }
 
     fn health(&self) -> Health {
-        let is_missed = [self.seen_by_leader, self.seen_by_peers].contains(&V2KeysReport::No);
+        let is_missed = [self.seen_by_leader, self.seen_by_peers].contains(&Witness::No);
         match &self.condition {
-            Condition::Unstarted => Health::Unstarted,
-            Condition::Running(status) => match (self.role, status.leader) {
-                (Role::Voter, Some(_)) if status.linearizable == V2KeysReport::Yes => {
-                    Health::Healthy
-                }
+            Format1MemberCondition::Unstarted => Health::Unstarted,
+            Format1MemberCondition::Running(status) => match (self.role, status.leader) {
+                (Role::Voter, Some(_)) if status.linearizable == Witness::Yes => Health::Healthy,
                 (Role::Voter, _) => Health::Leaderless,
-                (Role::Learner, Some(_)) if self.seen_by_leader != V2KeysReport::No => {
-                    Health::Healthy
-                }
+                (Role::Learner, Some(_)) if self.seen_by_leader != Witness::No => Health::Healthy,
                 (Role::Learner, _) => Health::Behind,
             },
-            Condition::Silent { .. } if is_missed && !self.appears_to_run() => Health::Dead,
-            Condition::Silent { .. } | Condition::Barred { .. } => Health::Unknown,
+            Format1MemberCondition::Silent { .. } if is_missed && !self.appears_to_run() => {
+                Health::Dead
+            }
+            Format1MemberCondition::Silent { .. } | Format1MemberCondition::Barred { .. } => {
+                Health::Unknown
+            }
         }
     }
 
     fn appears_to_run(&self) -> bool {
-        matches!(self.condition, Condition::Barred { .. })
-            || [self.seen_by_leader, self.seen_by_peers, self.peer_port]
-                .contains(&V2KeysReport::Yes)
+        matches!(self.condition, Format1MemberCondition::Barred { .. })
+            || [self.seen_by_leader, self.seen_by_peers, self.peer_port].contains(&Witness::Yes)
     }
 }

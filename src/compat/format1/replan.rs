@@ -10,18 +10,18 @@ use crate::base::url::Urls;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::compat::format1::plan::{HELP, SavedPlan, Step, StepKind};
+use crate::compat::format1::plan::{Format1Plan, Format1Step, Format1StepKind, HELP};
 use crate::plan::diff::Requests;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::make::make;
-use crate::plan::request::Request;
+use crate::plan::request::PlanRequest;
 use crate::plan::{self, Plan, PlanOptions};
 use crate::topology::{TopologyFile, load_values};
 
-impl SavedPlan {
+impl Format1Plan {
     /// Plans again with the current planner, and returns the new plan if it has the same steps. Otherwise, fails as
     /// stale. A refused plan and a recovery always fail.
-    pub(crate) fn planned_again(&self) -> Result<Document, Vec<Finding>> {
+    pub(crate) fn planned_again(&self) -> Result<PlanDocument, Vec<Finding>> {
         if !self.applyable {
             let refusals =
                 self.findings().into_iter().filter(|finding| finding.severity > Severity::Warning);
@@ -54,8 +54,10 @@ impl SavedPlan {
         };
 
         let live = Observation::from_json(&json::write(&self.observation()))?;
-        let request =
-            Request { removes_failed_joins: extra_policy.removes_failed_joins, ..options.into() };
+        let request = PlanRequest {
+            removes_failed_joins: extra_policy.removes_failed_joins,
+            ..options.into()
+        };
         let today = make(&topology, &live.into(), &request);
 
         self.check_same_steps(&today)?;
@@ -67,8 +69,8 @@ impl SavedPlan {
             return Err(refused(&today.findings));
         }
 
-        let saved: Vec<_> = self.steps.iter().map(Effect::saved).collect();
-        let planned: Vec<_> = today.steps.iter().map(Effect::planned).collect();
+        let saved: Vec<_> = self.steps.iter().map(ComparedStep::saved).collect();
+        let planned: Vec<_> = today.steps.iter().map(ComparedStep::planned).collect();
         if saved == planned {
             return Ok(());
         }
@@ -83,27 +85,27 @@ impl SavedPlan {
 /// The parts of a step that must match in the saved and the new plan. The next leader is not among them, because any
 /// healthy voter will do.
 #[derive(PartialEq, Eq)]
-struct Effect<'a> {
+struct ComparedStep<'a> {
     kind: &'static str,
-    target: Target<'a>,
+    target: ComparedStepTarget<'a>,
     /// The peer URLs that the step gives to etcd.
     peer_urls: Option<&'a Urls>,
 }
 
 #[derive(PartialEq, Eq)]
-enum Target<'a> {
+enum ComparedStepTarget<'a> {
     Live(MemberId),
     New(&'a Name),
     /// No particular member. Used for a backup, whose source the run chooses.
     Cluster,
 }
 
-impl<'a> Effect<'a> {
-    fn saved(step: &'a Step) -> Self {
+impl<'a> ComparedStep<'a> {
+    fn saved(step: &'a Format1Step) -> Self {
         let mut effect = Self::new(step.kind.into(), step.member_id, &step.member);
         match step.kind {
-            StepKind::Backup => effect.target = Target::Cluster,
-            StepKind::AddLearner | StepKind::UpdatePeerUrls => {
+            Format1StepKind::Backup => effect.target = ComparedStepTarget::Cluster,
+            Format1StepKind::AddLearner | Format1StepKind::UpdatePeerUrls => {
                 effect.peer_urls = Some(&step.parameters.peer_urls);
             }
             _ => {}
@@ -114,7 +116,7 @@ impl<'a> Effect<'a> {
     fn planned(step: &'a plan::Step) -> Self {
         let mut effect = Self::new((&step.action.kind).into(), step.member_id, &step.action.member);
         match step.op() {
-            Op::Backup { .. } => effect.target = Target::Cluster,
+            Op::Backup { .. } => effect.target = ComparedStepTarget::Cluster,
             Op::AddLearner { peer_urls } | Op::UpdatePeerUrls { peer_urls } => {
                 effect.peer_urls = Some(peer_urls);
             }
@@ -124,18 +126,22 @@ impl<'a> Effect<'a> {
     }
 
     fn new(kind: &'static str, id: Option<MemberId>, name: &'a Name) -> Self {
-        Self { kind, target: id.map_or(Target::New(name), Target::Live), peer_urls: None }
+        Self {
+            kind,
+            target: id.map_or(ComparedStepTarget::New(name), ComparedStepTarget::Live),
+            peer_urls: None,
+        }
     }
 }
 
 /// Formats steps as a list, such as `addLearner infra3, start infra3`.
-fn listed(effects: &[Effect<'_>], live: &Observation) -> String {
-    let words = effects.iter().map(|Effect { kind, target, .. }| match target {
-        Target::Live(id) => {
+fn listed(effects: &[ComparedStep<'_>], live: &Observation) -> String {
+    let words = effects.iter().map(|ComparedStep { kind, target, .. }| match target {
+        ComparedStepTarget::Live(id) => {
             format!("{kind} {}", live.member(*id).map_or(id.to_string(), ToString::to_string))
         }
-        Target::New(name) => format!("{kind} {name}"),
-        Target::Cluster => (*kind).to_owned(),
+        ComparedStepTarget::New(name) => format!("{kind} {name}"),
+        ComparedStepTarget::Cluster => (*kind).to_owned(),
     });
     if effects.is_empty() { "no step".to_owned() } else { words.collect::<Vec<_>>().join(", ") }
 }
@@ -188,13 +194,13 @@ fn stale() -> Finding {
 
 #[cfg(test)]
 mod tests {
-    use super::{Observation, SavedPlan};
+    use super::{Format1Plan, Observation};
     use crate::cluster::observation::LastApply;
 
     #[test]
     fn another_apply_makes_the_plan_stale() {
         let text = std::fs::read_to_string("tests/released/7931256/plans/policy.json").unwrap();
-        let plan = SavedPlan::from_json(&text).unwrap().planned_again().unwrap();
+        let plan = Format1Plan::from_json(&text).unwrap().planned_again().unwrap();
         let is_stale_after = |id: &str, finished| {
             let last = LastApply { plan_id: id.into(), by: "ci".into(), raft_index: 9, finished };
             let now =

@@ -6,7 +6,8 @@ use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::cluster::member::Health;
 use crate::compat::format1::plan::{
-    Change, ChangedMember, NewCluster, Origin, SavedPlan, Step, StepKind, Survivor,
+    ChangedMember, Format1Change, Format1Plan, Format1RestoreSource, Format1Step, Format1StepKind,
+    Format1Survivor, NewCluster,
 };
 use crate::plan::{Dependency, Performer};
 use crate::report::{
@@ -14,8 +15,8 @@ use crate::report::{
     outlook,
 };
 
-impl From<&SavedPlan> for PlanView {
-    fn from(plan: &SavedPlan) -> Self {
+impl From<&Format1Plan> for PlanView {
+    fn from(plan: &Format1Plan) -> Self {
         Self::Format1(Box::new(Format1View {
             json: plan.json.clone(),
             report: plan.report(),
@@ -26,7 +27,7 @@ impl From<&SavedPlan> for PlanView {
     }
 }
 
-impl SavedPlan {
+impl Format1Plan {
     fn report(&self) -> Report {
         let facts = [
             ("cluster", (&self.cluster.name).into()),
@@ -86,7 +87,7 @@ impl SavedPlan {
 
     fn survivors(&self) -> Section {
         let survivors = self.recovery.iter().flat_map(|recovery| &recovery.survivors);
-        let rows = survivors.map(|Survivor { name, last, running }| {
+        let rows = survivors.map(|Format1Survivor { name, last, running }| {
             let process = if *running { "running" } else { "stopped" }.to_owned();
             let [term, index] = [last.term, last.index]
                 .map(|number| if number == 0 { "unknown".to_owned() } else { number.to_string() });
@@ -100,7 +101,7 @@ impl SavedPlan {
 
     fn changes(&self) -> Section {
         let mut rows = Vec::new();
-        for Change { member, action, reason, before, after } in &self.changes {
+        for Format1Change { member, action, reason, before, after } in &self.changes {
             rows.push(Row::new(Sign::Same, [format!("{action} {}: {reason}", code(member))]));
             if before != after {
                 rows.extend(before.iter().map(|side| side.row(Sign::Remove)));
@@ -115,7 +116,7 @@ impl SavedPlan {
         let now = self.steps.first().map(|first| moment("now").at(first.before));
         let last = self.steps.last().filter(|last| last.after != last.lowest);
         let afterwards = last.map(|last| moment("afterwards").at(last.after));
-        let rows = now.into_iter().chain(self.steps.iter().map(Step::row)).chain(afterwards);
+        let rows = now.into_iter().chain(self.steps.iter().map(Format1Step::row)).chain(afterwards);
         section("Steps", [Column::Number(""), Column::Text("step")], rows)
     }
 
@@ -170,12 +171,12 @@ impl SavedPlan {
     }
 }
 
-impl Step {
+impl Format1Step {
     fn row(&self) -> Row {
         let sign = match self.kind {
-            StepKind::AddLearner => Sign::Add,
-            StepKind::Promote | StepKind::UpdatePeerUrls => Sign::Change,
-            StepKind::Remove => Sign::Remove,
+            Format1StepKind::AddLearner => Sign::Add,
+            Format1StepKind::Promote | Format1StepKind::UpdatePeerUrls => Sign::Change,
+            Format1StepKind::Remove => Sign::Remove,
             _ => Sign::Same,
         };
 
@@ -190,22 +191,22 @@ impl Step {
     fn title(&self) -> Text {
         let member = code(&self.member);
         let what = match self.kind {
-            StepKind::AddLearner => format!("add {member} as a learner"),
-            StepKind::Promote => format!("promote {member} when it is in sync"),
-            StepKind::MoveLeader => format!("move leadership from {member}"),
-            StepKind::UpdatePeerUrls => format!("set the peer URLs of {member}"),
-            StepKind::MoveData => format!("copy the data of {member}"),
-            StepKind::Wipe => format!("delete the data of {member}"),
-            StepKind::Backup => format!("save a backup from {member}"),
-            StepKind::PutAside => format!("rename the data directory of {member}"),
-            StepKind::ForceNew => format!("make {member} the only member"),
-            StepKind::Relay => format!("relay the old address of {member}"),
-            StepKind::EndRelay => format!("end the relay to {member}"),
+            Format1StepKind::AddLearner => format!("add {member} as a learner"),
+            Format1StepKind::Promote => format!("promote {member} when it is in sync"),
+            Format1StepKind::MoveLeader => format!("move leadership from {member}"),
+            Format1StepKind::UpdatePeerUrls => format!("set the peer URLs of {member}"),
+            Format1StepKind::MoveData => format!("copy the data of {member}"),
+            Format1StepKind::Wipe => format!("delete the data of {member}"),
+            Format1StepKind::Backup => format!("save a backup from {member}"),
+            Format1StepKind::PutAside => format!("rename the data directory of {member}"),
+            Format1StepKind::ForceNew => format!("make {member} the only member"),
+            Format1StepKind::Relay => format!("relay the old address of {member}"),
+            Format1StepKind::EndRelay => format!("end the relay to {member}"),
             verb => format!("{} {member}", <&str>::from(verb)),
         };
 
         let to = self.parameters.to.as_ref().map(|to| format!(" to {}", code(&to.member)));
-        let version = self.parameters.version.filter(|_| self.kind == StepKind::Restart);
+        let version = self.parameters.version.filter(|_| self.kind == Format1StepKind::Restart);
         let version = version.map(|version| format!(" with etcd {version}"));
         let by_hand = (self.by == Performer::Hand).then(|| " (by hand)".to_owned());
         [Some(what), to, version, by_hand].into_iter().flatten().collect::<String>().into()
@@ -223,8 +224,10 @@ impl ChangedMember {
 impl NewCluster {
     fn note(&self) -> String {
         let from = match &self.from {
-            Origin::Member(name) => format!("the data of {}", code(name)),
-            Origin::Backup { path, sha256 } => format!("{} (SHA-256 {sha256})", code(path)),
+            Format1RestoreSource::Member(name) => format!("the data of {}", code(name)),
+            Format1RestoreSource::Backup { path, sha256 } => {
+                format!("{} (SHA-256 {sha256})", code(path))
+            }
         };
         let (id, aside) = (self.id, code(&self.aside));
         format!("Cluster {id} starts from {from}. Renamed data directories end in {aside}.")

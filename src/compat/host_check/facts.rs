@@ -3,29 +3,29 @@
 use std::collections::BTreeMap;
 
 use crate::base::finding::Finding;
-use crate::evidence::hosts::{Certificate, FileState, Reach, Readiness};
+use crate::evidence::hosts::{Certificate, FileState, HostReadiness, PeerReachability};
 
 /// The results of a read-only check of one host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Facts {
     /// The problems that prevent etcd from starting on the host.
-    pub(crate) problems: Vec<Problem>,
+    pub(crate) problems: Vec<FailedHostCheck>,
     /// etcd's current settings on the host, without secrets.
     pub(crate) settings: BTreeMap<String, String>,
     /// The settings that will be written.
     pub(crate) new_settings: BTreeMap<String, String>,
-    pub(crate) readiness: Readiness,
+    pub(crate) readiness: HostReadiness,
 }
 
 /// A check that failed on the host, with its refusal.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Problem {
-    pub check: Check,
+pub(crate) struct FailedHostCheck {
+    pub check: HostCheckKind,
     pub finding: Finding,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Check {
+pub(crate) enum HostCheckKind {
     /// Checks that the data directory and the ports are free. An earlier step may free them.
     Room,
     /// Checks that missing settings may be written.
@@ -43,7 +43,7 @@ impl Facts {
             let setting = || value.split_once('=').map(|(name, value)| (name.into(), value.into()));
             let readiness = &mut facts.readiness;
             match name {
-                "problem" => facts.problems.push(Problem::new(host, first, rest)),
+                "problem" => facts.problems.push(FailedHostCheck::new(host, first, rest)),
                 "help" => facts.problems.last_mut()?.finding.help.push(value.into()),
                 "setting" => facts.settings.extend(setting()),
                 "new" => facts.new_settings.extend(setting()),
@@ -52,7 +52,11 @@ impl Facts {
                 "free" => readiness.free_kib = Some(value.parse().ok()?),
                 "time" => readiness.time = Some(value.parse().ok()?),
                 "reach" => {
-                    drop(readiness.reach.insert(first.to_owned(), rest.parse::<Reach>().ok()?));
+                    drop(
+                        readiness
+                            .reach
+                            .insert(first.to_owned(), rest.parse::<PeerReachability>().ok()?),
+                    );
                 }
                 "certificate" => {
                     let found = Certificate::parse(rest).map(FileState::Certificate);
@@ -65,13 +69,13 @@ impl Facts {
     }
 }
 
-impl Problem {
+impl FailedHostCheck {
     fn new(host: &str, check: &str, words: &str) -> Self {
         let code = if check == "is_not_forced" { "E0515" } else { "E0512" };
         let check = match check {
-            "may_start" | "ports_are_free" => Check::Room,
-            "may_write" => Check::Settings,
-            _ => Check::Other,
+            "may_start" | "ports_are_free" => HostCheckKind::Room,
+            "may_write" => HostCheckKind::Settings,
+            _ => HostCheckKind::Other,
         };
         Self { check, finding: Finding::refusal(code, format!("`{host}`: {words}")) }
     }

@@ -5,13 +5,13 @@ use serde_json::Value;
 use crate::config::compose::values::{path_in, text_of};
 
 /// An item of a service's `volumes`, `tmpfs`, `secrets` or `configs`, in the short or the long form.
-pub(super) struct Attachment {
+pub(super) struct ComposeMount {
     pub source: Option<String>,
     pub target: String,
     pub is_bind: bool,
 }
 
-impl Attachment {
+impl ComposeMount {
     pub(super) fn read(field: &str, item: &Value) -> Self {
         let (source, target) = match item.as_str() {
             None => (text_of(item, "source"), text_of(item, "target")),

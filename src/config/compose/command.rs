@@ -2,13 +2,13 @@
 
 use std::ops::Range;
 
-use crate::config::compose::model::Definition;
+use crate::config::compose::model::ComposeServiceDefinition;
 use crate::config::compose::values::{items, text};
-use crate::config::program_names::{Program, image_name, is_etcd, is_etcd_image, is_proxy};
+use crate::config::program_names::{ProgramKind, image_name, is_etcd, is_etcd_image, is_proxy};
 use crate::config::text::lines;
 
 /// A word of a command that is written as one string.
-pub(super) struct Word {
+pub(super) struct ComposeCommandWord {
     pub text: String,
     /// The word's byte range in the string, including its quotes.
     pub at: Range<usize>,
@@ -16,7 +16,7 @@ pub(super) struct Word {
     pub is_doubtful: bool,
 }
 
-impl Definition {
+impl ComposeServiceDefinition {
     /// Returns the words of `entrypoint` or `command`.
     pub(super) fn words(&self, field: &str) -> Vec<String> {
         match self.get(field).as_str() {
@@ -40,9 +40,9 @@ impl Definition {
         };
 
         let is_script = |word: &&str| word.contains(".sh") || word.contains("entrypoint");
-        match Program::named(program) {
-            Program::Etcd => !words.get(1).is_some_and(|word| is_proxy(word)),
-            Program::Tool => false,
+        match ProgramKind::named(program) {
+            ProgramKind::Etcd => !words.get(1).is_some_and(|word| is_proxy(word)),
+            ProgramKind::Tool => false,
             _ if words.iter().any(|word| is_proxy(word)) => false,
             _ => starts_etcd(&words) || self.has_etcd_image() && words.iter().any(is_script),
         }
@@ -56,7 +56,7 @@ impl Definition {
 }
 
 /// Splits a command into words as Compose does: with shell quoting, but without comments or line continuations.
-pub(super) fn split(line: &str) -> Vec<Word> {
+pub(super) fn split(line: &str) -> Vec<ComposeCommandWord> {
     let mut words = Vec::new();
     let mut chars = line.char_indices().peekable();
     loop {
@@ -77,7 +77,7 @@ pub(super) fn split(line: &str) -> Vec<Word> {
         }
 
         let at = start..chars.peek().map_or(line.len(), |&(end, _)| end);
-        words.push(Word { text, at, is_doubtful: has_operator || quote.is_some() });
+        words.push(ComposeCommandWord { text, at, is_doubtful: has_operator || quote.is_some() });
     }
 }
 

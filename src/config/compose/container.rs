@@ -4,31 +4,31 @@ use std::ops::RangeInclusive;
 
 use serde_json::Value;
 
-use crate::config::compose::attachment::Attachment;
-use crate::config::compose::model::{Definition, Model};
+use crate::config::compose::attachment::ComposeMount;
+use crate::config::compose::model::{ComposeServiceDefinition, MergedComposeProject};
 use crate::config::compose::values::{items, mapping, path_in, text, text_of};
-use crate::config::{ContainerSpec, Engine, Mount, Volume};
+use crate::config::{BindMount, ContainerEngine, ContainerSpec, ContainerVolume};
 
 /// The options of a service's container that Docker can change while the container runs.
 #[derive(Clone, Debug)]
-pub(crate) struct Surroundings {
+pub(crate) struct ContainerRuntimeOptions {
     pub networks: Vec<String>,
     pub restart_policy: String,
     /// Whether the service may limit the container's memory or CPU.
     pub has_limits: bool,
 }
 
-impl Definition {
+impl ComposeServiceDefinition {
     /// Describes the service's container. An unsupported mount is left out, and the reason is added to `unknown`.
     pub(super) fn container(
         &self,
-        model: &Model,
+        model: &MergedComposeProject,
         unknown: &mut Vec<&'static str>,
     ) -> ContainerSpec {
         let has_host_network = self.get("network_mode") == "host";
         let ports = if has_host_network { &[] } else { items(self.get("ports")) };
         let mut container = ContainerSpec {
-            engine: Engine::Docker,
+            engine: ContainerEngine::Docker,
             name: text(self.get("container_name")),
             mounts: Vec::new(),
             volumes: Vec::new(),
@@ -54,7 +54,7 @@ impl Definition {
         container
     }
 
-    pub(super) fn surroundings(&self, model: &Model) -> Surroundings {
+    pub(super) fn surroundings(&self, model: &MergedComposeProject) -> ContainerRuntimeOptions {
         let name = |key: String| {
             engine_name(
                 &model.project.name,
@@ -71,7 +71,7 @@ impl Definition {
             field.starts_with("mem") || field.starts_with("cpu") || field == "deploy"
         };
 
-        Surroundings {
+        ContainerRuntimeOptions {
             networks: self
                 .names_in("networks")
                 .into_iter()
@@ -89,11 +89,11 @@ impl Definition {
 /// Adds one item of `volumes`, `tmpfs`, `secrets` or `configs` to `spec`, as a bind mount or a volume.
 fn attach(
     spec: &mut ContainerSpec,
-    model: &Model,
+    model: &MergedComposeProject,
     field: &str,
     item: &Value,
 ) -> Result<(), &'static str> {
-    let Attachment { source, target: container, is_bind } = Attachment::read(field, item);
+    let ComposeMount { source, target: container, is_bind } = ComposeMount::read(field, item);
     if item.pointer("/volume/subpath").is_some() {
         return Err("mounts a volume with `subpath`");
     }
@@ -119,9 +119,10 @@ fn attach(
         }
         Some(path) if path.contains('$') => return Err("mounts a path with `$` in it"),
         Some(path) => {
-            spec.mounts.push(Mount { host: path_in(&model.project.directory, &path), container });
+            spec.mounts
+                .push(BindMount { host: path_in(&model.project.directory, &path), container });
         }
-        None => spec.volumes.push(Volume { name, container }),
+        None => spec.volumes.push(ContainerVolume { name, container }),
     }
     Ok(())
 }

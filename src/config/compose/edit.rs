@@ -5,29 +5,32 @@ use std::ops::Range;
 use serde_json::{Value, json};
 
 use crate::config::compose::command::split;
-use crate::config::compose::interpolation::{Variables, escaped};
-use crate::config::compose::model::{Definition, Model, parse, required};
-use crate::config::compose::settings::Etcd;
+use crate::config::compose::interpolation::{ComposeVariables, escaped};
+use crate::config::compose::model::{
+    ComposeServiceDefinition, MergedComposeProject, parse, required,
+};
+use crate::config::compose::settings::ComposeEtcdSettings;
 use crate::config::compose::values::{mapping, text, text_of};
 use crate::config::compose::{ComposeProject, env_file};
 use crate::config::disk_overlay::DiskOverlay;
-use crate::config::flags::Flags;
+use crate::config::flags::EtcdFlags;
 use crate::config::text::quoting::{Quote, Quoting};
-use crate::config::text::yaml::{Content, Node, YamlDocument};
+use crate::config::text::yaml::{YamlContent, YamlDocument, YamlNode};
 use crate::config::{
-    File, FileEdit, Files, Key, MAX_STEPS, NotUnderstood, Syntax, Write, verify_faults,
+    FetchedFile, FetchedFiles, FileEdit, HostConfigError, MAX_STEPS, SettingName, SettingSyntax,
+    SettingWrite, verify_faults,
 };
 
 /// Edits one service in one compose file. Each edit returns the new text of the file.
-struct Editor<'a> {
+struct ComposeServiceEditor<'a> {
     document: &'a YamlDocument<'a>,
-    node: &'a Node,
-    service: &'a Definition,
-    variables: &'a Variables,
+    node: &'a YamlNode,
+    service: &'a ComposeServiceDefinition,
+    variables: &'a ComposeVariables,
 }
 
 /// A change to the words of `command` or `entrypoint`.
-enum Change {
+enum CommandWordsChange {
     Replace(usize, String),
     Remove(Range<usize>),
     Append(Vec<String>),
@@ -38,12 +41,12 @@ impl ComposeProject {
     pub(crate) fn edit(
         &self,
         name: &str,
-        files: &Files,
-        writes: &[Write],
-    ) -> Result<Vec<FileEdit>, NotUnderstood> {
+        files: &FetchedFiles,
+        writes: &[SettingWrite],
+    ) -> Result<Vec<FileEdit>, HostConfigError> {
         let read = |disk: &DiskOverlay| {
-            let model = Model::read(self, disk)?;
-            Etcd::read(&model, model.service(name)?, disk).map(|etcd| (model, etcd))
+            let model = MergedComposeProject::read(self, disk)?;
+            ComposeEtcdSettings::read(&model, model.service(name)?, disk).map(|etcd| (model, etcd))
         };
 
         let mut disk = DiskOverlay::new(files);
@@ -78,21 +81,21 @@ impl ComposeProject {
 /// Fails if an edit changed more than one service's settings, for example through a YAML anchor or a shared file.
 fn verify_the_rest(
     name: &str,
-    before: &Model,
-    after: &Model,
-    files: &Files,
+    before: &MergedComposeProject,
+    after: &MergedComposeProject,
+    files: &FetchedFiles,
     disk: &DiskOverlay,
-) -> Result<(), NotUnderstood> {
+) -> Result<(), HostConfigError> {
     let edited = after.service(name)?;
     for old in before.services.values().filter(|old| old.name != name) {
         let new = after.service(&old.name)?;
-        let stored_before =
-            Etcd::read(before, old, &DiskOverlay::new(files)).map(|etcd| etcd.stored);
+        let stored_before = ComposeEtcdSettings::read(before, old, &DiskOverlay::new(files))
+            .map(|etcd| etcd.stored);
         let base = text(old.get("extends")).or(text_of(old.get("extends"), "service"));
         if old.fields != new.fields
             || old.environment != new.environment
             || stored_before.map(|stored| stored.values())
-                != Etcd::read(after, new, disk).map(|etcd| etcd.stored.values())
+                != ComposeEtcdSettings::read(after, new, disk).map(|etcd| etcd.stored.values())
             || base.as_deref() == Some(name)
         {
             let why = format!(
@@ -116,16 +119,22 @@ fn verify_the_rest(
 }
 
 /// Returns the file's text after the next edit for `write`, or `None` if the setting cannot be written there.
-fn changed(file: &File, model: &Model, name: &str, flags: &Flags, write: &Write) -> Option<String> {
-    if write.place.syntax == Syntax::ComposeEnvFile {
+fn changed(
+    file: &FetchedFile,
+    model: &MergedComposeProject,
+    name: &str,
+    flags: &EtcdFlags,
+    write: &SettingWrite,
+) -> Option<String> {
+    if write.place.syntax == SettingSyntax::ComposeEnvFile {
         return env_file::set(file, write.key.as_str(), write.wanted());
     }
 
     let document = &parse(file).ok()?;
     let node = document.root.at(&["services", name]).filter(|node| !node.fields().is_empty())?;
     let service = model.services.get(name)?;
-    let editor = Editor { document, node, service, variables: &model.variables };
-    if write.key == Key::IMAGE {
+    let editor = ComposeServiceEditor { document, node, service, variables: &model.variables };
+    if write.key == SettingName::IMAGE {
         return Some(document.set(node, &["image"], &escaped(write.wanted()?).into()));
     }
 
@@ -133,26 +142,28 @@ fn changed(file: &File, model: &Model, name: &str, flags: &Flags, write: &Write)
         (Some(flag), Some(value)) => {
             let (field, index) = service.locate(flag.last_index());
             let word = flag.argument_with(service.words(field).get(index)?, value);
-            editor.change_words(field, Change::Replace(index, word))
+            editor.change_words(field, CommandWordsChange::Replace(index, word))
         }
         (Some(flag), None) => {
             let (field, first) = service.locate(flag.index);
-            editor
-                .change_words(field, Change::Remove(first..service.locate(flag.last_index()).1 + 1))
+            editor.change_words(
+                field,
+                CommandWordsChange::Remove(first..service.locate(flag.last_index()).1 + 1),
+            )
         }
-        (None, Some(value)) if write.place.syntax == Syntax::Compose => {
+        (None, Some(value)) if write.place.syntax == SettingSyntax::Compose => {
             let words = flags.arguments_for(&write.key.flag()?, value);
-            editor.change_words(service.field_for_flags()?, Change::Append(words))
+            editor.change_words(service.field_for_flags()?, CommandWordsChange::Append(words))
         }
         (None, value) => editor.set_variable(write.key.as_str(), value),
     }
 }
 
-impl Editor<'_> {
+impl ComposeServiceEditor<'_> {
     /// Returns the value of a field if it comes from a YAML anchor. The service gets its own copy before an edit.
     fn inherited(&self, field: &str) -> Option<Value> {
         let is_own =
-            self.node.get(field).is_some_and(|own| !matches!(own.content, Content::Alias(_)));
+            self.node.get(field).is_some_and(|own| !matches!(own.content, YamlContent::Alias(_)));
         self.node.resolved().get(field).filter(|_| !is_own).cloned()
     }
 
@@ -175,7 +186,7 @@ impl Editor<'_> {
         }
 
         let new = escaped(value.unwrap_or_default());
-        let size = |own: &Node| own.items().len() + own.fields().len();
+        let size = |own: &YamlNode| own.items().len() + own.fields().len();
         let Some(own) = node.get(FIELD).filter(|own| size(own) > 0) else {
             return Some(document.set(node, &[FIELD], &json!({ name: new })));
         };
@@ -194,7 +205,7 @@ impl Editor<'_> {
         })
     }
 
-    fn change_words(&self, field: &str, change: Change) -> Option<String> {
+    fn change_words(&self, field: &str, change: CommandWordsChange) -> Option<String> {
         let Self { document, node, .. } = self;
         if let Some(copy) = self.inherited(field) {
             return Some(document.set(node, &[field], &copy));
@@ -203,15 +214,15 @@ impl Editor<'_> {
         let own = node.get(field)?;
         let item = |word: &String| Value::from(escaped(word));
         Some(match change {
-            Change::Remove(range) if range.len() == self.service.words(field).len() => {
+            CommandWordsChange::Remove(range) if range.len() == self.service.words(field).len() => {
                 self.emptied(field)
             }
             _ if own.text().is_some() => self.change_line(field, own, change)?,
-            Change::Replace(index, word) => {
+            CommandWordsChange::Replace(index, word) => {
                 document.replace(own, own.items().get(index)?, &item(&word))
             }
-            Change::Remove(range) => document.remove_items(own, range),
-            Change::Append(words) => {
+            CommandWordsChange::Remove(range) => document.remove_items(own, range),
+            CommandWordsChange::Append(words) => {
                 document.push(own, &words.iter().map(item).collect::<Vec<_>>())
             }
         })
@@ -219,20 +230,25 @@ impl Editor<'_> {
 
     /// Edits a command that is written as one string. Its line breaks are kept, unless the new words need
     /// different YAML quoting.
-    fn change_line(&self, field: &str, scalar: &Node, change: Change) -> Option<String> {
+    fn change_line(
+        &self,
+        field: &str,
+        scalar: &YamlNode,
+        change: CommandWordsChange,
+    ) -> Option<String> {
         let mut line = scalar.text()?.to_owned();
         let places = self.places_of_words(&line);
         let quoted = |word: &String| escaped(&Quoting::ShellWord.word(Quote::None, word));
 
         let (part, new) = match change {
-            Change::Replace(index, word) => (places.get(index)?.clone(), quoted(&word)),
-            Change::Remove(Range { start: 0, end }) => {
+            CommandWordsChange::Replace(index, word) => (places.get(index)?.clone(), quoted(&word)),
+            CommandWordsChange::Remove(Range { start: 0, end }) => {
                 (places.first()?.start..places.get(end)?.start, String::new())
             }
-            Change::Remove(Range { start, end }) => {
+            CommandWordsChange::Remove(Range { start, end }) => {
                 (places.get(start - 1)?.end..places.get(end - 1)?.end, String::new())
             }
-            Change::Append(words) => {
+            CommandWordsChange::Append(words) => {
                 let last_flag = split(&line).into_iter().rfind(|word| word.text.starts_with('-'));
                 let gap =
                     last_flag.and_then(|flag| self.document.gap_before(scalar, flag.at.start));

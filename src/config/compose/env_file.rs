@@ -2,13 +2,13 @@
 
 use std::ops::Range;
 
-use crate::config::compose::interpolation::{Variables, escaped};
+use crate::config::compose::interpolation::{ComposeVariables, escaped};
 use crate::config::text::lines::{self, BLANKS};
 use crate::config::text::quoting::{Quote, Quoting};
-use crate::config::{File, NotUnderstood};
+use crate::config::{FetchedFile, HostConfigError};
 
 /// One variable in a Compose environment file.
-pub(super) struct Entry {
+pub(super) struct ComposeEnvEntry {
     pub name: String,
     /// The value before interpolation.
     template: String,
@@ -18,8 +18,8 @@ pub(super) struct Entry {
     lines: Range<usize>,
 }
 
-impl Entry {
-    pub(super) fn value(&self, variables: &Variables) -> Result<String, String> {
+impl ComposeEnvEntry {
+    pub(super) fn value(&self, variables: &ComposeVariables) -> Result<String, String> {
         variables.expand(&self.template)
     }
 
@@ -46,7 +46,7 @@ impl Entry {
     }
 }
 
-pub(super) fn entries(file: &File) -> Result<Vec<Entry>, NotUnderstood> {
+pub(super) fn entries(file: &FetchedFile) -> Result<Vec<ComposeEnvEntry>, HostConfigError> {
     let text = file.readable()?;
     let mut entries = Vec::new();
     let mut start = text.len() - text.trim_start_matches('\u{feff}').len();
@@ -58,8 +58,8 @@ pub(super) fn entries(file: &File) -> Result<Vec<Entry>, NotUnderstood> {
         }
 
         let why = || format!("line {} is not of the form `NAME=value`", before.split('\n').count());
-        let entry =
-            Entry::read(text, start).ok_or_else(|| NotUnderstood::new(&file.path, why()))?;
+        let entry = ComposeEnvEntry::read(text, start)
+            .ok_or_else(|| HostConfigError::new(&file.path, why()))?;
         start = entry.lines.end;
         entries.push(entry);
     }
@@ -68,10 +68,10 @@ pub(super) fn entries(file: &File) -> Result<Vec<Entry>, NotUnderstood> {
 
 /// Returns the file's text after one edit that sets or removes a variable. A variable that another file defines is
 /// overridden with an empty value.
-pub(super) fn set(file: &File, name: &str, value: Option<&str>) -> Option<String> {
+pub(super) fn set(file: &FetchedFile, name: &str, value: Option<&str>) -> Option<String> {
     let mut text = file.text.clone()?;
     match (entries(file).ok()?.into_iter().rfind(|entry| entry.name == name), value) {
-        (Some(Entry { at: Some(at), quote, .. }), Some(value)) => {
+        (Some(ComposeEnvEntry { at: Some(at), quote, .. }), Some(value)) => {
             text.replace_range(at, &quoted(quote, value));
         }
         (Some(entry), _) => text.replace_range(entry.lines, ""),

@@ -10,9 +10,9 @@ const MAX_DEPTH: usize = 16;
 
 /// Each variable's value, or why it is unknown. The reason continues "the service `etcd` ...".
 #[derive(Clone, Default)]
-pub(super) struct Variables(pub BTreeMap<String, Result<String, String>>);
+pub(super) struct ComposeVariables(pub BTreeMap<String, Result<String, String>>);
 
-impl Variables {
+impl ComposeVariables {
     /// Returns a variable's value, if it is known and not empty.
     pub(super) fn value(&self, name: &str) -> Option<&str> {
         self.0.get(name)?.as_deref().ok().filter(|value| !value.is_empty())

@@ -4,47 +4,47 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-use crate::config::compose::attachment::Attachment;
-use crate::config::compose::interpolation::Variables;
+use crate::config::compose::attachment::ComposeMount;
+use crate::config::compose::interpolation::ComposeVariables;
 use crate::config::compose::values::{items, map_strings, mapping, path_in, text, text_of};
 use crate::config::compose::{ComposeProject, PROJECT_NAME, env_file};
 use crate::config::disk_overlay::DiskOverlay;
 use crate::config::text::yaml::YamlDocument;
-use crate::config::{File, NotUnderstood, Place, Setting, Syntax};
+use crate::config::{FetchedFile, HostConfigError, SettingLocation, SettingSyntax, StoredSetting};
 
 /// The top-level sections of a compose file, which declare the resources that services refer to by name.
 pub(super) const SECTIONS: [&str; 4] = ["configs", "networks", "secrets", "volumes"];
 
-pub(super) struct Model<'p> {
+pub(super) struct MergedComposeProject<'p> {
     pub project: &'p ComposeProject,
-    pub files: Vec<File>,
-    pub variables: Variables,
-    pub services: BTreeMap<String, Definition>,
+    pub files: Vec<FetchedFile>,
+    pub variables: ComposeVariables,
+    pub services: BTreeMap<String, ComposeServiceDefinition>,
     /// The project's name and the [`SECTIONS`].
     pub shared: Map<String, Value>,
 }
 
 /// The merged definition of a compose service, whether or not it runs etcd.
 #[derive(Default)]
-pub(super) struct Definition {
+pub(super) struct ComposeServiceDefinition {
     pub name: String,
     pub fields: Map<String, Value>,
     /// The variables of the container, from `env_file` and `environment`.
-    pub environment: BTreeMap<String, Setting>,
-    pub env_files: Vec<File>,
+    pub environment: BTreeMap<String, StoredSetting>,
+    pub env_files: Vec<FetchedFile>,
     /// The reasons why Compose may read the service differently, such as an unknown variable.
-    pub doubts: Vec<NotUnderstood>,
+    pub doubts: Vec<HostConfigError>,
     /// The first file that has the service.
     file: String,
     /// The last file that has each field, and each `environment.NAME`.
     origins: BTreeMap<String, String>,
 }
 
-impl<'p> Model<'p> {
+impl<'p> MergedComposeProject<'p> {
     pub(super) fn read(
         project: &'p ComposeProject,
         disk: &DiskOverlay,
-    ) -> Result<Self, NotUnderstood> {
+    ) -> Result<Self, HostConfigError> {
         // Request every file before failing on a missing one, so that they are fetched together.
         let files: Vec<_> = project.files.iter().map(|path| required(disk, path)).collect();
         let mut variables = project.variables(disk)?;
@@ -75,11 +75,11 @@ impl<'p> Model<'p> {
         Ok(model)
     }
 
-    pub(super) fn service(&self, name: &str) -> Result<&Definition, NotUnderstood> {
+    pub(super) fn service(&self, name: &str) -> Result<&ComposeServiceDefinition, HostConfigError> {
         let file = self.project.files.first().unwrap_or(&self.project.directory);
         self.services
             .get(name)
-            .ok_or_else(|| NotUnderstood::new(file, format!("it has no service `{name}`")))
+            .ok_or_else(|| HostConfigError::new(file, format!("it has no service `{name}`")))
     }
 
     pub(super) fn declared(&self, section: &str, name: &str) -> Option<&Value> {
@@ -87,9 +87,9 @@ impl<'p> Model<'p> {
     }
 
     /// Merges one compose file into the project.
-    fn add(&mut self, path: &str, root: &Value) -> Result<(), NotUnderstood> {
+    fn add(&mut self, path: &str, root: &Value) -> Result<(), HostConfigError> {
         if root.get("include").is_some() {
-            return Err(NotUnderstood::new(
+            return Err(HostConfigError::new(
                 path,
                 "it has `include`, which etcdplan does not follow",
             ));
@@ -103,8 +103,11 @@ impl<'p> Model<'p> {
         }
 
         for (name, fields) in root.get("services").map(mapping).unwrap_or_default() {
-            let new =
-                Definition { name: name.clone(), file: path.to_owned(), ..Definition::default() };
+            let new = ComposeServiceDefinition {
+                name: name.clone(),
+                file: path.to_owned(),
+                ..ComposeServiceDefinition::default()
+            };
             let service = self.services.entry(name).or_insert(new);
             for (field, value) in mapping(&fields) {
                 service.add(path, field, &value, &self.variables);
@@ -114,7 +117,7 @@ impl<'p> Model<'p> {
     }
 }
 
-impl Definition {
+impl ComposeServiceDefinition {
     pub(super) fn get(&self, field: &str) -> &Value {
         self.fields.get(field).unwrap_or(&Value::Null)
     }
@@ -124,8 +127,8 @@ impl Definition {
         self.origins.get(field).unwrap_or(&self.file)
     }
 
-    pub(super) fn refusal(&self, predicate: &str) -> NotUnderstood {
-        NotUnderstood::new(&self.file, format!("the service `{}` {predicate}", self.name))
+    pub(super) fn refusal(&self, predicate: &str) -> HostConfigError {
+        HostConfigError::new(&self.file, format!("the service `{}` {predicate}", self.name))
     }
 
     /// Returns the names in one of the [`SECTIONS`] that the service may refer to.
@@ -138,17 +141,17 @@ impl Definition {
             "networks" => mapping(value).keys().cloned().collect(),
             _ => items(value)
                 .iter()
-                .filter_map(|item| Attachment::read(section, item).source)
+                .filter_map(|item| ComposeMount::read(section, item).source)
                 .collect(),
         }
     }
 
     fn doubt(&mut self, file: &str, predicate: &str) {
-        self.doubts.push(NotUnderstood::new(file, self.refusal(predicate).why));
+        self.doubts.push(HostConfigError::new(file, self.refusal(predicate).why));
     }
 
     /// Interpolates one field of the file at `path`, and merges it into the service by Compose's rules.
-    fn add(&mut self, path: &str, field: String, value: &Value, variables: &Variables) {
+    fn add(&mut self, path: &str, field: String, value: &Value, variables: &ComposeVariables) {
         let mut unknown = Vec::new();
         let mut value = interpolated(value, variables, &mut unknown);
         for why in unknown {
@@ -166,7 +169,7 @@ impl Definition {
             "environment" | "labels" | "networks" | "sysctls" => value = mapping(&value).into(),
             "dns" | "env_file" | "tmpfs" => value = items(&value).into(),
             "configs" | "secrets" | "volumes" => {
-                let target = |item: &Value| Attachment::read(&field, item).target;
+                let target = |item: &Value| ComposeMount::read(&field, item).target;
                 let replaced: Vec<_> = items(&value).iter().map(target).collect();
                 *old = items(old)
                     .iter()
@@ -182,7 +185,12 @@ impl Definition {
     }
 
     /// Collects the container's variables from `env_file`, and then from `environment`, which overrides them.
-    fn read_environment(&mut self, directory: &str, variables: &Variables, disk: &DiskOverlay) {
+    fn read_environment(
+        &mut self,
+        directory: &str,
+        variables: &ComposeVariables,
+        disk: &DiskOverlay,
+    ) {
         let mut outer = variables.clone();
         // Compose may resolve a reference in an `env_file` with the value in `environment`.
         for (name, _) in mapping(self.get("environment")) {
@@ -212,22 +220,29 @@ impl Definition {
                 if !outer.0.contains_key(&entry.name) {
                     known.0.insert(entry.name.clone(), value.clone());
                 }
-                self.set(entry.name, value, Place::new(&path, Syntax::ComposeEnvFile));
+                self.set(
+                    entry.name,
+                    value,
+                    SettingLocation::new(&path, SettingSyntax::ComposeEnvFile),
+                );
             }
         }
 
         for (name, value) in mapping(self.get("environment")) {
             let value = text(&value).map_or_else(|| variables.required(&name), Ok);
-            let place =
-                Place::new(self.file_of(&format!("environment.{name}")), Syntax::ComposeVariable);
+            let place = SettingLocation::new(
+                self.file_of(&format!("environment.{name}")),
+                SettingSyntax::ComposeVariable,
+            );
             self.set(name, value, place);
         }
     }
 
-    fn set(&mut self, name: String, value: Result<String, String>, place: Place) {
+    fn set(&mut self, name: String, value: Result<String, String>, place: SettingLocation) {
         match value {
             Ok(value) => {
-                self.environment.insert(name, Setting { value, file: place.file.clone(), place });
+                self.environment
+                    .insert(name, StoredSetting { value, file: place.file.clone(), place });
             }
             Err(why) => self.doubt(&place.file, &why),
         }
@@ -235,7 +250,7 @@ impl Definition {
 
     /// Records unknown variables in the volumes, networks, secrets and configs that this service uses. Declarations
     /// that it does not use cannot affect it.
-    fn check_declarations(&mut self, root: &Value, variables: &Variables) {
+    fn check_declarations(&mut self, root: &Value, variables: &ComposeVariables) {
         for section in SECTIONS {
             let mut unknown = Vec::new();
             for declared in
@@ -250,20 +265,20 @@ impl Definition {
     }
 }
 
-pub(super) fn required(disk: &DiskOverlay, path: &str) -> Result<File, NotUnderstood> {
+pub(super) fn required(disk: &DiskOverlay, path: &str) -> Result<FetchedFile, HostConfigError> {
     disk.get(path).ok_or_else(|| {
-        NotUnderstood::new(path, "the compose project needs this file, which does not exist")
+        HostConfigError::new(path, "the compose project needs this file, which does not exist")
     })
 }
 
-pub(super) fn parse(file: &File) -> Result<YamlDocument<'_>, NotUnderstood> {
+pub(super) fn parse(file: &FetchedFile) -> Result<YamlDocument<'_>, HostConfigError> {
     YamlDocument::read_with_aliases(file.readable()?)
-        .map_err(|error| NotUnderstood::new(&file.path, error.why()))
+        .map_err(|error| HostConfigError::new(&file.path, error.why()))
 }
 
 /// Expands the variables in every string. A string that cannot be expanded is kept, and the reason is
 /// added to `unknown`.
-fn interpolated(value: &Value, variables: &Variables, unknown: &mut Vec<String>) -> Value {
+fn interpolated(value: &Value, variables: &ComposeVariables, unknown: &mut Vec<String>) -> Value {
     map_strings(value, &mut |text| {
         variables.expand(text).unwrap_or_else(|why| {
             unknown.push(why);

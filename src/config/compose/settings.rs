@@ -4,28 +4,31 @@ use std::collections::BTreeMap;
 
 use crate::config::compose::command::split;
 use crate::config::compose::interpolation::refers_to;
-use crate::config::compose::model::{Definition, Model};
+use crate::config::compose::model::{ComposeServiceDefinition, MergedComposeProject};
 use crate::config::compose::values::{path_in, text, text_of};
 use crate::config::config_file::ConfigFile;
 use crate::config::disk_overlay::{DiskOverlay, file_name};
-use crate::config::flags::Flags;
+use crate::config::flags::EtcdFlags;
 use crate::config::program_names::is_etcd;
-use crate::config::{Key, Mount, NotUnderstood, Place, Setting, Stored, Syntax};
+use crate::config::{
+    BindMount, HostConfigError, SettingLocation, SettingName, SettingSyntax, StoredSetting,
+    StoredSettings,
+};
 
 /// etcd's settings in a compose service, and the reasons why etcd would not start.
-pub(super) struct Etcd {
-    pub flags: Flags,
+pub(super) struct ComposeEtcdSettings {
+    pub flags: EtcdFlags,
     pub config: Option<ConfigFile>,
-    pub stored: Stored,
-    pub faults: Vec<NotUnderstood>,
+    pub stored: StoredSettings,
+    pub faults: Vec<HostConfigError>,
 }
 
-impl Etcd {
+impl ComposeEtcdSettings {
     pub(super) fn read(
-        model: &Model,
-        service: &Definition,
+        model: &MergedComposeProject,
+        service: &ComposeServiceDefinition,
         disk: &DiskOverlay,
-    ) -> Result<Self, NotUnderstood> {
+    ) -> Result<Self, HostConfigError> {
         if let Some(doubt) = service.doubts.first() {
             return Err(doubt.clone());
         }
@@ -36,14 +39,14 @@ impl Etcd {
             return Err(service.refusal(why));
         }
 
-        let flags = Flags::parse(
+        let flags = EtcdFlags::parse(
             &service.command_line().split_off(usize::from(service.program().is_some())),
         );
         let mut stored = stored(model, service, &flags);
-        let fault = |why: String| NotUnderstood::new(service.file_of("command"), why);
+        let fault = |why: String| HostConfigError::new(service.file_of("command"), why);
         let mut faults: Vec<_> = flags.faults.iter().cloned().map(fault).collect();
 
-        let variable = service.environment.get(Key::CONFIG_FILE.as_str());
+        let variable = service.environment.get(SettingName::CONFIG_FILE.as_str());
         let Some(path) = flags.config_file(variable.map(|set| set.value.clone())) else {
             let conflicts = flags.conflicts(|key| service.environment.contains_key(key.as_str()));
             faults.extend(conflicts.into_values().map(fault));
@@ -51,7 +54,7 @@ impl Etcd {
         };
 
         let path = path_in(service.get("working_dir").as_str().unwrap_or("/"), &path);
-        let path = Mount::on_host(&container.mounts, &path).ok_or_else(|| {
+        let path = BindMount::on_host(&container.mounts, &path).ok_or_else(|| {
             service.refusal("does not mount etcd's configuration file from the host")
         })?;
         let config = ConfigFile::read(&path, disk)?;
@@ -61,7 +64,7 @@ impl Etcd {
     }
 }
 
-impl Definition {
+impl ComposeServiceDefinition {
     /// Maps the index of an etcd argument to its field, `entrypoint` or `command`, and its index in that field.
     pub(super) fn locate(&self, argument: usize) -> (&'static str, usize) {
         let index = argument + usize::from(self.program().is_some());
@@ -83,7 +86,7 @@ impl Definition {
 }
 
 /// Returns the reason why etcdplan cannot manage this service, if there is one.
-fn unsupported(service: &Definition) -> Option<String> {
+fn unsupported(service: &ComposeServiceDefinition) -> Option<String> {
     if let Some(field) =
         ["extends", "volumes_from"].iter().find(|field| !service.get(field).is_null())
     {
@@ -112,14 +115,20 @@ fn unsupported(service: &Definition) -> Option<String> {
 }
 
 /// Collects the settings from the service's variables, flags and image, and chooses where new ones are written.
-fn stored(model: &Model, service: &Definition, flags: &Flags) -> Stored {
-    let in_service = Place::new(service.file_of("environment"), Syntax::ComposeVariable);
+fn stored(
+    model: &MergedComposeProject,
+    service: &ComposeServiceDefinition,
+    flags: &EtcdFlags,
+) -> StoredSettings {
+    let in_service =
+        SettingLocation::new(service.file_of("environment"), SettingSyntax::ComposeVariable);
     let mut settings = BTreeMap::new();
     for (name, setting) in &service.environment {
-        let is_overridden = setting.place.syntax == Syntax::ComposeEnvFile
+        let is_overridden = setting.place.syntax == SettingSyntax::ComposeEnvFile
             && is_shared(model, service, &setting.file, name);
         let place = if is_overridden { &in_service } else { &setting.place }.clone();
-        settings.insert(Key::from_variable(name), Setting { place, ..setting.clone() });
+        settings
+            .insert(SettingName::from_variable(name), StoredSetting { place, ..setting.clone() });
     }
 
     // A new variable goes where most of etcd's variables are.
@@ -131,26 +140,35 @@ fn stored(model: &Model, service: &Definition, flags: &Flags) -> Stored {
         .max_by_key(|&place| places.iter().filter(|&&other| other == place).count());
     let for_variables = usual.unwrap_or(&in_service).clone();
 
-    let place_of = |field: &str| Place::new(service.file_of(field), Syntax::Compose);
+    let place_of =
+        |field: &str| SettingLocation::new(service.file_of(field), SettingSyntax::Compose);
     let mut for_flags = vec![for_variables.clone()];
     for_flags.extend(service.field_for_flags().map(place_of));
     if flags.all.len() > places.len() {
         for_flags.reverse();
     }
 
-    let mut add = |key: Key, value: &str, field: &str| {
+    let mut add = |key: SettingName, value: &str, field: &str| {
         let place = place_of(field);
-        settings.insert(key, Setting { value: value.to_owned(), file: place.file.clone(), place });
+        settings.insert(
+            key,
+            StoredSetting { value: value.to_owned(), file: place.file.clone(), place },
+        );
     };
     for flag in &flags.all {
         add(flag.key.clone(), &flag.value, service.locate(flag.last_index()).0);
     }
-    add(Key::IMAGE, service.get("image").as_str().unwrap_or_default(), "image");
-    Stored { settings, for_flags, for_variables }
+    add(SettingName::IMAGE, service.get("image").as_str().unwrap_or_default(), "image");
+    StoredSettings { settings, for_flags, for_variables }
 }
 
 /// Whether a variable of an `env_file` also reaches another service, or another value through a reference.
-fn is_shared(model: &Model, service: &Definition, path: &str, variable: &str) -> bool {
+fn is_shared(
+    model: &MergedComposeProject,
+    service: &ComposeServiceDefinition,
+    path: &str,
+    variable: &str,
+) -> bool {
     let env_files = || model.services.values().flat_map(|service| &service.env_files);
     let real_path =
         service.env_files.iter().find(|file| file.path == path).map(|file| &file.real_path);

@@ -1,5 +1,5 @@
 use crate::config::fixture::{Host, shown, writes};
-use crate::config::{ComposeProject, ComposeService, Files, NotUnderstood, Syntax};
+use crate::config::{ComposeProject, ComposeService, FetchedFiles, HostConfigError, SettingSyntax};
 
 const FILE: &str = "/srv/kv/compose.yaml";
 const OVERRIDE: &str = "/srv/kv/compose.override.yml";
@@ -30,7 +30,7 @@ impl Host {
         Self::new(&[(FILE, &format!("services:\n  etcd:\n    image: etcd:1\n    {lines}\n"))])
     }
 
-    pub(in crate::config) fn composed(&self) -> Result<Vec<ComposeService>, NotUnderstood> {
+    pub(in crate::config) fn composed(&self) -> Result<Vec<ComposeService>, HostConfigError> {
         let (project, files) = self.project();
         project.services(&files, &[])
     }
@@ -38,7 +38,7 @@ impl Host {
     pub(in crate::config) fn write_compose(
         &mut self,
         settings: &[&str],
-    ) -> Result<Vec<String>, NotUnderstood> {
+    ) -> Result<Vec<String>, HostConfigError> {
         let (project, files) = self.project();
         let writes = writes(&self.first().stored?, settings);
         let edited = self.save(project.edit("etcd", &files, &writes)?);
@@ -46,8 +46,8 @@ impl Host {
         Ok(edited)
     }
 
-    fn project(&self) -> (ComposeProject, Files) {
-        let find = |files: &Files| ComposeProject::in_directory("/srv/kv", files);
+    fn project(&self) -> (ComposeProject, FetchedFiles) {
+        let find = |files: &FetchedFiles| ComposeProject::in_directory("/srv/kv", files);
         let (files, trips) =
             self.fetch(|files| drop(find(files).map(|project| project.services(files, &[]))));
         assert!(trips <= 2);
@@ -65,7 +65,7 @@ impl Host {
 
 #[test]
 fn a_project_is_found_and_named_as_compose_does() {
-    assert_eq!(ComposeProject::in_directory("/srv/kv", &Files::default()), None);
+    assert_eq!(ComposeProject::in_directory("/srv/kv", &FetchedFiles::default()), None);
     let host = Host::with_compose("").and("/srv/kv/docker-compose.yml", "");
     assert_eq!(host.project().0.name, "kv");
     let host = host.and(OVERRIDE, "name: ${N:-store}");
@@ -174,7 +174,7 @@ fn an_edit_keeps_the_layout() {
 #[test]
 fn no_flag_replaces_the_command_of_the_image() {
     let stored = Host::with_compose("").first().stored.unwrap();
-    assert!(stored.for_flags.iter().all(|place| place.syntax == Syntax::ComposeVariable));
+    assert!(stored.for_flags.iter().all(|place| place.syntax == SettingSyntax::ComposeVariable));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::config::flag_types::{self, FlagType};
 use crate::config::text::yaml;
 
@@ -43,7 +43,7 @@ const WITHOUT_KEY: &str = "client-crl-file config-file discovery-cacert discover
     raft-write-timeout";
 
 /// Formats a setting as one line of YAML, including its parent keys.
-pub(in crate::config) fn line(key: &Key, value: &str) -> String {
+pub(in crate::config) fn line(key: &SettingName, value: &str) -> String {
     let flag = key.flag().unwrap_or_else(|| key.to_string());
     let path = path_of(&flag).unwrap_or_else(|| vec![&flag]);
     let value = match typed(key, value).unwrap_or_else(|| value.into()) {
@@ -65,7 +65,7 @@ pub(super) fn path_of(flag: &str) -> Option<Vec<&str>> {
 }
 
 /// Converts a flag's value to the type that the file requires. Returns `None` if it is invalid for the flag too.
-pub(super) fn typed(key: &Key, value: &str) -> Option<Value> {
+pub(super) fn typed(key: &SettingName, value: &str) -> Option<Value> {
     match key.flag_type().unwrap_or_else(|| FlagType::guessed(value)) {
         FlagType::Boolean => flag_types::boolean(value).map(Value::Bool),
         FlagType::Number => {

@@ -6,8 +6,8 @@ use crate::config::config_file::ConfigFile;
 use crate::config::disk_overlay::DiskOverlay;
 use crate::config::program_names::{image_name, is_etcd, is_proxy};
 use crate::config::{
-    FileEdit, Files, Key, MAX_STEPS, Mount, NotUnderstood, Place, Setting, Stored, Syntax, Write,
-    of_process,
+    BindMount, FetchedFiles, FileEdit, HostConfigError, MAX_STEPS, SettingLocation, SettingName,
+    SettingSyntax, SettingWrite, StoredSetting, StoredSettings, of_process,
 };
 
 /// The image, command and variables of an existing container, as its engine stores them.
@@ -35,19 +35,23 @@ impl ContainerCommand {
     }
 
     pub(crate) fn data_dir(&self) -> Option<String> {
-        of_process(&self.words, &self.environment, |_| false).remove(&Key::DATA_DIR)
+        of_process(&self.words, &self.environment, |_| false).remove(&SettingName::DATA_DIR)
     }
 
-    pub(crate) fn stored(&self, mounts: &[Mount], files: &Files) -> Result<Stored, NotUnderstood> {
+    pub(crate) fn stored(
+        &self,
+        mounts: &[BindMount],
+        files: &FetchedFiles,
+    ) -> Result<StoredSettings, HostConfigError> {
         Ok(self.read(mounts, &DiskOverlay::new(files))?.0)
     }
 
     pub(crate) fn edit(
         &self,
-        mounts: &[Mount],
-        files: &Files,
-        writes: &[Write],
-    ) -> Result<Vec<FileEdit>, NotUnderstood> {
+        mounts: &[BindMount],
+        files: &FetchedFiles,
+        writes: &[SettingWrite],
+    ) -> Result<Vec<FileEdit>, HostConfigError> {
         let mut disk = DiskOverlay::new(files);
         for write in writes {
             for step in 0..MAX_STEPS {
@@ -68,27 +72,31 @@ impl ContainerCommand {
 
     fn read(
         &self,
-        mounts: &[Mount],
+        mounts: &[BindMount],
         disk: &DiskOverlay,
-    ) -> Result<(Stored, Option<ConfigFile>), NotUnderstood> {
+    ) -> Result<(StoredSettings, Option<ConfigFile>), HostConfigError> {
         if !is_etcd(self.program()) {
-            return Err(NotUnderstood::new(
+            return Err(HostConfigError::new(
                 &self.owner,
                 format!("it runs `{}`, not etcd", self.program()),
             ));
         }
 
-        let place = Place::new(&self.owner, Syntax::Engine);
-        let setting =
-            |(key, value)| (key, Setting { value, file: self.owner.clone(), place: place.clone() });
+        let place = SettingLocation::new(&self.owner, SettingSyntax::Engine);
+        let setting = |(key, value)| {
+            (key, StoredSetting { value, file: self.owner.clone(), place: place.clone() })
+        };
         let mut values = of_process(&self.words, &self.environment, |_| true);
-        values.insert(Key::IMAGE, self.image.clone());
+        values.insert(SettingName::IMAGE, self.image.clone());
         let settings = values.into_iter().map(setting).collect();
-        let mut stored = Stored { settings, for_flags: vec![place.clone()], for_variables: place };
+        let mut stored =
+            StoredSettings { settings, for_flags: vec![place.clone()], for_variables: place };
 
-        let Some(path) = stored.get(&Key::CONFIG_FILE) else { return Ok((stored, None)) };
-        let outside = || NotUnderstood::new(&self.owner, "its configuration file is in no volume");
-        let config = ConfigFile::read(&Mount::on_host(mounts, path).ok_or_else(outside)?, disk)?;
+        let Some(path) = stored.get(&SettingName::CONFIG_FILE) else { return Ok((stored, None)) };
+        let outside =
+            || HostConfigError::new(&self.owner, "its configuration file is in no volume");
+        let config =
+            ConfigFile::read(&BindMount::on_host(mounts, path).ok_or_else(outside)?, disk)?;
         config.take_over(&mut stored);
         Ok((stored, Some(config)))
     }

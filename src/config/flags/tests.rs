@@ -41,6 +41,6 @@ fn arguments_that_etcd_refuses_are_faults() {
         ("--max-wals=", "the flag `--max-wals` has no value"),
     ] {
         let arguments: Vec<_> = arguments.split(' ').map(str::to_owned).collect();
-        assert_eq!(Flags::parse(&arguments).faults, [expected]);
+        assert_eq!(EtcdFlags::parse(&arguments).faults, [expected]);
     }
 }

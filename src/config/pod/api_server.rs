@@ -1,14 +1,14 @@
 //! The manifest of a static pod that runs Kubernetes' API server.
 
-use crate::config::Mount;
+use crate::config::BindMount;
 use crate::config::disk_overlay::file_name;
 use crate::config::pod::container::command_line;
-use crate::config::text::yaml::{Node, YamlDocument};
+use crate::config::text::yaml::{YamlDocument, YamlNode};
 
 /// The container that runs `kube-apiserver`.
 pub(crate) struct ApiServerPod {
     pub arguments: Vec<String>,
-    pub mounts: Vec<Mount>,
+    pub mounts: Vec<BindMount>,
 }
 
 impl ApiServerPod {
@@ -17,10 +17,10 @@ impl ApiServerPod {
         let document = YamlDocument::read_with_aliases(text).ok()?;
         let spec = document.root.get("spec")?;
         spec.list("containers").iter().find_map(|container| {
-            let mut words = command_line(container).filter_map(Node::text);
+            let mut words = command_line(container).filter_map(YamlNode::text);
             (file_name(words.next()?) == "kube-apiserver").then(|| Self {
                 arguments: words.map(str::to_owned).collect(),
-                mounts: Mount::of_container(spec, container),
+                mounts: BindMount::of_container(spec, container),
             })
         })
     }

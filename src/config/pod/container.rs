@@ -4,40 +4,43 @@ use std::collections::BTreeMap;
 
 use crate::config::config_file::ConfigFile;
 use crate::config::disk_overlay::{DiskOverlay, absolute, file_name};
-use crate::config::flags::Flags;
-use crate::config::program_names::{self, Program};
-use crate::config::text::yaml::{Node, YamlDocument};
-use crate::config::{Key, Mount, NotUnderstood, Place, Setting, Stored, Syntax};
+use crate::config::flags::EtcdFlags;
+use crate::config::program_names::{self, ProgramKind};
+use crate::config::text::yaml::{YamlDocument, YamlNode};
+use crate::config::{
+    BindMount, HostConfigError, SettingLocation, SettingName, SettingSyntax, StoredSetting,
+    StoredSettings,
+};
 
 /// The kubelet's `failureThreshold` for a probe that has none.
 const USUAL_FAILURES: &str = "3";
 
-pub(super) struct Container<'d> {
-    pub node: &'d Node,
-    pub flags: Flags,
+pub(super) struct PodContainer<'d> {
+    pub node: &'d YamlNode,
+    pub flags: EtcdFlags,
     pub config: Option<ConfigFile>,
-    pub stored: Stored,
-    pub faults: Vec<NotUnderstood>,
+    pub stored: StoredSettings,
+    pub faults: Vec<HostConfigError>,
 }
 
 /// The variables of `env`. The value is `None` for one with `valueFrom`, and for those that refer to it.
-type Variables<'d> = BTreeMap<&'d str, Option<String>>;
+type PodVariables<'d> = BTreeMap<&'d str, Option<String>>;
 
-impl<'d> Container<'d> {
+impl<'d> PodContainer<'d> {
     /// Finds and reads the container that runs etcd, with its mounts. Returns `None` if no container appears to.
     pub(super) fn find(
         path: &str,
         document: &'d YamlDocument,
         disk: &DiskOverlay,
-    ) -> Option<(Vec<Mount>, Result<Self, NotUnderstood>)> {
+    ) -> Option<(Vec<BindMount>, Result<Self, HostConfigError>)> {
         let root = &document.root;
         let spec = root.get("spec").filter(|_| root.text_of("kind") == Some("Pod"))?;
         let mut containers = spec.list("containers").iter().filter(|node| may_run_etcd(node));
         let node = containers.next()?;
 
-        let mounts = Mount::of_container(spec, node);
+        let mounts = BindMount::of_container(spec, node);
         let container = match containers.next() {
-            Some(_) => Err(NotUnderstood::new(path, "several of its containers may run etcd")),
+            Some(_) => Err(HostConfigError::new(path, "several of its containers may run etcd")),
             None => Self::read(path, node, &mounts, disk),
         };
         Some((mounts, container))
@@ -45,17 +48,17 @@ impl<'d> Container<'d> {
 
     fn read(
         path: &str,
-        node: &'d Node,
-        mounts: &[Mount],
+        node: &'d YamlNode,
+        mounts: &[BindMount],
         disk: &DiskOverlay,
-    ) -> Result<Self, NotUnderstood> {
-        let refusal = |why: String| NotUnderstood::new(path, why);
+    ) -> Result<Self, HostConfigError> {
+        let refusal = |why: String| HostConfigError::new(path, why);
         let variables = variables(node).map_err(refusal)?;
-        let flags = Flags::parse(&arguments(node, &variables).map_err(refusal)?);
+        let flags = EtcdFlags::parse(&arguments(node, &variables).map_err(refusal)?);
         let mut stored = stored(path, node, &variables, &flags);
         let mut faults: Vec<_> = flags.faults.iter().cloned().map(refusal).collect();
 
-        let variable = variables.get(Key::CONFIG_FILE.as_str()).cloned().flatten();
+        let variable = variables.get(SettingName::CONFIG_FILE.as_str()).cloned().flatten();
         let Some(config) = flags.config_file(variable) else {
             let conflicts = flags.conflicts(|key| variables.contains_key(key.as_str()));
             faults.extend(conflicts.into_values().map(refusal));
@@ -64,7 +67,7 @@ impl<'d> Container<'d> {
 
         let config = absolute(node.text_of("workingDir").unwrap_or("/"), &config);
         let why = "etcd's configuration file is not in a `hostPath` volume";
-        let config = Mount::on_host(mounts, &config).ok_or_else(|| refusal(why.to_owned()))?;
+        let config = BindMount::on_host(mounts, &config).ok_or_else(|| refusal(why.to_owned()))?;
         let config = ConfigFile::read(&config, disk)?;
         config.take_over(&mut stored);
         faults.extend(config.faults.clone());
@@ -73,12 +76,12 @@ impl<'d> Container<'d> {
 }
 
 /// Returns a container's program and arguments: `command`, followed by `args`.
-pub(super) fn command_line(container: &Node) -> impl Iterator<Item = &Node> {
+pub(super) fn command_line(container: &YamlNode) -> impl Iterator<Item = &YamlNode> {
     container.list("command").iter().chain(container.list("args"))
 }
 
-fn may_run_etcd(container: &Node) -> bool {
-    let words: Vec<&str> = command_line(container).filter_map(Node::text).collect();
+fn may_run_etcd(container: &YamlNode) -> bool {
+    let words: Vec<&str> = command_line(container).filter_map(YamlNode::text).collect();
     let has_image = container
         .text_of("image")
         .is_some_and(|image| program_names::mentions_etcd(file_name(image)));
@@ -86,22 +89,22 @@ fn may_run_etcd(container: &Node) -> bool {
         return false;
     }
 
-    match words.first().map(|word| Program::named(word)) {
-        Some(Program::Etcd) => true,
-        Some(Program::Tool) => false,
-        Some(Program::Shell | Program::Env | Program::Scheduler) if words.len() > 2 => {
+    match words.first().map(|word| ProgramKind::named(word)) {
+        Some(ProgramKind::Etcd) => true,
+        Some(ProgramKind::Tool) => false,
+        Some(ProgramKind::Shell | ProgramKind::Env | ProgramKind::Scheduler) if words.len() > 2 => {
             program_names::mentions_etcd(&words.join(" "))
         }
         _ => has_image,
     }
 }
 
-fn variables(container: &Node) -> Result<Variables<'_>, String> {
+fn variables(container: &YamlNode) -> Result<PodVariables<'_>, String> {
     if !container.list("envFrom").is_empty() {
         return Err("etcd's container has `envFrom`".to_owned());
     }
 
-    let mut variables = Variables::new();
+    let mut variables = PodVariables::new();
     for item in container.list("env") {
         let name = item.text_of("name").unwrap_or_default();
         let value = expanded(item.text_of("value").unwrap_or_default(), &variables);
@@ -115,7 +118,7 @@ fn variables(container: &Node) -> Result<Variables<'_>, String> {
 }
 
 /// Returns etcd's arguments with `$(NAME)` expanded. Fails unless the container runs etcd directly.
-fn arguments(container: &Node, variables: &Variables) -> Result<Vec<String>, String> {
+fn arguments(container: &YamlNode, variables: &PodVariables) -> Result<Vec<String>, String> {
     let mut words = command_line(container).map(|word| word.text().unwrap_or_default());
     let Some(program) = words.next().filter(|word| !word.starts_with('-')) else {
         return Err(
@@ -132,7 +135,7 @@ fn arguments(container: &Node, variables: &Variables) -> Result<Vec<String>, Str
 }
 
 /// Substitutes `$(NAME)`, and leaves it unchanged if there is no such variable. Returns `None` if a value is unknown.
-fn expanded(text: &str, variables: &Variables) -> Option<String> {
+fn expanded(text: &str, variables: &PodVariables) -> Option<String> {
     let mut expanded = String::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once('$') {
@@ -154,39 +157,52 @@ fn expanded(text: &str, variables: &Variables) -> Option<String> {
 }
 
 /// Collects the container's settings, and chooses where new ones are written.
-fn stored(path: &str, container: &Node, variables: &Variables, flags: &Flags) -> Stored {
+fn stored(
+    path: &str,
+    container: &YamlNode,
+    variables: &PodVariables,
+    flags: &EtcdFlags,
+) -> StoredSettings {
     let mut settings = BTreeMap::new();
-    let mut add = |key: Key, value: &str, syntax: Syntax| {
+    let mut add = |key: SettingName, value: &str, syntax: SettingSyntax| {
         let (value, file) = (value.to_owned(), path.to_owned());
-        settings.insert(key, Setting { value, file, place: Place::new(path, syntax) });
+        settings
+            .insert(key, StoredSetting { value, file, place: SettingLocation::new(path, syntax) });
     };
 
     let mut of_etcd = 0;
     for (name, value) in variables {
-        let key = Key::from_variable(name);
+        let key = SettingName::from_variable(name);
         of_etcd += usize::from(key.is_known());
         // A variable that exists only to be referenced as `$(NAME)` is not a setting.
         let reference = format!("$({name})");
         let is_carrier = !key.is_known()
-            && command_line(container).filter_map(Node::text).any(|word| word.contains(&reference));
+            && command_line(container)
+                .filter_map(YamlNode::text)
+                .any(|word| word.contains(&reference));
         if let Some(value) = value.as_ref().filter(|_| !is_carrier) {
-            add(key, value, Syntax::ManifestVariable);
+            add(key, value, SettingSyntax::ManifestVariable);
         }
     }
 
     for flag in &flags.all {
-        add(flag.key.clone(), &flag.value, Syntax::Manifest);
+        add(flag.key.clone(), &flag.value, SettingSyntax::Manifest);
     }
-    add(Key::IMAGE, container.text_of("image").unwrap_or_default(), Syntax::Manifest);
+    add(
+        SettingName::IMAGE,
+        container.text_of("image").unwrap_or_default(),
+        SettingSyntax::Manifest,
+    );
     if let Some(probe) = container.get("startupProbe") {
         let failures = probe.text_of("failureThreshold").unwrap_or(USUAL_FAILURES);
-        add(Key::STARTUP_FAILURES, failures, Syntax::Manifest);
+        add(SettingName::STARTUP_FAILURES, failures, SettingSyntax::Manifest);
     }
 
-    let for_variables = Place::new(path, Syntax::ManifestVariable);
-    let mut for_flags = vec![Place::new(path, Syntax::Manifest), for_variables.clone()];
+    let for_variables = SettingLocation::new(path, SettingSyntax::ManifestVariable);
+    let mut for_flags =
+        vec![SettingLocation::new(path, SettingSyntax::Manifest), for_variables.clone()];
     if of_etcd > flags.all.len() {
         for_flags.reverse();
     }
-    Stored { settings, for_flags, for_variables }
+    StoredSettings { settings, for_flags, for_variables }
 }

@@ -3,26 +3,27 @@
 use serde_json::{Value, json};
 
 use crate::config::disk_overlay::DiskOverlay;
-use crate::config::flags::Flag;
-use crate::config::pod::container::{Container, command_line};
+use crate::config::flags::EtcdFlag;
+use crate::config::pod::container::{PodContainer, command_line};
 use crate::config::text::quoting::{Quote, Quoting};
-use crate::config::text::yaml::{Node, YamlDocument};
+use crate::config::text::yaml::{YamlDocument, YamlNode};
 use crate::config::{
-    FileEdit, Files, Key, MAX_STEPS, NotUnderstood, Pod, Syntax, Write, verify_faults,
+    EtcdPod, FetchedFiles, FileEdit, HostConfigError, MAX_STEPS, SettingName, SettingSyntax,
+    SettingWrite, verify_faults,
 };
 
 /// The path of the annotation that holds a member's client URLs. kubeadm finds the members by it.
 const CLIENT_URLS: [&str; 3] =
     ["metadata", "annotations", "kubeadm.kubernetes.io/etcd.advertise-client-urls"];
 
-impl Pod {
+impl EtcdPod {
     /// Returns the edits that write these settings. The manifest comes last, and only if it changes.
     pub(crate) fn edit(
         path: &str,
         original: &str,
-        files: &Files,
-        writes: &[Write],
-    ) -> Result<Vec<FileEdit>, NotUnderstood> {
+        files: &FetchedFiles,
+        writes: &[SettingWrite],
+    ) -> Result<Vec<FileEdit>, HostConfigError> {
         let mut disk = DiskOverlay::new(files);
         let document = parse(path, original)?;
         let before = container(path, &document, &disk)?;
@@ -65,33 +66,37 @@ impl Pod {
     }
 }
 
-fn parse<'t>(path: &str, text: &'t str) -> Result<YamlDocument<'t>, NotUnderstood> {
-    YamlDocument::read(text).map_err(|error| NotUnderstood::new(path, error.why()))
+fn parse<'t>(path: &str, text: &'t str) -> Result<YamlDocument<'t>, HostConfigError> {
+    YamlDocument::read(text).map_err(|error| HostConfigError::new(path, error.why()))
 }
 
 fn container<'d>(
     path: &str,
     document: &'d YamlDocument,
     disk: &DiskOverlay,
-) -> Result<Container<'d>, NotUnderstood> {
-    let found = Container::find(path, document, disk);
-    found.ok_or_else(|| NotUnderstood::new(path, "none of its containers runs etcd"))?.1
+) -> Result<PodContainer<'d>, HostConfigError> {
+    let found = PodContainer::find(path, document, disk);
+    found.ok_or_else(|| HostConfigError::new(path, "none of its containers runs etcd"))?.1
 }
 
 /// Returns the manifest with kubeadm's client URL annotation updated for `write`, if it needs an update.
-fn annotated(document: &YamlDocument, write: &Write) -> Option<String> {
-    let urls = write.wanted().filter(|_| write.key == Key::ADVERTISE_CLIENT_URLS)?;
+fn annotated(document: &YamlDocument, write: &SettingWrite) -> Option<String> {
+    let urls = write.wanted().filter(|_| write.key == SettingName::ADVERTISE_CLIENT_URLS)?;
     let old = document.root.at(&CLIENT_URLS)?;
     (old.text() != Some(urls)).then(|| document.set(&document.root, &CLIENT_URLS, &urls.into()))
 }
 
 /// Returns the manifest after the next edit for `write`, or `None` if a manifest cannot hold this setting.
-fn changed(document: &YamlDocument, container: &Container, write: &Write) -> Option<String> {
-    let Container { node, flags, .. } = container;
-    if write.key == Key::IMAGE {
+fn changed(
+    document: &YamlDocument,
+    container: &PodContainer,
+    write: &SettingWrite,
+) -> Option<String> {
+    let PodContainer { node, flags, .. } = container;
+    if write.key == SettingName::IMAGE {
         return Some(document.set(node, &["image"], &write.wanted()?.into()));
     }
-    if write.key == Key::STARTUP_FAILURES {
+    if write.key == SettingName::STARTUP_FAILURES {
         let failures: u32 = write.wanted()?.parse().ok()?;
         let probe = node.get("startupProbe")?;
         return Some(document.set(probe, &["failureThreshold"], &failures.into()));
@@ -100,7 +105,7 @@ fn changed(document: &YamlDocument, container: &Container, write: &Write) -> Opt
     let new = write.wanted().map(|value| Quoting::Variables.word(Quote::None, value));
     match (flags.last(&write.key), &write.place.syntax) {
         (Some(flag), _) => change_flag(document, node, flag, new),
-        (None, Syntax::Manifest) if new.is_some() => {
+        (None, SettingSyntax::Manifest) if new.is_some() => {
             let words = flags.arguments_for(&write.key.flag()?, &new?);
             let list = if node.list("args").is_empty() { "command" } else { "args" };
             let items: Vec<_> = words.into_iter().map(Value::from).collect();
@@ -112,8 +117,8 @@ fn changed(document: &YamlDocument, container: &Container, write: &Write) -> Opt
 
 fn change_flag(
     document: &YamlDocument,
-    container: &Node,
-    flag: &Flag,
+    container: &YamlNode,
+    flag: &EtcdFlag,
     new: Option<String>,
 ) -> Option<String> {
     // The program comes before the arguments.
@@ -132,7 +137,7 @@ fn change_flag(
 
 fn set_variable(
     document: &YamlDocument,
-    container: &Node,
+    container: &YamlNode,
     name: &str,
     new: Option<String>,
 ) -> Option<String> {

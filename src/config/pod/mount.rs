@@ -3,18 +3,19 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::config::text::yaml::Node;
+use crate::config::text::yaml::YamlNode;
 
 /// A host path that is mounted into a container.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct Mount {
+#[schemars(rename = "Mount")]
+pub(crate) struct BindMount {
     /// The path on the host.
     pub host: String,
     /// The path in the container.
     pub container: String,
 }
 
-impl Mount {
+impl BindMount {
     /// Translates a container path to a host path. Returns `None` if no mount contains it.
     pub(crate) fn on_host(mounts: &[Self], path: &str) -> Option<String> {
         moved(mounts.iter().map(|mount| (&mount.container, &mount.host)), path)
@@ -26,8 +27,8 @@ impl Mount {
     }
 
     /// Returns the `hostPath` volumes that a container mounts.
-    pub(super) fn of_container(spec: &Node, container: &Node) -> Vec<Self> {
-        let read = |mount: &Node| {
+    pub(super) fn of_container(spec: &YamlNode, container: &YamlNode) -> Vec<Self> {
+        let read = |mount: &YamlNode| {
             let mut volumes = spec.list("volumes").iter();
             let volume = volumes.find(|volume| volume.text_of("name") == mount.text_of("name"))?;
             let path = volume.get("hostPath")?.text_of("path")?;

@@ -11,13 +11,13 @@ fn manifest(container: &str) -> String {
     format!("kind: Pod\nspec:\n  {volume}\n  containers:\n  - {mount}\n    {container}\n")
 }
 
-fn read(text: &str) -> Option<Pod> {
-    Pod::read(PATH, text, &Files::default())
+fn read(text: &str) -> Option<EtcdPod> {
+    EtcdPod::read(PATH, text, &FetchedFiles::default())
 }
 
 fn edited(text: &str, settings: &[&str]) -> String {
     let writes = writes(&read(text).unwrap().stored.unwrap(), settings);
-    let edits = Pod::edit(PATH, text, &Files::default(), &writes);
+    let edits = EtcdPod::edit(PATH, text, &FetchedFiles::default(), &writes);
     edits.unwrap_or_else(|error| panic!("{text} {settings:?}: {error:?}")).remove(0).text
 }
 
@@ -28,7 +28,7 @@ fn the_manifest_of_kubeadm_is_read() {
         data-dir=/var/lib/etcd | name=m1 | trusted-ca-file=/etc/kubernetes/pki/etcd/ca.crt | \
         image=registry.k8s.io/etcd:3.5.21-0 | startupProbe.failureThreshold=24";
     assert_eq!(shown(&pod.stored.unwrap()), expected);
-    assert_eq!(Mount::on_host(&pod.mounts, "/var/lib/etcd").unwrap(), "/srv/etcd");
+    assert_eq!(BindMount::on_host(&pod.mounts, "/var/lib/etcd").unwrap(), "/srv/etcd");
     assert_eq!(pod.probes.to_string(), "http://127.0.0.1:2381");
 }
 
@@ -51,7 +51,7 @@ fn the_manifest_of_kubeadm_is_edited() {
         assert_eq!(edited(KUBEADM, &[write]), KUBEADM.replace(old, new), "{write}");
     }
     let same = writes(&read(KUBEADM).unwrap().stored.unwrap(), &["name=m1"]);
-    assert_eq!(Pod::edit(PATH, KUBEADM, &Files::default(), &same).unwrap(), []);
+    assert_eq!(EtcdPod::edit(PATH, KUBEADM, &FetchedFiles::default(), &same).unwrap(), []);
 }
 
 #[test]
@@ -91,9 +91,9 @@ fn arguments_and_variables_are_read_as_the_kubelet_gives_them() {
 fn a_configuration_file_is_found_through_the_mounts() {
     let text = manifest("image: etcd:1\ncommand: [etcd, --config-file=/in/c]");
     let mut host = Host::new(&[("/out/sub/c", "name: a\n")]);
-    let (files, _) = host.fetch(|files| drop(Pod::read(PATH, &text, files)));
-    let stored = Pod::read(PATH, &text, &files).unwrap().stored.unwrap();
-    let edits = Pod::edit(PATH, &text, &files, &writes(&stored, &["image=etcd:2", "name=b"]));
+    let (files, _) = host.fetch(|files| drop(EtcdPod::read(PATH, &text, files)));
+    let stored = EtcdPod::read(PATH, &text, &files).unwrap().stored.unwrap();
+    let edits = EtcdPod::edit(PATH, &text, &files, &writes(&stored, &["image=etcd:2", "name=b"]));
     assert_eq!(host.save(edits.unwrap()), ["/out/sub/c", PATH]);
     assert_eq!(host.texts["/out/sub/c"], "name: b\n");
 }
@@ -141,11 +141,11 @@ fn what_is_not_understood_is_named() {
 #[test]
 fn the_longest_mount_wins() {
     let mount =
-        |host: &str, container: &str| Mount { host: host.into(), container: container.into() };
+        |host: &str, container: &str| BindMount { host: host.into(), container: container.into() };
     let mounts = [mount("/srv/data", "/data"), mount("/fast", "/data/wal"), mount("/", "/host")];
-    assert_eq!(Mount::on_host(&mounts, "/data/wal/0").unwrap(), "/fast/0");
-    assert_eq!(Mount::on_host(&mounts, "/data/wallet").unwrap(), "/srv/data/wallet");
-    assert_eq!(Mount::on_host(&mounts, "/database"), None);
-    assert_eq!(Mount::in_container(&mounts, "/srv/data/").unwrap(), "/data");
-    assert_eq!(Mount::in_container(&mounts, "/etc").unwrap(), "/host/etc");
+    assert_eq!(BindMount::on_host(&mounts, "/data/wal/0").unwrap(), "/fast/0");
+    assert_eq!(BindMount::on_host(&mounts, "/data/wallet").unwrap(), "/srv/data/wallet");
+    assert_eq!(BindMount::on_host(&mounts, "/database"), None);
+    assert_eq!(BindMount::in_container(&mounts, "/srv/data/").unwrap(), "/data");
+    assert_eq!(BindMount::in_container(&mounts, "/etc").unwrap(), "/host/etc");
 }

@@ -17,12 +17,12 @@ const MATCH_THE_MODE: &str = "use `ETCD_AUTO_COMPACTION_MODE: periodic` with a d
 
 /// How much history auto-compaction keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Retention {
+pub(crate) enum CompactionRetention {
     Seconds(u64),
     Revisions(u64),
 }
 
-impl Retention {
+impl CompactionRetention {
     /// Reads a retention as etcd does. Returns `None` if it is invalid, or turns auto-compaction off.
     pub(crate) fn parse(mode: Option<&str>, value: &str) -> Option<Self> {
         let counts_revisions = mode == Some("revision");
@@ -54,7 +54,9 @@ fn missing_mode(settings: &MemberSettings) -> Option<SettingProblem> {
         return None;
     }
 
-    let value = settings.get(RETENTION).filter(|value| Retention::parse(None, value).is_some())?;
+    let value = settings
+        .get(RETENTION)
+        .filter(|value| CompactionRetention::parse(None, value).is_some())?;
     let is_number = value.parse::<u64>().is_ok();
     let (effect, verb) = if is_number { (Ignored, "ignores") } else { (Exits, "rejects") };
     let problem = format!(
@@ -76,15 +78,17 @@ fn missing_retention(settings: &MemberSettings) -> Option<SettingProblem> {
 
 fn implausible_retention(settings: &MemberSettings) -> Option<SettingProblem> {
     let (mode, value) = (settings.get(MODE), settings.get(RETENTION)?);
-    let (effect, kept) = match Retention::parse(mode, value)? {
-        Retention::Seconds(_) if value.starts_with('-') => {
+    let (effect, kept) = match CompactionRetention::parse(mode, value)? {
+        CompactionRetention::Seconds(_) if value.starts_with('-') => {
             (Risky, "no history, and can crash etcd".to_owned())
         }
-        Retention::Seconds(seconds) if seconds > MOST_SECONDS => (EndlessRetention, age(seconds)),
-        Retention::Revisions(count @ MOST_REVISIONS..) => {
+        CompactionRetention::Seconds(seconds) if seconds > MOST_SECONDS => {
+            (EndlessRetention, age(seconds))
+        }
+        CompactionRetention::Revisions(count @ MOST_REVISIONS..) => {
             (EndlessRetention, format!("{count} revisions"))
         }
-        Retention::Seconds(0) | Retention::Revisions(..FEWEST_REVISIONS) => {
+        CompactionRetention::Seconds(0) | CompactionRetention::Revisions(..FEWEST_REVISIONS) => {
             (Risky, "almost no history, so watches that fall behind fail".to_owned())
         }
         _ => return None,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::SettingEffect::Exits;
 use super::{MemberSettings, SettingProblem};
-use crate::config::Key;
+use crate::config::SettingName;
 
 const GATES: &str = "ETCD_FEATURE_GATES";
 const CHECKPOINTS: &str = "ETCD_EXPERIMENTAL_ENABLE_LEASE_CHECKPOINT";
@@ -38,7 +38,7 @@ fn has_gate(settings: &MemberSettings, wanted: &str) -> bool {
     let mut gates = settings.list(GATES).into_iter().filter_map(|gate| gate.split_once('='));
     gates
         .rfind(|(name, _)| name.trim() == wanted)
-        .is_some_and(|(_, value)| Key::is_true(value.trim()))
+        .is_some_and(|(_, value)| SettingName::is_true(value.trim()))
 }
 
 /// Checks that log rotation has one log file, as `setupLogRotation` in `embed/config_logging.go` requires.

@@ -1,7 +1,7 @@
 //! Each line of `cases.txt` is a bad setting, what etcd does with it, and the change that its hint asks for.
 
 use super::{KeyAlgorithm, MemberSettings};
-use crate::config::{Key, Values};
+use crate::config::{SettingName, SettingValues};
 
 const LISTENERS: &str =
     "listen-client-urls=https://127.0.0.1:2379 listen-peer-urls=https://127.0.0.1:2380";
@@ -9,7 +9,8 @@ const LISTENERS: &str =
 fn effects(version: &str, flags: &str) -> String {
     let pairs =
         LISTENERS.split(' ').chain(flags.split(' ')).filter_map(|flag| flag.split_once('='));
-    let values: Values = pairs.map(|(flag, value)| (Key::from_flag(flag), value.into())).collect();
+    let values: SettingValues =
+        pairs.map(|(flag, value)| (SettingName::from_flag(flag), value.into())).collect();
     let settings = MemberSettings {
         requested: values.keys().cloned().collect(),
         values,

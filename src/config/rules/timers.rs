@@ -2,7 +2,7 @@
 
 use super::SettingEffect::{Exits, Risky};
 use super::{MemberSettings, SettingProblem};
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::config::flag_types::{self, FlagType};
 
 const HEARTBEAT: &str = "ETCD_HEARTBEAT_INTERVAL";
@@ -55,7 +55,7 @@ fn implausible(settings: &MemberSettings) -> Option<SettingProblem> {
 }
 
 /// Finds a timeout or interval below one millisecond. In a configuration file, `20` means 20 nanoseconds.
-fn tiny_duration(settings: &MemberSettings, key: &Key) -> Option<SettingProblem> {
+fn tiny_duration(settings: &MemberSettings, key: &SettingName) -> Option<SettingProblem> {
     let may_be_tiny =
         ["_BATCH_INTERVAL", "_SLEEP_INTERVAL"].iter().any(|ending| key.as_str().ends_with(ending));
     if may_be_tiny || key.flag_type() != Some(FlagType::Duration) {

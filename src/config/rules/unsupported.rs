@@ -3,7 +3,7 @@
 use super::SettingEffect::{Exits, Ignored};
 use super::{MemberSettings, SettingProblem};
 use crate::base::version::Version;
-use crate::config::{Key, Removed};
+use crate::config::{SettingName, UnsupportedSetting};
 
 /// The settings that restrict certificate names. Their keys are strings in 3.5.14, and lists in later releases.
 const ALLOWED_NAMES: &[&str] = &[
@@ -32,13 +32,13 @@ pub(super) fn problems(settings: &MemberSettings) -> Vec<SettingProblem> {
 
 /// Returns the first release that reads this key from a configuration file, if the member has such a file
 /// and an older etcd.
-pub(super) fn first_release(settings: &MemberSettings, key: &Key) -> Option<Version> {
+pub(super) fn first_release(settings: &MemberSettings, key: &SettingName) -> Option<Version> {
     let (first, _) =
         NEWER_THAN_THEIR_FLAG.iter().find(|(_, names)| names.contains(&key.as_str()))?;
     (settings.uses_config_file() && settings.version? < *first).then_some(*first)
 }
 
-fn unread_key(settings: &MemberSettings, key: &Key) -> Option<SettingProblem> {
+fn unread_key(settings: &MemberSettings, key: &SettingName) -> Option<SettingProblem> {
     let first = first_release(settings, key)?;
     let problem = format!("etcd {} ignores `{key}` in a configuration file", settings.version?);
     let remedy = format!("remove the setting, or upgrade etcd; support was added in {first}");
@@ -46,7 +46,11 @@ fn unread_key(settings: &MemberSettings, key: &Key) -> Option<SettingProblem> {
 }
 
 /// Finds a requested setting that would be written as a list, although etcd 3.5.14 needs a string.
-fn list_for_a_string(settings: &MemberSettings, key: &Key, value: &str) -> Option<SettingProblem> {
+fn list_for_a_string(
+    settings: &MemberSettings,
+    key: &SettingName,
+    value: &str,
+) -> Option<SettingProblem> {
     let needs_string = settings.uses_config_file()
         && settings.version == Some(Version::new(3, 5, 14))
         && ALLOWED_NAMES.contains(&key.as_str());
@@ -62,11 +66,16 @@ fn list_for_a_string(settings: &MemberSettings, key: &Key, value: &str) -> Optio
 
 /// Finds a setting in the topology file that the version lacks. Obsolete settings that only a host has are common and
 /// harmless, so they are skipped.
-fn unknown_to_version(settings: &MemberSettings, key: &Key, value: &str) -> Option<SettingProblem> {
+fn unknown_to_version(
+    settings: &MemberSettings,
+    key: &SettingName,
+    value: &str,
+) -> Option<SettingProblem> {
     let version = settings.version?;
-    let lacks_it =
-        |version| Removed::find(key, value, version).is_some_and(|found| found.is_ignored());
-    // `Removed::finding` reports the settings that a change of version loses.
+    let lacks_it = |version| {
+        UnsupportedSetting::find(key, value, version).is_some_and(|found| found.is_ignored())
+    };
+    // `UnsupportedSetting::finding` reports the settings that a change of version loses.
     let is_lost_now = settings.running_version.is_some_and(|running| !lacks_it(running));
     if !settings.requested.contains(key) || !lacks_it(version) || is_lost_now {
         return None;

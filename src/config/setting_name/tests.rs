@@ -1,12 +1,12 @@
 use super::*;
-use crate::config::Syntax;
+use crate::config::SettingSyntax;
 use crate::config::fixture::key;
 
 #[test]
 fn only_some_keys_have_a_flag() {
-    assert_eq!(Key::DATA_DIR.flag().as_deref(), Some("data-dir"));
+    assert_eq!(SettingName::DATA_DIR.flag().as_deref(), Some("data-dir"));
     for name in ["ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY", "ETCD_name", "ETCD_", "GOGC", "image"] {
-        assert_eq!(Key::from_variable(name).flag(), None, "{name}");
+        assert_eq!(SettingName::from_variable(name).flag(), None, "{name}");
     }
 }
 
@@ -32,28 +32,33 @@ fn values_are_compared_by_meaning() {
     ] {
         assert_eq!(key(name).is_same(Some(one), Some(other)), expected, "{name} {one} {other}");
     }
-    assert!(Key::NAME.is_same(Some(""), None));
-    assert!(Key::is_true("t") && !Key::is_true("yes"));
+    assert!(SettingName::NAME.is_same(Some(""), None));
+    assert!(SettingName::is_true("t") && !SettingName::is_true("yes"));
 }
 
 #[test]
 fn a_line_is_shown_in_the_syntax_of_its_place() {
-    let in_file = || Box::new(Syntax::EnvironmentFile);
-    let variable = Syntax::Variable { name: "NODE".into(), syntax: in_file() };
-    let flags = Syntax::FlagInVariable { name: "ARGS".into(), syntax: in_file() };
+    let in_file = || Box::new(SettingSyntax::EnvironmentFile);
+    let variable = SettingSyntax::Variable { name: "NODE".into(), syntax: in_file() };
+    let flags = SettingSyntax::FlagInVariable { name: "ARGS".into(), syntax: in_file() };
     for (syntax, name, value, expected) in [
-        (Syntax::EnvironmentFile, "name", "a b", r#"ETCD_NAME="a b""#),
-        (Syntax::Environment, "name", "5% b", r#"Environment="ETCD_NAME=5%% b""#),
-        (Syntax::ExecStart, "name", "$a", "--name=$$a"),
-        (Syntax::Assignment, "GOGC", "50", "GOGC=50"),
+        (SettingSyntax::EnvironmentFile, "name", "a b", r#"ETCD_NAME="a b""#),
+        (SettingSyntax::Environment, "name", "5% b", r#"Environment="ETCD_NAME=5%% b""#),
+        (SettingSyntax::ExecStart, "name", "$a", "--name=$$a"),
+        (SettingSyntax::Assignment, "GOGC", "50", "GOGC=50"),
         (variable, "name", "a", "NODE=a"),
         (flags, "name", "a", r#"ARGS="... --name=a""#),
-        (Syntax::ConfigFile, "name", "5", r#"name: "5""#),
-        (Syntax::ConfigFile, "peer-cert-file", "/c", "peer-transport-security: { cert-file: /c }"),
-        (Syntax::ConfigFile, "log-outputs", "a,b", r#"log-outputs: ["a", "b"]"#),
-        (Syntax::Manifest, "name", "a", "- --name=a"),
-        (Syntax::Manifest, "image", "etcd:3.6", "image: etcd:3.6"),
-        (Syntax::ManifestVariable, "GOGC", "50", r#"- { name: GOGC, value: "50" }"#),
+        (SettingSyntax::ConfigFile, "name", "5", r#"name: "5""#),
+        (
+            SettingSyntax::ConfigFile,
+            "peer-cert-file",
+            "/c",
+            "peer-transport-security: { cert-file: /c }",
+        ),
+        (SettingSyntax::ConfigFile, "log-outputs", "a,b", r#"log-outputs: ["a", "b"]"#),
+        (SettingSyntax::Manifest, "name", "a", "- --name=a"),
+        (SettingSyntax::Manifest, "image", "etcd:3.6", "image: etcd:3.6"),
+        (SettingSyntax::ManifestVariable, "GOGC", "50", r#"- { name: GOGC, value: "50" }"#),
     ] {
         assert_eq!(syntax.line(&key(name), value), expected);
     }

@@ -9,9 +9,9 @@ use std::ops::Range;
 use std::process::Command;
 
 use crate::config::fixture::{BINARY, Host};
-use crate::config::flags::Flags;
+use crate::config::flags::EtcdFlags;
 use crate::config::systemd::generated_units::{Generator, PROGRAM, VARIABLES};
-use crate::config::{Key, Manager, Values, of_process};
+use crate::config::{SettingName, SettingValues, SystemdManager, of_process};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/tmp/settings");
@@ -53,8 +53,8 @@ impl Bed {
         run(Self::hosts().args(["in", "1", "sh", "-e"]), script)
     }
 
-    fn manager() -> Manager {
-        Manager {
+    fn manager() -> SystemdManager {
+        SystemdManager {
             host_name: Self::shell("uname -n").trim().to_owned(),
             machine_id: Self::shell("cat /etc/machine-id").trim().to_owned(),
             environment: variables(Self::shell("systemctl show-environment").lines()),
@@ -108,14 +108,14 @@ fn difference(host: &Host, printed: &str) -> Option<String> {
     };
     let arguments: Vec<_> = arguments.split_terminator('\0').map(str::to_owned).collect();
     let environment = variables(environment.split('\0'));
-    let is_wanted = |key: &Key| VARIABLES.contains(&key.as_str());
+    let is_wanted = |key: &SettingName| VARIABLES.contains(&key.as_str());
     let running = of_process(&arguments, &environment, is_wanted);
-    let flags = Flags::parse(&arguments[1..]);
+    let flags = EtcdFlags::parse(&arguments[1..]);
     let conflicts = flags.conflicts(|key| environment.contains_key(key.as_str()));
     let faults: Vec<_> = flags.faults.into_iter().chain(conflicts.into_values()).collect();
 
     let etcd = host.etcd();
-    let mut stored: Values = etcd.stored.values();
+    let mut stored: SettingValues = etcd.stored.values();
     stored.retain(|key, _| key.flag().is_some() || is_wanted(key));
     // A process does not know from which file a variable came.
     let expected_faults: Vec<_> =

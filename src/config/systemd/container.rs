@@ -10,43 +10,43 @@ pub(super) mod run_command;
 use std::collections::BTreeSet;
 
 use crate::config::disk_overlay::{DiskOverlay, absolute};
-use crate::config::systemd::container::env_file::EnvFile;
+use crate::config::systemd::container::env_file::ContainerEnvFile;
 use crate::config::systemd::container::run_command::{RunCommand, RunOption};
-use crate::config::systemd::environment::{Environment, NamedFile, VariableOrigin};
+use crate::config::systemd::environment::{ReferencedEnvFile, UnitEnvironment, VariableOrigin};
 use crate::config::systemd::unit::LoadedUnit;
 use crate::config::systemd::unit_file::is_yes;
-use crate::config::text::traced::Traced;
-use crate::config::{ContainerSpec, Engine, Mount};
+use crate::config::text::traced::TracedText;
+use crate::config::{BindMount, ContainerEngine, ContainerSpec};
 
-pub(super) struct Container {
+pub(super) struct UnitContainer {
     pub spec: ContainerSpec,
     pub image: String,
-    pub launcher: Launcher,
+    pub launcher: ContainerLauncher,
     /// The variables of the `docker` or `podman` process itself.
-    pub outside: Environment,
+    pub outside: UnitEnvironment,
     /// The variables that etcd gets, and the files of `--env-file`.
-    pub inside: Environment,
+    pub inside: UnitEnvironment,
     /// The variables that the container inherits by name, as in `--env NAME`, whether or not they are set.
     pub passed_on: BTreeSet<String>,
 }
 
 /// The command or wrapper that creates the container.
-pub(super) enum Launcher {
+pub(super) enum ContainerLauncher {
     Command(RunCommand),
     FlatcarWrapper,
 }
 
-impl Container {
+impl UnitContainer {
     pub(super) fn read(
         run: &RunCommand,
         unit: &LoadedUnit,
-        outside: &Environment,
+        outside: &UnitEnvironment,
         directory: &str,
         disk: &DiskOverlay,
     ) -> Result<Self, String> {
         run.verify()?;
         // podman's monitor stays behind as the unit's main process. Docker's belongs to the daemon.
-        let is_watched = run.engine == Engine::Podman
+        let is_watched = run.engine == ContainerEngine::Podman
             && matches!(unit.value("Type").as_deref(), Some("notify" | "forking"));
         if run.is_on("detach") && !is_watched && unit.quadlet.is_none() {
             return Err(format!("`{} run -d` detaches the container from the unit", run.engine));
@@ -61,7 +61,7 @@ impl Container {
             has_host_network: run.values("network").any(|network| network == "host"),
             published_ports: run.values("publish").flat_map(|ports| host_ports(&ports)).collect(),
             entrypoint: run.entrypoint(),
-            command: run.command.as_ref().map(Traced::text),
+            command: run.command.as_ref().map(TracedText::text),
             working_dir: run.last("workdir"),
             extra_hosts: run.values("add-host").collect(),
         };
@@ -70,9 +70,9 @@ impl Container {
         let mut container = Self {
             spec,
             image: run.image.text(),
-            launcher: Launcher::Command(run.clone()),
+            launcher: ContainerLauncher::Command(run.clone()),
             outside: outside.clone(),
-            inside: Environment::default(),
+            inside: UnitEnvironment::default(),
             passed_on: BTreeSet::new(),
         };
 
@@ -91,13 +91,13 @@ impl Container {
         let engine = self.spec.engine;
         let is_root = unit.value("User").is_none_or(|user| user == "root" || user == "0")
             && !unit.value("DynamicUser").is_some_and(|value| is_yes(&value));
-        if engine == Engine::Podman && !is_root {
+        if engine == ContainerEngine::Podman && !is_root {
             return Err("podman runs rootless, because the unit's user is not root".to_owned());
         }
 
         let selectors: &[&str] = match engine {
-            Engine::Docker => &["DOCKER_HOST", "DOCKER_CONTEXT"],
-            Engine::Podman => {
+            ContainerEngine::Docker => &["DOCKER_HOST", "DOCKER_CONTEXT"],
+            ContainerEngine::Podman => {
                 &["CONTAINER_HOST", "CONTAINER_CONNECTION", "CONTAINERS_STORAGE_CONF"]
             }
         };
@@ -116,8 +116,8 @@ impl Container {
 
     pub(super) fn run(&self) -> Option<&RunCommand> {
         match &self.launcher {
-            Launcher::Command(run) => Some(run),
-            Launcher::FlatcarWrapper => None,
+            ContainerLauncher::Command(run) => Some(run),
+            ContainerLauncher::FlatcarWrapper => None,
         }
     }
 
@@ -132,13 +132,13 @@ impl Container {
             |folder: &str| std::path::Path::new(&path).starts_with(folder).then_some(folder.len());
         let mount = self.spec.mounts.iter().filter_map(|mount| depth(&mount.container)).max();
         let volume = self.spec.volumes.iter().filter_map(|volume| depth(&volume.container)).max();
-        Mount::on_host(&self.spec.mounts, &path).filter(|_| mount > volume)
+        BindMount::on_host(&self.spec.mounts, &path).filter(|_| mount > volume)
     }
 
     fn add_file(&mut self, path: String, disk: &DiskOverlay) -> Result<(), String> {
         let found = disk.get(&path);
         let text = found.as_ref().map_or(Ok(""), |file| file.readable());
-        match text.and_then(|text| EnvFile::read(&path, text)) {
+        match text.and_then(|text| ContainerEnvFile::read(&path, text)) {
             Ok(file) => {
                 for line in file.lines {
                     match line.value {
@@ -151,7 +151,7 @@ impl Container {
             }
             Err(error) => self.inside.errors.push(error),
         }
-        self.inside.files.push(NamedFile { path, found, is_required: true });
+        self.inside.files.push(ReferencedEnvFile { path, found, is_required: true });
         Ok(())
     }
 
@@ -163,7 +163,7 @@ impl Container {
         }
 
         // If the variable is not set outside, Docker unsets it, and podman keeps an earlier value.
-        if self.spec.engine == Engine::Docker {
+        if self.spec.engine == ContainerEngine::Docker {
             self.inside.variables.remove(&text.text());
         }
         self.pass_on(text.text())

@@ -9,11 +9,11 @@ use std::rc::Rc;
 
 use crate::config::disk_overlay::{DiskOverlay, may_edit};
 use crate::config::systemd::container::run_command::RunOption;
-use crate::config::systemd::environment_file::{Assignment, EnvironmentFile, is_name};
+use crate::config::systemd::environment_file::{EnvironmentAssignment, EnvironmentFile, is_name};
 use crate::config::systemd::unit::LoadedUnit;
 use crate::config::systemd::unit_file::Directive;
-use crate::config::text::traced::{Char, NOTHING, Reference, Traced};
-use crate::config::{File, NotUnderstood, Place, Syntax};
+use crate::config::text::traced::{NOTHING, TracedChar, TracedText, VariableReference};
+use crate::config::{FetchedFile, HostConfigError, SettingLocation, SettingSyntax};
 
 /// The file name that is shown for a variable that systemd itself sets.
 const MANAGER: &str = "systemctl show-environment";
@@ -31,19 +31,19 @@ const SET_AT_START: [&str; 8] = [
 ];
 
 #[derive(Clone, Default)]
-pub(super) struct Environment {
-    pub variables: BTreeMap<String, Variable>,
+pub(super) struct UnitEnvironment {
+    pub variables: BTreeMap<String, UnitVariable>,
     /// The variables that are removed, even if a file sets them.
     pub unset: BTreeSet<String>,
     /// The environment files in their order, including those that are missing.
-    pub files: Vec<NamedFile>,
+    pub files: Vec<ReferencedEnvFile>,
     /// The files that could not be read. The variables from the other files are still useful for a search.
-    pub errors: Vec<NotUnderstood>,
+    pub errors: Vec<HostConfigError>,
 }
 
 #[derive(Clone)]
-pub(super) struct Variable {
-    pub value: Traced,
+pub(super) struct UnitVariable {
+    pub value: TracedText,
     pub file: String,
     pub origin: VariableOrigin,
 }
@@ -54,7 +54,7 @@ pub(super) enum VariableOrigin {
     /// A word of `Environment=`.
     Unit {
         directive: Directive,
-        word: Traced,
+        word: TracedText,
     },
     EnvironmentFile,
     /// A container's `--env-file`.
@@ -63,20 +63,20 @@ pub(super) enum VariableOrigin {
     EnvOption(RunOption),
     /// `NAME=value` before the program.
     Command {
-        word: Traced,
+        word: TracedText,
     },
 }
 
 /// A file that `EnvironmentFile=` or `--env-file` names.
 #[derive(Clone)]
-pub(super) struct NamedFile {
+pub(super) struct ReferencedEnvFile {
     /// The file's path, or the pattern if a wildcard has no match.
     pub path: String,
-    pub found: Option<File>,
+    pub found: Option<FetchedFile>,
     pub is_required: bool,
 }
 
-impl Environment {
+impl UnitEnvironment {
     pub(super) fn read(unit: &LoadedUnit, disk: &DiskOverlay) -> Self {
         let mut environment = Self::default();
         environment.add_of_manager(unit);
@@ -107,8 +107,14 @@ impl Environment {
         environment
     }
 
-    pub(super) fn set(&mut self, name: String, value: Traced, file: &str, origin: VariableOrigin) {
-        self.variables.insert(name, Variable { value, file: file.to_owned(), origin });
+    pub(super) fn set(
+        &mut self,
+        name: String,
+        value: TracedText,
+        file: &str,
+        origin: VariableOrigin,
+    ) {
+        self.variables.insert(name, UnitVariable { value, file: file.to_owned(), origin });
     }
 
     pub(super) fn remove(&mut self, name: String) {
@@ -121,37 +127,40 @@ impl Environment {
     }
 
     /// Returns the characters that a reference to a variable expands to. `at` is the position of the reference.
-    pub(super) fn expand(&self, name: &str, at: Range<usize>) -> Vec<Char> {
+    pub(super) fn expand(&self, name: &str, at: Range<usize>) -> Vec<TracedChar> {
         let chars = match self.variables.get(name) {
             Some(variable) => variable.value.chars(),
             None if SET_AT_START.contains(&name) => {
-                return vec![Char::unknown("a variable that systemd sets at the start", at)];
+                return vec![TracedChar::unknown("a variable that systemd sets at the start", at)];
             }
-            None => &[Char::new(NOTHING, 0..0)],
+            None => &[TracedChar::new(NOTHING, 0..0)],
         };
 
         let variable: Rc<str> = name.into();
-        let referred = |(index, c): (usize, &Char)| {
-            let reference = Some(Reference { variable: Rc::clone(&variable), index });
-            Char { reference, unknown: c.unknown, ..Char::new(c.value, at.clone()) }
+        let referred = |(index, c): (usize, &TracedChar)| {
+            let reference = Some(VariableReference { variable: Rc::clone(&variable), index });
+            TracedChar { reference, unknown: c.unknown, ..TracedChar::new(c.value, at.clone()) }
         };
         chars.iter().enumerate().map(referred).collect()
     }
 
     /// Returns where a new value of a variable is written, whether or not the variable is already set.
-    pub(super) fn place_of(&self, name: &str, unit: &LoadedUnit) -> Place {
-        let Some(Variable { file, origin, .. }) = self.variables.get(name) else {
+    pub(super) fn place_of(&self, name: &str, unit: &LoadedUnit) -> SettingLocation {
+        let Some(UnitVariable { file, origin, .. }) = self.variables.get(name) else {
             return self.place_for_new(unit);
         };
         match origin {
             VariableOrigin::Unit { .. } if unit.may_edit(file) => {
-                Place::new(file, Syntax::Environment)
+                SettingLocation::new(file, SettingSyntax::Environment)
             }
             // Only a later file overrides an environment file.
             VariableOrigin::EnvironmentFile => {
                 let mut from_here = self.files.iter().skip_while(|named| named.path != *file);
                 let editable = from_here.find(|named| named.may_edit());
-                Place::new(editable.map_or(file, |named| &named.path), Syntax::EnvironmentFile)
+                SettingLocation::new(
+                    editable.map_or(file, |named| &named.path),
+                    SettingSyntax::EnvironmentFile,
+                )
             }
             _ => self.place_for_new(unit),
         }
@@ -159,20 +168,23 @@ impl Environment {
 
     /// Returns where a new variable is written: the last editable environment file that is in use, else the last
     /// optional one, else `Environment=`.
-    pub(super) fn place_for_new(&self, unit: &LoadedUnit) -> Place {
+    pub(super) fn place_for_new(&self, unit: &LoadedUnit) -> SettingLocation {
         let mut editable = self.files.iter().filter(|named| named.may_edit());
         let in_use = editable.clone().rfind(|named| named.found.is_some() || named.is_required);
         match in_use.or(editable.next_back()) {
-            Some(named) => Place::new(&named.path, Syntax::EnvironmentFile),
+            Some(named) => SettingLocation::new(&named.path, SettingSyntax::EnvironmentFile),
             None => Self::place_in_unit(unit),
         }
     }
 
     /// Returns where an added `Environment=` line overrides all others.
-    pub(super) fn place_in_unit(unit: &LoadedUnit) -> Place {
+    pub(super) fn place_in_unit(unit: &LoadedUnit) -> SettingLocation {
         let last = unit.directives().filter(|directive| directive.name == "Environment").last();
         let file = last.map(|last| last.file.clone()).filter(|file| unit.may_edit(file));
-        Place::new(&file.unwrap_or_else(|| unit.last_drop_in()), Syntax::Environment)
+        SettingLocation::new(
+            &file.unwrap_or_else(|| unit.last_drop_in()),
+            SettingSyntax::Environment,
+        )
     }
 
     /// Adds the variables that systemd itself sets, such as `STATE_DIRECTORY`.
@@ -203,7 +215,7 @@ impl Environment {
         }
 
         for (name, value) in all {
-            let value = Traced::file(MANAGER, &value);
+            let value = TracedText::file(MANAGER, &value);
             self.set(name, value.slice(0..value.len()), MANAGER, VariableOrigin::Manager);
         }
     }
@@ -213,7 +225,7 @@ impl Environment {
         let value = unit.specifiers.expand(&directive.value);
         if let Some(what) = value.unknown() {
             let why = format!("`EnvironmentFile=` has {what}");
-            return self.errors.push(NotUnderstood::new(&directive.file, why));
+            return self.errors.push(HostConfigError::new(&directive.file, why));
         }
 
         let value = value.text();
@@ -226,23 +238,31 @@ impl Environment {
 
         let found = disk.matching(pattern);
         if found.is_empty() {
-            self.files.push(NamedFile { path: pattern.to_owned(), found: None, is_required });
+            self.files.push(ReferencedEnvFile {
+                path: pattern.to_owned(),
+                found: None,
+                is_required,
+            });
         }
         for file in found {
             match file.readable().and_then(|text| EnvironmentFile::read(&file.path, text)) {
                 Ok(read) => {
-                    for Assignment { name, value, .. } in read.assignments {
+                    for EnvironmentAssignment { name, value, .. } in read.assignments {
                         self.set(name, value, &file.path, VariableOrigin::EnvironmentFile);
                     }
                 }
                 Err(error) => self.errors.push(error),
             }
-            self.files.push(NamedFile { path: file.path.clone(), found: Some(file), is_required });
+            self.files.push(ReferencedEnvFile {
+                path: file.path.clone(),
+                found: Some(file),
+                is_required,
+            });
         }
     }
 }
 
-impl NamedFile {
+impl ReferencedEnvFile {
     pub(super) fn may_edit(&self) -> bool {
         match &self.found {
             Some(file) => may_edit(&file.real_path),

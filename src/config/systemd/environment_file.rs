@@ -7,24 +7,24 @@ use std::ops::Range;
 
 use crate::config::text::lines::{self, BLANKS, is_space};
 use crate::config::text::quoting::{Quote, Quoting};
-use crate::config::text::traced::{Char, NOTHING, Traced};
-use crate::config::{FileEdit, NotUnderstood};
+use crate::config::text::traced::{NOTHING, TracedChar, TracedText};
+use crate::config::{FileEdit, HostConfigError};
 
 pub(super) struct EnvironmentFile {
-    text: Traced,
-    pub assignments: Vec<Assignment>,
+    text: TracedText,
+    pub assignments: Vec<EnvironmentAssignment>,
 }
 
-pub(super) struct Assignment {
+pub(super) struct EnvironmentAssignment {
     pub name: String,
-    pub value: Traced,
+    pub value: TracedText,
     /// The range of the assignment's lines, including the last line break.
     lines: Range<usize>,
 }
 
 impl EnvironmentFile {
-    pub(super) fn read(path: &str, text: &str) -> Result<Self, NotUnderstood> {
-        let text = Traced::file(path, text);
+    pub(super) fn read(path: &str, text: &str) -> Result<Self, HostConfigError> {
+        let text = TracedText::file(path, text);
         let mut assignments = Vec::new();
         let mut follows_continued_comment = false;
         let mut start = 0;
@@ -40,12 +40,12 @@ impl EnvironmentFile {
                 if follows_continued_comment {
                     let why = "a comment ends with a backslash, which hides the next line from \
                                systemd before version 254";
-                    return Err(NotUnderstood::new(path, why));
+                    return Err(HostConfigError::new(path, why));
                 }
                 let value;
                 (value, end) = read_value(&text, equals + 1);
                 if is_name(&name) {
-                    assignments.push(Assignment {
+                    assignments.push(EnvironmentAssignment {
                         name,
                         value,
                         lines: start..next_line(&text, end),
@@ -100,18 +100,18 @@ fn is_line_break(c: char) -> bool {
     matches!(c, '\n' | '\r')
 }
 
-fn next_line(text: &Traced, end: usize) -> usize {
+fn next_line(text: &TracedText, end: usize) -> usize {
     let is_pair = text.get(end) == Some('\r') && text.get(end + 1) == Some('\n');
     text.len().min(end + 1 + usize::from(is_pair))
 }
 
-fn is_continued(text: &Traced, line: Range<usize>) -> bool {
+fn is_continued(text: &TracedText, line: Range<usize>) -> bool {
     let is_pair = next_line(text, line.end) == line.end + 2;
     !is_pair && line.rev().take_while(|&at| text.get(at) == Some('\\')).count() % 2 == 1
 }
 
 /// Parses the value that begins at `start`. Also returns the position where its last line ends.
-fn read_value(text: &Traced, start: usize) -> (Traced, usize) {
+fn read_value(text: &TracedText, start: usize) -> (TracedText, usize) {
     let skip_blanks = |at| text.find(at, |c| !BLANKS.contains(&c));
     let mut chars = Vec::new();
     let mut at = skip_blanks(start);
@@ -126,7 +126,7 @@ fn read_value(text: &Traced, start: usize) -> (Traced, usize) {
     while let Some(c) = text.get(at).filter(|&c| !is_line_break(c)) {
         let end = text.len().min(at + if c == '\\' { 2 } else { 1 });
         let value = if c == '\\' { text.get(at + 1) } else { Some(c) };
-        chars.extend(value.filter(|&c| !is_line_break(c)).map(|c| Char::new(c, at..end)));
+        chars.extend(value.filter(|&c| !is_line_break(c)).map(|c| TracedChar::new(c, at..end)));
         if !is_space(c) {
             kept = chars.len();
             raw.end = end;
@@ -139,23 +139,28 @@ fn read_value(text: &Traced, start: usize) -> (Traced, usize) {
 }
 
 /// Reads up to the closing quote, or the end of the file, and returns the position after it.
-fn read_quoted(text: &Traced, start: usize, quote: Quote, chars: &mut Vec<Char>) -> usize {
+fn read_quoted(
+    text: &TracedText,
+    start: usize,
+    quote: Quote,
+    chars: &mut Vec<TracedChar>,
+) -> usize {
     let mut at = start;
     while let Some(c) = text.get(at).filter(|&c| Quote::opened_by(c) != Some(quote)) {
         let is_escape = c == '\\' && quote == Quote::Double;
         match text.get(at + 1) {
             Some('\n') | None if is_escape => at += 1,
             Some(next @ ('"' | '\\' | '`' | '$')) if is_escape => {
-                chars.push(Char::new(next, at..at + 2).quoted(quote));
+                chars.push(TracedChar::new(next, at..at + 2).quoted(quote));
                 at += 1;
             }
-            _ => chars.push(Char::new(c, at..at + 1).quoted(quote)),
+            _ => chars.push(TracedChar::new(c, at..at + 1).quoted(quote)),
         }
         at += 1;
     }
 
     if at == start {
-        chars.push(Char::new(NOTHING, at..at).quoted(quote));
+        chars.push(TracedChar::new(NOTHING, at..at).quoted(quote));
     }
     text.len().min(at + 1)
 }

@@ -3,20 +3,20 @@
 use std::collections::VecDeque;
 
 use crate::config::disk_overlay::{DiskOverlay, absolute, file_name};
-use crate::config::program_names::{self, Program};
+use crate::config::program_names::{self, ProgramKind};
 use crate::config::systemd::container::quadlet::QuadletSource;
 use crate::config::systemd::container::run_command::RunCommand;
-use crate::config::systemd::container::{Container, flatcar};
-use crate::config::systemd::environment::{Environment, VariableOrigin};
+use crate::config::systemd::container::{UnitContainer, flatcar};
+use crate::config::systemd::environment::{UnitEnvironment, VariableOrigin};
 use crate::config::systemd::environment_file::is_name;
 use crate::config::systemd::script;
 use crate::config::systemd::shell::SimpleCommand;
 use crate::config::systemd::unit::LoadedUnit;
 use crate::config::systemd::unit_file::Directive;
-use crate::config::systemd::words::{self, Escapes};
+use crate::config::systemd::words::{self, EscapeMode};
 use crate::config::text::quoting::Quoting;
-use crate::config::text::traced::{Char, Traced};
-use crate::config::{File, NotUnderstood};
+use crate::config::text::traced::{TracedChar, TracedText};
+use crate::config::{FetchedFile, HostConfigError};
 
 /// Where systemd looks for a bare program name. This is also the `PATH` that it passes on.
 const USUAL_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -28,53 +28,55 @@ pub(super) struct ExecStart {
     /// The absolute path of the binary, or of the engine's program.
     pub program: String,
     /// The word before the arguments.
-    pub program_word: Traced,
+    pub program_word: TracedText,
     /// The arguments, including a placeholder for each empty variable.
-    pub words: Vec<Traced>,
+    pub words: Vec<TracedText>,
     /// The variables as etcd gets them.
-    pub environment: Environment,
+    pub environment: UnitEnvironment,
     /// The variables that the command refers to, once per reference.
     pub references: Vec<String>,
     /// The script that runs the container.
-    pub script: Option<File>,
-    pub container: Option<Container>,
+    pub script: Option<FetchedFile>,
+    pub container: Option<UnitContainer>,
 }
 
 /// The program or container that a command runs, once its wrappers are removed.
-pub(super) enum Target {
-    Program(Option<File>),
+pub(super) enum ExecTarget {
+    Program(Option<FetchedFile>),
     Container(RunCommand),
 }
 
 /// A parser that removes the wrappers from the front of a command line, one at a time.
-struct Reader<'a> {
+struct ExecStartParser<'a> {
     file: &'a str,
-    words: VecDeque<Traced>,
-    environment: Environment,
+    words: VecDeque<TracedText>,
+    environment: UnitEnvironment,
     references: Vec<String>,
 }
 
 impl ExecStart {
     pub(super) fn read(
         unit: &LoadedUnit,
-        environment: &Environment,
+        environment: &UnitEnvironment,
         directory: &str,
         disk: &DiskOverlay,
-    ) -> Result<Self, NotUnderstood> {
+    ) -> Result<Self, HostConfigError> {
         let (mut start, target) = Self::follow(unit, environment, directory, disk)?;
         let file =
             start.script.as_ref().map_or(&start.directive.file, |script| &script.path).clone();
-        start.enter(target, unit, directory, disk).map_err(|why| NotUnderstood::new(&file, why))?;
+        start
+            .enter(target, unit, directory, disk)
+            .map_err(|why| HostConfigError::new(&file, why))?;
         Ok(start)
     }
 
     /// Follows `ExecStart=` through its wrappers to the final program or container, without checking that it is etcd.
     pub(super) fn follow(
         unit: &LoadedUnit,
-        environment: &Environment,
+        environment: &UnitEnvironment,
         directory: &str,
         disk: &DiskOverlay,
-    ) -> Result<(Self, Target), NotUnderstood> {
+    ) -> Result<(Self, ExecTarget), HostConfigError> {
         if let Some(source) = &unit.quadlet {
             return Self::of_quadlet(source, unit, environment, disk);
         }
@@ -82,35 +84,35 @@ impl ExecStart {
         // systemd stops reading a file at such a line, even if a later one resets it.
         let is_invalid = |directive: &&Directive| {
             directive.name == "ExecStart"
-                && !words::split(&directive.value, Escapes::Lenient).is_valid
+                && !words::split(&directive.value, EscapeMode::Lenient).is_valid
         };
         if let Some(invalid) = unit.directives().find(is_invalid) {
             let why = "`ExecStart=` has a quote that is not closed";
-            return Err(NotUnderstood::new(&invalid.file, why));
+            return Err(HostConfigError::new(&invalid.file, why));
         }
 
         let directive = match unit.list("ExecStart").as_slice() {
-            [] => return Err(NotUnderstood::new(unit.path(), "it has no `ExecStart=`")),
+            [] => return Err(HostConfigError::new(unit.path(), "it has no `ExecStart=`")),
             [only] => *only,
             [.., last] => {
-                return Err(NotUnderstood::new(&last.file, "the unit has several `ExecStart=`"));
+                return Err(HostConfigError::new(&last.file, "the unit has several `ExecStart=`"));
             }
         };
 
-        let refusal = |why: String| NotUnderstood::new(&directive.file, why);
-        let mut reader = Reader::new(&directive.file, environment);
+        let refusal = |why: String| HostConfigError::new(&directive.file, why);
+        let mut reader = ExecStartParser::new(&directive.file, environment);
         let (mut name, mut word) = reader.read_line(directive, unit).map_err(refusal)?;
         let mut path = unit.value("ExecSearchPath");
         let mut is_in_shell = false;
         let mut script = None;
         let (program, file) = loop {
-            match Program::named(&name) {
-                Program::Shell if !is_in_shell => {
+            match ProgramKind::named(&name) {
+                ProgramKind::Shell if !is_in_shell => {
                     reader.read_shell(&name).map_err(refusal)?;
                     is_in_shell = true;
                 }
-                Program::Env => reader.read_env().map_err(refusal)?,
-                Program::Scheduler => reader.skip_options(),
+                ProgramKind::Env => reader.read_env().map_err(refusal)?,
+                ProgramKind::Scheduler => reader.skip_options(),
                 _ if is_in_shell && name == "exec" => {}
                 _ if is_in_shell && matches!(name.as_str(), "source" | ".") => {
                     return Err(refusal("`ExecStart=` loads a script with `source`".to_owned()));
@@ -118,7 +120,7 @@ impl ExecStart {
                 kind => match find_program(&name, path.as_deref(), directory, disk) {
                     (program, Some(file))
                         if script.is_none()
-                            && kind != Program::ContainerRuntime
+                            && kind != ProgramKind::ContainerRuntime
                             && !flatcar::is_wrapper(&program)
                             && script::names_engine(&file) =>
                     {
@@ -139,12 +141,12 @@ impl ExecStart {
             (Some(engine), _) => {
                 let file = script.as_ref().map_or(&directive.file, |script| &script.path);
                 let run = RunCommand::parse(engine, std::mem::take(&mut reader.words));
-                Target::Container(run.map_err(|why| NotUnderstood::new(file, why))?)
+                ExecTarget::Container(run.map_err(|why| HostConfigError::new(file, why))?)
             }
             (None, Some(script)) => {
                 return Err(refusal(format!("`{}` is a wrapper script", script.path)));
             }
-            (None, None) => Target::Program(file),
+            (None, None) => ExecTarget::Program(file),
         };
         Ok((Self { script, ..reader.finish(directive, program, word) }, target))
     }
@@ -166,60 +168,60 @@ impl ExecStart {
         self.script.as_ref().is_some_and(|script| script.path == path)
     }
 
-    pub(super) fn arguments(&self) -> Vec<Traced> {
+    pub(super) fn arguments(&self) -> Vec<TracedText> {
         self.words.iter().filter(|word| !word.vanishes()).cloned().collect()
     }
 
     fn of_quadlet(
         source: &QuadletSource,
         unit: &LoadedUnit,
-        environment: &Environment,
+        environment: &UnitEnvironment,
         disk: &DiskOverlay,
-    ) -> Result<(Self, Target), NotUnderstood> {
+    ) -> Result<(Self, ExecTarget), HostConfigError> {
         if let Some(own) = unit.directives().find(|directive| directive.name == "ExecStart") {
-            return Err(NotUnderstood::new(
+            return Err(HostConfigError::new(
                 &own.file,
                 "`ExecStart=` changes the command of a quadlet",
             ));
         }
 
-        let refusal = |why: &str| NotUnderstood::new(unit.path(), why);
+        let refusal = |why: &str| HostConfigError::new(unit.path(), why);
         let directive = source.list("Image").pop().ok_or_else(|| refusal("it has no `Image=`"))?;
-        let mut reader = Reader::new(&directive.file, environment);
+        let mut reader = ExecStartParser::new(&directive.file, environment);
         let run = source.command(&mut |word| reader.expand(&unit.specifiers.expand(word)), disk);
         let run = run.map_err(|why| refusal(&why))?;
 
         let (program, _) = find_program("podman", None, "/", disk);
-        Ok((reader.finish(directive, program, run.image.clone()), Target::Container(run)))
+        Ok((reader.finish(directive, program, run.image.clone()), ExecTarget::Container(run)))
     }
 
     /// Checks that the target is etcd. For a container, takes the arguments and the variables from inside it.
     fn enter(
         &mut self,
-        target: Target,
+        target: ExecTarget,
         unit: &LoadedUnit,
         directory: &str,
         disk: &DiskOverlay,
     ) -> Result<(), String> {
-        let arguments: Vec<_> = self.arguments().iter().map(Traced::text).collect();
+        let arguments: Vec<_> = self.arguments().iter().map(TracedText::text).collect();
         match target {
-            Target::Container(_) if unit.is_generated() => {
+            ExecTarget::Container(_) if unit.is_generated() => {
                 return Err(
                     "the unit is generated, and there is no quadlet of the same name".to_owned()
                 );
             }
-            Target::Container(run) => {
+            ExecTarget::Container(run) => {
                 self.program_word = run.command.as_ref().unwrap_or(&run.image).clone();
                 self.words.clone_from(&run.arguments);
                 self.container =
-                    Some(Container::read(&run, unit, &self.environment, directory, disk)?);
+                    Some(UnitContainer::read(&run, unit, &self.environment, directory, disk)?);
             }
-            Target::Program(file) if flatcar::is_wrapper(&self.program) => {
+            ExecTarget::Program(file) if flatcar::is_wrapper(&self.program) => {
                 self.container =
                     Some(flatcar::container(file.as_ref(), &arguments, &self.environment)?);
                 flatcar::ENGINE.clone_into(&mut self.program);
             }
-            Target::Program(file) => {
+            ExecTarget::Program(file) => {
                 program_names::verify_is_etcd(&self.program, file.as_ref(), &arguments)?;
             }
         }
@@ -229,18 +231,18 @@ impl ExecStart {
             self.environment = container.inside.clone();
         }
 
-        let unknown = self.words.iter().find_map(Traced::unknown);
+        let unknown = self.words.iter().find_map(TracedText::unknown);
         unknown.map_or(Ok(()), |what| Err(format!("an argument of etcd has {what}")))
     }
 }
 
-impl<'a> Reader<'a> {
-    fn new(file: &'a str, environment: &Environment) -> Self {
+impl<'a> ExecStartParser<'a> {
+    fn new(file: &'a str, environment: &UnitEnvironment) -> Self {
         let environment = environment.clone();
         Self { file, words: VecDeque::new(), environment, references: Vec::new() }
     }
 
-    fn finish(self, directive: &Directive, program: String, program_word: Traced) -> ExecStart {
+    fn finish(self, directive: &Directive, program: String, program_word: TracedText) -> ExecStart {
         ExecStart {
             directive: directive.clone(),
             program,
@@ -259,9 +261,9 @@ impl<'a> Reader<'a> {
         &mut self,
         directive: &Directive,
         unit: &LoadedUnit,
-    ) -> Result<(String, Traced), String> {
+    ) -> Result<(String, TracedText), String> {
         let mut words = VecDeque::new();
-        for word in words::split(&directive.value, Escapes::Lenient).words {
+        for word in words::split(&directive.value, EscapeMode::Lenient).words {
             let is_bare = |text| word.text() == text && word.is_verbatim();
             if is_bare(";") {
                 return Err("`ExecStart=` has several commands".to_owned());
@@ -289,7 +291,7 @@ impl<'a> Reader<'a> {
 
     /// Expands the variables in a word. `$NAME` is expanded only if it is the whole word, and yields any number
     /// of words.
-    fn expand(&mut self, word: &Traced) -> Vec<Traced> {
+    fn expand(&mut self, word: &TracedText) -> Vec<TracedText> {
         let text = word.text();
         let Some(name) = text.strip_prefix('$').filter(|rest| !rest.starts_with(['{', '$'])) else {
             return vec![self.expand_braces(word)];
@@ -298,18 +300,18 @@ impl<'a> Reader<'a> {
         self.references.push(name.to_owned());
         let chars = self.environment.expand(name, 0..word.len());
         let value = word.derive(Quoting::Variables, 0..word.len(), chars);
-        words::split(&value, Escapes::Simple).words
+        words::split(&value, EscapeMode::Simple).words
     }
 
     /// Expands `${NAME}` and `$$` within a word.
-    fn expand_braces(&mut self, word: &Traced) -> Traced {
+    fn expand_braces(&mut self, word: &TracedText) -> TracedText {
         let mut chars = Vec::new();
         let mut at = 0;
         while let Some(c) = word.copy(at) {
             let close = word.find(at, |c| matches!(c, '}' | ':'));
             at = match (c.value, word.get(at + 1)) {
                 ('$', Some('$')) => {
-                    chars.push(Char::new('$', at..at + 2));
+                    chars.push(TracedChar::new('$', at..at + 2));
                     at + 2
                 }
                 ('$', Some('{')) if word.get(close) == Some('}') => {
@@ -359,7 +361,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    fn read_script(&mut self, file: &File) -> Result<(), String> {
+    fn read_script(&mut self, file: &FetchedFile) -> Result<(), String> {
         let command = script::read(file, self.words.make_contiguous(), &self.environment)
             .map_err(|what| format!("`{}` is a wrapper script with {what}", file.path))?;
         self.continue_with(command);
@@ -393,7 +395,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    fn assign(&mut self, word: Traced) {
+    fn assign(&mut self, word: TracedText) {
         if let Some((name, value)) = word.assignment().filter(|(name, _)| is_name(name)) {
             self.environment.set(name, value, self.file, VariableOrigin::Command { word });
         }
@@ -401,7 +403,7 @@ impl<'a> Reader<'a> {
 
     /// Skips the options of `nice` and the like, whose values are numbers or the names of classes.
     fn skip_options(&mut self) {
-        let is_option = |word: &Traced| {
+        let is_option = |word: &TracedText| {
             let text = word.text();
             text.starts_with(|c: char| c == '-' || c.is_ascii_digit())
                 || matches!(text.as_str(), "realtime" | "best-effort" | "idle")
@@ -411,7 +413,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn next(&mut self) -> Result<Traced, String> {
+    fn next(&mut self) -> Result<TracedText, String> {
         let word = std::iter::from_fn(|| self.words.pop_front()).find(|word| !word.vanishes());
         let word = word.ok_or("`ExecStart=` names no program")?;
         word.unknown().map_or(Ok(word), |what| Err(format!("`ExecStart=` has {what}")))
@@ -425,14 +427,14 @@ pub(super) fn find_program(
     path: Option<&str>,
     directory: &str,
     disk: &DiskOverlay,
-) -> (String, Option<File>) {
+) -> (String, Option<FetchedFile>) {
     if name.contains('/') {
         let program = absolute(directory, name);
         return (program.clone(), disk.get(&program));
     }
 
     let folders = path.unwrap_or(USUAL_PATH).split(':').map(|folder| absolute(directory, folder));
-    let found: Vec<File> =
+    let found: Vec<FetchedFile> =
         folders.filter_map(|folder| disk.get(&absolute(&folder, name))).collect();
     let file = found.into_iter().next();
     (file.as_ref().map_or_else(|| format!("/usr/bin/{name}"), |file| file.path.clone()), file)

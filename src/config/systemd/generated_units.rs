@@ -3,7 +3,7 @@
 use fastrand::Rng;
 
 use crate::config::fixture::{BINARY, Host, writes};
-use crate::config::{Key, Stored, Write};
+use crate::config::{SettingName, SettingWrite, StoredSettings};
 
 /// The settings that are generated and written. Variables that only carry flags have other names.
 pub(crate) const FLAGS: [&str; 5] = ["name", "cors", "data-dir", "auth-token", "log-level"];
@@ -81,7 +81,7 @@ impl Generator {
         host.and(PROGRAM, BINARY).named(&[&name])
     }
 
-    pub(crate) fn writes(&mut self, stored: &Stored) -> Vec<Write> {
+    pub(crate) fn writes(&mut self, stored: &StoredSettings) -> Vec<SettingWrite> {
         let mut names: Vec<&str> = FLAGS.into_iter().chain(VARIABLES).collect();
         self.random.shuffle(&mut names);
         names.truncate(self.random.usize(1..4));
@@ -149,7 +149,7 @@ impl Generator {
     }
 
     fn variable(&mut self) -> String {
-        let of_flag = Key::from_flag(&self.pick(&FLAGS)).to_string();
+        let of_flag = SettingName::from_flag(&self.pick(&FLAGS)).to_string();
         self.pick(&[&of_flag, &of_flag, "GOGC", "NOTE", "ONE", "TWO", "ARGS"])
     }
 

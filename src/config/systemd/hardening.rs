@@ -28,21 +28,23 @@ const HOMES: [&str; 3] = ["/home", "/root", "/run/user"];
 /// The hardening of a systemd unit: its dynamic user, where it may write, and its credentials.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct Sandbox {
+#[schemars(rename = "Sandbox")]
+pub(crate) struct UnitHardening {
     /// With `DynamicUser=`, the name of the user that systemd allocates, unless that user already exists.
     #[serde(skip_serializing_if = "is_default")]
     pub dynamic_user: Option<String>,
     /// The unit's write access below each directory. The longest matching path applies.
     #[serde(skip_serializing_if = "is_default")]
-    folders: BTreeMap<String, Access>,
+    folders: BTreeMap<String, DirectoryAccess>,
     /// The credentials, by the path at which the unit finds them. These paths exist only while the unit runs.
     #[serde(skip_serializing_if = "is_default")]
-    credentials: BTreeMap<String, Credential>,
+    credentials: BTreeMap<String, SystemdCredential>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-enum Access {
+#[schemars(rename = "Access")]
+enum DirectoryAccess {
     /// systemd creates the directory for the unit.
     Own,
     /// The unit may write to the directory.
@@ -54,14 +56,15 @@ enum Access {
 /// Where systemd takes a credential from.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum Credential {
+#[schemars(rename = "Credential")]
+pub(crate) enum SystemdCredential {
     /// systemd copies the credential from this file, as root.
     File(String),
     /// The credential is encrypted, is in the unit itself, or is in one of systemd's stores.
     Opaque,
 }
 
-impl Sandbox {
+impl UnitHardening {
     pub(super) fn read(unit: &LoadedUnit) -> Self {
         let is_dynamic = unit.value("DynamicUser").is_some_and(|value| is_yes(&value));
         let name = || unit.specifiers.unit.split(['@', '.']).next().unwrap_or_default().to_owned();
@@ -85,14 +88,14 @@ impl Sandbox {
         links: &BTreeMap<String, String>,
     ) -> Option<&str> {
         match self.access(path, links)? {
-            Access::Own | Access::Writable => None,
-            Access::ReadOnly(directive) => Some(directive),
+            DirectoryAccess::Own | DirectoryAccess::Writable => None,
+            DirectoryAccess::ReadOnly(directive) => Some(directive),
         }
     }
 
     /// Whether a path is in a directory that systemd creates for the unit's user.
     pub(crate) fn owns(&self, path: &str) -> bool {
-        self.access(path, &BTreeMap::new()) == Some(&Access::Own)
+        self.access(path, &BTreeMap::new()) == Some(&DirectoryAccess::Own)
     }
 
     /// Returns the directories for which the unit's directives allow or forbid writing.
@@ -100,7 +103,7 @@ impl Sandbox {
         self.folders.keys().map(String::as_str)
     }
 
-    fn access(&self, path: &str, links: &BTreeMap<String, String>) -> Option<&Access> {
+    fn access(&self, path: &str, links: &BTreeMap<String, String>) -> Option<&DirectoryAccess> {
         Path::new(path).ancestors().filter_map(Path::to_str).find_map(|folder| {
             let linked = links.iter().filter(|(_, real)| *real == folder).map(|(link, _)| &**link);
             [folder].into_iter().chain(linked).find_map(|name| self.folders.get(name))
@@ -109,18 +112,18 @@ impl Sandbox {
 
     /// Returns the credential that the unit finds at a path. If the source is a directory, each file
     /// appears as `ID_NAME`.
-    pub(crate) fn credential(&self, path: &str) -> Option<Credential> {
-        let of_many = |(inside, source): (&String, &Credential)| {
+    pub(crate) fn credential(&self, path: &str) -> Option<SystemdCredential> {
+        let of_many = |(inside, source): (&String, &SystemdCredential)| {
             if let Some(prefix) = inside.strip_suffix('*') {
-                return path.starts_with(prefix).then_some(Credential::Opaque);
+                return path.starts_with(prefix).then_some(SystemdCredential::Opaque);
             }
             let name = path.strip_prefix(inside.as_str())?.strip_prefix('_')?;
             Some(match source {
                 // A `_` may also stand for a subfolder.
-                Credential::File(folder) if !name.contains('_') => {
-                    Credential::File(format!("{}/{name}", folder.trim_end_matches('/')))
+                SystemdCredential::File(folder) if !name.contains('_') => {
+                    SystemdCredential::File(format!("{}/{name}", folder.trim_end_matches('/')))
                 }
-                Credential::File(_) | Credential::Opaque => Credential::Opaque,
+                SystemdCredential::File(_) | SystemdCredential::Opaque => SystemdCredential::Opaque,
             })
         };
 
@@ -129,10 +132,10 @@ impl Sandbox {
 }
 
 /// Computes the unit's write access by directory. A later entry for the same directory replaces an earlier one.
-fn folders(unit: &LoadedUnit, is_dynamic: bool) -> BTreeMap<String, Access> {
+fn folders(unit: &LoadedUnit, is_dynamic: bool) -> BTreeMap<String, DirectoryAccess> {
     let mut folders = BTreeMap::new();
     let mut forbid = |paths: &[&str], directive: String| {
-        let access = Access::ReadOnly(directive);
+        let access = DirectoryAccess::ReadOnly(directive);
         folders.extend(paths.iter().map(|path| ((*path).to_owned(), access.clone())));
     };
 
@@ -153,7 +156,7 @@ fn folders(unit: &LoadedUnit, is_dynamic: bool) -> BTreeMap<String, Access> {
 
     if folders.contains_key("/") {
         for exempt in HOMES.into_iter().filter(|_| !is_dynamic).chain(["/dev"]) {
-            folders.entry(exempt.to_owned()).or_insert(Access::Writable);
+            folders.entry(exempt.to_owned()).or_insert(DirectoryAccess::Writable);
         }
     }
 
@@ -164,23 +167,26 @@ fn folders(unit: &LoadedUnit, is_dynamic: bool) -> BTreeMap<String, Access> {
             if path == "/" { path } else { path.trim_end_matches('/') }.to_owned()
         })
     };
-    folders.extend(WRITABLE.into_iter().flat_map(paths).map(|path| (path, Access::Writable)));
+    folders
+        .extend(WRITABLE.into_iter().flat_map(paths).map(|path| (path, DirectoryAccess::Writable)));
     for directive in NOT_WRITABLE {
-        let access = |path: &str| Access::ReadOnly(format!("{directive}={path}"));
+        let access = |path: &str| DirectoryAccess::ReadOnly(format!("{directive}={path}"));
         folders.extend(paths(directive).map(|path| (path.clone(), access(&path))));
     }
 
     for (directive, parent) in OWN_FOLDERS {
         for name in paths(directive) {
-            folders.insert(format!("{parent}/{name}"), Access::Own);
-            folders.extend(is_dynamic.then(|| (format!("{parent}/private/{name}"), Access::Own)));
+            folders.insert(format!("{parent}/{name}"), DirectoryAccess::Own);
+            folders.extend(
+                is_dynamic.then(|| (format!("{parent}/private/{name}"), DirectoryAccess::Own)),
+            );
         }
     }
 
     folders
 }
 
-fn credentials(unit: &LoadedUnit) -> BTreeMap<String, Credential> {
+fn credentials(unit: &LoadedUnit) -> BTreeMap<String, SystemdCredential> {
     let directives = [
         "ImportCredential",
         "SetCredential",
@@ -198,8 +204,11 @@ fn credentials(unit: &LoadedUnit) -> BTreeMap<String, Credential> {
             let is_file = name == "LoadCredential"
                 && source.starts_with('/')
                 && !credentials.contains_key(&path);
-            let source =
-                if is_file { Credential::File(source.to_owned()) } else { Credential::Opaque };
+            let source = if is_file {
+                SystemdCredential::File(source.to_owned())
+            } else {
+                SystemdCredential::Opaque
+            };
             credentials.insert(path, source);
         }
     }
@@ -211,7 +220,7 @@ mod tests {
     use super::*;
     use crate::config::fixture::{Host, UNIT};
 
-    fn sandbox(lines: &str) -> Sandbox {
+    fn sandbox(lines: &str) -> UnitHardening {
         let unit = format!("[Service]\nExecStart=/usr/bin/etcd\n{lines}");
         Host::new(&[(UNIT, &unit)]).service().unwrap().sandbox
     }
@@ -247,11 +256,11 @@ mod tests {
              LoadCredentialEncrypted=sealed:/pki/sealed\nImportCredential=etcd.*",
         );
         let of = |name| sandbox.credential(&format!("/run/credentials/etcd.service/{name}"));
-        let file = |path: &str| Some(Credential::File(path.to_owned()));
+        let file = |path: &str| Some(SystemdCredential::File(path.to_owned()));
         assert_eq!([of("key"), of("tls_ca.crt")], [file("/pki/etcd.key"), file("/pki/ca.crt")]);
         assert_eq!(
             ["stored", "sealed", "etcd.key"].map(of),
-            [const { Some(Credential::Opaque) }; 3]
+            [const { Some(SystemdCredential::Opaque) }; 3]
         );
         assert_eq!(of("other"), None);
     }

@@ -1,29 +1,30 @@
 //! Parses a wrapper script that consists of one command, after any comments and `set -e`.
 
-use crate::config::File;
-use crate::config::program_names::{self, Program};
-use crate::config::systemd::environment::Environment;
+use crate::config::FetchedFile;
+use crate::config::program_names::{self, ProgramKind};
+use crate::config::systemd::environment::UnitEnvironment;
 use crate::config::systemd::shell::{ALL_ARGUMENTS, SimpleCommand};
 use crate::config::text::quoting::Quote;
-use crate::config::text::traced::Traced;
+use crate::config::text::traced::TracedText;
 
 /// Whether this is a script that names Docker or podman.
-pub(super) fn names_engine(file: &File) -> bool {
+pub(super) fn names_engine(file: &FetchedFile) -> bool {
     let mut words = program_names::script(file).into_iter().flat_map(program_names::rough_words);
     words.any(|word| program_names::engine(word, None).is_some())
 }
 
 /// Parses the script's only command, with `arguments` in place of `"$@"`. The error names the unsupported construct.
 pub(super) fn read(
-    file: &File,
-    arguments: &[Traced],
-    environment: &Environment,
+    file: &FetchedFile,
+    arguments: &[TracedText],
+    environment: &UnitEnvironment,
 ) -> Result<SimpleCommand, &'static str> {
     let text = file.text.as_deref().unwrap_or_default();
     let first_line = text.lines().next().unwrap_or_default().trim_start_matches("#!");
-    let mut interpreter =
-        first_line.split_whitespace().skip_while(|word| Program::named(word) == Program::Env);
-    if interpreter.next().map(Program::named) != Some(Program::Shell)
+    let mut interpreter = first_line
+        .split_whitespace()
+        .skip_while(|word| ProgramKind::named(word) == ProgramKind::Env);
+    if interpreter.next().map(ProgramKind::named) != Some(ProgramKind::Shell)
         || !interpreter.all(is_harmless_option)
     {
         return Err("an interpreter other than a plain shell");
@@ -34,12 +35,12 @@ pub(super) fn read(
 
     let preamble = text.split_inclusive('\n').take_while(|line| is_preamble(line));
     let start = preamble.map(|line| line.chars().count()).sum();
-    let script = Traced::file(&file.path, text);
+    let script = TracedText::file(&file.path, text);
     let mut command = SimpleCommand::read(&script.slice(start..script.len()), environment)?;
 
     // Without quotes, the shell splits the arguments again, and expands their patterns.
     let are_plain = !arguments.iter().any(|word| word.text().contains([' ', '\t', '\n', '*', '?']));
-    let expand = |word: Traced| {
+    let expand = |word: TracedText| {
         let is_all = word.len() == 1 && word.unknown() == Some(ALL_ARGUMENTS);
         if is_all && (are_plain || word.quote() == Quote::Double) {
             arguments.to_vec()

@@ -6,17 +6,20 @@ mod start;
 use std::collections::BTreeSet;
 
 use crate::config::disk_overlay::DiskOverlay;
-use crate::config::program_names::{self, Program};
+use crate::config::program_names::{self, ProgramKind};
 use crate::config::systemd::container::flatcar;
-use crate::config::systemd::environment::Environment;
-use crate::config::systemd::exec_start::{ExecStart, Target, find_program};
+use crate::config::systemd::environment::UnitEnvironment;
+use crate::config::systemd::exec_start::{ExecStart, ExecTarget, find_program};
 use crate::config::systemd::service::start::EtcdStart;
 use crate::config::systemd::unit::LoadedUnit;
-use crate::config::{ContainerSpec, File, Files, Manager, NotUnderstood, Sandbox, Stored};
+use crate::config::{
+    ContainerSpec, FetchedFile, FetchedFiles, HostConfigError, StoredSettings, SystemdManager,
+    UnitHardening,
+};
 
 /// A unit with its drop-ins, read from the disk: systemd may not have loaded them yet.
 #[derive(Clone, Debug)]
-pub(crate) struct Service {
+pub(crate) struct SystemdService {
     /// The unit's file and its drop-ins, in the order in which they apply.
     pub files: Vec<String>,
     /// The value of `User=`. `None` if the unit runs as root, or with `DynamicUser=`.
@@ -26,7 +29,7 @@ pub(crate) struct Service {
     /// The groups in `SupplementaryGroups=`.
     pub groups: Vec<String>,
     /// The unit's hardening. It is empty for a container, which has its own view of the files.
-    pub sandbox: Sandbox,
+    pub sandbox: UnitHardening,
     /// The directory against which relative paths are resolved. For a container it is `--workdir`, or else `/`.
     pub working_directory: String,
     /// Whether `ExecStart=` runs etcd itself, or a command whose words suggest that it may run etcd.
@@ -38,28 +41,32 @@ pub(crate) struct Service {
     /// The file from which podman generates the unit.
     pub quadlet: Option<String>,
     /// The etcd program and its settings, or the reason why they cannot be read.
-    pub etcd: Result<Etcd, NotUnderstood>,
+    pub etcd: Result<UnitEtcdProcess, HostConfigError>,
 }
 
 /// The etcd process that a unit starts, with its settings.
 #[derive(Clone, Debug)]
-pub(crate) struct Etcd {
+pub(crate) struct UnitEtcdProcess {
     /// The absolute path of the binary, also behind `bash -c` and `env`. It may not exist.
     /// For a container, it is the engine's program.
     pub program: String,
     pub container: Option<ContainerSpec>,
-    pub stored: Stored,
+    pub stored: StoredSettings,
     /// Why this unit cannot start etcd as it is, for example because a setting is both a flag and a variable.
-    pub faults: Vec<NotUnderstood>,
+    pub faults: Vec<HostConfigError>,
 }
 
-impl Service {
+impl SystemdService {
     /// Reads a unit, given its own name followed by its aliases. Returns `None` if the unit has no file or is masked,
     /// unless it is a quadlet.
-    pub(crate) fn read(names: &[String], manager: &Manager, files: &Files) -> Option<Self> {
+    pub(crate) fn read(
+        names: &[String],
+        manager: &SystemdManager,
+        files: &FetchedFiles,
+    ) -> Option<Self> {
         let disk = DiskOverlay::new(files);
         let unit = LoadedUnit::find(names, manager, &disk)?;
-        let environment = Environment::read(&unit, &disk);
+        let environment = UnitEnvironment::read(&unit, &disk);
         let directory = start::working_directory(&unit);
         let start = EtcdStart::read(&unit, &environment, &disk);
 
@@ -75,7 +82,7 @@ impl Service {
             commands.map(|line| unit.specifiers.expand(&line.value).text()).collect();
         let may_run_etcd = etcd.is_ok()
             || match (ExecStart::follow(&unit, &environment, &directory, &disk), &unit.quadlet) {
-                (Ok((_, Target::Container(run))), _) if run.image.unknown().is_none() => {
+                (Ok((_, ExecTarget::Container(run))), _) if run.image.unknown().is_none() => {
                     run.may_run_etcd()
                 }
                 (_, Some(source)) => source.may_run_etcd(),
@@ -85,8 +92,8 @@ impl Service {
             };
 
         let programs = commands.iter().filter_map(|line| program_of(line, &directory, &disk).1);
-        let programs: Vec<File> = programs.collect();
-        let sandbox = Sandbox::read(&unit);
+        let programs: Vec<FetchedFile> = programs.collect();
+        let sandbox = UnitHardening::read(&unit);
 
         // Another unit may write a file in `/run` before this one starts.
         let mut required = environment.files.iter().filter(|named| named.is_required);
@@ -102,7 +109,7 @@ impl Service {
             missing_file: missing.map(|named| named.path.clone()),
             named_paths: named_paths(&unit, &environment, &programs, etcd.as_ref().ok()),
             working_directory: inner_directory.unwrap_or(directory),
-            sandbox: if is_container { Sandbox::default() } else { sandbox },
+            sandbox: if is_container { UnitHardening::default() } else { sandbox },
             quadlet: unit.quadlet.map(|source| source.path),
             etcd,
         })
@@ -113,9 +120,9 @@ impl Service {
 fn may_run_etcd(command: &str, directory: &str, disk: &DiskOverlay) -> bool {
     let (path, file) = program_of(command, directory, disk);
     let is_proxy = program_names::rough_words(command).any(program_names::is_proxy);
-    match Program::named(&path) {
-        Program::Tool if !command.contains(['&', ';', '|']) => false,
-        Program::Etcd => !is_proxy,
+    match ProgramKind::named(&path) {
+        ProgramKind::Tool if !command.contains(['&', ';', '|']) => false,
+        ProgramKind::Etcd => !is_proxy,
         _ if flatcar::is_wrapper(&path) => !is_proxy,
         _ => {
             let script = file.as_ref().and_then(|file| file.text.as_deref());
@@ -125,12 +132,16 @@ fn may_run_etcd(command: &str, directory: &str, disk: &DiskOverlay) -> bool {
 }
 
 /// Resolves the first word of a command that looks like a program, other than a wrapper such as `sh` or `env`.
-fn program_of(command: &str, directory: &str, disk: &DiskOverlay) -> (String, Option<File>) {
+fn program_of(command: &str, directory: &str, disk: &DiskOverlay) -> (String, Option<FetchedFile>) {
     let words = program_names::rough_words(command)
         .map(|word| word.trim_start_matches(['@', '-', '+', '!']));
     let mut words = words.enumerate().filter(|(index, word)| *index == 0 || word.contains('/'));
-    let is_step =
-        |word| matches!(Program::named(word), Program::Shell | Program::Env | Program::Scheduler);
+    let is_step = |word| {
+        matches!(
+            ProgramKind::named(word),
+            ProgramKind::Shell | ProgramKind::Env | ProgramKind::Scheduler
+        )
+    };
     match words.find(|(_, word)| !is_step(word)) {
         Some((_, name)) => find_program(name, None, directory, disk),
         None => (String::new(), None),
@@ -139,9 +150,9 @@ fn program_of(command: &str, directory: &str, disk: &DiskOverlay) -> (String, Op
 
 fn named_paths(
     unit: &LoadedUnit,
-    environment: &Environment,
-    programs: &[File],
-    etcd: Option<&Etcd>,
+    environment: &UnitEnvironment,
+    programs: &[FetchedFile],
+    etcd: Option<&UnitEtcdProcess>,
 ) -> Vec<String> {
     let mut texts: Vec<String> = Vec::new();
     let sections = unit.quadlet.iter().flat_map(|source| &source.sections);

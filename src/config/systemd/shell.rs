@@ -2,11 +2,11 @@
 //!
 //! The first pass substitutes the values of variables. The second pass splits words and removes quotes.
 
-use crate::config::systemd::environment::Environment;
+use crate::config::systemd::environment::UnitEnvironment;
 use crate::config::systemd::environment_file::{is_in_name, is_name};
 use crate::config::text::lines::BLANKS;
 use crate::config::text::quoting::{Quote, Quoting};
-use crate::config::text::traced::{Char, NOTHING, Traced};
+use crate::config::text::traced::{NOTHING, TracedChar, TracedText};
 
 const SUBSTITUTION: &str = "a command substitution";
 pub(super) const ALL_ARGUMENTS: &str = "the shell's `$@`";
@@ -19,15 +19,18 @@ const SET_BY_SHELL: [&str; 10] =
 #[derive(Default)]
 pub(super) struct SimpleCommand {
     /// The words `NAME=value` before the program.
-    pub assignments: Vec<Traced>,
-    pub words: Vec<Traced>,
+    pub assignments: Vec<TracedText>,
+    pub words: Vec<TracedText>,
     /// The variables that the command refers to, once per reference.
     pub references: Vec<String>,
 }
 
 impl SimpleCommand {
     /// Parses a script. The error names the construct that makes it more than a simple command.
-    pub(super) fn read(script: &Traced, environment: &Environment) -> Result<Self, &'static str> {
+    pub(super) fn read(
+        script: &TracedText,
+        environment: &UnitEnvironment,
+    ) -> Result<Self, &'static str> {
         let mut command = Self::default();
         let script = command.expand(script, environment);
 
@@ -75,7 +78,7 @@ impl SimpleCommand {
     }
 
     /// Substitutes variables, and marks the expansions that only a shell can evaluate as unknown.
-    fn expand(&mut self, script: &Traced, environment: &Environment) -> Traced {
+    fn expand(&mut self, script: &TracedText, environment: &UnitEnvironment) -> TracedText {
         let mut chars = Vec::new();
         let mut quote = Quote::None;
         let mut at = 0;
@@ -85,7 +88,7 @@ impl SimpleCommand {
                 '\\' => Some([c.clone()].into_iter().chain(script.copy(at + 1)).collect()),
                 '`' => {
                     let end = script.find(at + 1, |c| c == '`') + 1;
-                    Some(vec![Char::unknown(SUBSTITUTION, at..end)])
+                    Some(vec![TracedChar::unknown(SUBSTITUTION, at..end)])
                 }
                 '$' => self.expand_dollar(script, at, quote, environment),
                 _ => None,
@@ -98,7 +101,7 @@ impl SimpleCommand {
             }
 
             chars.extend(expanded.unwrap_or_else(|| vec![c]));
-            at = chars.last().map_or(script.len(), |last: &Char| last.at.end);
+            at = chars.last().map_or(script.len(), |last: &TracedChar| last.at.end);
         }
         script.derive(Quoting::Verbatim, 0..script.len(), chars)
     }
@@ -106,13 +109,15 @@ impl SimpleCommand {
     /// Expands the `$` at `at`. Returns `None` if it is a literal character.
     fn expand_dollar(
         &mut self,
-        script: &Traced,
+        script: &TracedText,
         at: usize,
         quote: Quote,
-        environment: &Environment,
-    ) -> Option<Vec<Char>> {
+        environment: &UnitEnvironment,
+    ) -> Option<Vec<TracedChar>> {
         let (name, end) = match script.get(at + 1)? {
-            '(' => return Some(vec![Char::unknown(SUBSTITUTION, at..closed(script, at + 1))]),
+            '(' => {
+                return Some(vec![TracedChar::unknown(SUBSTITUTION, at..closed(script, at + 1))]);
+            }
             '{' => {
                 let end = script.find(at, |c| c == '}');
                 (script.part(at + 2..end), end + 1)
@@ -128,11 +133,11 @@ impl SimpleCommand {
         };
 
         if name == "@" {
-            return Some(vec![Char::unknown(ALL_ARGUMENTS, at..end)]);
+            return Some(vec![TracedChar::unknown(ALL_ARGUMENTS, at..end)]);
         }
         let is_of_shell = SET_BY_SHELL.contains(&name.as_str()) || name.starts_with("BASH");
         if !is_name(&name) || is_of_shell && environment.text(&name).is_none() {
-            return Some(vec![Char::unknown(EXPANSION, at..end)]);
+            return Some(vec![TracedChar::unknown(EXPANSION, at..end)]);
         }
 
         let chars = environment.expand(&name, at..end);
@@ -143,10 +148,10 @@ impl SimpleCommand {
     /// Parses the word that begins at `start`. Also returns the position after it.
     fn read_word(
         &self,
-        script: &Traced,
+        script: &TracedText,
         start: usize,
         is_assignment: bool,
-    ) -> Result<(Traced, usize), &'static str> {
+    ) -> Result<(TracedText, usize), &'static str> {
         let mut chars = Vec::new();
         let mut quote = Quote::None;
         let mut at = start;
@@ -161,17 +166,17 @@ impl SimpleCommand {
                 (_, Some(opened)) if quote == Quote::None => {
                     quote = opened;
                     if script.chars().get(at + 1).and_then(written) == Some(c.value) {
-                        chars.push(Char::new(NOTHING, at + 1..at + 1).quoted(quote));
+                        chars.push(TracedChar::new(NOTHING, at + 1..at + 1).quoted(quote));
                     }
                 }
                 (_, Some(closed)) if closed == quote => quote = Quote::None,
                 (Some('\\'), _) if next.is_some_and(|next| is_escaped(next, quote)) => {
                     let next = next.filter(|&next| next != '\n');
-                    chars.extend(next.map(|next| Char::new(next, at..at + 2).quoted(quote)));
+                    chars.extend(next.map(|next| TracedChar::new(next, at..at + 2).quoted(quote)));
                     at += 1;
                 }
                 _ if is_assignment && self.is_assigned(c) => {
-                    chars.push(Char::unknown(EXPANSION, at..at + 1));
+                    chars.push(TracedChar::unknown(EXPANSION, at..at + 1));
                 }
                 _ => chars.extend(script.copy(at).map(|c| c.quoted(quote))),
             }
@@ -182,15 +187,15 @@ impl SimpleCommand {
             return Err("a quote that is not closed");
         }
         if is_pattern(&chars) {
-            chars.push(Char::unknown(EXPANSION, at..at));
+            chars.push(TracedChar::unknown(EXPANSION, at..at));
         }
         Ok((script.derive(Quoting::ShellWord, start..at, chars), at))
     }
 
     /// Whether a character comes from a variable that an earlier assignment of this command sets. An assignment
     /// sees the earlier ones, but the first pass used the value from the environment.
-    fn is_assigned(&self, c: &Char) -> bool {
-        let mut names = self.assignments.iter().filter_map(Traced::assignment);
+    fn is_assigned(&self, c: &TracedChar) -> bool {
+        let mut names = self.assignments.iter().filter_map(TracedText::assignment);
         c.reference
             .as_ref()
             .is_some_and(|reference| names.any(|(name, _)| name == *reference.variable))
@@ -198,11 +203,11 @@ impl SimpleCommand {
 }
 
 /// Returns the character, unless it comes from a variable, where it has no special meaning.
-fn written(c: &Char) -> Option<char> {
+fn written(c: &TracedChar) -> Option<char> {
     c.reference.is_none().then_some(c.value)
 }
 
-fn is_separator(c: &Char) -> bool {
+fn is_separator(c: &TracedChar) -> bool {
     BLANKS.contains(&c.value) || c.value == '\n'
 }
 
@@ -210,13 +215,13 @@ fn is_escaped(c: char, quote: Quote) -> bool {
     quote == Quote::None || quote == Quote::Double && "\"\\$`\n".contains(c)
 }
 
-fn is_assignment(script: &Traced, start: usize) -> bool {
+fn is_assignment(script: &TracedText, start: usize) -> bool {
     let end = script.find(start, |c| !is_in_name(c));
     script.chars().get(end).and_then(written) == Some('=') && is_name(&script.part(start..end))
 }
 
 /// Returns the position after the parenthesis that closes the one at `start`.
-fn closed(script: &Traced, start: usize) -> usize {
+fn closed(script: &TracedText, start: usize) -> usize {
     let mut depth = 0_usize;
     let is_last = |&at: &usize| {
         match script.get(at) {
@@ -231,8 +236,8 @@ fn closed(script: &Traced, start: usize) -> usize {
 
 /// Whether the shell may expand this word into other words. A glob that looks like a flag or a URL is assumed
 /// to match no file.
-fn is_pattern(word: &[Char]) -> bool {
-    let is_bare = |c: &&Char| c.quote == Quote::None && c.at.len() == 1;
+fn is_pattern(word: &[TracedChar]) -> bool {
+    let is_bare = |c: &&TracedChar| c.quote == Quote::None && c.at.len() == 1;
     let bare: String = word.iter().filter(is_bare).map(|c| c.value).collect();
     let is_no_file = bare.starts_with('-') || bare.contains("://") || bare.contains('=');
     let in_braces = bare.split_once('{').and_then(|(_, rest)| rest.rsplit_once('}'));

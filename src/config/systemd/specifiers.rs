@@ -1,8 +1,8 @@
 //! `%H` and the other specifiers of `systemd.unit(5)`, as the system's service manager resolves them.
 
-use crate::config::Manager;
+use crate::config::SystemdManager;
 use crate::config::text::quoting::Quoting;
-use crate::config::text::traced::{Char, NOTHING, Traced};
+use crate::config::text::traced::{NOTHING, TracedChar, TracedText};
 
 /// The parts of `prefix@instance.service`.
 #[derive(Clone, Copy)]
@@ -15,7 +15,7 @@ pub(super) struct UnitName<'a> {
 #[derive(Clone, Copy)]
 pub(super) struct Specifiers<'a> {
     pub unit: &'a str,
-    pub manager: &'a Manager,
+    pub manager: &'a SystemdManager,
 }
 
 impl<'a> UnitName<'a> {
@@ -43,7 +43,7 @@ impl<'a> UnitName<'a> {
 }
 
 impl Specifiers<'_> {
-    pub(super) fn expand(self, text: &Traced) -> Traced {
+    pub(super) fn expand(self, text: &TracedText) -> TracedText {
         let mut chars = Vec::new();
         let mut at = 0;
         while let Some(c) = text.copy(at) {
@@ -57,9 +57,11 @@ impl Specifiers<'_> {
 
             let whole = at..at + 2;
             match self.value(letter) {
-                Some(value) if value.is_empty() => chars.push(Char::new(NOTHING, whole)),
-                Some(value) => chars.extend(value.chars().map(|c| Char::new(c, whole.clone()))),
-                None => chars.push(Char::unknown("an unknown `%` specifier", whole)),
+                Some(value) if value.is_empty() => chars.push(TracedChar::new(NOTHING, whole)),
+                Some(value) => {
+                    chars.extend(value.chars().map(|c| TracedChar::new(c, whole.clone())))
+                }
+                None => chars.push(TracedChar::unknown("an unknown `%` specifier", whole)),
             }
             at += 2;
         }

@@ -6,9 +6,9 @@ use crate::config::disk_overlay::{DiskOverlay, file_name, may_edit};
 use crate::config::systemd::container::quadlet::QuadletSource;
 use crate::config::systemd::specifiers::{Specifiers, UnitName};
 use crate::config::systemd::unit_file::{self, Directive, UnitFile};
-use crate::config::systemd::words::{self, Escapes};
-use crate::config::text::traced::Traced;
-use crate::config::{File, Files, Manager};
+use crate::config::systemd::words::{self, EscapeMode};
+use crate::config::text::traced::TracedText;
+use crate::config::{FetchedFile, FetchedFiles, SystemdManager};
 
 const GENERATED: &str = "/run/systemd/generator";
 
@@ -41,7 +41,7 @@ const SEARCH_PATTERNS: [&str; 5] = [
 pub(super) struct LoadedUnit<'a> {
     pub specifiers: Specifiers<'a>,
     /// The unit's file and its drop-ins, in the order in which they apply.
-    pub files: Vec<File>,
+    pub files: Vec<FetchedFile>,
     /// The quadlet from which podman generates the unit. It is read instead of the generated file, which may be stale.
     pub quadlet: Option<QuadletSource>,
     parsed: Vec<UnitFile>,
@@ -52,14 +52,14 @@ impl<'a> LoadedUnit<'a> {
     /// Finds and parses a unit's files. Returns `None` if the unit has no file or is masked, unless it is a quadlet.
     pub(super) fn find(
         names: &'a [String],
-        manager: &'a Manager,
+        manager: &'a SystemdManager,
         disk: &DiskOverlay,
     ) -> Option<Self> {
         let specifiers = Specifiers { unit: names.first()?, manager };
         let parsed: Vec<_> = names.iter().map(|name| UnitName::parse(name)).collect();
         let templates = parsed.iter().filter_map(|name| name.template());
         let candidates = parsed.iter().copied().chain(templates);
-        let mains: Vec<File> =
+        let mains: Vec<FetchedFile> =
             candidates.flat_map(|name| search(&[name.full()], "", disk)).collect();
         let drop_ins = drop_ins(&parsed, disk);
 
@@ -72,7 +72,7 @@ impl<'a> LoadedUnit<'a> {
         };
 
         let drop_ins = drop_ins.into_iter().filter(|file| file.real_path != "/dev/null");
-        let files: Vec<File> = own.into_iter().chain(drop_ins).collect();
+        let files: Vec<FetchedFile> = own.into_iter().chain(drop_ins).collect();
         let parsed = unit_file::sections(&files, "Service");
         Some(Self { specifiers, files, quadlet, parsed, names })
     }
@@ -111,8 +111,8 @@ impl<'a> LoadedUnit<'a> {
     }
 
     /// Returns the words of one directive. systemd ignores the rest of a line after an invalid word.
-    pub(super) fn words_of(&self, directive: &Directive) -> Vec<Traced> {
-        let words = words::split(&directive.value, Escapes::Strict).words;
+    pub(super) fn words_of(&self, directive: &Directive) -> Vec<TracedText> {
+        let words = words::split(&directive.value, EscapeMode::Strict).words;
         words.iter().map(|word| self.specifiers.expand(word)).collect()
     }
 
@@ -122,7 +122,7 @@ impl<'a> LoadedUnit<'a> {
         let is_own = |name: &String| {
             file_name(path) == name || path.rsplit('/').nth(1) == Some(&format!("{name}.d"))
         };
-        let is_editable = |file: &File| {
+        let is_editable = |file: &FetchedFile| {
             file.path == path
                 && may_edit(&file.real_path)
                 && UnitName::parse(file_name(&file.real_path)).instance != Some("")
@@ -155,14 +155,14 @@ impl<'a> LoadedUnit<'a> {
 }
 
 /// Whether systemd prefers this file to a generated one of the same name.
-fn hides_generated(file: &File) -> bool {
+fn hides_generated(file: &FetchedFile) -> bool {
     let mut earlier = SEARCH_PATH.iter().take_while(|folder| **folder != GENERATED);
     earlier.any(|folder| file.path.starts_with(&format!("{folder}/")))
 }
 
 /// Returns the drop-ins, in the order of their file names, which is the order in which they apply. If several have the
 /// same name, only the first one found counts.
-fn drop_ins(names: &[UnitName], disk: &DiskOverlay) -> Vec<File> {
+fn drop_ins(names: &[UnitName], disk: &DiskOverlay) -> Vec<FetchedFile> {
     let of_names = names.iter().map(|&name| drop_in_folders(name));
     let mut by_name = BTreeMap::new();
     for folders in of_names.chain([vec!["service.d".to_owned()]]) {
@@ -192,11 +192,13 @@ fn drop_in_folders(name: UnitName) -> Vec<String> {
 }
 
 /// Returns the files that match `FOLDER/NAME` + `pattern`, sorted by the search path first and by `names` second.
-fn search(names: &[String], pattern: &str, disk: &DiskOverlay) -> Vec<File> {
+fn search(names: &[String], pattern: &str, disk: &DiskOverlay) -> Vec<FetchedFile> {
     let mut ranked = Vec::new();
     for name in names {
         for folders in SEARCH_PATTERNS {
-            for file in disk.matching(&format!("{folders}/{}{pattern}", Files::literal(name))) {
+            for file in
+                disk.matching(&format!("{folders}/{}{pattern}", FetchedFiles::literal(name)))
+            {
                 let is_in = |folder: &&str| file.path.starts_with(&format!("{folder}/"));
                 ranked.extend(SEARCH_PATH.iter().position(is_in).map(|rank| (rank, file)));
             }

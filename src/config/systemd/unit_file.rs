@@ -4,12 +4,12 @@ use std::ops::Range;
 
 use crate::config::text::lines::{self, is_space};
 use crate::config::text::quoting::Quoting;
-use crate::config::text::traced::{Char, Traced};
-use crate::config::{File, FileEdit};
+use crate::config::text::traced::{TracedChar, TracedText};
+use crate::config::{FetchedFile, FileEdit};
 
 pub(super) struct UnitFile {
     pub path: String,
-    text: Traced,
+    text: TracedText,
     section: &'static str,
     pub directives: Vec<Directive>,
 }
@@ -19,14 +19,14 @@ pub(super) struct UnitFile {
 pub(super) struct Directive {
     pub file: String,
     pub name: String,
-    pub value: Traced,
+    pub value: TracedText,
     /// The range of the directive's lines, including the last line break.
     lines: Range<usize>,
 }
 
 impl UnitFile {
     pub(super) fn read(path: &str, text: &str, section: &'static str) -> Self {
-        let text = Traced::file(path, text);
+        let text = TracedText::file(path, text);
         let mut directives = Vec::new();
         let mut is_in_section = false;
         for (lines, line) in joined_lines(&text) {
@@ -70,8 +70,9 @@ impl UnitFile {
 }
 
 /// Parses the section called `name` in each file.
-pub(super) fn sections(files: &[File], name: &'static str) -> Vec<UnitFile> {
-    let read = |file: &File| UnitFile::read(&file.path, file.text.as_deref().unwrap_or(""), name);
+pub(super) fn sections(files: &[FetchedFile], name: &'static str) -> Vec<UnitFile> {
+    let read =
+        |file: &FetchedFile| UnitFile::read(&file.path, file.text.as_deref().unwrap_or(""), name);
     files.iter().map(read).collect()
 }
 
@@ -84,9 +85,9 @@ pub(super) fn list<'a>(files: &'a [UnitFile], name: &str) -> Vec<&'a Directive> 
 
 /// Returns the lines without comments. A backslash at the end of a line becomes a blank, and joins it to the next one
 /// that is not a comment.
-fn joined_lines(text: &Traced) -> Vec<(Range<usize>, Traced)> {
+fn joined_lines(text: &TracedText) -> Vec<(Range<usize>, TracedText)> {
     let mut joined = Vec::new();
-    let mut chars: Vec<Char> = Vec::new();
+    let mut chars: Vec<TracedChar> = Vec::new();
     let mut start = usize::from(text.get(0) == Some('\u{feff}'));
     let mut lines = start..start;
     while start < text.len() {
@@ -115,7 +116,7 @@ fn joined_lines(text: &Traced) -> Vec<(Range<usize>, Traced)> {
     joined
 }
 
-fn trimmed(text: &Traced) -> Traced {
+fn trimmed(text: &TracedText) -> TracedText {
     let start = text.find(0, |c| !is_space(c));
     let last = text.chars().iter().rposition(|c| !is_space(c.value));
     text.slice(start..last.map_or(start, |last| last + 1))

@@ -4,11 +4,11 @@
 
 use crate::config::text::lines::is_space;
 use crate::config::text::quoting::{Quote, Quoting};
-use crate::config::text::traced::{Char, NOTHING, Traced};
+use crate::config::text::traced::{NOTHING, TracedChar, TracedText};
 
 /// How backslash escapes are interpreted.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Escapes {
+pub(super) enum EscapeMode {
     /// C escapes are decoded, and any other escape is an error. Used for `Environment=`.
     Strict,
     /// C escapes are decoded, and any other escape stays as it is. Used for `ExecStart=`.
@@ -17,26 +17,26 @@ pub(super) enum Escapes {
     Simple,
 }
 
-pub(super) struct Words {
+pub(super) struct SplitWords {
     /// The words before the first error.
-    pub words: Vec<Traced>,
+    pub words: Vec<TracedText>,
     pub is_valid: bool,
 }
 
-pub(super) fn split(text: &Traced, escapes: Escapes) -> Words {
+pub(super) fn split(text: &TracedText, escapes: EscapeMode) -> SplitWords {
     let mut words = Vec::new();
     let mut at = text.find(0, |c| !is_space(c));
     while at < text.len() {
         let Some((word, end)) = read_word(text, at, escapes) else {
-            return Words { words, is_valid: false };
+            return SplitWords { words, is_valid: false };
         };
         words.push(word);
         at = text.find(end, |c| !is_space(c));
     }
-    Words { words, is_valid: true }
+    SplitWords { words, is_valid: true }
 }
 
-fn read_word(text: &Traced, start: usize, escapes: Escapes) -> Option<(Traced, usize)> {
+fn read_word(text: &TracedText, start: usize, escapes: EscapeMode) -> Option<(TracedText, usize)> {
     let mut chars = Vec::new();
     let mut quote = Quote::None;
     let mut at = start;
@@ -45,7 +45,7 @@ fn read_word(text: &Traced, start: usize, escapes: Escapes) -> Option<(Traced, u
             Some(opened) if quote == Quote::None => {
                 quote = opened;
                 if text.get(at + 1) == Some(c) {
-                    chars.push(Char::new(NOTHING, at + 1..at + 1).quoted(quote));
+                    chars.push(TracedChar::new(NOTHING, at + 1..at + 1).quoted(quote));
                 }
             }
             Some(closed) if closed == quote => quote = Quote::None,
@@ -60,31 +60,31 @@ fn read_word(text: &Traced, start: usize, escapes: Escapes) -> Option<(Traced, u
         at += 1;
     }
 
-    if escapes != Escapes::Simple {
+    if escapes != EscapeMode::Simple {
         return (quote == Quote::None)
             .then(|| (text.derive(Quoting::UnitWord, start..at, chars), at));
     }
     if chars.is_empty() {
-        chars.push(Char::new(NOTHING, at..at).quoted(quote));
+        chars.push(TracedChar::new(NOTHING, at..at).quoted(quote));
     }
     Some((text.derive(Quoting::SplitWord, start..at, chars), at))
 }
 
 /// Decodes the escape sequence that begins with the backslash at `at`.
-fn read_escape(text: &Traced, at: usize, escapes: Escapes) -> Option<Vec<Char>> {
+fn read_escape(text: &TracedText, at: usize, escapes: EscapeMode) -> Option<Vec<TracedChar>> {
     match (escapes, text.copy(at + 1)) {
-        (Escapes::Simple, Some(next)) => Some(vec![Char { at: at..at + 2, ..next }]),
-        (Escapes::Simple, None) => Some(vec![Char::new(NOTHING, at..at + 1)]),
-        (Escapes::Strict, _) => Some(vec![read_c_escape(text, at)?]),
-        (Escapes::Lenient, next) => Some(match read_c_escape(text, at) {
+        (EscapeMode::Simple, Some(next)) => Some(vec![TracedChar { at: at..at + 2, ..next }]),
+        (EscapeMode::Simple, None) => Some(vec![TracedChar::new(NOTHING, at..at + 1)]),
+        (EscapeMode::Strict, _) => Some(vec![read_c_escape(text, at)?]),
+        (EscapeMode::Lenient, next) => Some(match read_c_escape(text, at) {
             Some(c) => vec![c],
             None => text.copy(at).into_iter().chain(next).collect(),
         }),
     }
 }
 
-fn read_c_escape(text: &Traced, at: usize) -> Option<Char> {
-    let simple = |c| Some(Char::new(c, at..at + 2));
+fn read_c_escape(text: &TracedText, at: usize) -> Option<TracedChar> {
+    let simple = |c| Some(TracedChar::new(c, at..at + 2));
     let letter = text.get(at + 1)?;
     let (digits, radix) = match letter {
         'a' => return simple('\x07'),
@@ -110,7 +110,7 @@ fn read_c_escape(text: &Traced, at: usize) -> Option<Char> {
     }
 
     if code >= 0x80 && !matches!(letter, 'u' | 'U') {
-        return Some(Char::unknown("an escaped byte that is not ASCII", whole));
+        return Some(TracedChar::unknown("an escaped byte that is not ASCII", whole));
     }
-    char::from_u32(code).filter(|&c| c != NOTHING).map(|c| Char::new(c, whole))
+    char::from_u32(code).filter(|&c| c != NOTHING).map(|c| TracedChar::new(c, whole))
 }

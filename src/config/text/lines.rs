@@ -1,7 +1,7 @@
 //! Preserves the layout of a file when words and lines are added or removed.
 
 use crate::config::FileEdit;
-use crate::config::text::traced::Splice;
+use crate::config::text::traced::FileSplice;
 
 pub(in crate::config) const BLANKS: [char; 2] = [' ', '\t'];
 
@@ -39,7 +39,7 @@ pub(in crate::config) fn ended(text: &str, newline: &str) -> String {
     text
 }
 
-impl Splice {
+impl FileSplice {
     pub(in crate::config) fn into_edit(self) -> FileEdit {
         FileEdit { path: self.path, text: [self.before, self.new, self.after].concat() }
     }

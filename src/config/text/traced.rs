@@ -1,7 +1,7 @@
 //! Text that remembers where each of its characters was written.
 //!
 //! A value may pass through many layers before etcd gets it: continued lines, systemd's quotes, specifiers,
-//! variables, a shell's quotes. Each layer derives a [`Traced`] from the previous one, its parent. A
+//! variables, a shell's quotes. Each layer derives a [`TracedText`] from the previous one, its parent. A
 //! replacement travels in the opposite direction: each layer quotes it for its parent, until it reaches a file
 //! or a variable.
 
@@ -17,47 +17,47 @@ pub(in crate::config) const NOTHING: char = '\0';
 
 /// Text in which each character can be traced back to its position in a file.
 #[derive(Clone)]
-pub(in crate::config) struct Traced(Rc<Layer>);
+pub(in crate::config) struct TracedText(Rc<TracedLayer>);
 
-struct Layer {
-    chars: Vec<Char>,
-    parent: Parent,
+struct TracedLayer {
+    chars: Vec<TracedChar>,
+    parent: LayerParent,
     /// This text's range in its parent, including its quotes.
     raw: Range<usize>,
     quoting: Quoting,
 }
 
-enum Parent {
+enum LayerParent {
     File(String),
-    Text(Traced),
+    Text(TracedText),
 }
 
 #[derive(Clone)]
-pub(in crate::config) struct Char {
+pub(in crate::config) struct TracedChar {
     pub value: char,
     /// The parent's characters that produced this one, such as `\n`, `%H` or `${NAME}`.
     pub at: Range<usize>,
     pub quote: Quote,
-    pub reference: Option<Reference>,
+    pub reference: Option<VariableReference>,
     /// Describes the construct at this position, if only the host can evaluate it: "a command substitution".
     pub unknown: Option<&'static str>,
 }
 
 /// The variable from which a character was expanded, and the character's index in its value.
 #[derive(Clone)]
-pub(in crate::config) struct Reference {
+pub(in crate::config) struct VariableReference {
     pub variable: Rc<str>,
     pub index: usize,
 }
 
 /// The result of a replacement: a change to a file or to a variable.
-pub(in crate::config) enum Replacement {
-    File(Splice),
+pub(in crate::config) enum TextReplacement {
+    File(FileSplice),
     Variable { name: String, range: Range<usize>, new: String },
 }
 
 /// A file with one part replaced.
-pub(in crate::config) struct Splice {
+pub(in crate::config) struct FileSplice {
     pub path: String,
     pub before: String,
     pub new: String,
@@ -65,9 +65,9 @@ pub(in crate::config) struct Splice {
 }
 
 /// Decides which variables a replacement may change. A reference to any other variable is overwritten instead.
-pub(in crate::config) type Follows<'a> = &'a dyn Fn(&str) -> bool;
+pub(in crate::config) type EditableVariableFilter<'a> = &'a dyn Fn(&str) -> bool;
 
-impl Char {
+impl TracedChar {
     pub(in crate::config) fn new(value: char, at: Range<usize>) -> Self {
         Self { value, at, quote: Quote::None, reference: None, unknown: None }
     }
@@ -81,7 +81,7 @@ impl Char {
     }
 }
 
-impl Replacement {
+impl TextReplacement {
     fn into_variable(self) -> Option<String> {
         match self {
             Self::File(_) => None,
@@ -90,11 +90,12 @@ impl Replacement {
     }
 }
 
-impl Traced {
+impl TracedText {
     pub(in crate::config) fn file(path: &str, text: &str) -> Self {
-        let chars = text.chars().enumerate().map(|(at, c)| Char::new(c, at..at + 1)).collect();
-        let parent = Parent::File(path.to_owned());
-        Self(Rc::new(Layer { chars, parent, raw: 0..0, quoting: Quoting::Verbatim }))
+        let chars =
+            text.chars().enumerate().map(|(at, c)| TracedChar::new(c, at..at + 1)).collect();
+        let parent = LayerParent::File(path.to_owned());
+        Self(Rc::new(TracedLayer { chars, parent, raw: 0..0, quoting: Quoting::Verbatim }))
     }
 
     /// Creates a child layer from the `chars` that a parser produced from the range `raw` of this text.
@@ -102,15 +103,15 @@ impl Traced {
         &self,
         quoting: Quoting,
         raw: Range<usize>,
-        mut chars: Vec<Char>,
+        mut chars: Vec<TracedChar>,
     ) -> Self {
         if quoting != Quoting::Verbatim {
             chars = without_needless_marks(chars);
         }
         if chars.is_empty() {
-            chars.push(Char::new(NOTHING, raw.clone()));
+            chars.push(TracedChar::new(NOTHING, raw.clone()));
         }
-        Self(Rc::new(Layer { chars, parent: Parent::Text(self.clone()), raw, quoting }))
+        Self(Rc::new(TracedLayer { chars, parent: LayerParent::Text(self.clone()), raw, quoting }))
     }
 
     pub(in crate::config) fn slice(&self, range: Range<usize>) -> Self {
@@ -119,20 +120,20 @@ impl Traced {
     }
 
     /// Returns a copy of a character, for use in the next layer.
-    pub(in crate::config) fn copy(&self, at: usize) -> Option<Char> {
+    pub(in crate::config) fn copy(&self, at: usize) -> Option<TracedChar> {
         let c = self.chars().get(at)?;
-        Some(Char { unknown: c.unknown, ..Char::new(c.value, at..at + 1) })
+        Some(TracedChar { unknown: c.unknown, ..TracedChar::new(c.value, at..at + 1) })
     }
 
     /// Returns the file in which this text is written. For an expanded variable, that is the file with the reference.
     pub(in crate::config) fn path(&self) -> &str {
         match &self.0.parent {
-            Parent::File(path) => path,
-            Parent::Text(parent) => parent.path(),
+            LayerParent::File(path) => path,
+            LayerParent::Text(parent) => parent.path(),
         }
     }
 
-    pub(in crate::config) fn chars(&self) -> &[Char] {
+    pub(in crate::config) fn chars(&self) -> &[TracedChar] {
         &self.0.chars
     }
 
@@ -202,13 +203,16 @@ impl Traced {
     pub(in crate::config) fn variable_at(
         &self,
         range: Range<usize>,
-        follows: Follows,
+        follows: EditableVariableFilter,
     ) -> Option<String> {
         self.replace(range, "", follows).into_variable()
     }
 
     /// Returns the variable that adding words after this one would change.
-    pub(in crate::config) fn variable_with_words(&self, follows: Follows) -> Option<String> {
+    pub(in crate::config) fn variable_with_words(
+        &self,
+        follows: EditableVariableFilter,
+    ) -> Option<String> {
         self.add_words(&["word".to_owned()], follows).into_variable()
     }
 
@@ -217,14 +221,14 @@ impl Traced {
         &self,
         range: Range<usize>,
         new: &str,
-        follows: Follows,
-    ) -> Replacement {
+        follows: EditableVariableFilter,
+    ) -> TextReplacement {
         let parent = match &self.0.parent {
-            Parent::Text(parent) => parent,
-            Parent::File(path) => {
+            LayerParent::Text(parent) => parent,
+            LayerParent::File(path) => {
                 let before = self.part(0..range.start);
                 let after = self.part(range.end..self.len());
-                return Replacement::File(Splice {
+                return TextReplacement::File(FileSplice {
                     path: path.clone(),
                     before,
                     new: new.into(),
@@ -234,7 +238,7 @@ impl Traced {
         };
 
         if let Some((name, range)) = self.followed(&range, follows) {
-            return Replacement::Variable { name, range, new: new.to_owned() };
+            return TextReplacement::Variable { name, range, new: new.to_owned() };
         }
 
         let wide = self.widened(&range);
@@ -256,19 +260,26 @@ impl Traced {
     }
 
     /// Removes this word with its quotes. The blanks around it stay.
-    pub(in crate::config) fn remove_word(&self, follows: Follows) -> Replacement {
+    pub(in crate::config) fn remove_word(
+        &self,
+        follows: EditableVariableFilter,
+    ) -> TextReplacement {
         match &self.0.parent {
-            Parent::Text(parent) if self.is_word(follows) => {
+            LayerParent::Text(parent) if self.is_word(follows) => {
                 parent.replace(self.0.raw.clone(), "", follows)
             }
-            Parent::Text(parent) => parent.remove_word(follows),
-            Parent::File(_) => self.replace(0..self.len(), "", follows),
+            LayerParent::Text(parent) => parent.remove_word(follows),
+            LayerParent::File(_) => self.replace(0..self.len(), "", follows),
         }
     }
 
     /// Adds words after this one.
-    pub(in crate::config) fn add_words(&self, words: &[String], follows: Follows) -> Replacement {
-        let Parent::Text(parent) = &self.0.parent else {
+    pub(in crate::config) fn add_words(
+        &self,
+        words: &[String],
+        follows: EditableVariableFilter,
+    ) -> TextReplacement {
+        let LayerParent::Text(parent) = &self.0.parent else {
             return self.replace(self.len()..self.len(), &words.join(" "), follows);
         };
 
@@ -287,7 +298,11 @@ impl Traced {
     }
 
     /// Returns the variable from which all of `range` comes, and the corresponding range in its value.
-    fn followed(&self, range: &Range<usize>, follows: Follows) -> Option<(String, Range<usize>)> {
+    fn followed(
+        &self,
+        range: &Range<usize>,
+        follows: EditableVariableFilter,
+    ) -> Option<(String, Range<usize>)> {
         // An insertion belongs to the character before it.
         let last = self.chars().get(range.end.checked_sub(1)?)?;
         let first = self.chars().get(range.start.min(range.end - 1))?;
@@ -325,8 +340,8 @@ impl Traced {
 
     /// Whether this layer's quotes apply at a range of the parent. A shell ignores quotes in a variable's
     /// value, whereas systemd splits nothing but a variable's value.
-    fn is_quoted_at(&self, at: &Range<usize>, follows: Follows) -> bool {
-        let Parent::Text(parent) = &self.0.parent else { return false };
+    fn is_quoted_at(&self, at: &Range<usize>, follows: EditableVariableFilter) -> bool {
+        let LayerParent::Text(parent) = &self.0.parent else { return false };
         let is_in_variable = parent.followed(at, follows).is_some();
         match self.0.quoting {
             Quoting::ShellWord => !is_in_variable,
@@ -336,7 +351,7 @@ impl Traced {
     }
 
     /// Whether this is the layer at which blanks separate words.
-    fn is_word(&self, follows: Follows) -> bool {
+    fn is_word(&self, follows: EditableVariableFilter) -> bool {
         match self.0.quoting {
             Quoting::UnitWord | Quoting::ShellWord => true,
             Quoting::SplitWord => self.is_quoted_at(&self.0.raw, follows),
@@ -347,7 +362,7 @@ impl Traced {
 
 /// Keeps [`NOTHING`] only where it may be a whole value. Elsewhere it would separate `\` or `$` from the next
 /// character.
-fn without_needless_marks(chars: Vec<Char>) -> Vec<Char> {
+fn without_needless_marks(chars: Vec<TracedChar>) -> Vec<TracedChar> {
     let values: Vec<char> = chars.iter().map(|c| c.value).collect();
     let is_needed = |at: usize| {
         let (before, after) = values.split_at(at);

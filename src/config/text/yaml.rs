@@ -18,50 +18,50 @@ const MAX_NODES: usize = 50_000;
 
 pub(in crate::config) struct YamlDocument<'t> {
     text: &'t str,
-    pub root: Node,
+    pub root: YamlNode,
 }
 
 #[derive(Clone, Default)]
-pub(in crate::config) struct Node {
+pub(in crate::config) struct YamlNode {
     range: Range<usize>,
-    pub content: Content,
+    pub content: YamlContent,
 }
 
 #[derive(Clone, Default)]
-pub(in crate::config) enum Content {
+pub(in crate::config) enum YamlContent {
     #[default]
     Null,
     Scalar {
         text: String,
-        style: Style,
+        style: YamlScalarStyle,
     },
     List {
-        items: Vec<Node>,
+        items: Vec<YamlNode>,
         is_flow: bool,
     },
     Mapping {
-        fields: Vec<Field>,
+        fields: Vec<YamlField>,
         is_flow: bool,
     },
     /// An alias, `*name`. It exposes no text, items or fields, so that no edit reaches the anchor through it.
-    Alias(Rc<Node>),
+    Alias(Rc<YamlNode>),
 }
 
 #[derive(Clone)]
-pub(in crate::config) struct Field {
-    key: Node,
-    pub value: Node,
+pub(in crate::config) struct YamlField {
+    key: YamlNode,
+    pub value: YamlNode,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::config) enum Style {
+pub(in crate::config) enum YamlScalarStyle {
     Plain,
     SingleQuoted,
     DoubleQuoted,
     Block,
 }
 
-pub(in crate::config) enum Error {
+pub(in crate::config) enum YamlError {
     /// The text is not YAML from this line on.
     Invalid { line: usize },
     /// The text is valid, but uses this unsupported feature.
@@ -70,24 +70,24 @@ pub(in crate::config) enum Error {
 
 impl<'t> YamlDocument<'t> {
     /// Parses the first YAML document. Go's parser ignores the others.
-    pub(in crate::config) fn read(text: &'t str) -> Result<Self, Error> {
-        Ok(Self { text, root: Reader::new(text, None).document()?.unwrap_or_default() })
+    pub(in crate::config) fn read(text: &'t str) -> Result<Self, YamlError> {
+        Ok(Self { text, root: YamlReader::new(text, None).document()?.unwrap_or_default() })
     }
 
-    /// Reads the only document, which may have aliases and merge keys. [`Node::resolved`] follows them.
-    pub(in crate::config) fn read_with_aliases(text: &'t str) -> Result<Self, Error> {
-        let mut reader = Reader::new(text, Some(BTreeMap::new()));
+    /// Reads the only document, which may have aliases and merge keys. [`YamlNode::resolved`] follows them.
+    pub(in crate::config) fn read_with_aliases(text: &'t str) -> Result<Self, YamlError> {
+        let mut reader = YamlReader::new(text, Some(BTreeMap::new()));
         let root = reader.document()?.unwrap_or_default();
         while let Some(further) = reader.document()? {
-            if !matches!(further.content, Content::Null) {
-                return Err(Error::Unsupported("several YAML documents"));
+            if !matches!(further.content, YamlContent::Null) {
+                return Err(YamlError::Unsupported("several YAML documents"));
             }
         }
         Ok(Self { text, root })
     }
 }
 
-impl Node {
+impl YamlNode {
     /// Returns the value of a field. If two fields have the same name, the last one wins.
     pub(in crate::config) fn get(&self, name: &str) -> Option<&Self> {
         self.fields().iter().rfind(|field| field.name() == name).map(|field| &field.value)
@@ -97,16 +97,16 @@ impl Node {
         path.iter().try_fold(self, |node, name| node.get(name))
     }
 
-    pub(in crate::config) fn fields(&self) -> &[Field] {
+    pub(in crate::config) fn fields(&self) -> &[YamlField] {
         match &self.content {
-            Content::Mapping { fields, .. } => fields,
+            YamlContent::Mapping { fields, .. } => fields,
             _ => &[],
         }
     }
 
     pub(in crate::config) fn items(&self) -> &[Self] {
         match &self.content {
-            Content::List { items, .. } => items,
+            YamlContent::List { items, .. } => items,
             _ => &[],
         }
     }
@@ -118,7 +118,7 @@ impl Node {
 
     pub(in crate::config) fn text(&self) -> Option<&str> {
         match &self.content {
-            Content::Scalar { text, .. } => Some(text),
+            YamlContent::Scalar { text, .. } => Some(text),
             _ => None,
         }
     }
@@ -141,12 +141,12 @@ impl Node {
     }
 
     fn plain(&self) -> Option<&str> {
-        self.text().filter(|_| self.style() == Some(Style::Plain))
+        self.text().filter(|_| self.style() == Some(YamlScalarStyle::Plain))
     }
 
-    fn style(&self) -> Option<Style> {
+    fn style(&self) -> Option<YamlScalarStyle> {
         match self.content {
-            Content::Scalar { style, .. } => Some(style),
+            YamlContent::Scalar { style, .. } => Some(style),
             _ => None,
         }
     }
@@ -154,18 +154,18 @@ impl Node {
     fn is_flow(&self) -> bool {
         matches!(
             self.content,
-            Content::List { is_flow: true, .. } | Content::Mapping { is_flow: true, .. }
+            YamlContent::List { is_flow: true, .. } | YamlContent::Mapping { is_flow: true, .. }
         )
     }
 }
 
-impl Field {
+impl YamlField {
     pub(in crate::config) fn name(&self) -> &str {
         self.key.text().unwrap_or_default()
     }
 }
 
-impl Error {
+impl YamlError {
     pub(in crate::config) fn why(&self) -> String {
         match self {
             Self::Invalid { line } => format!("line {line} is invalid YAML"),
@@ -174,26 +174,26 @@ impl Error {
     }
 }
 
-struct Reader<'t> {
+struct YamlReader<'t> {
     text: &'t str,
     parser: Parser<'t, StrInput<'t>>,
     /// The anchors seen so far, by id. `None` if aliases and merge keys are refused.
-    anchors: Option<BTreeMap<usize, Anchor>>,
+    anchors: Option<BTreeMap<usize, YamlAnchor>>,
     /// The number of nodes so far, with aliases expanded.
     nodes: usize,
 }
 
-struct Anchor {
-    node: Rc<Node>,
+struct YamlAnchor {
+    node: Rc<YamlNode>,
     nodes: usize,
 }
 
-impl<'t> Reader<'t> {
-    fn new(text: &'t str, anchors: Option<BTreeMap<usize, Anchor>>) -> Self {
+impl<'t> YamlReader<'t> {
+    fn new(text: &'t str, anchors: Option<BTreeMap<usize, YamlAnchor>>) -> Self {
         Self { text, parser: Parser::new_from_str(text), anchors, nodes: 0 }
     }
 
-    fn document(&mut self) -> Result<Option<Node>, Error> {
+    fn document(&mut self) -> Result<Option<YamlNode>, YamlError> {
         loop {
             match self.next()? {
                 (Event::StreamEnd { .. }, _) => return Ok(None),
@@ -203,21 +203,26 @@ impl<'t> Reader<'t> {
         }
     }
 
-    fn next(&mut self) -> Result<(Event<'t>, Range<usize>), Error> {
+    fn next(&mut self) -> Result<(Event<'t>, Range<usize>), YamlError> {
         let end = self.text.len();
         match self.parser.next_event() {
             Some(Ok((event, span))) => Ok((event, span.byte_range().unwrap_or(end..end))),
-            Some(Err(error)) => Err(Error::Invalid { line: error.marker().line() }),
+            Some(Err(error)) => Err(YamlError::Invalid { line: error.marker().line() }),
             None => Ok((Event::stream_end(), end..end)),
         }
     }
 
-    fn node(&mut self, event: Event, mut range: Range<usize>, depth: usize) -> Result<Node, Error> {
+    fn node(
+        &mut self,
+        event: Event,
+        mut range: Range<usize>,
+        depth: usize,
+    ) -> Result<YamlNode, YamlError> {
         if depth > MAX_DEPTH {
-            return Err(Error::Unsupported("too many levels"));
+            return Err(YamlError::Unsupported("too many levels"));
         }
         if event.tag().is_some() {
-            return Err(Error::Unsupported("a YAML tag"));
+            return Err(YamlError::Unsupported("a YAML tag"));
         }
 
         let (anchor_id, nodes_before) = (event.anchor_id(), self.nodes);
@@ -230,39 +235,39 @@ impl<'t> Reader<'t> {
             }
             Event::SequenceStart { style, .. } => {
                 let is_flow = style == StructureStyle::Flow;
-                Content::List { items: self.children(&mut range, is_flow, depth)?, is_flow }
+                YamlContent::List { items: self.children(&mut range, is_flow, depth)?, is_flow }
             }
             Event::MappingStart { style, .. } => {
                 let is_flow = style == StructureStyle::Flow;
                 let mut nodes = self.children(&mut range, is_flow, depth)?.into_iter();
-                let next = || Some(Field { key: nodes.next()?, value: nodes.next()? });
-                let fields: Vec<Field> = std::iter::from_fn(next).collect();
+                let next = || Some(YamlField { key: nodes.next()?, value: nodes.next()? });
+                let fields: Vec<YamlField> = std::iter::from_fn(next).collect();
                 if self.anchors.is_none() && fields.iter().any(|field| field.name() == "<<") {
-                    return Err(Error::Unsupported("a YAML merge key"));
+                    return Err(YamlError::Unsupported("a YAML merge key"));
                 }
-                Content::Mapping { fields, is_flow }
+                YamlContent::Mapping { fields, is_flow }
             }
             _ => self.alias(&event)?,
         };
 
-        let node = Node { range, content };
+        let node = YamlNode { range, content };
         if let Some((anchors, id)) = self.anchors.as_mut().zip(anchor_id) {
             anchors.insert(
                 id,
-                Anchor { node: Rc::new(node.clone()), nodes: self.nodes - nodes_before },
+                YamlAnchor { node: Rc::new(node.clone()), nodes: self.nodes - nodes_before },
             );
         }
         Ok(node)
     }
 
-    fn alias(&mut self, event: &Event) -> Result<Content, Error> {
+    fn alias(&mut self, event: &Event) -> Result<YamlContent, YamlError> {
         let anchor = event.alias_id().and_then(|id| self.anchors.as_ref()?.get(&id));
-        let anchor = anchor.ok_or(Error::Unsupported("a YAML alias"))?;
+        let anchor = anchor.ok_or(YamlError::Unsupported("a YAML alias"))?;
         self.nodes += anchor.nodes;
         if self.nodes > MAX_NODES {
-            return Err(Error::Unsupported("too many YAML aliases"));
+            return Err(YamlError::Unsupported("too many YAML aliases"));
         }
-        Ok(Content::Alias(Rc::clone(&anchor.node)))
+        Ok(YamlContent::Alias(Rc::clone(&anchor.node)))
     }
 
     /// Reads the children of a collection. Also extends the collection's range to its closing bracket, or to
@@ -272,7 +277,7 @@ impl<'t> Reader<'t> {
         whole: &mut Range<usize>,
         is_flow: bool,
         depth: usize,
-    ) -> Result<Vec<Node>, Error> {
+    ) -> Result<Vec<YamlNode>, YamlError> {
         let mut children = Vec::new();
         loop {
             let (event, at) = self.next()?;
@@ -287,15 +292,15 @@ impl<'t> Reader<'t> {
     }
 }
 
-fn scalar(text: &str, style: ScalarStyle) -> Content {
+fn scalar(text: &str, style: ScalarStyle) -> YamlContent {
     let style = match style {
-        ScalarStyle::Plain { .. } if is_null(text) => return Content::Null,
-        ScalarStyle::Plain { .. } => Style::Plain,
-        ScalarStyle::SingleQuoted { .. } => Style::SingleQuoted,
-        ScalarStyle::DoubleQuoted { .. } => Style::DoubleQuoted,
-        _ => Style::Block,
+        ScalarStyle::Plain { .. } if is_null(text) => return YamlContent::Null,
+        ScalarStyle::Plain { .. } => YamlScalarStyle::Plain,
+        ScalarStyle::SingleQuoted { .. } => YamlScalarStyle::SingleQuoted,
+        ScalarStyle::DoubleQuoted { .. } => YamlScalarStyle::DoubleQuoted,
+        _ => YamlScalarStyle::Block,
     };
-    Content::Scalar { text: text.to_owned(), style }
+    YamlContent::Scalar { text: text.to_owned(), style }
 }
 
 fn is_null(plain: &str) -> bool {

@@ -3,19 +3,19 @@
 
 use std::collections::BTreeSet;
 
-use super::{Outage, Place};
+use super::{DiagnosedHost, OutageContext};
 use crate::base::finding::Finding;
 use crate::base::help::Hint;
 use crate::base::url::{Url, is_localhost};
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::diagnosis::listed;
-use crate::evidence::etcd_log::Callers;
-use crate::evidence::hosts::Starter;
+use crate::evidence::etcd_log::RejectedCallers;
+use crate::evidence::hosts::EtcdStarter;
 
 /// The most rejected clients to list. A whole fleet of clients may be rejected for one reason.
 const SHOWN_CLIENTS: usize = 5;
 
-impl Outage<'_> {
+impl OutageContext<'_> {
     /// Reports members of another cluster that call this one, as when lost hosts boot after a recovery. Skips hosts
     /// that were read, because they get their own incident.
     pub(super) fn foreign_members(&self) -> Option<Finding> {
@@ -35,16 +35,13 @@ impl Outage<'_> {
         }
         called.dedup_by_key(|place| &place.name);
 
-        let stop = match called.first()?.seen?.0.supervisor.starter() {
-            Some(Starter::Manifest(file)) => Hint::default().run_on_host(shell_words::join([
-                "sudo",
-                "mv",
-                &file,
-                "/root/old-etcd.yaml",
-            ])),
-            Some(starter) => starter.how_to_disable(),
-            None => Hint::default().on_host(),
-        };
+        let stop =
+            match called.first()?.seen?.0.supervisor.starter() {
+                Some(EtcdStarter::Manifest(file)) => Hint::default()
+                    .run_on_host(shell_words::join(["sudo", "mv", &file, "/root/old-etcd.yaml"])),
+                Some(starter) => starter.how_to_disable(),
+                None => Hint::default().on_host(),
+            };
         let stop = Hint {
             step: stop.step,
             ..Hint::when("if it is the old cluster from before a recovery")
@@ -92,7 +89,7 @@ impl Outage<'_> {
     }
 
     /// Returns each host with this cluster's data, and the callers that were seen there.
-    fn callers(&self) -> impl Iterator<Item = (&Place<'_>, &Callers)> {
+    fn callers(&self) -> impl Iterator<Item = (&DiagnosedHost<'_>, &RejectedCallers)> {
         let own =
             self.places.iter().filter(|it| it.site.owner().map(|it| it.cluster) == self.cluster);
         own.filter_map(|place| Some((place, &place.seen?.1.callers)))

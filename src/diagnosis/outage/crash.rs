@@ -4,7 +4,7 @@ use super::last_words::{describe_last_exit, quoted};
 use super::log_patterns::cause_in;
 use crate::base::text::Text;
 use crate::evidence::hosts::HostReport;
-use crate::plan::start_obstacles::Cause;
+use crate::plan::start_obstacles::FailureCause;
 
 /// Says how the process ended, and what etcd logged last. Empty if the host does not show that.
 pub(crate) fn describe_crash(report: &HostReport) -> Vec<Text> {
@@ -14,8 +14,8 @@ pub(crate) fn describe_crash(report: &HostReport) -> Vec<Text> {
 
     let lines = if last.state.has_ended() && last.previous_error.is_none() {
         // The warnings of a process that was killed are not why it ended.
-        let logged = cause_in(&last.log).map_or(Cause::Unknown, |(cause, _)| cause);
-        let cause = if last.log.is_fatal { logged } else { Cause::Killed };
+        let logged = cause_in(&last.log).map_or(FailureCause::Unknown, |(cause, _)| cause);
+        let cause = if last.log.is_fatal { logged } else { FailureCause::Killed };
         describe_last_exit(facts, last, cause)
     } else {
         let crash = facts.crash_history.as_ref().and_then(|history| history.crashes.last());

@@ -1,14 +1,14 @@
 //! Reports members that keep crashing, even if they are up at the moment.
 
-use super::{Faults, Outage, Place};
+use super::{DiagnosedHost, HostFaults, OutageContext};
 use crate::base::finding::{Finding, code};
 use crate::base::help::Hint;
 use crate::evidence::hosts::{CrashLoop, Supervisor};
-use crate::plan::start_obstacles::Cause;
+use crate::plan::start_obstacles::FailureCause;
 
-impl Outage<'_> {
+impl OutageContext<'_> {
     /// Returns a finding for each crash loop. A loop that a fault already explains joins that fault's evidence instead.
-    pub(super) fn report_crash_loops(&self, faults: &mut Faults<'_>) -> Vec<Finding> {
+    pub(super) fn report_crash_loops(&self, faults: &mut HostFaults<'_>) -> Vec<Finding> {
         let mut findings = Vec::new();
         for place in &self.places {
             let Some((facts, _)) = place.seen else { continue };
@@ -16,7 +16,10 @@ impl Outage<'_> {
 
             if let Some((_, fault)) = faults.iter_mut().find(|(other, _)| other.site == place.site)
                 && (crash_loop.last.is_failed_start()
-                    || !matches!(fault.cause, Cause::Killed | Cause::Stopped | Cause::Unknown))
+                    || !matches!(
+                        fault.cause,
+                        FailureCause::Killed | FailureCause::Stopped | FailureCause::Unknown
+                    ))
             {
                 fault.evidence.push(place.at_host(&format!("crash loop: {crash_loop}")));
             } else {
@@ -27,7 +30,7 @@ impl Outage<'_> {
     }
 }
 
-fn finding(place: &Place<'_>, supervisor: &Supervisor, crash_loop: CrashLoop) -> Finding {
+fn finding(place: &DiagnosedHost<'_>, supervisor: &Supervisor, crash_loop: CrashLoop) -> Finding {
     let host = format!("`{}`", place.site.host);
 
     Finding::problem(code::CRASH_LOOP, format!("{} is in a crash loop", place.name))

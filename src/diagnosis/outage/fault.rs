@@ -4,12 +4,12 @@ use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::cluster::member::Name;
 use crate::diagnosis::listed;
-use crate::plan::start_obstacles::{Cause, Obstacle};
+use crate::plan::start_obstacles::{FailureCause, StartObstacle};
 
 /// The reason why one member does not serve, with the evidence and the manual repairs.
 #[derive(Clone, Debug)]
-pub(crate) struct Fault {
-    pub cause: Cause,
+pub(crate) struct MemberFault {
+    pub cause: FailureCause,
     /// Whether the member's process is running, and is allowed to keep running.
     pub runs: bool,
     /// Whether the host's state confirms the cause. If not, the cause is unknown or comes only from the log.
@@ -22,8 +22,8 @@ pub(crate) struct Fault {
     pub repairs: Vec<Text>,
 }
 
-impl Fault {
-    pub(super) const fn new(cause: Cause, evidence: Vec<Text>) -> Self {
+impl MemberFault {
+    pub(super) const fn new(cause: FailureCause, evidence: Vec<Text>) -> Self {
         let repairs = Vec::new();
         Self { cause, runs: false, is_from_facts: true, needs_rename: false, evidence, repairs }
     }
@@ -36,12 +36,15 @@ impl Fault {
     /// Whether no start on the same data can succeed.
     pub(crate) const fn needs_replacement(&self) -> bool {
         self.repairs.is_empty()
-            && matches!(self.cause, Cause::MissingData | Cause::DamagedData | Cause::Removed)
+            && matches!(
+                self.cause,
+                FailureCause::MissingData | FailureCause::DamagedData | FailureCause::Removed
+            )
     }
 
     /// Whether the host has data that must not run in this cluster.
     pub(super) const fn has_foreign_data(&self) -> bool {
-        use Cause::{CopiedData, EmptyData, OldData, OtherCluster, OwnCluster, Removed};
+        use FailureCause::{CopiedData, EmptyData, OldData, OtherCluster, OwnCluster, Removed};
         matches!(self.cause, Removed | OldData | OtherCluster | OwnCluster | CopiedData | EmptyData)
     }
 
@@ -53,7 +56,7 @@ impl Fault {
     }
 
     /// Adds a further obstacle of the same member.
-    pub(super) fn and(mut self, Obstacle { finding, .. }: Obstacle) -> Self {
+    pub(super) fn and(mut self, StartObstacle { finding, .. }: StartObstacle) -> Self {
         let Finding { message, details, help, .. } = finding;
         self.evidence.push(format!("also {}", message.as_str()).into());
         self.evidence.extend(details.into_iter().take(1));
@@ -70,25 +73,37 @@ impl Fault {
         };
 
         let what = match self.cause {
-            Cause::Stopped => format!("{is} stopped"),
-            Cause::Killed => format!("{was} killed"),
-            Cause::Frozen => format!("{is} frozen"),
-            Cause::Memory => format!("{has} run out of memory"),
-            Cause::OpenFiles => format!("{has} run out of open files"),
-            Cause::RunByHand => format!("cannot start because another etcd holds {its} data"),
-            Cause::Removed => format!("{was} removed from the cluster, and must stay down"),
-            Cause::OldData => format!("{was} added again, but {has} the data of a removed member"),
-            Cause::OtherCluster => format!("belong{s} to another cluster, and must stay down"),
-            Cause::OwnCluster => format!("{was} added, but {has} started {its} own cluster"),
-            Cause::CopiedData => format!("{has} a copy of the data of another member"),
-            Cause::EmptyData => format!("{has} come back on an empty disk, and must not vote"),
-            Cause::NotJoined => format!("{was} added, but {has} not joined"),
-            Cause::NotAdded => format!("cannot join, because the member list lacks {its} address"),
-            Cause::OtherAddress => format!("{has} a different address in the member list"),
-            Cause::UnseenHost => {
+            FailureCause::Stopped => format!("{is} stopped"),
+            FailureCause::Killed => format!("{was} killed"),
+            FailureCause::Frozen => format!("{is} frozen"),
+            FailureCause::Memory => format!("{has} run out of memory"),
+            FailureCause::OpenFiles => format!("{has} run out of open files"),
+            FailureCause::RunByHand => {
+                format!("cannot start because another etcd holds {its} data")
+            }
+            FailureCause::Removed => format!("{was} removed from the cluster, and must stay down"),
+            FailureCause::OldData => {
+                format!("{was} added again, but {has} the data of a removed member")
+            }
+            FailureCause::OtherCluster => {
+                format!("belong{s} to another cluster, and must stay down")
+            }
+            FailureCause::OwnCluster => format!("{was} added, but {has} started {its} own cluster"),
+            FailureCause::CopiedData => format!("{has} a copy of the data of another member"),
+            FailureCause::EmptyData => {
+                format!("{has} come back on an empty disk, and must not vote")
+            }
+            FailureCause::NotJoined => format!("{was} added, but {has} not joined"),
+            FailureCause::NotAdded => {
+                format!("cannot join, because the member list lacks {its} address")
+            }
+            FailureCause::OtherAddress => format!("{has} a different address in the member list"),
+            FailureCause::UnseenHost => {
                 format!("{is} down, and ssh cannot reach the host{}", if is_one { "" } else { "s" })
             }
-            Cause::Network if self.runs => format!("{is} running, but {is} cut off by the network"),
+            FailureCause::Network if self.runs => {
+                format!("{is} running, but {is} cut off by the network")
+            }
             cause if self.runs => {
                 format!("{is} running but cannot serve requests {}", because(cause))
             }
@@ -98,30 +113,30 @@ impl Fault {
     }
 }
 
-impl From<Obstacle> for Fault {
-    fn from(Obstacle { cause, finding }: Obstacle) -> Self {
+impl From<StartObstacle> for MemberFault {
+    fn from(StartObstacle { cause, finding }: StartObstacle) -> Self {
         let Finding { message, details, help, .. } = finding;
         let evidence = [message].into_iter().chain(details).collect();
         Self { repairs: help.into_iter().take(1).collect(), ..Self::new(cause, evidence) }
     }
 }
 
-pub(super) const fn because(cause: Cause) -> &'static str {
+pub(super) const fn because(cause: FailureCause) -> &'static str {
     match cause {
-        Cause::Supervisor => "because of its supervisor",
-        Cause::StartTimeout => "because of systemd's start timeout",
-        Cause::Settings => "because a setting is invalid",
-        Cause::Program => "because of the installed etcd",
-        Cause::Rights => "because permission is denied",
-        Cause::FullDisk => "because a disk is full",
-        Cause::UnwritableDisk => "because a disk is read-only or broken",
-        Cause::Mount => "because the right disk is not mounted",
-        Cause::MissingData => "because the data is missing",
-        Cause::DamagedData => "because the data is damaged",
-        Cause::Certificates => "because of a certificate error",
-        Cause::Address => "because of a port or an address",
-        Cause::Network => "because of a firewall or the network",
-        Cause::Names => "because a host name does not resolve",
+        FailureCause::Supervisor => "because of its supervisor",
+        FailureCause::StartTimeout => "because of systemd's start timeout",
+        FailureCause::Settings => "because a setting is invalid",
+        FailureCause::Program => "because of the installed etcd",
+        FailureCause::Rights => "because permission is denied",
+        FailureCause::FullDisk => "because a disk is full",
+        FailureCause::UnwritableDisk => "because a disk is read-only or broken",
+        FailureCause::Mount => "because the right disk is not mounted",
+        FailureCause::MissingData => "because the data is missing",
+        FailureCause::DamagedData => "because the data is damaged",
+        FailureCause::Certificates => "because of a certificate error",
+        FailureCause::Address => "because of a port or an address",
+        FailureCause::Network => "because of a firewall or the network",
+        FailureCause::Names => "because a host name does not resolve",
         _ => "for an unknown cause",
     }
 }

@@ -1,13 +1,15 @@
 //! Extracts evidence about a member from its own log, and from its peers' logs.
 
 use super::log_patterns::{cause_in, last_errors};
-use super::{Fault, Outage, Place};
+use super::{DiagnosedHost, MemberFault, OutageContext};
 use crate::base::amount::age;
 use crate::base::text::{Text, shortened};
 use crate::base::url::Url;
-use crate::evidence::etcd_log::Complaint;
-use crate::evidence::hosts::{HostFacts, Kubelet, LastStart, ManifestState, RunState, Supervisor};
-use crate::plan::start_obstacles::Cause;
+use crate::evidence::etcd_log::LogComplaint;
+use crate::evidence::hosts::{
+    EtcdProcessState, HostFacts, Kubelet, LastStart, ManifestState, Supervisor,
+};
+use crate::plan::start_obstacles::FailureCause;
 
 /// The length to which a quoted log message is shortened, so that it takes at most three lines.
 const QUOTED_BYTES: usize = 170;
@@ -20,25 +22,33 @@ const REPEATED: usize = 3;
 
 /// Describes the outcome of etcd's last start, as in "`etcd.service` failed 4 min ago: invalid value". If the cause is
 /// unknown, earlier errors follow.
-pub(super) fn describe_last_exit(facts: &HostFacts, last: &LastStart, cause: Cause) -> Vec<String> {
+pub(super) fn describe_last_exit(
+    facts: &HostFacts,
+    last: &LastStart,
+    cause: FailureCause,
+) -> Vec<String> {
     let LastStart { state, seconds, log, .. } = last;
     let named = cause_in(log).filter(|(logged, _)| *logged == cause || log.is_fatal);
     let message = named.map(|(_, message)| message).or_else(|| {
-        last_errors(log).next().filter(|_| cause == Cause::Unknown || *state == RunState::Failed)
+        last_errors(log)
+            .next()
+            .filter(|_| cause == FailureCause::Unknown || *state == EtcdProcessState::Failed)
     });
 
     let what = match state {
-        RunState::Running if message.is_some() => "is running, and has logged".to_owned(),
-        RunState::Running if cause == Cause::Unknown => {
+        EtcdProcessState::Running if message.is_some() => "is running, and has logged".to_owned(),
+        EtcdProcessState::Running if cause == FailureCause::Unknown => {
             "is running, and has logged no error".to_owned()
         }
-        RunState::Running | RunState::Suspended | RunState::Paused => return Vec::new(),
-        RunState::Stopped if message.is_none() => "was stopped".to_owned(),
-        RunState::Stopped | RunState::Failed => "failed".to_owned(),
-        RunState::OutOfMemory => "was killed for lack of memory".to_owned(),
-        RunState::Killed { signal: 9 } => "was killed by SIGKILL".to_owned(),
-        RunState::Vanished => "ended without an error".to_owned(),
-        RunState::Killed { signal } => format!("was killed by signal {signal}"),
+        EtcdProcessState::Running | EtcdProcessState::Suspended | EtcdProcessState::Paused => {
+            return Vec::new();
+        }
+        EtcdProcessState::Stopped if message.is_none() => "was stopped".to_owned(),
+        EtcdProcessState::Stopped | EtcdProcessState::Failed => "failed".to_owned(),
+        EtcdProcessState::OutOfMemory => "was killed for lack of memory".to_owned(),
+        EtcdProcessState::Killed { signal: 9 } => "was killed by SIGKILL".to_owned(),
+        EtcdProcessState::Vanished => "ended without an error".to_owned(),
+        EtcdProcessState::Killed { signal } => format!("was killed by signal {signal}"),
     };
 
     let supervisor = match &facts.supervisor {
@@ -52,29 +62,29 @@ pub(super) fn describe_last_exit(facts: &HostFacts, last: &LastStart, cause: Cau
     let when =
         seconds.filter(|_| state.has_ended()).map(|seconds| format!(" {} ago", age(seconds)));
     let guess = match state {
-        RunState::Killed { signal: 9 } => ", by a person or for lack of memory",
-        RunState::Vanished => ", as after a kill or for lack of memory",
+        EtcdProcessState::Killed { signal: 9 } => ", by a person or for lack of memory",
+        EtcdProcessState::Vanished => ", as after a kill or for lack of memory",
         _ => "",
     };
     let reason = message.map(|message| format!(": {}", quoted(message))).unwrap_or_default();
     let first = format!("{supervisor} {what}{}{guess}{reason}", when.unwrap_or_default());
 
     let earlier =
-        last_errors(log).filter(|other| cause == Cause::Unknown && Some(*other) != message);
+        last_errors(log).filter(|other| cause == FailureCause::Unknown && Some(*other) != message);
     let earlier = earlier.map(|message| format!("before that: {}", quoted(message)));
     [first].into_iter().chain(earlier).take(QUOTED_MESSAGES).collect()
 }
 
-impl Place<'_> {
-    pub(super) fn describe_last_exit(&self, cause: Cause) -> Vec<Text> {
+impl DiagnosedHost<'_> {
+    pub(super) fn describe_last_exit(&self, cause: FailureCause) -> Vec<Text> {
         let lines = self.seen.map(|(facts, last)| describe_last_exit(facts, last, cause));
         lines.iter().flatten().map(|line| self.at_host(line)).collect()
     }
 }
 
-impl Outage<'_> {
+impl OutageContext<'_> {
     /// Quotes the most frequent distinct complaints that the other members have logged about this one.
-    pub(super) fn words_of_peers(&self, place: &Place<'_>) -> Vec<Text> {
+    pub(super) fn words_of_peers(&self, place: &DiagnosedHost<'_>) -> Vec<Text> {
         let mut all: Vec<_> = self.complaints_about(place).collect();
         // A refused connection adds nothing if the process is known to have ended.
         let has_ended = place.seen.is_some_and(|(_, last)| last.state.has_ended());
@@ -89,8 +99,8 @@ impl Outage<'_> {
     /// Returns a fault if a peer's log shows that it rejects this member's certificate for its address.
     ///
     /// etcd also checks the address that a peer connects from, and only the rejecting side logs that.
-    pub(super) fn rejected_by_peers(&self, place: &Place<'_>) -> Option<Fault> {
-        let is_rejection = |(_, complaint): &(_, &Complaint)| {
+    pub(super) fn rejected_by_peers(&self, place: &DiagnosedHost<'_>) -> Option<MemberFault> {
+        let is_rejection = |(_, complaint): &(_, &LogComplaint)| {
             let text = complaint.text.as_str();
             let is_for_name = ["certificate is valid for", "does not match any of"];
             complaint.times >= REPEATED
@@ -108,13 +118,16 @@ impl Outage<'_> {
             "give {} a peer certificate that also names the address that its host connects from",
             place.name
         );
-        Some(Fault { runs: true, ..Fault::new(Cause::Certificates, evidence) }.repaired_by(repair))
+        Some(
+            MemberFault { runs: true, ..MemberFault::new(FailureCause::Certificates, evidence) }
+                .repaired_by(repair),
+        )
     }
 
     fn complaints_about(
         &self,
-        place: &Place<'_>,
-    ) -> impl Iterator<Item = (&Place<'_>, &Complaint)> {
+        place: &DiagnosedHost<'_>,
+    ) -> impl Iterator<Item = (&DiagnosedHost<'_>, &LogComplaint)> {
         let member = place.member.iter();
         // etcd writes ids without leading zeros.
         let ids = member.clone().map(|member| format!("{:x}", member.id.0));
@@ -128,7 +141,7 @@ impl Outage<'_> {
     }
 }
 
-fn has_logged(peer: &Place<'_>, complaint: &Complaint) -> Text {
+fn has_logged(peer: &DiagnosedHost<'_>, complaint: &LogComplaint) -> Text {
     format!("{} has logged: {}", peer.name, quoted(&complaint.text)).into()
 }
 

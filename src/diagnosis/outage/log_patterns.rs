@@ -3,30 +3,39 @@
 
 use crate::base::text::Text;
 use crate::evidence::etcd_log::EtcdLog;
-use crate::plan::start_obstacles::Cause;
+use crate::plan::start_obstacles::FailureCause;
 
 /// Lowercase substrings that identify each cause. The first match wins, so the order matters: "failed to open database"
 /// may continue with "permission denied".
-const PATTERNS: &[(Cause, &[&str])] = &[
-    (Cause::Removed, &["permanently removed"]),
-    (Cause::Memory, &["out of memory", "cannot allocate memory", "failed to reserve page summary"]),
-    (Cause::FullDisk, &["no space left on device", "disk quota exceeded"]),
-    (Cause::UnwritableDisk, &["read-only file system", "input/output error"]),
+const PATTERNS: &[(FailureCause, &[&str])] = &[
+    (FailureCause::Removed, &["permanently removed"]),
     (
-        Cause::Program,
+        FailureCause::Memory,
+        &["out of memory", "cannot allocate memory", "failed to reserve page summary"],
+    ),
+    (FailureCause::FullDisk, &["no space left on device", "disk quota exceeded"]),
+    (FailureCause::UnwritableDisk, &["read-only file system", "input/output error"]),
+    (
+        FailureCause::Program,
         &["at step exec", "exec format error", "executable file not found", "downgrade"],
     ),
-    (Cause::Program, &["disallowed v2 wal", "disallowed custom content in v2store"]),
-    (Cause::Address, &["already in use", "cannot assign requested", "port is already allocated"]),
-    (Cause::Names, &["dial tcp: lookup ", "no such host", "failed to resolve"]),
-    (Cause::Rights, &["permission denied", "at step user"]),
-    (Cause::Certificates, &["x509: ", "tls: ", ".crt: no such", ".key: no such", ".pem: no such"]),
+    (FailureCause::Program, &["disallowed v2 wal", "disallowed custom content in v2store"]),
     (
-        Cause::MissingData,
+        FailureCause::Address,
+        &["already in use", "cannot assign requested", "port is already allocated"],
+    ),
+    (FailureCause::Names, &["dial tcp: lookup ", "no such host", "failed to resolve"]),
+    (FailureCause::Rights, &["permission denied", "at step user"]),
+    (
+        FailureCause::Certificates,
+        &["x509: ", "tls: ", ".crt: no such", ".key: no such", ".pem: no such"],
+    ),
+    (
+        FailureCause::MissingData,
         &["already been bootstrapped", "raft log corrupted, truncated", "cannot use none as id"],
     ),
     (
-        Cause::DamagedData,
+        FailureCause::DamagedData,
         &[
             "invalid database",
             "failed to recover v3 backend",
@@ -47,13 +56,19 @@ const PATTERNS: &[(Cause, &[&str])] = &[
             "data inconsistency",
         ],
     ),
-    (Cause::Settings, &["verify flags", "verifying flags", "flag provided", "invalid value"]),
-    (Cause::Settings, &["invalid boolean", "environment file", "conflicting environment"]),
-    (Cause::Supervisor, &["dependency has failed", "descriptor limit", "too many open files"]),
+    (
+        FailureCause::Settings,
+        &["verify flags", "verifying flags", "flag provided", "invalid value"],
+    ),
+    (FailureCause::Settings, &["invalid boolean", "environment file", "conflicting environment"]),
+    (
+        FailureCause::Supervisor,
+        &["dependency has failed", "descriptor limit", "too many open files"],
+    ),
 ];
 
 /// The cause that a log names, with the message that names it.
-pub(super) fn cause_in(log: &EtcdLog) -> Option<(Cause, &Text)> {
+pub(super) fn cause_in(log: &EtcdLog) -> Option<(FailureCause, &Text)> {
     PATTERNS.iter().find_map(|(cause, patterns)| {
         let matches = |message: &&Text| {
             let message = message.as_str().to_lowercase();

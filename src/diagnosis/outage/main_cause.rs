@@ -1,26 +1,27 @@
 //! Finds the main reason why one member does not serve. The state of its host comes first. Its log confirms the cause,
 //! or is quoted.
 
-use super::Fault;
+use super::MemberFault;
 use super::last_words::describe_last_exit;
 use super::log_patterns::{cause_in, is_start_without_data};
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Hint, Remedy};
+use crate::base::help::{Hint, StockHint};
 use crate::base::text::Text;
 use crate::base::url::{Scheme, Url};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::LiveMember;
-use crate::config::{Key, Mistake};
+use crate::config::{SettingMistake, SettingName};
 use crate::diagnosis::process::{FILES_HELP, clients_hint, lacks_files};
 use crate::evidence::certificates::AFTER_THE_CA;
 use crate::evidence::hosts::{
-    DataState, HostFacts, Kubelet, LastStart, ManifestState, OpenFiles, Reach, RunState, Supervisor,
+    DataState, EtcdProcessState, HostFacts, Kubelet, LastStart, ManifestState, OpenFiles,
+    PeerReachability, Supervisor,
 };
 use crate::plan::host_settings::urls;
 use crate::plan::job::Job;
 use crate::plan::start_obstacles::{
-    Cause, FIT_THE_PEERS, Obstacle, Occasion, Peer, Start, has_urls, obstacles, occupies_port,
-    peers_accept,
+    FIT_THE_PEERS, FailureCause, PeerWithSettings, StartContext, StartObstacle, StartTrigger,
+    has_urls, obstacles, occupies_port, peers_accept,
 };
 use crate::topology::Topology;
 
@@ -38,7 +39,7 @@ pub(crate) struct MemberOnHost<'a> {
 
 impl MemberOnHost<'_> {
     /// Diagnoses the member from the state of its host, or else from its last start.
-    pub(crate) fn fault(&self) -> Fault {
+    pub(crate) fn fault(&self) -> MemberFault {
         if let Some(fault) = self.stray_process_fault() {
             return fault;
         }
@@ -47,24 +48,27 @@ impl MemberOnHost<'_> {
         let by_facts = if runs { self.process_fault() } else { self.start_fault() };
         let mut fault = by_facts.unwrap_or_else(|| self.with_other_version(self.by_last_start()));
 
-        let is_unexplained = matches!(fault.cause, Cause::Stopped | Cause::Killed | Cause::Unknown);
+        let is_unexplained = matches!(
+            fault.cause,
+            FailureCause::Stopped | FailureCause::Killed | FailureCause::Unknown
+        );
         let timeout = self.start_timeout().filter(|_| !self.last_start.log.is_fatal);
         if let Some(timeout) = timeout.filter(|_| is_unexplained) {
-            return Fault { runs, ..timeout.into() };
+            return MemberFault { runs, ..timeout.into() };
         }
 
         let last_words = describe_last_exit(self.facts, self.last_start, fault.cause);
         fault.evidence.extend(last_words.iter().map(|line| self.at_host(line)));
-        Fault { runs, ..fault }
+        MemberFault { runs, ..fault }
     }
 
-    pub(super) fn certain_obstacles(&self) -> impl Iterator<Item = Obstacle> + use<> {
-        self.obstacles(Occasion::AsItIs).into_iter().filter(Obstacle::is_certain)
+    pub(super) fn certain_obstacles(&self) -> impl Iterator<Item = StartObstacle> + use<> {
+        self.obstacles(StartTrigger::AsItIs).into_iter().filter(StartObstacle::is_certain)
     }
 
     /// Detects an etcd that was started manually, without the member's settings or as another user. Its lock on the
     /// database makes each start by the supervisor fail as if the data were damaged.
-    fn stray_process_fault(&self) -> Option<Fault> {
+    fn stray_process_fault(&self) -> Option<MemberFault> {
         let supervisor = self.facts.supervisor.name().filter(|_| self.facts.stored.is_some())?;
         let pid = self.facts.process.as_ref().filter(|process| !process.is_supervised)?.pid;
 
@@ -79,7 +83,7 @@ impl MemberOnHost<'_> {
         let evidence = format!(
             "process {pid} was started manually, outside of `{supervisor}`, and uses `{path}`"
         );
-        let fault = Fault::new(Cause::RunByHand, vec![self.at_host(&evidence)])
+        let fault = MemberFault::new(FailureCause::RunByHand, vec![self.at_host(&evidence)])
             .repaired_by(Hint::new("stop the process").run_on_host(format!("sudo kill {pid}")));
 
         let mut facts =
@@ -87,15 +91,15 @@ impl MemberOnHost<'_> {
         facts.readiness.listeners.retain(|listener| listener.pid != Some(pid));
         let (job, peers) = (self.job.clone(), self.peers.clone());
         let left = MemberOnHost { facts: &facts, job, peers, ..*self }.certain_obstacles();
-        Some(left.filter(|it| it.cause != Cause::Unsupported).fold(fault, Fault::and))
+        Some(left.filter(|it| it.cause != FailureCause::Unsupported).fold(fault, MemberFault::and))
     }
 
     /// The obstacles to a start with the settings that the host has now.
-    pub(super) fn obstacles(&self, occasion: Occasion) -> Vec<Obstacle> {
+    pub(super) fn obstacles(&self, occasion: StartTrigger) -> Vec<StartObstacle> {
         let Self { topology, members, job, facts, .. } = self;
         let values = &facts.settings().unwrap_or_default();
         let peers = &self.peers.iter().map(|(_, peer)| &peer.readiness).collect::<Vec<_>>();
-        let start = Start {
+        let start = StartContext {
             occasion,
             topology,
             members,
@@ -111,12 +115,12 @@ impl MemberOnHost<'_> {
         if let Some(mut finding) = self.rejected_by_all_peers(&start)
             && self.has_settings()
             // An expired certificate needs no other CA.
-            && !found.iter().any(|it| it.finding.help.contains(&Remedy::RenewOnHost.into()))
+            && !found.iter().any(|it| it.finding.help.contains(&StockHint::RenewOnHost.into()))
         {
             if finding.help != [AFTER_THE_CA.into()] {
                 finding.help = vec![FIT_THE_PEERS.into()];
             }
-            found.push(Obstacle { cause: Cause::Certificates, finding });
+            found.push(StartObstacle { cause: FailureCause::Certificates, finding });
         }
 
         if self.last_start.is_database_damaged {
@@ -125,21 +129,23 @@ impl MemberOnHost<'_> {
                     "`{}/member/snap/db` has no valid header, or is truncated",
                     facts.data.path
                 ));
-            found.insert(0, Obstacle { cause: Cause::DamagedData, finding });
+            found.insert(0, StartObstacle { cause: FailureCause::DamagedData, finding });
         }
         found
     }
 
     /// Returns a finding if every configured peer rejects this member's certificate. If only some do, the fault is
     /// theirs.
-    fn rejected_by_all_peers(&self, start: &Start<'_>) -> Option<Finding> {
+    fn rejected_by_all_peers(&self, start: &StartContext<'_>) -> Option<Finding> {
         let mut rejection = None;
         for (name, facts) in &self.peers {
             let values = facts.settings()?;
             // A peer that has lost its settings accepts nobody.
             if has_urls(&values) {
-                rejection =
-                    Some(peers_accept(start, &[Peer { name: name.clone(), facts, values }])?);
+                rejection = Some(peers_accept(
+                    start,
+                    &[PeerWithSettings { name: name.clone(), facts, values }],
+                )?);
             }
         }
         rejection
@@ -152,63 +158,75 @@ impl MemberOnHost<'_> {
     }
 
     /// Finds the fault that keeps a member that is down from starting.
-    fn start_fault(&self) -> Option<Fault> {
+    fn start_fault(&self) -> Option<MemberFault> {
         if let Some(fault) = self.manifest_fault() {
             return Some(fault);
         }
 
         let logged = cause_in(&self.last_start.log).map(|(cause, _)| cause);
         let lacks_data = self.facts.data.state != DataState::Whole && !self.job.is_new();
-        let mut found = self.obstacles(Occasion::AsItIs);
+        let mut found = self.obstacles(StartTrigger::AsItIs);
         found.retain(|obstacle| match obstacle.cause {
-            Cause::Mount => lacks_data,
-            Cause::Unsupported => false,
-            Cause::MissingData if self.facts.data.is_guess => false,
+            FailureCause::Mount => lacks_data,
+            FailureCause::Unsupported => false,
+            FailureCause::MissingData if self.facts.data.is_guess => false,
             // No firewall makes etcd exit, but systemd ends a start that waits for its peers.
-            Cause::Network if self.last_start.exceeded_timeout.is_some() => obstacle.is_certain(),
-            Cause::Network => obstacle.is_certain() && self.last_start.state == RunState::Stopped,
+            FailureCause::Network if self.last_start.exceeded_timeout.is_some() => {
+                obstacle.is_certain()
+            }
+            FailureCause::Network => {
+                obstacle.is_certain() && self.last_start.state == EtcdProcessState::Stopped
+            }
             _ => obstacle.is_certain(),
         });
 
         // No other repair is of use to a member without its data.
-        found.sort_by_key(|Obstacle { cause, .. }| {
-            let is_data = matches!(cause, Cause::MissingData | Cause::DamagedData);
-            (*cause != Cause::Mount, !is_data, Some(*cause) != logged)
+        found.sort_by_key(|StartObstacle { cause, .. }| {
+            let is_data = matches!(cause, FailureCause::MissingData | FailureCause::DamagedData);
+            (*cause != FailureCause::Mount, !is_data, Some(*cause) != logged)
         });
 
         let mut found = found.into_iter();
-        let mut fault = Fault::from(found.next()?);
+        let mut fault = MemberFault::from(found.next()?);
         match fault.cause {
-            Cause::MissingData | Cause::DamagedData => return Some(self.with_other_data(fault)),
-            Cause::Mount => {
+            FailureCause::MissingData | FailureCause::DamagedData => {
+                return Some(self.with_other_data(fault));
+            }
+            FailureCause::Mount => {
                 fault.evidence.splice(
                     ..1,
                     [self.at_host(&format!("`{}` has no data", self.facts.data.path))],
                 );
                 return Some(fault);
             }
-            Cause::Settings => fault.evidence.extend(self.value_of_peers()),
+            FailureCause::Settings => fault.evidence.extend(self.value_of_peers()),
             _ => {}
         }
-        Some(found.fold(fault, Fault::and))
+        Some(found.fold(fault, MemberFault::and))
     }
 
     /// Detects a static pod manifest that is missing or unreadable. Moving the manifest away is the usual way to stop
     /// the pod.
-    fn manifest_fault(&self) -> Option<Fault> {
+    fn manifest_fault(&self) -> Option<MemberFault> {
         let Supervisor::Kubelet(Kubelet { manifest, state, .. }) = &self.facts.supervisor else {
             return None;
         };
 
         let missing = self.at_host(&format!("`{manifest}` is missing"));
         match (state, &self.facts.not_understood) {
-            (ManifestState::Parked, _) => Some(Fault::new(Cause::Stopped, vec![missing])),
+            (ManifestState::Parked, _) => {
+                Some(MemberFault::new(FailureCause::Stopped, vec![missing]))
+            }
             (ManifestState::Absent, _) => Some(
-                Fault::new(Cause::Stopped, vec![missing]).repaired_by("put that manifest back"),
+                MemberFault::new(FailureCause::Stopped, vec![missing])
+                    .repaired_by("put that manifest back"),
             ),
             (ManifestState::Active, Some(unread)) => {
                 let evidence = self.at_host(&format!("`{}`: {}", unread.file, unread.why));
-                Some(Fault::new(Cause::Settings, vec![evidence]).repaired_by("correct that file"))
+                Some(
+                    MemberFault::new(FailureCause::Settings, vec![evidence])
+                        .repaired_by("correct that file"),
+                )
             }
             (ManifestState::Active, None) => None,
         }
@@ -216,7 +234,7 @@ impl MemberOnHost<'_> {
 
     /// Replaces a data fault's repairs with a hint to correct the data or WAL path, if another path is likely. A wrong
     /// path looks like lost data.
-    fn with_other_data(&self, mut fault: Fault) -> Fault {
+    fn with_other_data(&self, mut fault: MemberFault) -> MemberFault {
         let data = &self.facts.data;
         fault.repairs.clear();
         let of_peers = self.peers.iter().find_map(|(_, peer)| peer.data.wal_dir.as_ref());
@@ -244,79 +262,83 @@ impl MemberOnHost<'_> {
     /// Quotes a peer's value for the first setting that is invalid on this member.
     fn value_of_peers(&self) -> Option<Text> {
         let values = self.facts.settings()?;
-        let (key, _) =
-            values.iter().find(|(key, value)| Mistake::in_value(key, value, None).is_some())?;
+        let (key, _) = values
+            .iter()
+            .find(|(key, value)| SettingMistake::in_value(key, value, None).is_some())?;
         let (peer, facts) = self.peers.first()?;
         Some(format!("on {peer}, it is set to `{}`", facts.settings()?.get(key)?).into())
     }
 
     /// Finds the fault that keeps a running process from serving.
-    fn process_fault(&self) -> Option<Fault> {
+    fn process_fault(&self) -> Option<MemberFault> {
         let thaw =
             match (self.last_start.state, &self.facts.process, self.facts.supervisor.container()) {
-                (RunState::Suspended, Some(process), _) => {
+                (EtcdProcessState::Suspended, Some(process), _) => {
                     Some(format!("kill -CONT {}", process.pid))
                 }
-                (RunState::Paused, _, Some(container)) => {
+                (EtcdProcessState::Paused, _, Some(container)) => {
                     Some(format!("{} unpause {}", container.engine, container.names.first()?))
                 }
-                (RunState::Paused, ..) => {
+                (EtcdProcessState::Paused, ..) => {
                     Some(format!("systemctl thaw {}", self.facts.supervisor.name()?))
                 }
                 _ => None,
             };
         if let Some(thaw) = thaw {
             let evidence = self.at_host("its process is suspended, as by SIGSTOP or a pause");
-            let fault = Fault::new(Cause::Frozen, vec![evidence]);
+            let fault = MemberFault::new(FailureCause::Frozen, vec![evidence]);
             return Some(fault.repaired_by(Hint::default().run_on_host(format!("sudo {thaw}"))));
         }
 
         // A certificate that is not for the client URL is only a risk as long as the member answers there.
         let answers = self.job.live.iter().any(|live| live.endpoint.is_some());
-        let mut found = self.obstacles(Occasion::AsItIs);
+        let mut found = self.obstacles(StartTrigger::AsItIs);
         found.retain(|it| it.is_certain() || (!answers && it.finding.code == code::CLIENT_NAME));
         let mut with = |cause| Some(found.extract_if(.., |it| it.cause == cause).next()?.into());
         if !self.has_settings() && self.facts.running().is_some_and(|values| !has_urls(values)) {
-            return with(Cause::Settings);
+            return with(FailureCause::Settings);
         }
 
         let fault = self
             .scheme_fault()
-            .or_else(|| with(Cause::Certificates))
-            .or_else(|| with(Cause::Names))
-            .or_else(|| with(Cause::Network))
+            .or_else(|| with(FailureCause::Certificates))
+            .or_else(|| with(FailureCause::Names))
+            .or_else(|| with(FailureCause::Network))
             .or_else(|| self.listener_fault())
             .or_else(|| self.open_files_fault())
-            .or_else(|| with(Cause::FullDisk))
-            .or_else(|| with(Cause::UnwritableDisk))?;
+            .or_else(|| with(FailureCause::FullDisk))
+            .or_else(|| with(FailureCause::UnwritableDisk))?;
 
         // The remaining obstacles would block a restart too.
-        let is_other = |it: &Obstacle| ![Cause::Unsupported, Cause::Network].contains(&it.cause);
-        Some(found.into_iter().filter(is_other).fold(fault, Fault::and))
+        let is_other = |it: &StartObstacle| {
+            ![FailureCause::Unsupported, FailureCause::Network].contains(&it.cause)
+        };
+        Some(found.into_iter().filter(is_other).fold(fault, MemberFault::and))
     }
 
-    fn open_files_fault(&self) -> Option<Fault> {
+    fn open_files_fault(&self) -> Option<MemberFault> {
         let OpenFiles { open, limit } = self.last_start.open_files?;
         let evidence =
             format!("etcd has {open} of {limit} files open, and accepts no new connections");
-        let fault = Fault::new(Cause::OpenFiles, vec![self.at_host(&evidence)]);
+        let fault = MemberFault::new(FailureCause::OpenFiles, vec![self.at_host(&evidence)]);
         lacks_files(open, limit).then(|| fault.repaired_by(clients_hint()).repaired_by(FILES_HELP))
     }
 
     /// Detects a listener whose scheme differs from the advertised URL's: the port is open, but only one side uses TLS.
-    fn scheme_fault(&self) -> Option<Fault> {
+    fn scheme_fault(&self) -> Option<MemberFault> {
         let (values, member) = (self.facts.running()?, self.job.live.as_ref()?);
         for (advertised, setting) in [
             (&member.peer_urls, "ETCD_LISTEN_PEER_URLS"),
             (&member.client_urls, "ETCD_LISTEN_CLIENT_URLS"),
         ] {
-            let (url, listeners) = (advertised.first()?, urls(values, &Key::named(setting)));
+            let (url, listeners) =
+                (advertised.first()?, urls(values, &SettingName::named(setting)));
             let at_port = || listeners.iter().filter(|own| own.port() == url.port());
             if let Some(own) = at_port().next()
                 && at_port().all(|own| own.scheme() != url.scheme())
             {
                 let evidence = format!("`{setting}` has `{own}`, but it is called at `{url}`");
-                let fault = Fault::new(Cause::Address, vec![self.at_host(&evidence)]);
+                let fault = MemberFault::new(FailureCause::Address, vec![self.at_host(&evidence)]);
                 // The side that has TLS is the one to keep.
                 return Some(fault.repaired_by(if url.scheme() == Some(Scheme::Https) {
                     "write `https` in that URL".to_owned()
@@ -331,7 +353,7 @@ impl MemberOnHost<'_> {
     /// Detects an advertised URL on which the running etcd does not listen, or at which its peers are refused.
     ///
     /// The checks before a start miss this, because they expect connections to the member to be refused.
-    fn listener_fault(&self) -> Option<Fault> {
+    fn listener_fault(&self) -> Option<MemberFault> {
         let (facts, member) = (self.facts, self.job.live.as_ref()?);
         let own = || facts.readiness.listeners.iter().filter(|listener| facts.is_own(listener));
         if facts.process.is_none() || own().next().is_none() {
@@ -349,7 +371,7 @@ impl MemberOnHost<'_> {
         let is_refused = |url: &&Url| {
             let mut attempts =
                 self.peers.iter().map(|(_, peer)| peer.readiness.reach.get(url.authority()));
-            attempts.any(|how| how == Some(&Reach::Refused))
+            attempts.any(|how| how == Some(&PeerReachability::Refused))
         };
 
         let refused = member.peer_urls.iter().find(is_refused);
@@ -359,7 +381,7 @@ impl MemberOnHost<'_> {
         {
             let Some(url) = url.filter(is_unheard) else { continue };
             let evidence = self.at_host(&format!("etcd does not listen on `{url}`"));
-            let fault = Fault::new(Cause::Address, vec![evidence]);
+            let fault = MemberFault::new(FailureCause::Address, vec![evidence]);
             return Some(
                 fault.repaired_by(Hint::new(format!("add that URL to `{setting}`")).on_host()),
             );
@@ -368,51 +390,56 @@ impl MemberOnHost<'_> {
         let evidence = self
             .at_host(&format!("etcd listens on `{}`, but its peers are refused there", refused?));
         Some(
-            Fault::new(Cause::Network, vec![evidence])
+            MemberFault::new(FailureCause::Network, vec![evidence])
                 .repaired_by("check the firewalls between the hosts"),
         )
     }
 
     /// Derives the fault from the state and the log of the last start. Used if the host shows no obstacle.
-    fn by_last_start(&self) -> Fault {
+    fn by_last_start(&self) -> MemberFault {
         let LastStart { state, log, .. } = self.last_start;
         let cause = match (state, cause_in(log)) {
-            (RunState::OutOfMemory, _) => Cause::Memory,
+            (EtcdProcessState::OutOfMemory, _) => FailureCause::Memory,
             // The process was killed, so earlier errors in its log are not the cause.
-            (RunState::Killed { signal: 9 } | RunState::Vanished, _) => Cause::Killed,
-            (RunState::Running, Some((cause @ (Cause::Certificates | Cause::Names), _))) => cause,
-            (RunState::Running, _) => Cause::Unknown,
-            (RunState::Stopped, _) if !log.is_fatal => Cause::Stopped,
+            (EtcdProcessState::Killed { signal: 9 } | EtcdProcessState::Vanished, _) => {
+                FailureCause::Killed
+            }
+            (
+                EtcdProcessState::Running,
+                Some((cause @ (FailureCause::Certificates | FailureCause::Names), _)),
+            ) => cause,
+            (EtcdProcessState::Running, _) => FailureCause::Unknown,
+            (EtcdProcessState::Stopped, _) if !log.is_fatal => FailureCause::Stopped,
             // The data is back, as after a mount.
             (_, Some((_, line)))
                 if self.facts.data.state == DataState::Whole && is_start_without_data(line) =>
             {
-                Cause::Stopped
+                FailureCause::Stopped
             }
             (_, Some((cause, _))) => cause,
-            _ => Cause::Unknown,
+            _ => FailureCause::Unknown,
         };
 
         let repair = match cause {
-            Cause::Stopped
-            | Cause::Killed
-            | Cause::MissingData
-            | Cause::DamagedData
-            | Cause::Removed
-            | Cause::OtherCluster => None,
-            Cause::Names => Some(
+            FailureCause::Stopped
+            | FailureCause::Killed
+            | FailureCause::MissingData
+            | FailureCause::DamagedData
+            | FailureCause::Removed
+            | FailureCause::OtherCluster => None,
+            FailureCause::Names => Some(
                 "make the names in the peer URLs resolve on every host, in DNS or in `/etc/hosts`",
             ),
-            Cause::Memory => Some("give etcd more memory, or raise its limit"),
-            Cause::FullDisk => Some("free up space for etcd's data, or mount a larger disk"),
+            FailureCause::Memory => Some("give etcd more memory, or raise its limit"),
+            FailureCause::FullDisk => Some("free up space for etcd's data, or mount a larger disk"),
             _ => Some("correct that on the host, unless somebody already has"),
         };
 
         let repairs = repair.map(Text::from).into_iter().collect();
-        Fault {
-            is_from_facts: state.has_ended() || cause == Cause::Names,
+        MemberFault {
+            is_from_facts: state.has_ended() || cause == FailureCause::Names,
             repairs,
-            ..Fault::new(cause, Vec::new())
+            ..MemberFault::new(cause, Vec::new())
         }
     }
 
@@ -420,17 +447,17 @@ impl MemberOnHost<'_> {
     ///
     /// Two minor versions may run side by side, so only a failed start shows that the cluster or the data no longer
     /// allows that.
-    fn with_other_version(&self, fault: Fault) -> Fault {
+    fn with_other_version(&self, fault: MemberFault) -> MemberFault {
         let running = self.members.iter().filter_map(|member| member.version).min();
         let Some((installed, needed)) = self.facts.readiness.version.zip(running) else {
             return fault;
         };
-        if fault.cause != Cause::Program || installed.minor == needed.minor {
+        if fault.cause != FailureCause::Program || installed.minor == needed.minor {
             return fault;
         }
 
         let evidence = format!("etcd {installed} is installed, and its peers run {needed}");
-        Fault::new(Cause::Program, vec![self.at_host(&evidence)])
+        MemberFault::new(FailureCause::Program, vec![self.at_host(&evidence)])
             .repaired_by(format!("install etcd {needed} there"))
     }
 

@@ -3,32 +3,33 @@
 
 use std::collections::BTreeSet;
 
-use super::{Fault, Outage, Place};
+use super::{DiagnosedHost, MemberFault, OutageContext};
 use crate::base::finding::{Finding, code};
 use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::base::url::{Scheme, Url, Urls, is_localhost};
 use crate::cluster::member::{Health, MemberId, Name, Role};
 use crate::cluster::observation::LiveMember;
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::evidence::default_ids;
 use crate::evidence::hosts::{
-    DataDirectory, HostFacts, HostIdentity, Owner, RunState, StoredMembers, advertised_client_urls,
+    DataDirectory, EtcdProcessState, HostFacts, HostIdentity, StoredMembers, WalOwner,
+    advertised_client_urls,
 };
 use crate::plan::host_settings::{CLUSTER_STATE, urls};
-use crate::plan::start_obstacles::Cause;
+use crate::plan::start_obstacles::FailureCause;
 
-impl Outage<'_> {
+impl OutageContext<'_> {
     /// Returns a fault if the member list, the host's settings and its data disagree. Returns `None` if they agree, or
     /// if the host has nothing to do with the cluster yet.
-    pub(super) fn difference(&self, place: &Place<'_>) -> Option<Fault> {
+    pub(super) fn difference(&self, place: &DiagnosedHost<'_>) -> Option<MemberFault> {
         let Some((facts, last)) = place.seen else { return self.never_reached(place) };
         let mut fault = if let Some(fault) = self.foreign_data(place, facts) {
             fault
         } else if place.member.is_none() {
             self.not_added(place, facts)?
         } else if place.is_unstarted() && facts.data.owner.is_none() {
-            Fault::new(Cause::NotJoined, Vec::new())
+            MemberFault::new(FailureCause::NotJoined, Vec::new())
         } else if self.members.len() > 1 {
             return place.other_address().or_else(|| self.new_subnet(place));
         } else {
@@ -43,11 +44,11 @@ impl Outage<'_> {
             fault.evidence.extend(wrong);
         }
 
-        if !fault.has_foreign_data() && last.state == RunState::Failed {
+        if !fault.has_foreign_data() && last.state == EtcdProcessState::Failed {
             fault.evidence.extend(place.describe_last_exit(if is_explained {
                 fault.cause
             } else {
-                Cause::Unknown
+                FailureCause::Unknown
             }));
             fault.evidence.extend(self.words_of_peers(place).into_iter().filter(|_| !is_explained));
         }
@@ -55,11 +56,11 @@ impl Outage<'_> {
     }
 
     /// Returns a fault if the host has data that must not run in this cluster, and says whose data it is.
-    fn foreign_data(&self, place: &Place<'_>, facts: &HostFacts) -> Option<Fault> {
-        let (Owner { member, cluster }, ours) = (facts.data.owner?, self.cluster?);
+    fn foreign_data(&self, place: &DiagnosedHost<'_>, facts: &HostFacts) -> Option<MemberFault> {
+        let (WalOwner { member, cluster }, ours) = (facts.data.owner?, self.cluster?);
         let anchor = self.anchor.filter(|anchor| *anchor != place.site);
         let pick = |added, other| if place.is_unstarted() { added } else { other };
-        let other_cluster = pick(Cause::OwnCluster, Cause::OtherCluster);
+        let other_cluster = pick(FailureCause::OwnCluster, FailureCause::OtherCluster);
 
         let (cause, whose) = if let (Some(restored), true) =
             (&facts.data.unstarted_restore, cluster != ours)
@@ -80,35 +81,38 @@ impl Outage<'_> {
         } else if anchor.is_some_and(|anchor| place.site.is_of_other_cluster_than(anchor)) {
             (other_cluster, "a second cluster with the same id, which began on empty disks".into())
         } else if let Some(original) = self.original(place, member) {
-            (Cause::CopiedData, format!("{original}, whose host has it too"))
+            (FailureCause::CopiedData, format!("{original}, whose host has it too"))
         } else if anchor.is_some_and(|anchor| place.site.has_removed(anchor)) {
             (other_cluster, "a member that has dropped its peers, as by `force-new-cluster`".into())
         } else if self.is_removed(member) {
             let whose = format!("member {member}, which its peers no longer list");
-            (pick(Cause::OldData, Cause::Removed), whose)
+            (pick(FailureCause::OldData, FailureCause::Removed), whose)
         } else if self.has_lost_writes_of(place) {
             (other_cluster, "a member with acknowledged writes that its peers have lost".into())
         } else if self.has_begun_again(place) {
-            (Cause::EmptyData, "a first start, and would elect a leader that lacks writes".into())
+            (
+                FailureCause::EmptyData,
+                "a first start, and would elect a leader that lacks writes".into(),
+            )
         } else {
             // Data that does not run may be the last of that member, and a recovery may need it.
             let is_other = place.member.as_ref().is_some_and(|own| own.id != member)
                 && (place.runs() || self.has_quorum() || self.most_have_their_data());
             let other = self.members.iter().find(|listed| listed.id == member && is_other)?;
-            (Cause::CopiedData, format!("{other}, and not its own"))
+            (FailureCause::CopiedData, format!("{other}, and not its own"))
         };
 
         let evidence = place.at_host(&format!("`{}` has the data of {whose}", facts.data.path));
         // A replacement expects the data of its own member, and a recovery would not leave later writes behind.
-        let needs_rename = !matches!(cause, Cause::Removed | Cause::OldData)
+        let needs_rename = !matches!(cause, FailureCause::Removed | FailureCause::OldData)
             || place.member.iter().any(|own| own.id != member && !place.is_unstarted())
             || (!self.has_quorum() && self.may_have_own_writes(place));
-        Some(Fault { needs_rename, ..Fault::new(cause, vec![evidence]) })
+        Some(MemberFault { needs_rename, ..MemberFault::new(cause, vec![evidence]) })
     }
 
     /// Explains an outage in which most hosts have lost the address that both their settings and the member list have.
-    fn new_subnet(&self, place: &Place<'_>) -> Option<Fault> {
-        let moved = self.places.iter().filter_map(Place::urls_at_new_address).count();
+    fn new_subnet(&self, place: &DiagnosedHost<'_>) -> Option<MemberFault> {
+        let moved = self.places.iter().filter_map(DiagnosedHost::urls_at_new_address).count();
         if self.has_quorum() || 2 * moved <= self.members.len() {
             return None;
         }
@@ -123,7 +127,7 @@ impl Outage<'_> {
             "if the old addresses can come back, restore them instead, and run this again".into(),
         ];
         Some(
-            Fault::new(Cause::OtherAddress, evidence)
+            MemberFault::new(FailureCause::OtherAddress, evidence)
                 .repaired_by(place.readdress_hint(member, &peers, &clients)),
         )
     }
@@ -140,7 +144,7 @@ impl Outage<'_> {
 
     /// Whether copied data may have writes that no other disk has: etcd kept running on it, or the original is gone
     /// during an outage.
-    pub(super) fn may_be_last_copy(&self, place: &Place<'_>) -> bool {
+    pub(super) fn may_be_last_copy(&self, place: &DiagnosedHost<'_>) -> bool {
         let is_orphan =
             place.site.owner().is_some_and(|it| self.original(place, it.member).is_none());
         let is_needed = !self.has_quorum() && !self.most_have_their_data();
@@ -149,9 +153,9 @@ impl Outage<'_> {
 
     /// Whether a member restarted on an empty disk during an outage, while other hosts may have writes. The members of
     /// a new cluster are empty too, but the file has no id for that cluster yet.
-    fn has_begun_again(&self, place: &Place<'_>) -> bool {
+    fn has_begun_again(&self, place: &DiagnosedHost<'_>) -> bool {
         let is_named = self.file.exists && self.file.topology.cluster.id.is_some();
-        let may_have_writes = |other: &Place<'_>| match other.seen {
+        let may_have_writes = |other: &DiagnosedHost<'_>| match other.seen {
             Some(_) => other.site.history().is_some_and(|history| !history.has_no_write()),
             None => is_named,
         };
@@ -175,7 +179,7 @@ impl Outage<'_> {
     ///
     /// A member that restarted on an empty disk may have elected a leader that lacks committed writes. Starting the
     /// member that has them would mix two histories.
-    pub(super) fn has_lost_writes_of(&self, place: &Place<'_>) -> bool {
+    pub(super) fn has_lost_writes_of(&self, place: &DiagnosedHost<'_>) -> bool {
         let serving = self.places.iter().filter(|other| other.serves() && self.has_quorum());
         let compared =
             serving.filter_map(|it| place.site.history()?.last_write_on.get(&it.site.host));
@@ -183,8 +187,8 @@ impl Outage<'_> {
     }
 
     /// The member whose data this host has, if that member also has it on its own host.
-    fn original(&self, place: &Place<'_>, owner: MemberId) -> Option<&Name> {
-        let is_home = |other: &&Place<'_>| {
+    fn original(&self, place: &DiagnosedHost<'_>, owner: MemberId) -> Option<&Name> {
+        let is_home = |other: &&DiagnosedHost<'_>| {
             !other.site.is_same_place_as(place.site)
                 && other.member.as_ref().is_some_and(|member| member.id == owner)
                 && other.site.owner().is_some_and(|it| it.member == owner)
@@ -195,33 +199,33 @@ impl Outage<'_> {
 
     /// Detects an etcd that tried to join this cluster without `member add`. A typo in that command is reported for the
     /// added member instead.
-    fn not_added(&self, place: &Place<'_>, facts: &HostFacts) -> Option<Fault> {
+    fn not_added(&self, place: &DiagnosedHost<'_>, facts: &HostFacts) -> Option<MemberFault> {
         let has_typo = self.places.iter().any(|other| other.is_unstarted() && other.seen.is_none());
         let evidence = self.unknown_address(place, facts).filter(|_| !has_typo)?;
-        Some(Fault::new(Cause::NotAdded, vec![evidence]))
+        Some(MemberFault::new(FailureCause::NotAdded, vec![evidence]))
     }
 
     /// Returns the fault of a member that was added but has never started, and whose host could not be read.
-    fn never_reached(&self, place: &Place<'_>) -> Option<Fault> {
+    fn never_reached(&self, place: &DiagnosedHost<'_>) -> Option<MemberFault> {
         let member = place.member.as_ref().filter(|_| place.is_unstarted())?;
         let mut evidence = vec![was_added(member)];
         evidence.extend(place.site.facts().err().map(|why| why.message.clone()));
         evidence.extend(self.waiting_to_be_added().map(|(_, line)| line));
-        Some(Fault::new(Cause::NotJoined, evidence))
+        Some(MemberFault::new(FailureCause::NotJoined, evidence))
     }
 
     /// The hosts whose etcd has tried to join at an address that no member has.
-    pub(super) fn waiting_to_be_added(&self) -> impl Iterator<Item = (&Place<'_>, Text)> {
+    pub(super) fn waiting_to_be_added(&self) -> impl Iterator<Item = (&DiagnosedHost<'_>, Text)> {
         self.places
             .iter()
             .filter_map(|place| Some((place, self.unknown_address(place, place.seen?.0)?)))
     }
 
     /// Returns a line of evidence if the host's etcd failed to join this cluster, and is not in the member list.
-    fn unknown_address(&self, place: &Place<'_>, facts: &HostFacts) -> Option<Text> {
-        let has_failed = place.seen?.1.state == RunState::Failed;
+    fn unknown_address(&self, place: &DiagnosedHost<'_>, facts: &HostFacts) -> Option<Text> {
+        let has_failed = place.seen?.1.state == EtcdProcessState::Failed;
         let is_known = |url: &_| self.members.iter().any(|member| member.peer_urls.contains(url));
-        let own = urls(&facts.settings()?, &Key::PEER_URLS);
+        let own = urls(&facts.settings()?, &SettingName::PEER_URLS);
         let is_for_us = first_members(facts).iter().any(is_known);
         (has_failed && place.member.is_none() && facts.data.owner.is_none() && is_for_us)
             .then(|| place.at_host(&format!("etcd tries to join as `{own}`, which no member has")))
@@ -279,8 +283,13 @@ impl Outage<'_> {
     }
 
     /// Describes the settings that keep a newly added member from joining.
-    fn wrong_first_start(&self, place: &Place<'_>, facts: &HostFacts, cause: Cause) -> Vec<Text> {
-        let Some(stored) = facts.stored.as_ref().filter(|_| cause != Cause::OldData) else {
+    fn wrong_first_start(
+        &self,
+        place: &DiagnosedHost<'_>,
+        facts: &HostFacts,
+        cause: FailureCause,
+    ) -> Vec<Text> {
+        let Some(stored) = facts.stored.as_ref().filter(|_| cause != FailureCause::OldData) else {
             return Vec::new();
         };
         let first = first_members(facts);
@@ -298,7 +307,7 @@ impl Outage<'_> {
             ))];
         }
 
-        let file = |key: &Key| {
+        let file = |key: &SettingName| {
             stored.settings.get(key).map_or(&stored.place_of(key, None).file, |it| &it.file)
         };
         let mut lines = Vec::new();
@@ -310,7 +319,7 @@ impl Outage<'_> {
             ));
         }
 
-        let key = Key::named("ETCD_INITIAL_CLUSTER");
+        let key = SettingName::named("ETCD_INITIAL_CLUSTER");
         let listed: BTreeSet<_> =
             self.members.iter().flat_map(|it| &it.peer_urls).cloned().collect();
         for (urls, what) in
@@ -364,11 +373,11 @@ fn likely_new_address<'a>(
         .max_by_key(|address| address.chars().zip(old.chars()).take_while(|(a, b)| a == b).count())
 }
 
-impl Place<'_> {
+impl DiagnosedHost<'_> {
     /// Returns the advertised peer and client URLs in the host's settings.
     pub(super) fn own_urls(&self) -> Option<(Urls, Urls)> {
         let settings = self.seen?.0.settings()?;
-        Some((urls(&settings, &Key::PEER_URLS), advertised_client_urls(&settings)))
+        Some((urls(&settings, &SettingName::PEER_URLS), advertised_client_urls(&settings)))
     }
 
     /// If the host has lost the address on which its member listens, returns the peer and client URLs at its likely new
@@ -377,7 +386,7 @@ impl Place<'_> {
         let (facts, _) = self.seen?;
         let (peers, clients) = self.own_urls()?;
         let old = peers.first_host();
-        let listeners = urls(&facts.settings()?, &Key::LISTEN_PEER_URLS);
+        let listeners = urls(&facts.settings()?, &SettingName::LISTEN_PEER_URLS);
         if facts.data.owner.is_none()
             || facts.machine.has_address(old)
             || !listeners.shares_host(&peers)
@@ -398,7 +407,7 @@ impl Place<'_> {
     ///
     /// This happens if `member update` had a typo or was skipped after an address change, and after a restore without
     /// flags, which lists the member at localhost.
-    fn other_address(&self) -> Option<Fault> {
+    fn other_address(&self) -> Option<MemberFault> {
         let (facts, member) = (self.seen?.0, self.member.as_ref()?);
         facts.data.owner.filter(|owner| owner.member == member.id)?;
         let ((own, clients), listed) = (self.own_urls()?, &member.peer_urls);
@@ -416,7 +425,7 @@ impl Place<'_> {
 
         let evidence =
             format!("its settings have `{own}`, but its peers look for it at `{listed}`");
-        let fault = Fault::new(Cause::OtherAddress, vec![self.at_host(&evidence)]);
+        let fault = MemberFault::new(FailureCause::OtherAddress, vec![self.at_host(&evidence)]);
         Some(fault.repaired_by(self.readdress_hint(member, &own, &clients)))
     }
 

@@ -1,22 +1,24 @@
 //! Finds risks on the hosts of running members, such as a restart that would fail or a nearly full disk.
 
 use super::fault::because;
-use super::{MemberOnHost, Outage, Place};
+use super::{DiagnosedHost, MemberOnHost, OutageContext};
 use crate::base::amount::Size;
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::diagnosis::listed;
-use crate::evidence::hosts::{Reach, unchecked};
-use crate::plan::start_obstacles::{Cause, Obstacle, Occasion, WAL_KIB, check_next_version};
+use crate::evidence::hosts::{PeerReachability, unchecked};
+use crate::plan::start_obstacles::{
+    FailureCause, StartObstacle, StartTrigger, WAL_KIB, check_next_version,
+};
 
 /// The free space that is enough on a disk of any size, because etcd advises against larger databases.
 const AMPLE_KIB: u64 = 8 << 20;
 
-impl Outage<'_> {
+impl OutageContext<'_> {
     /// Returns the risks on the given hosts. Members whose restart would fail for the same cause share one finding,
     /// with a line for each.
-    pub(super) fn risks(&self, places: &[&Place<'_>]) -> Vec<Finding> {
+    pub(super) fn risks(&self, places: &[&DiagnosedHost<'_>]) -> Vec<Finding> {
         let (mut findings, mut certain, mut full) = (Vec::new(), Vec::new(), Vec::new());
         // The ports of a member in a crash loop open and close during the probes, which looks like a firewall.
         let has_crash_loop = self.places.iter().any(|place| place.crash_loop().is_some());
@@ -34,10 +36,10 @@ impl Outage<'_> {
                 member.obstacles_to_a_boot().into_iter().chain(self.installed_version(place))
             {
                 match obstacle.cause {
-                    Cause::FullDisk if lacking.is_some() => {}
-                    Cause::Network if has_crash_loop => {}
-                    Cause::Address if place.crash_loop().is_some() => {}
-                    cause if cause != Cause::Unsupported && obstacle.is_certain() => {
+                    FailureCause::FullDisk if lacking.is_some() => {}
+                    FailureCause::Network if has_crash_loop => {}
+                    FailureCause::Address if place.crash_loop().is_some() => {}
+                    cause if cause != FailureCause::Unsupported && obstacle.is_certain() => {
                         certain.push((&place.name, obstacle));
                     }
                     _ => findings.push(Finding { severity: Severity::Warning, ..obstacle.finding }),
@@ -74,28 +76,28 @@ impl Outage<'_> {
     }
 
     /// Checks the etcd version that the member would run after a restart.
-    fn installed_version(&self, place: &Place<'_>) -> Option<Obstacle> {
+    fn installed_version(&self, place: &DiagnosedHost<'_>) -> Option<StartObstacle> {
         let ((facts, _), member) = (place.seen?, place.member.as_ref()?);
         let finding =
             check_next_version(&place.site.host, facts, member, self.live?, self.file.topology)?;
         // Without a file, nobody has pinned a version.
         (self.file.exists || finding.code != code::OTHER_BINARY)
-            .then_some(Obstacle { cause: Cause::Program, finding })
+            .then_some(StartObstacle { cause: FailureCause::Program, finding })
     }
 
     /// Reports a client port that no peer can reach, although other client ports are reachable.
     ///
     /// etcdplan's own tunnel ends on the member's host, so it bypasses firewalls. A firewall that blocks all client
     /// ports counts as intentional.
-    fn closed_client_port(&self, place: &Place<'_>) -> Option<Finding> {
+    fn closed_client_port(&self, place: &DiagnosedHost<'_>) -> Option<Finding> {
         place.member.as_ref().filter(|member| !member.is_impersonated(&self.members))?;
 
-        let attempts = |to: &Place<'_>| -> Vec<&Reach> {
+        let attempts = |to: &DiagnosedHost<'_>| -> Vec<&PeerReachability> {
             let url = to.member.as_ref().and_then(|member| member.client_urls.first());
             let hosts = self.places.iter().filter_map(|from| Some(&from.seen?.0.readiness.reach));
             hosts.filter_map(|reach| reach.get(url?.authority())).collect()
         };
-        let is_open = |to: &Place<'_>| attempts(to).contains(&&Reach::Connected);
+        let is_open = |to: &DiagnosedHost<'_>| attempts(to).contains(&&PeerReachability::Connected);
         let how = *attempts(place)
             .first()
             .filter(|_| !is_open(place) && self.places.iter().any(is_open))?;
@@ -120,18 +122,18 @@ impl Outage<'_> {
 impl MemberOnHost<'_> {
     /// Returns the obstacles to a start after a reboot. They are marked as unsupported, which makes them warnings, if
     /// the member's data or supervisor was not found.
-    fn obstacles_to_a_boot(&self) -> Vec<Obstacle> {
-        let mut found = self.obstacles(Occasion::AfterBoot);
+    fn obstacles_to_a_boot(&self) -> Vec<StartObstacle> {
+        let mut found = self.obstacles(StartTrigger::AfterBoot);
         let is_hidden = self.facts.data.is_guess || self.facts.supervisor.name().is_none();
         for obstacle in found.iter_mut().filter(|_| is_hidden) {
-            obstacle.cause = Cause::Unsupported;
+            obstacle.cause = FailureCause::Unsupported;
         }
         found.extend(self.start_timeout());
         found
     }
 
     /// Returns an obstacle if systemd killed the last start for exceeding `TimeoutStartSec`.
-    pub(super) fn start_timeout(&self) -> Option<Obstacle> {
+    pub(super) fn start_timeout(&self) -> Option<StartObstacle> {
         let (limit, unit) =
             (self.last_start.exceeded_timeout.as_ref()?, self.facts.supervisor.name()?);
         let message = format!("systemd killed etcd during startup: `TimeoutStartSec` is {limit}");
@@ -145,7 +147,7 @@ impl MemberOnHost<'_> {
         let finding = Finding::refusal("E0512", self.at_host(&message))
             .detail("a start by etcdplan lifts that limit only until the next reboot")
             .help(Hint::new("remove the limit").run_on_host(command).at(host));
-        Some(Obstacle { cause: Cause::StartTimeout, finding })
+        Some(StartObstacle { cause: FailureCause::StartTimeout, finding })
     }
 
     /// Returns a line of evidence if the data or WAL disk is nearly full. etcd needs space for its next two WAL

@@ -3,12 +3,14 @@
 use crate::base::text::Text;
 use crate::cluster::member::{Health, Name, first_member};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::hosts::{CrashLoop, HostFacts, HostReport, LastStart, Site, Unpublished};
+use crate::evidence::hosts::{
+    CrashLoop, HostFacts, HostReport, LastStart, MemberSite, UnpublishedMember,
+};
 use crate::plan::diff::pair::{as_member, fits};
 use crate::topology::{MemberSpec, Topology};
 
-pub(super) struct Place<'a> {
-    pub site: &'a Site,
+pub(super) struct DiagnosedHost<'a> {
+    pub site: &'a MemberSite,
     pub name: Name,
     /// The host's member, from the live member list. If no member answers, it comes from a database, or else from the
     /// file.
@@ -17,13 +19,13 @@ pub(super) struct Place<'a> {
     pub seen: Option<(&'a HostFacts, &'a LastStart)>,
 }
 
-impl<'a> Place<'a> {
+impl<'a> DiagnosedHost<'a> {
     /// Pairs a host's report with its member. If no member answers, the member list stored on `anchor` is used.
     pub(super) fn new(
         report: &'a HostReport,
         topology: &Topology,
         live: Option<&Observation>,
-        anchor: Option<&Site>,
+        anchor: Option<&MemberSite>,
     ) -> Self {
         let (site, facts) = (&report.site, report.site.facts().ok());
         let entry = site.entry.as_ref().and_then(|name| topology.member(name));
@@ -31,7 +33,7 @@ impl<'a> Place<'a> {
             Some(live) => site.member_id.and_then(|id| live.member(id)).cloned(),
             None if entry.is_none() && facts.is_none() => {
                 let mut listed =
-                    anchor.and_then(Site::history).into_iter().flat_map(|it| &it.members);
+                    anchor.and_then(MemberSite::history).into_iter().flat_map(|it| &it.members);
                 let added = listed.find(|it| Some(it.id) == site.member_id && it.name.is_none());
                 added.map(|it| LiveMember { health: Health::Unstarted, ..it.into() })
             }
@@ -40,7 +42,8 @@ impl<'a> Place<'a> {
 
         let on_host = || {
             let (member, listed) = (member.as_ref()?, &live?.members);
-            let name = Unpublished { member, listed, settings: &facts?.settings()? }.name_on_host();
+            let name =
+                UnpublishedMember { member, listed, settings: &facts?.settings()? }.name_on_host();
             name.filter(|name| topology.member(name).is_none())
         };
         let name = site.entry.clone().or_else(|| member.as_ref()?.name.clone()).or_else(on_host);
@@ -98,9 +101,14 @@ impl<'a> Place<'a> {
 
 /// Finds an entry's member in the member list stored on `anchor`, or else derives it from the entry. Returns `None` if
 /// that list shows that the entry is not a member.
-fn stored_member(entry: &MemberSpec, site: &Site, anchor: Option<&Site>) -> Option<LiveMember> {
+fn stored_member(
+    entry: &MemberSpec,
+    site: &MemberSite,
+    anchor: Option<&MemberSite>,
+) -> Option<LiveMember> {
     let owner = site.owner().map(|owner| owner.member);
-    let list = anchor.and_then(Site::history).map(|it| it.members.as_slice()).unwrap_or_default();
+    let list =
+        anchor.and_then(MemberSite::history).map(|it| it.members.as_slice()).unwrap_or_default();
     let fitting = list.iter().map(LiveMember::from).filter(|member| fits(entry, member));
     let Some(listed) = fitting.max_by_key(|member| Some(member.id) == owner) else {
         // That list may be older than the member.

@@ -4,28 +4,30 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
-use super::{Fault, Outage, Place};
+use super::{DiagnosedHost, MemberFault, OutageContext};
 use crate::base::finding::Finding;
-use crate::base::help::{Command, Hint};
+use crate::base::help::{Hint, HintCommand};
 use crate::base::json::FORMAT_VERSION;
 use crate::base::text::Text;
 use crate::cluster::member::{Health, MemberId, Name, Role};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
-use crate::evidence::hosts::{DataState, HostFacts, Seen, Site, Sites, Unpublished};
+use crate::evidence::hosts::{
+    DataState, HostFacts, MemberSite, MemberSites, SiteProbeResult, UnpublishedMember,
+};
 use crate::evidence::recording::{Evidence, Recording};
-use crate::plan::advice::{Advisor, assumed_remains};
+use crate::plan::advice::{HintChecker, assumed_remains};
 use crate::plan::diff::pair::fits;
-use crate::plan::request::Request;
-use crate::plan::start_obstacles::{Cause, has_urls};
+use crate::plan::request::PlanRequest;
+use crate::plan::start_obstacles::{FailureCause, has_urls};
 use crate::topology::{DataPolicy, HostDefaults, MemberSpec, Topology, errors_in};
 
 /// The topology, cluster and hosts as they will be once the operator has followed the hints so far.
 #[derive(Clone)]
-pub(super) struct Prospect {
+pub(super) struct ProjectedCluster {
     topology: Topology,
-    request: Request,
+    request: PlanRequest,
     pub live: Observation,
-    hosts: Sites,
+    hosts: MemberSites,
     evidence: Evidence,
     /// The entries whose data keeps etcd from starting.
     damaged: Vec<Name>,
@@ -33,9 +35,12 @@ pub(super) struct Prospect {
     settled: Vec<Text>,
 }
 
-impl Prospect {
+impl ProjectedCluster {
     /// Projects the state after the manual repairs on all hosts.
-    pub(super) fn new(outage: &Outage<'_>, faults: &[(&Place<'_>, Fault)]) -> Self {
+    pub(super) fn new(
+        outage: &OutageContext<'_>,
+        faults: &[(&DiagnosedHost<'_>, MemberFault)],
+    ) -> Self {
         let mut topology = outage.file.topology.clone();
         topology.cluster.id = topology.cluster.id.and(outage.cluster);
         if !outage.file.exists {
@@ -50,7 +55,7 @@ impl Prospect {
             ..Observation::default()
         };
         let live = outage.live.cloned().unwrap_or_else(silent);
-        let site = |place: &Place<'_>| Site {
+        let site = |place: &DiagnosedHost<'_>| MemberSite {
             member_id: place.member.as_ref().map(|member| member.id),
             ..place.site.clone()
         };
@@ -58,7 +63,7 @@ impl Prospect {
             topology,
             request: outage.file.request.clone(),
             live: Observation { members: outage.members.clone(), ..live },
-            hosts: Sites(outage.places.iter().map(site).collect()),
+            hosts: MemberSites(outage.places.iter().map(site).collect()),
             // All other evidence is about the members that answer.
             evidence: outage.live.map(|_| outage.file.evidence.clone()).unwrap_or_default(),
             damaged: Vec::new(),
@@ -100,7 +105,11 @@ impl Prospect {
     }
 
     /// Adds an entry for a host's member to the projected topology, unless it has one. Returns the hint for that edit.
-    pub(super) fn add_entry(&mut self, outage: &Outage<'_>, place: &Place<'_>) -> Option<Hint> {
+    pub(super) fn add_entry(
+        &mut self,
+        outage: &OutageContext<'_>,
+        place: &DiagnosedHost<'_>,
+    ) -> Option<Hint> {
         let drafted = place.entry(outage.file.topology);
         let member = place.member.as_ref();
         let is_its = |entry: &MemberSpec| match drafted {
@@ -120,7 +129,7 @@ impl Prospect {
 
     /// Adds an entry for each member that the file lacks, if it answers or has its data, and returns the hints.
     /// Otherwise the next `apply` would remove those members.
-    pub(super) fn add_entries_of_members(&mut self, outage: &Outage<'_>) -> Vec<Hint> {
+    pub(super) fn add_entries_of_members(&mut self, outage: &OutageContext<'_>) -> Vec<Hint> {
         let mut helps = Vec::new();
         for member in outage.members.iter().filter(|member| member.name.is_some()) {
             if self.topology.members.iter().any(|entry| fits(entry, member)) {
@@ -172,7 +181,7 @@ impl Prospect {
     }
 
     /// Removes the entry of a host's member from the projected topology, and returns its name.
-    pub(super) fn remove_entry(&mut self, place: &Place<'_>) -> Option<Name> {
+    pub(super) fn remove_entry(&mut self, place: &DiagnosedHost<'_>) -> Option<Name> {
         let name = self.site(place)?.entry.take()?;
         self.topology.members.retain(|entry| entry.name != name);
         Some(name)
@@ -181,7 +190,7 @@ impl Prospect {
     /// Sets `policy.allowEvenVoters` if the projected topology needs it, and returns the hint for that edit.
     ///
     /// Without a file, this follows `adopt`, which sets the policy only if the cluster has an even number of voters.
-    pub(super) fn allow_even_voters(&mut self, outage: &Outage<'_>) -> Option<Hint> {
+    pub(super) fn allow_even_voters(&mut self, outage: &OutageContext<'_>) -> Option<Hint> {
         let is_even = self.live.standing().voters.is_multiple_of(2);
         let allows =
             if outage.file.exists { self.topology.policy.allow_even_voters } else { is_even };
@@ -208,7 +217,7 @@ impl Prospect {
     }
 
     /// Returns the planner's reasons to refuse a command, except those that the repairs remove.
-    pub(super) fn obstacles(&self, command: &Command) -> Vec<Finding> {
+    pub(super) fn obstacles(&self, command: &HintCommand) -> Vec<Finding> {
         let mut found = self.ask(|advisor| advisor.obstacles(command));
         found.retain(|obstacle| !self.settled.contains(&obstacle.message));
         found
@@ -220,11 +229,11 @@ impl Prospect {
     }
 
     /// Calls `question` with an advisor for the projected state.
-    fn ask<T>(&self, question: impl FnOnce(Advisor<'_>) -> T) -> T {
+    fn ask<T>(&self, question: impl FnOnce(HintChecker<'_>) -> T) -> T {
         let Self { topology, live, hosts, damaged, .. } = self;
         let remains = assumed_remains(topology, live, Some(hosts), damaged);
         let evidence = Evidence { remains, hosts: Some(hosts.clone()), ..self.evidence.clone() };
-        question(Advisor {
+        question(HintChecker {
             topology,
             seen: &Recording { live: live.clone(), evidence },
             request: &self.request,
@@ -233,14 +242,14 @@ impl Prospect {
     }
 
     /// Updates the projection as if the operator had done a fault's manual repairs.
-    fn repair(&mut self, place: &Place<'_>, fault: &Fault) {
-        if fault.cause == Cause::DamagedData {
+    fn repair(&mut self, place: &DiagnosedHost<'_>, fault: &MemberFault) {
+        if fault.cause == FailureCause::DamagedData {
             self.damaged.extend(place.site.entry.clone());
         }
 
         let is_own = |entry: &&mut MemberSpec| Some(&entry.name) == place.site.entry.as_ref();
         let moved = place.urls_at_new_address().or_else(|| place.own_urls());
-        if fault.cause == Cause::OtherAddress
+        if fault.cause == FailureCause::OtherAddress
             && let Some((entry, (peers, clients))) =
                 self.topology.members.iter_mut().find(is_own).zip(moved)
         {
@@ -252,7 +261,7 @@ impl Prospect {
             entry.complete(&HostDefaults::default(), &BTreeSet::new());
         }
 
-        let is_stopped = fault.has_foreign_data() || fault.cause == Cause::RunByHand;
+        let is_stopped = fault.has_foreign_data() || fault.cause == FailureCause::RunByHand;
         if is_stopped {
             self.stop_member(place);
         }
@@ -275,7 +284,7 @@ impl Prospect {
         }
     }
 
-    fn stop_member(&mut self, place: &Place<'_>) {
+    fn stop_member(&mut self, place: &DiagnosedHost<'_>) {
         self.live.disturbances.remove(&Disturbance::SecondCluster);
         self.live.strangers.retain(|url, _| url.host() != place.site.host);
         let id = place.member.as_ref().map(|member| member.id);
@@ -290,7 +299,7 @@ impl Prospect {
         }
     }
 
-    fn site(&mut self, place: &Place<'_>) -> Option<&mut Site> {
+    fn site(&mut self, place: &DiagnosedHost<'_>) -> Option<&mut MemberSite> {
         self.hosts.0.iter_mut().find(|site| is_same(site, place.site))
     }
 }
@@ -300,19 +309,23 @@ fn shows_member(facts: &HostFacts) -> bool {
     facts.data.owner.is_some() && facts.stored.as_ref().is_some_and(|it| has_urls(&it.values()))
 }
 
-fn is_same(site: &Site, original: &Site) -> bool {
+fn is_same(site: &MemberSite, original: &MemberSite) -> bool {
     let is_its_member = original.member_id.is_some() && site.member_id == original.member_id;
     site.host == original.host && (is_its_member || site.entry == original.entry)
 }
 
-fn facts_mut(site: &mut Site) -> Option<&mut HostFacts> {
-    if let Seen::Facts(facts) = &mut site.seen { Some(facts) } else { None }
+fn facts_mut(site: &mut MemberSite) -> Option<&mut HostFacts> {
+    if let SiteProbeResult::Facts(facts) = &mut site.seen { Some(facts) } else { None }
 }
 
 /// Builds an entry for a member that the file lacks.
-fn new_entry(outage: &Outage<'_>, member: &LiveMember, place: Option<&Place<'_>>) -> MemberSpec {
+fn new_entry(
+    outage: &OutageContext<'_>,
+    member: &LiveMember,
+    place: Option<&DiagnosedHost<'_>>,
+) -> MemberSpec {
     let settings = &place.and_then(|place| place.seen?.0.settings()).unwrap_or_default();
-    let unpublished = Unpublished { member, listed: &outage.members, settings };
+    let unpublished = UnpublishedMember { member, listed: &outage.members, settings };
     let published = Some(member.client_urls.clone()).filter(|urls| !urls.is_empty());
     let name = member.name.clone().or_else(|| unpublished.name_on_host());
     let name = name.filter(|name| outage.file.topology.member(name).is_none());

@@ -5,16 +5,16 @@ mod commands;
 
 use serde::Serialize;
 
-use super::prospect::Prospect;
-use super::{Fault, Outage, Place};
+use super::prospect::ProjectedCluster;
+use super::{DiagnosedHost, MemberFault, OutageContext};
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Flag, HOW_TO_REPORT, Hint};
+use crate::base::help::{HOW_TO_REPORT, Hint, HintFlag};
 use crate::base::text::Text;
 use crate::cluster::member::{Name, Role};
 use crate::cluster::quorum::Standing;
 use crate::diagnosis::listed;
 use crate::evidence::hosts::{DataState, HostFacts};
-use crate::plan::start_obstacles::Cause;
+use crate::plan::start_obstacles::FailureCause;
 
 use by_hand::by_hand;
 use commands::apply;
@@ -23,8 +23,8 @@ use commands::apply;
 #[derive(Debug, Serialize)]
 pub(crate) struct Incident {
     pub members: Vec<Name>,
-    pub cause: Cause,
-    pub remedy: Remedy,
+    pub cause: FailureCause,
+    pub remedy: IncidentRemedy,
     #[serde(skip)]
     pub finding: Finding,
     /// The details of the finding that describe the fault, and not its remedy.
@@ -35,7 +35,7 @@ pub(crate) struct Incident {
 /// The kinds of remedy, in the order in which the operator can follow them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum Remedy {
+pub(crate) enum IncidentRemedy {
     /// The operator must say which data to keep.
     Choose,
     Repair,
@@ -48,7 +48,7 @@ pub(crate) enum Remedy {
 
 /// The way in which the cluster regains its quorum.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum WayBack {
+enum QuorumRemedy {
     HasQuorum,
     /// Enough members run, and only need their repairs.
     Repairs,
@@ -56,25 +56,25 @@ enum WayBack {
     Recovery,
 }
 
-pub(super) type Faults<'a> = [(&'a Place<'a>, Fault)];
+pub(super) type HostFaultSlice<'a> = [(&'a DiagnosedHost<'a>, MemberFault)];
 
 /// Plans the remedies for the faults of an outage.
-pub(super) struct Remedies<'a> {
-    outage: &'a Outage<'a>,
-    all: &'a Faults<'a>,
-    prospect: Prospect,
-    way_back: WayBack,
+pub(super) struct RemedyPlanner<'a> {
+    outage: &'a OutageContext<'a>,
+    all: &'a HostFaultSlice<'a>,
+    prospect: ProjectedCluster,
+    way_back: QuorumRemedy,
     /// The edits that the topology file needs before any command is run.
     edits: Vec<Hint>,
 }
 
-impl<'a> Remedies<'a> {
-    pub(super) fn new(outage: &'a Outage<'a>, all: &'a Faults<'a>) -> Self {
-        let mut prospect = Prospect::new(outage, all);
+impl<'a> RemedyPlanner<'a> {
+    pub(super) fn new(outage: &'a OutageContext<'a>, all: &'a HostFaultSlice<'a>) -> Self {
+        let mut prospect = ProjectedCluster::new(outage, all);
         let mut edits = prospect.add_entries_of_members(outage);
         edits.extend(prospect.allow_even_voters(outage));
 
-        let mut remedies = Self { outage, all, prospect, way_back: WayBack::HasQuorum, edits };
+        let mut remedies = Self { outage, all, prospect, way_back: QuorumRemedy::HasQuorum, edits };
         if !outage.has_quorum() {
             remedies.way_back = remedies.find_way_back();
         }
@@ -85,12 +85,12 @@ impl<'a> Remedies<'a> {
     pub(super) fn incidents(&self) -> Vec<Incident> {
         let incident = |group: Vec<_>| {
             let mut incident = self.described(&group)?;
-            if self.outage.is_contested && incident.cause == Cause::OtherCluster {
+            if self.outage.is_contested && incident.cause == FailureCause::OtherCluster {
                 incident.finding = incident.finding
                     .detail("most hosts have that id, so the cluster that answers may be the one that was restored manually")
                     .help("set `cluster.id` in the topology file to the id of the correct cluster");
             } else {
-                if incident.cause == Cause::Stopped && !self.outage.has_quorum() {
+                if incident.cause == FailureCause::Stopped && !self.outage.has_quorum() {
                     self.add_caveats(&mut incident.finding);
                 }
                 incident.finding.help = by_hand(&group);
@@ -99,7 +99,7 @@ impl<'a> Remedies<'a> {
                 self.add_way_to_lost_writes(&mut incident.finding, &group);
             }
 
-            let is_unknown = incident.cause == Cause::Unknown;
+            let is_unknown = incident.cause == FailureCause::Unknown;
             incident.finding.help.extend(is_unknown.then(|| HOW_TO_REPORT.into()));
             Some(incident)
         };
@@ -143,9 +143,9 @@ impl<'a> Remedies<'a> {
     }
 
     /// Groups the faults by cause and remedy, in the order in which to follow the remedies.
-    fn groups(&self) -> Vec<Vec<(&'a Place<'a>, Fault)>> {
+    fn groups(&self) -> Vec<Vec<(&'a DiagnosedHost<'a>, MemberFault)>> {
         let mut groups = Vec::<Vec<_>>::new();
-        let kind = |(place, fault): &(&Place<'_>, Fault)| {
+        let kind = |(place, fault): &(&DiagnosedHost<'_>, MemberFault)| {
             (self.remedy(place, fault), fault.cause, fault.runs, place.member.is_some())
         };
         for one in self.all {
@@ -156,7 +156,9 @@ impl<'a> Remedies<'a> {
         }
 
         // The last change of members has the command, which must not depend on a host that may come back.
-        let order = |one: &(&Place<'_>, Fault)| (changes(one) && one.0.seen.is_some(), kind(one).0);
+        let order = |one: &(&DiagnosedHost<'_>, MemberFault)| {
+            (changes(one) && one.0.seen.is_some(), kind(one).0)
+        };
         groups.sort_by_key(|group| group.first().map(order));
         groups
     }
@@ -172,7 +174,7 @@ impl<'a> Remedies<'a> {
         let foreign: Vec<_> =
             self.all.iter().filter(|(_, it)| it.has_foreign_data()).cloned().collect();
         let mut stops = by_hand(&foreign);
-        let unforced = self.outage.places.iter().filter_map(Place::end_of_force);
+        let unforced = self.outage.places.iter().filter_map(DiagnosedHost::end_of_force);
         stops.extend(unforced.filter(|help| !stops.contains(help)).collect::<Vec<_>>());
 
         first.finding.help.retain(|help| !stops.contains(help));
@@ -183,7 +185,7 @@ impl<'a> Remedies<'a> {
     }
 
     /// Builds the incident for a group of faults, with merged evidence but without hints.
-    fn described(&self, group: &Faults<'_>) -> Option<Incident> {
+    fn described(&self, group: &HostFaultSlice<'_>) -> Option<Incident> {
         let (place, first) = group.first()?;
         let members: Vec<_> = group.iter().map(|(place, _)| place.name.clone()).collect();
         let mut finding = Finding::problem(code::MEMBER_DOWN, first.headline(&members));
@@ -224,7 +226,7 @@ impl<'a> Remedies<'a> {
 
         let with_writes = group.iter().filter(|(place, fault)| {
             (fault.has_foreign_data() && self.outage.may_have_own_writes(place))
-                || (fault.cause == Cause::CopiedData && self.outage.may_be_last_copy(place))
+                || (fault.cause == FailureCause::CopiedData && self.outage.may_be_last_copy(place))
         });
         let finding = finding.details(with_writes.map(|(place, _)| {
             place.at_host("that data may have acknowledged writes that this cluster lacks")
@@ -240,65 +242,67 @@ impl<'a> Remedies<'a> {
         })
     }
 
-    fn remedy(&self, place: &Place<'_>, fault: &Fault) -> Remedy {
+    fn remedy(&self, place: &DiagnosedHost<'_>, fault: &MemberFault) -> IncidentRemedy {
         match fault.cause {
-            Cause::Removed | Cause::OtherCluster => Remedy::StayDown,
-            _ if can_come_back(place, fault) && !fault.repairs.is_empty() => Remedy::Repair,
-            _ if self.way_back == WayBack::Recovery => Remedy::Recover,
-            _ if can_come_back(place, fault) => Remedy::Start,
-            Cause::OtherAddress => Remedy::Repair,
-            _ if place.member.is_none() || place.is_unstarted() => Remedy::Join,
-            _ => Remedy::Replace,
+            FailureCause::Removed | FailureCause::OtherCluster => IncidentRemedy::StayDown,
+            _ if can_come_back(place, fault) && !fault.repairs.is_empty() => IncidentRemedy::Repair,
+            _ if self.way_back == QuorumRemedy::Recovery => IncidentRemedy::Recover,
+            _ if can_come_back(place, fault) => IncidentRemedy::Start,
+            FailureCause::OtherAddress => IncidentRemedy::Repair,
+            _ if place.member.is_none() || place.is_unstarted() => IncidentRemedy::Join,
+            _ => IncidentRemedy::Replace,
         }
     }
 
     /// Decides whether starts, repairs or only a recovery can restore the quorum. The planner checks the starts: it
     /// refuses those that would elect no leader, or the wrong one.
-    fn find_way_back(&self) -> WayBack {
+    fn find_way_back(&self) -> QuorumRemedy {
         let startable: Vec<_> = self.startable().collect();
         let is_of_recovery = |it: &Finding| code::RECOVERY_REFUSALS.contains(&&*it.code);
-        let obstacles = || self.prospect.obstacles(&apply(Flag::Restart, &startable));
+        let obstacles = || self.prospect.obstacles(&apply(HintFlag::Restart, &startable));
         if !startable.is_empty() && !obstacles().iter().any(is_of_recovery) {
-            return WayBack::Starts;
+            return QuorumRemedy::Starts;
         }
 
-        let runs = |place: &&Place<'_>| {
+        let runs = |place: &&DiagnosedHost<'_>| {
             let fault = self.all.iter().find(|(other, _)| other.site == place.site);
             place.member.as_ref().is_some_and(|member| member.role == Role::Voter)
                 && fault.is_none_or(|(_, fault)| fault.runs)
         };
         let healthy = self.outage.places.iter().filter(runs).count();
         let standing = Standing { healthy, ..self.prospect.live.standing() };
-        if standing.has_quorum() { WayBack::Repairs } else { WayBack::Recovery }
+        if standing.has_quorum() { QuorumRemedy::Repairs } else { QuorumRemedy::Recovery }
     }
 
-    fn startable(&self) -> impl Iterator<Item = &'a (&'a Place<'a>, Fault)> {
+    fn startable(&self) -> impl Iterator<Item = &'a (&'a DiagnosedHost<'a>, MemberFault)> {
         self.all.iter().filter(|(place, fault)| !fault.runs && can_come_back(place, fault))
     }
 }
 
 /// Whether the remedy is a change of members.
-fn changes((place, fault): &(&Place<'_>, Fault)) -> bool {
-    !fault.runs && !can_come_back(place, fault) && fault.cause != Cause::OtherAddress
+fn changes((place, fault): &(&DiagnosedHost<'_>, MemberFault)) -> bool {
+    !fault.runs && !can_come_back(place, fault) && fault.cause != FailureCause::OtherAddress
 }
 
 /// Whether the member has its own data, as far as its host and its log show.
-fn has_data(place: &Place<'_>, fault: &Fault) -> bool {
+fn has_data(place: &DiagnosedHost<'_>, fault: &MemberFault) -> bool {
     let is_own = |(facts, _): (&HostFacts, _)| {
         let owner = facts.data.owner.map(|owner| owner.member);
         facts.data.state == DataState::Whole && owner == place.member.as_ref().map(|it| it.id)
     };
-    let is_spoilt = matches!(fault.cause, Cause::MissingData | Cause::DamagedData);
+    let is_spoilt = matches!(fault.cause, FailureCause::MissingData | FailureCause::DamagedData);
     !is_spoilt && !fault.has_foreign_data() && place.seen.is_some_and(is_own)
 }
 
 /// Whether the member can serve again on its own data, possibly after a repair. A repair may bring missing data back,
 /// and data whose path was only guessed does not count as lost.
-fn can_come_back(place: &Place<'_>, fault: &Fault) -> bool {
+fn can_come_back(place: &DiagnosedHost<'_>, fault: &MemberFault) -> bool {
     match fault.cause {
         _ if fault.has_foreign_data() || place.member.is_none() || place.is_unstarted() => false,
-        Cause::UnseenHost | Cause::OtherAddress => false,
-        Cause::MissingData | Cause::DamagedData | Cause::Mount => !fault.repairs.is_empty(),
+        FailureCause::UnseenHost | FailureCause::OtherAddress => false,
+        FailureCause::MissingData | FailureCause::DamagedData | FailureCause::Mount => {
+            !fault.repairs.is_empty()
+        }
         _ => {
             has_data(place, fault)
                 || fault.runs

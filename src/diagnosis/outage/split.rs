@@ -2,50 +2,50 @@
 //!
 //! Only the operator can choose, so each side gets the remedies that would apply if it were the cluster.
 
-use super::remedy::{Faults, Remedies, Remedy};
-use super::{Fault, Incident, Outage, Place};
+use super::remedy::{HostFaultSlice, IncidentRemedy, RemedyPlanner};
+use super::{DiagnosedHost, Incident, MemberFault, OutageContext};
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Hint, Order};
+use crate::base::help::{Hint, HintOrder};
 use crate::cluster::member::Name;
 use crate::diagnosis::listed;
-use crate::evidence::hosts::Site;
-use crate::plan::start_obstacles::Cause;
+use crate::evidence::hosts::MemberSite;
+use crate::plan::start_obstacles::FailureCause;
 
 /// One side of a split: hosts whose data could run together as one cluster.
-struct Side<'a> {
-    places: Vec<&'a Place<'a>>,
+struct SplitSide<'a> {
+    places: Vec<&'a DiagnosedHost<'a>>,
     is_ours: bool,
 }
 
-impl<'a> Outage<'a> {
+impl<'a> OutageContext<'a> {
     /// Returns an incident that asks the operator to choose a side, if a member's data may have writes that the cluster
     /// lacks.
-    pub(super) fn split(&'a self, faults: &Faults<'a>) -> Option<Incident> {
+    pub(super) fn split(&'a self, faults: &HostFaultSlice<'a>) -> Option<Incident> {
         // Neither a copy nor the data of some other cluster on a spare host can go on as this cluster.
-        let was_member = |(place, fault): &&(&Place<'_>, Fault)| {
+        let was_member = |(place, fault): &&(&DiagnosedHost<'_>, MemberFault)| {
             let cluster = place.site.owner().map(|owner| owner.cluster);
             fault.has_foreign_data()
-                && fault.cause != Cause::CopiedData
+                && fault.cause != FailureCause::CopiedData
                 && (place.member.is_some() || cluster == self.cluster)
         };
         let strangers: Vec<_> = faults.iter().filter(was_member).collect();
 
-        let mut sides = Vec::<Side<'a>>::new();
+        let mut sides = Vec::<SplitSide<'a>>::new();
         for (place, _) in &strangers {
-            let is_with = |side: &&mut Side<'_>| {
+            let is_with = |side: &&mut SplitSide<'_>| {
                 side.places.iter().all(|other| !other.site.is_apart_from(place.site, &[]))
             };
             match sides.iter_mut().find(is_with) {
                 Some(side) => side.places.push(place),
-                None => sides.push(Side { places: vec![place], is_ours: false }),
+                None => sides.push(SplitSide { places: vec![place], is_ours: false }),
             }
         }
         sides.retain(|side| side.places.iter().any(|place| self.may_have_own_writes(place)));
 
-        let (ours, theirs) = (Side { places: self.own_side(), is_ours: true }, sides.first()?);
+        let (ours, theirs) = (SplitSide { places: self.own_side(), is_ours: true }, sides.first()?);
         ours.places.first()?;
 
-        let members: Vec<_> = sides.iter().flat_map(Side::names).collect();
+        let members: Vec<_> = sides.iter().flat_map(SplitSide::names).collect();
         let verb = if ours.places.len() == 1 { "lacks" } else { "lack" };
         let message = format!(
             "{} may have acknowledged writes that {} {verb}",
@@ -67,14 +67,17 @@ impl<'a> Outage<'a> {
         let contained =
             format!("the data of {} has no write of its own, so far", listed(ours.names()));
         sides.insert(if is_contained { sides.len() } else { 0 }, ours);
-        finding = finding.details(sides.iter().filter_map(Side::revision));
+        finding = finding.details(sides.iter().filter_map(SplitSide::revision));
         finding = finding.details(is_contained.then_some(contained));
 
         let count = sides.len();
         for side in &sides {
             let Finding { details, mut help, .. } = self.way_to_keep(side, faults);
-            let order =
-                if finding.help.is_empty() { Order::Independent } else { Order::Alternative };
+            let order = if finding.help.is_empty() {
+                HintOrder::Independent
+            } else {
+                HintOrder::Alternative
+            };
             let loses_nothing = is_contained && !side.is_ours && count == 2;
             let loss =
                 if loses_nothing { "" } else { ", and lose the writes that only others have" };
@@ -90,22 +93,22 @@ impl<'a> Outage<'a> {
 
         Some(Incident {
             members,
-            cause: Cause::Split,
-            remedy: Remedy::Choose,
+            cause: FailureCause::Split,
+            remedy: IncidentRemedy::Choose,
             evidence: finding.details.clone(),
             finding,
         })
     }
 
     /// Whether a host's data has diverged from the cluster's, and may have writes that the cluster lacks.
-    pub(super) fn may_have_own_writes(&self, place: &Place<'_>) -> bool {
+    pub(super) fn may_have_own_writes(&self, place: &DiagnosedHost<'_>) -> bool {
         let own: Vec<_> = self.own_side().iter().map(|place| place.site).collect();
 
         // Restored data that has never started has no writes of its own. But peers whose old data is still renamed may
         // have begun again on empty disks, and lack even those of the backup.
         let is_unstarted = place.site.data().is_some_and(|data| data.unstarted_restore.is_some());
         let has_begun_again =
-            |site: &&Site| site.data().is_some_and(|it| it.last_renamed == self.cluster);
+            |site: &&MemberSite| site.data().is_some_and(|it| it.last_renamed == self.cluster);
         if is_unstarted && !own.iter().any(has_begun_again) {
             return false;
         }
@@ -119,8 +122,8 @@ impl<'a> Outage<'a> {
     }
 
     /// Returns the hosts whose data is consistent with the reference host's.
-    fn own_side(&self) -> Vec<&Place<'a>> {
-        let is_ours = |place: &&Place<'_>| {
+    fn own_side(&self) -> Vec<&DiagnosedHost<'a>> {
+        let is_ours = |place: &&DiagnosedHost<'_>| {
             place.site.data().is_some()
                 && self
                     .anchor
@@ -129,13 +132,13 @@ impl<'a> Outage<'a> {
         self.places.iter().filter(is_ours).collect()
     }
 
-    fn sites(&self) -> Vec<&Site> {
+    fn sites(&self) -> Vec<&MemberSite> {
         self.places.iter().map(|place| place.site).collect()
     }
 
     /// Plans the remedies that keep one side's data. The returned finding only carries the hints, and details about
     /// their obstacles.
-    fn way_to_keep(&'a self, side: &Side<'a>, faults: &Faults<'a>) -> Finding {
+    fn way_to_keep(&'a self, side: &SplitSide<'a>, faults: &HostFaultSlice<'a>) -> Finding {
         let newest = side.sites().into_iter().max_by_key(|it| it.history().map(|it| it.revision));
         let other = newest.filter(|_| !side.is_ours).map(|anchor| self.as_seen_from(anchor));
         let other_faults = other.as_ref().map(|outage| outage.faults().0);
@@ -144,26 +147,26 @@ impl<'a> Outage<'a> {
         faults.retain(|(_, fault)| !fault.is_vague());
 
         let mut way =
-            Remedies::new(outage, &faults).as_one(Finding::problem(code::MEMBER_DOWN, ""));
+            RemedyPlanner::new(outage, &faults).as_one(Finding::problem(code::MEMBER_DOWN, ""));
 
         let id =
             outage.cluster.filter(|id| self.file.topology.cluster.id.is_some_and(|it| it != *id));
         let edit = id.filter(|_| self.file.exists).map(|id| {
             Hint::new(format!("set `cluster.id` in the file to `{id}`")).edits_file().into()
         });
-        let unforced = outage.places.iter().filter_map(Place::end_of_force).chain(edit);
+        let unforced = outage.places.iter().filter_map(DiagnosedHost::end_of_force).chain(edit);
         let unforced: Vec<_> = unforced.filter(|help| !way.help.contains(help)).collect();
         way.help.splice(0..0, unforced);
         way
     }
 }
 
-impl Side<'_> {
+impl SplitSide<'_> {
     fn names(&self) -> Vec<Name> {
         self.places.iter().map(|place| place.name.clone()).collect()
     }
 
-    fn sites(&self) -> Vec<&Site> {
+    fn sites(&self) -> Vec<&MemberSite> {
         self.places.iter().map(|place| place.site).collect()
     }
 

@@ -3,17 +3,17 @@
 //!
 //! Such a cluster looks healthy, and only the operator knows which data is right.
 
-use super::remedy::Remedy;
-use super::{Incident, Outage};
+use super::remedy::IncidentRemedy;
+use super::{Incident, OutageContext};
 use crate::base::amount::age;
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Flag, Hint, Verb};
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::diagnosis::listed;
-use crate::plan::start_obstacles::Cause;
+use crate::plan::start_obstacles::FailureCause;
 
 const COPY: &str = "unused.db";
 
-impl Outage<'_> {
+impl OutageContext<'_> {
     pub(super) fn unused_data(&self) -> Option<Incident> {
         let current = self.file.evidence.databases.0.values().map(|it| it.revision).max();
         let mut found = Vec::new();
@@ -33,13 +33,14 @@ impl Outage<'_> {
         let host = format!("`{}`", source.site.host);
         let database = shell_words::join([format!("{}/snap/db", newest.path)]);
         let copy = format!("sudo install -m 600 -o $(id -u) {database} {COPY}");
-        let restore = Verb::Recover.with([Flag::Backup(COPY.into()), Flag::AllowOutage]);
+        let restore =
+            HintSubcommand::Recover.with([HintFlag::Backup(COPY.into()), HintFlag::AllowOutage]);
         let go_back = "to go back to the unused data, and lose every write since the switch";
         let keep = "to keep the data in use, and lose the writes that only the unused data has";
 
         let mut finding = Finding::problem(code::MEMBER_DOWN, message)
             .detail(source.at_host(&used))
-            .help(Hint::new("back up the data in use").run(Verb::Backup))
+            .help(Hint::new("back up the data in use").run(HintSubcommand::Backup))
             .help(Hint::new("back up the unused data").run_on_host(copy).at(&host))
             .help(Hint::new(format!("copy `{COPY}` from {host} to this machine")).next())
             .help(Hint::when(go_back).run(restore));
@@ -59,8 +60,8 @@ impl Outage<'_> {
 
         Some(Incident {
             members,
-            cause: Cause::UnusedData,
-            remedy: Remedy::Choose,
+            cause: FailureCause::UnusedData,
+            remedy: IncidentRemedy::Choose,
             evidence: finding.details.clone(),
             finding,
         })

@@ -31,8 +31,8 @@ pub(super) struct Replica<'a> {
     pub member: &'a LiveMember,
     pub endpoint: &'a Url,
     /// One sample for each round of requests.
-    pub samples: Vec<Sample>,
-    pub hash: Option<Hash>,
+    pub samples: Vec<RevisionSample>,
+    pub hash: Option<KeyspaceHash>,
     /// Whether the member denied this user the permission to request a hash.
     pub is_denied: bool,
     /// The error after which the member was not asked again.
@@ -41,7 +41,7 @@ pub(super) struct Replica<'a> {
 
 /// A member's revision and raft indexes, at nearly the same moment.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Sample {
+pub(super) struct RevisionSample {
     pub revision: u64,
     pub applied: u64,
     pub committed: u64,
@@ -51,7 +51,7 @@ pub(super) struct Sample {
 
 /// An answer of `HashKV`. It covers the history from the last compaction to the revision.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Hash {
+pub(super) struct KeyspaceHash {
     pub revision: u64,
     pub compacted: i64,
     pub value: u32,
@@ -59,7 +59,7 @@ pub(super) struct Hash {
 
 /// A revision, and the range of log indexes in which the member had it.
 #[derive(Clone, Copy)]
-struct Reading {
+struct RevisionBounds {
     revision: u64,
     earliest: u64,
     latest: u64,
@@ -149,11 +149,11 @@ fn pairs<T>(all: &[T]) -> impl Iterator<Item = (&T, &T)> {
         .flat_map(|(at, one)| all.iter().skip(at + 1).map(move |other| (one, other)))
 }
 
-fn conflict(one: &[Reading], other: &[Reading]) -> bool {
+fn conflict(one: &[RevisionBounds], other: &[RevisionBounds]) -> bool {
     one.iter().any(|one| other.iter().any(|other| one.outruns(other) || other.outruns(one)))
 }
 
-impl Reading {
+impl RevisionBounds {
     /// Whether this reading is ahead of the other by more revisions than log entries, which equal data cannot
     /// be.
     fn outruns(&self, other: &Self) -> bool {
@@ -218,12 +218,12 @@ impl<'a> Replica<'a> {
 
     /// The readings under the assumption that each sample was read at one instant, while up to `slack` entries
     /// were being applied.
-    fn likely(&self, slack: u64) -> Vec<Reading> {
+    fn likely(&self, slack: u64) -> Vec<RevisionBounds> {
         let samples = self
             .samples
             .iter()
             .filter(|sample| !sample.is_from_metrics || sample.applied == sample.committed);
-        let reading = |sample: &Sample| Reading {
+        let reading = |sample: &RevisionSample| RevisionBounds {
             revision: sample.revision,
             earliest: sample.applied,
             latest: sample.committed.min(sample.applied + slack),
@@ -232,20 +232,20 @@ impl<'a> Replica<'a> {
     }
 
     /// The readings with bounds that hold even if the member was paused in the middle of an answer.
-    fn certain(&self, all: &[Replica<'_>]) -> Vec<Reading> {
+    fn certain(&self, all: &[Replica<'_>]) -> Vec<RevisionBounds> {
         let committed_in = |round: usize| {
             all.iter().filter_map(|replica| Some(replica.samples.get(round)?.committed)).max()
         };
         let rounds = self.samples.iter().zip(self.samples.iter().enumerate().skip(1));
         let readings = rounds.filter_map(|(before, (round, now))| {
             let latest = if now.is_from_metrics { committed_in(round + 1)? } else { now.committed };
-            Some(Reading { revision: now.revision, earliest: before.applied, latest })
+            Some(RevisionBounds { revision: now.revision, earliest: before.applied, latest })
         });
         readings.collect()
     }
 
     fn evidence(&self) -> Option<Text> {
-        let Sample { revision, applied, .. } = self.samples.last()?;
+        let RevisionSample { revision, applied, .. } = self.samples.last()?;
         let hash =
             self.hash.map(|hash| format!(", hash {} at revision {}", hash.value, hash.revision));
         Some(
@@ -271,7 +271,7 @@ mod tests {
             for word in answers.split_whitespace() {
                 if let Some((revision, index)) = word.split_once('@') {
                     let (revision, applied) = (revision.parse().unwrap(), index.parse().unwrap());
-                    replica.samples.push(Sample {
+                    replica.samples.push(RevisionSample {
                         revision,
                         applied,
                         committed: applied,
@@ -279,7 +279,7 @@ mod tests {
                     });
                 } else {
                     let (value, compacted) = word.trim_start_matches('#').split_once('/').unwrap();
-                    replica.hash = Some(Hash {
+                    replica.hash = Some(KeyspaceHash {
                         revision: 4,
                         compacted: compacted.parse().unwrap(),
                         value: value.parse().unwrap(),

@@ -5,11 +5,11 @@ use std::time::{Duration, SystemTime};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::{INTERVALS, Window};
+use super::{INTERVALS, MeasurementWindow};
 use crate::base::amount::{now, seconds};
 use crate::base::url::Url;
 use crate::cluster::member::MemberId;
-use crate::etcd::connect::{Connector, Encoding};
+use crate::etcd::connect::{Connector, PageEncoding};
 use crate::etcd::metrics::Metrics;
 use crate::etcd::timeouts;
 use crate::evidence::histogram::Histogram;
@@ -29,7 +29,7 @@ pub(super) struct HttpPort {
 
 /// The metrics pages that were read from one process during the window, oldest first.
 #[derive(Default)]
-pub(super) struct Readings {
+pub(super) struct MetricsReadings {
     pub pages: Vec<Metrics>,
     /// The time from the first page to the last.
     pub span: Duration,
@@ -39,7 +39,7 @@ pub(super) struct Readings {
 
 /// A reading of a member's clock.
 #[derive(Clone, Copy)]
-pub(super) struct Clock {
+pub(super) struct MemberClockReading {
     /// The member's time, in seconds since 1970.
     pub now: u64,
     /// The minimum by which the member's clock is ahead of this machine's. Negative if it is behind.
@@ -80,8 +80,8 @@ impl HttpPort {
 
     /// Reads the metrics at regular intervals during the window. If the member restarts in the window, only the
     /// readings of the new process count.
-    pub(super) async fn readings(&self, window: Window) -> Readings {
-        let (mut readings, mut first_at) = (Readings::default(), window.start);
+    pub(super) async fn readings(&self, window: MeasurementWindow) -> MetricsReadings {
+        let (mut readings, mut first_at) = (MetricsReadings::default(), window.start);
         for reading in 0..=INTERVALS {
             // A member that answers slowly gets fewer readings instead of a longer window.
             if reading < INTERVALS && Instant::now() > window.at(reading + 1, INTERVALS) {
@@ -111,7 +111,7 @@ impl HttpPort {
     }
 
     /// Times requests that need neither a disk nor a peer.
-    pub(super) async fn pings(&self, window: Window) -> Histogram {
+    pub(super) async fn pings(&self, window: MeasurementWindow) -> Histogram {
         let mut times = Vec::new();
         for ping in 0..PINGS {
             // Catching up after a pause would hide it among many quick answers.
@@ -120,7 +120,7 @@ impl HttpPort {
             }
             sleep_until(window.at(ping, PINGS)).await;
             let began = Instant::now();
-            if self.connector.page(&self.url, PING_PATH, Encoding::Identity).await.is_ok() {
+            if self.connector.page(&self.url, PING_PATH, PageEncoding::Identity).await.is_ok() {
                 times.push(began.elapsed());
             }
         }
@@ -129,22 +129,22 @@ impl HttpPort {
 
     /// Fetches etcd's command line, which Go publishes at `/debug/vars`.
     pub(super) async fn command_line(&self) -> Option<Vec<String>> {
-        let page = self.connector.page(&self.url, "/debug/vars", Encoding::Gzip).await.ok()?;
+        let page = self.connector.page(&self.url, "/debug/vars", PageEncoding::Gzip).await.ok()?;
         Some(serde_json::from_str::<DebugVariables>(&page).ok()?.cmdline)
     }
 
     /// Reads the member's clock from the `Date` header of a response.
-    pub(super) async fn clock(&self) -> Option<Clock> {
+    pub(super) async fn clock(&self) -> Option<MemberClockReading> {
         let sent = seconds(&now())?;
         let date = timeout(timeouts::ANSWER, self.connector.header(&self.url, PING_PATH, "date"));
         let date = httpdate::parse_http_date(&date.await.ok()??).ok()?;
         let shown = date.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs();
         let nearest = shown.cast_signed().max(sent).min(seconds(&now())?);
-        Some(Clock { now: shown, ahead_seconds: shown.cast_signed() - nearest })
+        Some(MemberClockReading { now: shown, ahead_seconds: shown.cast_signed() - nearest })
     }
 
     async fn metrics(&self) -> Option<Metrics> {
-        let page = self.connector.page(&self.url, "/metrics", Encoding::Gzip).await.ok()?;
+        let page = self.connector.page(&self.url, "/metrics", PageEncoding::Gzip).await.ok()?;
         // Behind a load balancer, the page may come from a different member.
         Metrics::read_with_process(&page).filter(|page| page.owner() == Some(self.member))
     }

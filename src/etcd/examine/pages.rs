@@ -7,11 +7,15 @@ use crate::etcd::metrics::{
     BACKEND_COMMIT, Metrics, ROUND_TRIP, STARTED_CALLS, SUCCESSFUL_CALLS, WAL_FSYNC,
 };
 use crate::evidence::examination::DatabaseState;
-use crate::evidence::speed::{ClientLoad, Counter, Gauge, Latency, Process, Speed};
+use crate::evidence::speed::{ClientLoad, Counter, Gauge, Latency, ProcessMetrics, SpeedMetrics};
 
 /// Computes a member's latencies and raft statistics. `pages` are the readings of one process, in order. `now` is in
 /// seconds since 1970, by the member's clock.
-pub(super) fn speed(pages: &[Metrics], live: &Observation, now: Option<u64>) -> Option<Speed> {
+pub(super) fn speed(
+    pages: &[Metrics],
+    live: &Observation,
+    now: Option<u64>,
+) -> Option<SpeedMetrics> {
     let (first, last) = (pages.first()?, pages.last()?);
     let latency = |name, peer| {
         let since_start = last.histogram(name, peer)?;
@@ -27,7 +31,7 @@ pub(super) fn speed(pages: &[Metrics], live: &Observation, now: Option<u64>) -> 
     };
     let transfers = pages.iter().filter_map(|page| page.calls(SUCCESSFUL_CALLS, "MoveLeader"));
 
-    Some(Speed {
+    Some(SpeedMetrics {
         uptime_seconds: uptime(last, now),
         has_led: values("etcd_server_is_leader").contains(&1),
         expects_entries: Gauge(values("etcd_server_has_leader")).least() == 1
@@ -48,7 +52,7 @@ pub(super) fn speed(pages: &[Metrics], live: &Observation, now: Option<u64>) -> 
 
 /// Computes a process's resource use and client load. `span` is the time from the first page to the last. `own_reads`
 /// is the number of reads that etcdplan sent, which do not count as load.
-pub(super) fn process(pages: &[Metrics], span: Duration, own_reads: u64) -> Option<Process> {
+pub(super) fn process(pages: &[Metrics], span: Duration, own_reads: u64) -> Option<ProcessMetrics> {
     let (first, last) = (pages.first()?, pages.last()?);
     let per_second = |count: u128| {
         u64::try_from((count * 1000 + span.as_millis() / 2).checked_div(span.as_millis())?).ok()
@@ -62,7 +66,7 @@ pub(super) fn process(pages: &[Metrics], span: Duration, own_reads: u64) -> Opti
     let used = |name| last.duration(name)?.checked_sub(first.duration(name)?);
     let count = |name| last.number(name).unwrap_or_default();
 
-    Some(Process {
+    Some(ProcessMetrics {
         cpu_percent: used("process_cpu_seconds_total")
             .and_then(|time| per_second(time.as_millis() / 10)),
         cores: last.number("go_sched_gomaxprocs_threads"),
@@ -80,7 +84,7 @@ pub(super) fn process(pages: &[Metrics], span: Duration, own_reads: u64) -> Opti
             watch_events: rate(added("etcd_debugging_mvcc_events_total")),
             sent_bytes: rate(added("etcd_network_client_grpc_sent_bytes_total")),
         },
-        ..Process::default()
+        ..ProcessMetrics::default()
     })
 }
 

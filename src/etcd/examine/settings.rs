@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::base::url::Url;
-use crate::config::{Key, Values, of_process};
-use crate::evidence::examination::Tuning;
+use crate::config::{SettingName, SettingValues, of_process};
+use crate::evidence::examination::ExaminedSettings;
 
 /// The settings that all members should share, each with its default.
 const SHARED: [(&str, &str); 7] = [
@@ -21,20 +21,21 @@ const SHARED: [(&str, &str); 7] = [
 /// Collects a member's tuning settings from etcd's command line, or else from the topology file.
 pub(super) fn tuning(
     arguments: &[String],
-    of_file: &Values,
+    of_file: &SettingValues,
     file_has_all_settings: bool,
-) -> Tuning {
+) -> ExaminedSettings {
     let flags = of_process(arguments, &BTreeMap::new(), |_| false);
     let setting = |name| {
-        let key = Key::named(name);
+        let key = SettingName::named(name);
         flags.get(&key).or(of_file.get(&key)).map(String::as_str).filter(|value| !value.is_empty())
     };
-    let number = |name| Key::number(setting(name)?);
+    let number = |name| SettingName::number(setting(name)?);
 
     // If even the member's URLs are passed as flags, assume that all settings are.
-    let uses_flags = flags.contains_key(&Key::named("ETCD_ADVERTISE_CLIENT_URLS"));
-    let sees_all =
-        file_has_all_settings && !arguments.is_empty() && !flags.contains_key(&Key::CONFIG_FILE);
+    let uses_flags = flags.contains_key(&SettingName::named("ETCD_ADVERTISE_CLIENT_URLS"));
+    let sees_all = file_has_all_settings
+        && !arguments.is_empty()
+        && !flags.contains_key(&SettingName::CONFIG_FILE);
     let has_defaults = uses_flags || sees_all;
 
     let absent = SHARED.into_iter().map(|(name, _)| name).filter(|name| setting(name).is_none());
@@ -42,7 +43,7 @@ pub(super) fn tuning(
         Some((name.to_owned(), setting(name).or(has_defaults.then_some(default))?.into()))
     });
 
-    Tuning {
+    ExaminedSettings {
         heartbeat_milliseconds: number("ETCD_HEARTBEAT_INTERVAL"),
         election_timeout_milliseconds: number("ETCD_ELECTION_TIMEOUT"),
         // `0`, `0s` and `0h` turn it off.
@@ -55,13 +56,14 @@ pub(super) fn tuning(
     }
 }
 
-pub(super) fn are_all_known(settings: &Tuning) -> bool {
+pub(super) fn are_all_known(settings: &ExaminedSettings) -> bool {
     settings.shared.len() == SHARED.len()
 }
 
 /// Returns the other URLs at which the member at `endpoint` may serve its metrics, according to the topology file.
-pub(super) fn metrics_urls(endpoint: &Url, of_file: &Values) -> Vec<Url> {
-    let lists = ["ETCD_LISTEN_CLIENT_HTTP_URLS", "ETCD_LISTEN_METRICS_URLS"].map(Key::named);
+pub(super) fn metrics_urls(endpoint: &Url, of_file: &SettingValues) -> Vec<Url> {
+    let lists =
+        ["ETCD_LISTEN_CLIENT_HTTP_URLS", "ETCD_LISTEN_METRICS_URLS"].map(SettingName::named);
     let listeners =
         lists.iter().filter_map(|key| of_file.get(key)).flat_map(|list| list.split(','));
 
@@ -88,7 +90,7 @@ mod tests {
     #[test]
     fn a_flag_wins_over_the_file_and_zero_turns_compaction_off() {
         let file = [("ETCD_HEARTBEAT_INTERVAL", "250"), ("ETCD_AUTO_COMPACTION_RETENTION", "8")];
-        let file = file.map(|(name, value)| (Key::named(name), value.to_owned())).into();
+        let file = file.map(|(name, value)| (SettingName::named(name), value.to_owned())).into();
         let seen = |line: &str| {
             let tuning = tuning(&line.split(' ').map(Into::into).collect::<Vec<_>>(), &file, false);
             (tuning.heartbeat_milliseconds, tuning.auto_compaction_retention)
@@ -105,11 +107,11 @@ mod tests {
     fn a_setting_that_may_come_from_elsewhere_is_not_the_default() {
         let are_known = |line: &str| {
             let arguments: Vec<_> = line.split(' ').map(Into::into).collect();
-            are_all_known(&tuning(&arguments, &Values::new(), false))
+            are_all_known(&tuning(&arguments, &SettingValues::new(), false))
         };
         assert!(are_known("etcd --advertise-client-urls http://m1:2379"));
         let flags = ["etcd", "--advertise-client-urls=http://m1:2379", "--max-txn-ops=128"];
-        let assumed = tuning(&flags.map(Into::into), &Values::new(), false).assumed;
+        let assumed = tuning(&flags.map(Into::into), &SettingValues::new(), false).assumed;
         assert!(
             assumed.contains("ETCD_HEARTBEAT_INTERVAL") && !assumed.contains("ETCD_MAX_TXN_OPS")
         );
@@ -119,7 +121,7 @@ mod tests {
     #[test]
     fn metrics_are_looked_for_only_on_the_host_of_the_member() {
         let listeners = "http://127.0.0.1:2381,http://0.0.0.0:2382".to_owned();
-        let file = [(Key::named("ETCD_LISTEN_METRICS_URLS"), listeners)].into();
+        let file = [(SettingName::named("ETCD_LISTEN_METRICS_URLS"), listeners)].into();
         let urls = metrics_urls(&Url::observed("https://m1:2379"), &file);
         assert_eq!(urls, [Url::observed("http://m1:2382")]);
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Answer, ClusterView, Following, answered, by_id, membership, names};
+use super::{ClusterView, FollowedLeader, MemberAnswer, answered, by_id, membership, names};
 use crate::base::text::Text;
 use crate::base::url::Url;
 use crate::cluster::member::{Health, MemberId};
@@ -61,7 +61,7 @@ impl ClusterView<'_> {
     fn election(&self, seen: &Observation) -> Option<String> {
         let views: BTreeSet<_> = self.followed().map(|view| (view.leader, view.term)).collect();
         if views.len() > 1 {
-            return Some(join(self.followed().map(|Following { member, leader, term }| {
+            return Some(join(self.followed().map(|FollowedLeader { member, leader, term }| {
                 format!("{} follows {} in term {term}", name(seen, member), name(seen, leader))
             })));
         }
@@ -127,7 +127,7 @@ impl ClusterView<'_> {
     }
 
     /// The answers that contain a member list of this cluster, with their URLs.
-    fn lists(&self, seen: &Observation) -> impl Iterator<Item = (&Url, &Answer)> {
+    fn lists(&self, seen: &Observation) -> impl Iterator<Item = (&Url, &MemberAnswer)> {
         let cluster = seen.cluster_id.0;
         answered(self.answers).filter(move |(_, answer)| {
             answer.from.cluster_id == cluster && !answer.members.is_empty()
@@ -145,9 +145,9 @@ struct MemberList {
 }
 
 /// Whether two answers with the same member id must come from different processes.
-fn are_two_processes(one: &Answer, other: &Answer) -> bool {
-    let started_at = |answer: &Answer| answer.metrics.as_ref()?.started_at();
-    let own = |answer: &Answer| {
+fn are_two_processes(one: &MemberAnswer, other: &MemberAnswer) -> bool {
+    let started_at = |answer: &MemberAnswer| answer.metrics.as_ref()?.started_at();
+    let own = |answer: &MemberAnswer| {
         answer.members.iter().find(|own| own.id == answer.from.member_id).cloned()
     };
     started_at(one).zip(started_at(other)).is_some_and(|(a, b)| a != b) || own(one) != own(other)

@@ -13,9 +13,9 @@ use crate::cluster::learner_in_sync::etcd_would_promote;
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::overload::HAS_LEADER;
 use crate::cluster::quorum::Standing;
-use crate::etcd::endpoint_error::{EndpointError, Presence};
+use crate::etcd::endpoint_error::{EndpointError, EndpointPresence};
 use crate::etcd::metrics::Metrics;
-use crate::etcd::peer_traffic::{Flow, SILENCE};
+use crate::etcd::peer_traffic::{SILENCE, TrafficFlow};
 
 /// The reason shown for a member that stalls after a snapshot. `apply/session/stalled_learner.rs` explains the cause.
 const STALL: &str = "it has received a snapshot, after which etcd pauses for about 7 s";
@@ -90,7 +90,7 @@ impl ClusterView<'_> {
     fn is_down(&self, member: &PbMember) -> bool {
         // A peer without a leader may itself be partitioned. Its report counts only if the member's host also
         // refuses our connection.
-        let is_refused = self.has_presence(member, Presence::Refused);
+        let is_refused = self.has_presence(member, EndpointPresence::Refused);
         let mut peers = self.by_member.values().filter(|answer| answer.metrics.is_some());
         !self.is_heard_of(member) && peers.any(|peer| peer.reads || is_refused)
     }
@@ -98,16 +98,17 @@ impl ClusterView<'_> {
     /// Whether a process listens at the address of a member that did not answer, or a peer has a connection to it that
     /// is not known to be silent.
     pub(super) fn is_heard_of(&self, member: &PbMember) -> bool {
-        self.listens(member) || (self.is_active_peer(member) && self.flow(member) != Flow::Silent)
+        self.listens(member)
+            || (self.is_active_peer(member) && self.flow(member) != TrafficFlow::Silent)
     }
 
     pub(super) fn is_silent_to_leader(&self, member: &PbMember) -> bool {
-        self.leader.is_some() && self.flow(member) == Flow::Silent
+        self.leader.is_some() && self.flow(member) == TrafficFlow::Silent
     }
 
     /// Whether peers still receive traffic from a member whose only sign of life is that a peer counts it as active.
     /// Returns `NotSilent` for any other member.
-    pub(super) fn flow(&self, member: &PbMember) -> Flow {
+    pub(super) fn flow(&self, member: &PbMember) -> TrafficFlow {
         let (id, traffic) = (MemberId(member.id), &self.answers.traffic);
         let has_answered = self.by_member.contains_key(&id);
         if has_answered
@@ -115,21 +116,22 @@ impl ClusterView<'_> {
             || self.listens(member)
             || !self.is_active_peer(member)
         {
-            return Flow::NotSilent;
+            return TrafficFlow::NotSilent;
         }
 
         let pages = self.by_member.values().map(|answer| answer.metrics.as_ref());
         let Some(leader) = self.leader else {
             // A follower of a hidden majority sends only the link's heartbeats, which do not name their sender.
-            let flows = pages.map(|page| page.map_or(Flow::NotSilent, |page| traffic.in_all(page)));
-            return flows.max().unwrap_or(Flow::NotSilent);
+            let flows =
+                pages.map(|page| page.map_or(TrafficFlow::NotSilent, |page| traffic.in_all(page)));
+            return flows.max().unwrap_or(TrafficFlow::NotSilent);
         };
 
         let at_leader = self.page(leader).filter(|page| page.leads() == Some(true));
         let at_leader = at_leader.and_then(|page| traffic.of_peer(page, id));
         // A member that has lost only its leader asks the others for their votes.
         let at_others = pages.flatten().filter_map(|page| traffic.of_peer(page, id));
-        at_others.fold(at_leader.unwrap_or(Flow::NotSilent), Flow::max)
+        at_others.fold(at_leader.unwrap_or(TrafficFlow::NotSilent), TrafficFlow::max)
     }
 
     fn is_active_peer(&self, member: &PbMember) -> bool {
@@ -138,11 +140,11 @@ impl ClusterView<'_> {
 
     fn listens(&self, member: &PbMember) -> bool {
         self.has_open_port(member)
-            || self.has_presence(member, Presence::Answers)
-            || self.has_presence(member, Presence::Stalled)
+            || self.has_presence(member, EndpointPresence::Answers)
+            || self.has_presence(member, EndpointPresence::Stalled)
     }
 
-    fn has_presence(&self, member: &PbMember, presence: Presence) -> bool {
+    fn has_presence(&self, member: &PbMember, presence: EndpointPresence) -> bool {
         self.endpoint_errors(member).any(|error| error.presence == presence)
     }
 
@@ -160,7 +162,7 @@ impl ClusterView<'_> {
             let messages = messages.collect::<Vec<_>>().join("; ");
             if messages.is_empty() { "another process answers there".into() } else { messages }
         };
-        let is_stalled = self.has_presence(listed, Presence::Stalled);
+        let is_stalled = self.has_presence(listed, EndpointPresence::Stalled);
 
         let reason = match health {
             Health::Leaderless | Health::Isolated | Health::Behind if self.is_isolated(listed) => {
@@ -182,7 +184,7 @@ impl ClusterView<'_> {
                 "no other member is connected to it".into()
             }
             Health::Corrupt => "it has an active CORRUPT alarm".into(),
-            Health::Dead | Health::Unknown if self.flow(listed) == Flow::Silent => {
+            Health::Dead | Health::Unknown if self.flow(listed) == TrafficFlow::Silent => {
                 let (errors, span) = (endpoint_errors(), TimeSpan(SILENCE));
                 format!("{errors}; its peers have received nothing from it for {span}")
             }

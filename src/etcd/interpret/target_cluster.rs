@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use super::{ClusterView, answered, names};
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Hint, Remedy};
+use crate::base::help::{Hint, StockHint};
 use crate::base::url::Url;
 use crate::cluster::member::ClusterId;
-use crate::etcd::answers::Answers;
-use crate::etcd::endpoint_error::{EndpointError, Presence};
+use crate::etcd::answers::ClusterAnswers;
+use crate::etcd::endpoint_error::{EndpointError, EndpointPresence};
 use crate::etcd::network::no_tunnel;
 
 /// Selects the target cluster by id, or else by endpoints. Another cluster may run at a new member's URL.
-pub(super) fn cluster(answers: &Answers) -> Result<ClusterId, Vec<Finding>> {
+pub(super) fn cluster(answers: &ClusterAnswers) -> Result<ClusterId, Vec<Finding>> {
     let mut all: BTreeMap<ClusterId, Vec<&str>> = BTreeMap::new();
     for (url, answer) in answered(answers).filter(|(_, answer)| answer.cluster().known().is_some())
     {
@@ -44,8 +44,8 @@ pub(super) fn cluster(answers: &Answers) -> Result<ClusterId, Vec<Finding>> {
 }
 
 /// The error when no endpoint returned a member list. It is final if every endpoint answers but rejects us.
-pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
-    let rejects_us = |error: &EndpointError| error.presence == Presence::Answers;
+pub(super) fn no_members(answers: &ClusterAnswers) -> Vec<Finding> {
+    let rejects_us = |error: &EndpointError| error.presence == EndpointPresence::Answers;
     let endpoint_errors = answers.clients.iter().filter_map(|(url, answer)| {
         // Only the configured endpoints must be reachable. Other URLs are reported only if they reject us.
         let is_other = answers.endpoints.iter().all(|given| given != url);
@@ -54,7 +54,7 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
     let mut endpoint_errors: Vec<_> = endpoint_errors.collect();
     endpoint_errors.sort_by_key(|(is_other, _)| *is_other);
 
-    let is_hidden = |error: &EndpointError| error.presence == Presence::Hidden;
+    let is_hidden = |error: &EndpointError| error.presence == EndpointPresence::Hidden;
     if answers.is_tunnelled
         && answers.clients.values().all(|answer| answer.as_ref().is_err_and(is_hidden))
     {
@@ -75,7 +75,8 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
     let mut finding = Finding::not_yet(code::NO_ANSWER, "no member of the cluster answers");
     let mut voters_may_run = false;
     let is_silent = endpoint_errors.iter().any(|(_, error)| error.is_unanswered());
-    let is_stalled = endpoint_errors.iter().any(|(_, error)| error.presence == Presence::Stalled);
+    let is_stalled =
+        endpoint_errors.iter().any(|(_, error)| error.presence == EndpointPresence::Stalled);
 
     for (url, answer) in answered(answers) {
         finding = finding.detail(format!("`{url}` is a learner, which does not list the members"));
@@ -103,7 +104,7 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
     finding.help.sort();
     finding.help.dedup();
     // A member that answers rules out a recovery, unless it has itself reported that it has no leader.
-    let lacks_leader = finding.withdraw(Remedy::Recover);
+    let lacks_leader = finding.withdraw(StockHint::Recover);
     if is_stalled {
         // A member has served its metrics, so neither the address nor the network is at fault.
         finding.help.clear();
@@ -122,7 +123,8 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
         );
     }
     if lacks_leader || !(voters_may_run || is_stalled) {
-        finding = finding.help(Hint::ask_doctor("to see why they are down")).help(Remedy::Recover);
+        finding =
+            finding.help(Hint::ask_doctor("to see why they are down")).help(StockHint::Recover);
     }
     vec![finding]
 }

@@ -11,7 +11,7 @@ use crate::cluster::observation::Disturbance;
 use crate::etcd::endpoint_error::EndpointError;
 
 /// Every observation in these tests must also read back equal.
-fn observation(answers: &Answers) -> Result<Observation, Vec<Finding>> {
+fn observation(answers: &ClusterAnswers) -> Result<Observation, Vec<Finding>> {
     let seen = super::observation(answers)?;
     assert_eq!(Observation::from_json(&crate::base::json::write(&seen)).as_ref(), Ok(&seen));
     Ok(seen)
@@ -26,7 +26,7 @@ fn a_leader_that_was_removed_does_not_lead() {
 
 #[test]
 fn a_name_comes_from_whoever_knows_it() {
-    let forget = |answer: &mut Answer| {
+    let forget = |answer: &mut MemberAnswer| {
         answer.members[2].name.clear();
         answer.members[2].client_ur_ls.clear();
         answer.status.raft_applied_index += 1;
@@ -39,12 +39,12 @@ fn a_name_comes_from_whoever_knows_it() {
     assert!(observation(&answers).unwrap().disturbances.is_empty());
 
     forget(one(&mut answers, 2));
-    gone(&mut answers, 3, Presence::Refused, &[1, 2]);
+    gone(&mut answers, 3, EndpointPresence::Refused, &[1, 2]);
     assert_eq!(summary(&answers), "voters=(m1* m2 m3!)");
 }
 
 /// A description, a change to the answers, and the expected cluster.
-type Story = (&'static str, fn(&mut Answers), &'static str);
+type Story = (&'static str, fn(&mut ClusterAnswers), &'static str);
 
 fn url(id: u64) -> Url {
     Url::observed(&format!("http://10.0.0.{id}:2379"))
@@ -61,7 +61,7 @@ fn connected_to(ids: &[u64]) -> Option<Metrics> {
 }
 
 /// Three healthy members that are connected to each other. m1 leads.
-fn healthy() -> Answers {
+fn healthy() -> ClusterAnswers {
     let member = |id| PbMember {
         id,
         name: format!("m{id}"),
@@ -69,7 +69,7 @@ fn healthy() -> Answers {
         peer_ur_ls: vec![peer_url(id).to_string()],
         ..PbMember::default()
     };
-    let answer = |id| Answer {
+    let answer = |id| MemberAnswer {
         from: PbResponseHeader { cluster_id: 7, member_id: id, raft_term: 5, revision: 1 },
         status: PbStatusResponse {
             leader: 1,
@@ -82,34 +82,34 @@ fn healthy() -> Answers {
         members: vec![member(1), member(2), member(3)],
         metrics: connected_to(&[1, 2, 3]),
     };
-    Answers {
+    ClusterAnswers {
         cluster: None,
         endpoints: [1, 2, 3].map(url).into_iter().collect(),
         clients: [1, 2, 3].map(|id| (url(id), Ok(answer(id)))).into(),
-        ..Answers::default()
+        ..ClusterAnswers::default()
     }
 }
 
-fn each(answers: &mut Answers, change: impl Fn(&mut Answer)) {
+fn each(answers: &mut ClusterAnswers, change: impl Fn(&mut MemberAnswer)) {
     answers.clients.values_mut().flatten().for_each(change);
 }
 
-fn one(answers: &mut Answers, id: u64) -> &mut Answer {
+fn one(answers: &mut ClusterAnswers, id: u64) -> &mut MemberAnswer {
     answers.clients.get_mut(&url(id)).unwrap().as_mut().unwrap()
 }
 
 /// Makes a member stop answering. The others report `connected` as their active peers.
-fn gone(answers: &mut Answers, id: u64, presence: Presence, connected: &[u64]) {
+fn gone(answers: &mut ClusterAnswers, id: u64, presence: EndpointPresence, connected: &[u64]) {
     let finding = Finding::not_yet("E0410", "no answer");
     answers.clients.insert(url(id), Err(EndpointError { presence, finding }));
     each(answers, |answer| answer.metrics = connected_to(connected));
 }
 
-fn leaderless(answer: &mut Answer) {
+fn leaderless(answer: &mut MemberAnswer) {
     (answer.reads, answer.status.leader) = (false, 0);
 }
 
-fn is_learner(answers: &mut Answers, id: u64) {
+fn is_learner(answers: &mut ClusterAnswers, id: u64) {
     let is_it = |member: &&mut PbMember| member.id == id;
     each(answers, |answer| {
         answer.members.iter_mut().filter(is_it).for_each(|member| member.is_learner = true);
@@ -118,7 +118,7 @@ fn is_learner(answers: &mut Answers, id: u64) {
 
 /// The cluster's notation, or the finding codes on failure. `%+` marks an unreachable member with signs of
 /// life, such as a connected peer.
-fn summary(answers: &Answers) -> String {
+fn summary(answers: &ClusterAnswers) -> String {
     match observation(answers) {
         Ok(seen) => {
             let model = ClusterModel::observed(&seen, 1000, |member| member.to_string().into());
@@ -133,7 +133,7 @@ fn summary(answers: &Answers) -> String {
 
 #[test]
 fn who_is_healthy() {
-    use Presence::{Refused, Unknown};
+    use EndpointPresence::{Refused, Unknown};
     let stories: &[Story] = &[
         ("all answer", |_| (), "voters=(m1* m2 m3)"),
         (
@@ -160,7 +160,7 @@ fn who_is_healthy() {
         ),
         (
             "it answers, and keeps us out",
-            |all| gone(all, 3, Presence::Answers, &[1, 2]),
+            |all| gone(all, 3, EndpointPresence::Answers, &[1, 2]),
             "voters=(m1* m2 m3%+)",
         ),
         (
@@ -249,7 +249,7 @@ fn a_member_with_a_backlog_has_a_leader() {
 
 #[test]
 fn a_broken_link_is_named() {
-    let reason = |answers: &Answers, id| {
+    let reason = |answers: &ClusterAnswers, id| {
         let seen = observation(answers).unwrap();
         seen.member(MemberId(id)).unwrap().reason.clone().unwrap().as_str().to_owned()
     };
@@ -334,7 +334,7 @@ fn a_learner_must_follow_closely_and_be_reachable() {
 #[test]
 fn what_disturbs() {
     use Disturbance::{Corrupt, Downgrade, Election, ListsDiffer, NoSpace};
-    type Story = (fn(&mut Answers), Disturbance, &'static str);
+    type Story = (fn(&mut ClusterAnswers), Disturbance, &'static str);
     let stories: &[Story] = &[
         (
             |all| one(all, 3).status.errors = vec!["memberID:2 alarm:NOSPACE ".to_owned()],
@@ -380,7 +380,7 @@ fn what_disturbs() {
         ),
         (
             |all| {
-                gone(all, 1, Presence::Refused, &[]);
+                gone(all, 1, EndpointPresence::Refused, &[]);
                 each(all, leaderless);
             },
             Election,
@@ -388,7 +388,7 @@ fn what_disturbs() {
         ),
         // The leader died just after the others served their reads.
         (
-            |all| gone(all, 1, Presence::Refused, &[]),
+            |all| gone(all, 1, EndpointPresence::Refused, &[]),
             Election,
             "2 of 3 voters answer, without a common leader",
         ),
@@ -409,7 +409,7 @@ fn what_disturbs() {
 /// m1 was started with `--force-new-cluster`. The others continue without it, or are about to.
 #[test]
 fn two_clusters_with_one_id() {
-    let others: [fn(&mut Answer); 2] = [|answer| answer.status.leader = 2, leaderless];
+    let others: [fn(&mut MemberAnswer); 2] = [|answer| answer.status.leader = 2, leaderless];
     for others in others {
         let mut answers = healthy();
         each(&mut answers, others);
@@ -421,7 +421,7 @@ fn two_clusters_with_one_id() {
     }
     // A second process runs on a copy of m1's disk.
     let mut answers = healthy();
-    let copy = Answer {
+    let copy = MemberAnswer {
         metrics: Metrics::read("process_start_time_seconds 2\n"),
         ..one(&mut answers, 1).clone()
     };
@@ -434,7 +434,8 @@ fn two_clusters_with_one_id() {
 fn who_answers_where_another_member_is_expected() {
     let mut answers = healthy();
     answers.cluster = Some(ClusterId(7));
-    let out = EndpointError { presence: Presence::Answers, finding: Finding::error("E0407", "") };
+    let out =
+        EndpointError { presence: EndpointPresence::Answers, finding: Finding::error("E0407", "") };
     answers.clients.insert(url(4), Err(out));
     // A member id derives from the address, so a new cluster at that address has the same member id.
     one(&mut answers, 1).from.cluster_id = 8;
@@ -500,10 +501,11 @@ fn the_cluster_runs_as_its_least_minor_version() {
     for (id, version) in [(1, "3.6.2"), (2, "3.5.30"), (3, "3.6.2")] {
         one(&mut answers, id).status.version = version.to_owned();
     }
-    let version = |answers: &Answers| observation(answers).unwrap().version.unwrap().to_string();
+    let version =
+        |answers: &ClusterAnswers| observation(answers).unwrap().version.unwrap().to_string();
     assert_eq!(version(&answers), "3.5.0");
     // The other members report the cluster version, which accounts for the silent member.
-    gone(&mut answers, 2, Presence::Unknown, &[]);
+    gone(&mut answers, 2, EndpointPresence::Unknown, &[]);
     let page = "etcd_cluster_version{cluster_version=\"3.5\"} 1\n";
     one(&mut answers, 1).metrics = Metrics::read(page);
     assert_eq!(version(&answers), "3.5.0");
@@ -511,7 +513,7 @@ fn the_cluster_runs_as_its_least_minor_version() {
 
 #[test]
 fn looks_that_show_no_cluster() {
-    assert_eq!(summary(&Answers::default()), "E0402");
+    assert_eq!(summary(&ClusterAnswers::default()), "E0402");
     let mut answers = healthy();
     one(&mut answers, 2).from.cluster_id = 8;
     one(&mut answers, 3).from.cluster_id = 9;
@@ -520,8 +522,8 @@ fn looks_that_show_no_cluster() {
     // A learner does not serve the member list, but reports its peer connections.
     for (connected, code) in [(&[][..], "E0402"), (&[1], "E0480")] {
         let mut answers = healthy();
-        gone(&mut answers, 1, Presence::Unknown, connected);
-        gone(&mut answers, 2, Presence::Unknown, connected);
+        gone(&mut answers, 1, EndpointPresence::Unknown, connected);
+        gone(&mut answers, 2, EndpointPresence::Unknown, connected);
         one(&mut answers, 3).members.clear();
         assert_eq!(summary(&answers), code);
     }
@@ -529,17 +531,18 @@ fn looks_that_show_no_cluster() {
     // Waiting may help if a member is silent, but not if all members answer and deny access.
     let mut answers = healthy();
     for id in [1, 2, 3] {
-        gone(&mut answers, id, Presence::Unknown, &[]);
+        gone(&mut answers, id, EndpointPresence::Unknown, &[]);
     }
     assert_eq!(summary(&answers), "E0402");
     for id in [1, 2, 3] {
-        gone(&mut answers, id, Presence::Answers, &[]);
+        gone(&mut answers, id, EndpointPresence::Answers, &[]);
     }
     assert_eq!(summary(&answers), "E0410");
 
     // The other members would require the same login.
-    gone(&mut answers, 1, Presence::Refused, &[]);
-    let login = EndpointError { presence: Presence::Answers, finding: Finding::error("E0407", "") };
+    gone(&mut answers, 1, EndpointPresence::Refused, &[]);
+    let login =
+        EndpointError { presence: EndpointPresence::Answers, finding: Finding::error("E0407", "") };
     answers.clients.insert(url(2), Err(login));
     assert_eq!(summary(&answers), "E0407");
 }
@@ -548,17 +551,18 @@ fn looks_that_show_no_cluster() {
 fn a_recovery_is_offered_last_and_only_if_nothing_answers() {
     let last_help = |presence| {
         let mut answers = healthy();
-        gone(&mut answers, 1, Presence::Refused, &[]);
-        gone(&mut answers, 2, Presence::Unknown, &[]);
+        gone(&mut answers, 1, EndpointPresence::Refused, &[]);
+        gone(&mut answers, 2, EndpointPresence::Unknown, &[]);
         gone(&mut answers, 3, presence, &[]);
         let help = observation(&answers).unwrap_err().remove(0).help;
         assert_eq!(
             help.iter().any(|it| it.as_str().contains("--endpoints")),
-            presence != Presence::Stalled,
+            presence != EndpointPresence::Stalled,
             "{help:?}"
         );
         help.iter().rev().position(|help| help.as_str().contains("recover"))
     };
-    let presences = [Presence::Refused, Presence::Answers, Presence::Stalled];
+    let presences =
+        [EndpointPresence::Refused, EndpointPresence::Answers, EndpointPresence::Stalled];
     assert_eq!(presences.map(last_help), [Some(0), None, None]);
 }

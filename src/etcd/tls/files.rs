@@ -102,7 +102,7 @@ fn private_key(file: &Path, text: &[u8]) -> Result<Arc<dyn SigningKey>, Finding>
     if let Ok(key) = ring::sign::any_supported_type(&der) {
         return Ok(key);
     }
-    let key = p521::PrivateKey::from_der(der.secret_der()).ok_or_else(|| {
+    let key = p521::P521PrivateKey::from_der(der.secret_der()).ok_or_else(|| {
         Finding::error(
             UNSUPPORTED_KEY,
             format!("the key `{path}` is of an unsupported kind or size"),

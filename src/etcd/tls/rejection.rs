@@ -5,7 +5,7 @@ use rustls::{AlertDescription as Alert, CertificateError as Reason};
 use super::Tls;
 use crate::base::amount::{date, now, seconds};
 use crate::base::finding::{Finding, code};
-use crate::base::help::Remedy;
+use crate::base::help::StockHint;
 use crate::base::text::Text;
 use crate::base::url::Url;
 
@@ -64,7 +64,7 @@ impl Tls {
             refusal("does not accept your client certificate"),
         );
         if own.expires < now {
-            finding.detail(format!("it expired at {}", date(own.expires))).help(Remedy::RenewOwn)
+            finding.detail(format!("it expired at {}", date(own.expires))).help(StockHint::RenewOwn)
         } else if now < own.begins {
             let evidence = format!("it is not valid before {}", date(own.begins));
             finding.detail(evidence).help("wait until then, or check the clock of its CA")
@@ -88,7 +88,7 @@ fn untrusted(endpoint: &Url, reason: &Reason) -> Finding {
         _ => None,
     };
 
-    let renew = Text::from(Remedy::RenewOnMember);
+    let renew = Text::from(StockHint::RenewOnMember);
     let (problem, help) = match (reason, cause) {
         (Reason::UnknownIssuer, _) => ("is signed by an unknown authority", NAME_THE_CA),
         (Reason::BadSignature, _) => ("has a signature that does not match the key", NAME_THE_CA),

@@ -39,7 +39,7 @@ pub(in crate::etcd) enum HandshakeResult {
 }
 
 #[derive(Debug)]
-pub(super) struct Verifier {
+pub(super) struct RecordingCertVerifier {
     trust: Arc<TrustStore>,
     log: Option<(Url, Arc<Handshakes>)>,
 }
@@ -66,13 +66,13 @@ impl Handshakes {
     }
 }
 
-impl Verifier {
+impl RecordingCertVerifier {
     pub(super) fn new(trust: &Arc<TrustStore>, log: Option<(Url, Arc<Handshakes>)>) -> Self {
         Self { trust: Arc::clone(trust), log }
     }
 }
 
-impl ServerCertVerifier for Verifier {
+impl ServerCertVerifier for RecordingCertVerifier {
     fn verify_server_cert(
         &self,
         own: &CertificateDer<'_>,

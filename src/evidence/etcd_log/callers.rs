@@ -16,7 +16,7 @@ const CLIENT_SECONDS: i64 = 120;
 /// The peers and clients that a member has recently rejected.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct Callers {
+pub(crate) struct RejectedCallers {
     /// The callers that are members of other clusters. etcd 3.4 logs only their cluster, and no version logs their
     /// address.
     pub foreign: BTreeSet<(ClusterId, Option<MemberId>)>,
@@ -26,7 +26,7 @@ pub(crate) struct Callers {
     pub rejected: BTreeMap<String, Text>,
 }
 
-impl Callers {
+impl RejectedCallers {
     /// Collects the recent rejections from a member's logs. `zone` is the host's time zone, such as `+0100`.
     pub(crate) fn read(sources: &[String], now: i64, zone: &str) -> Self {
         let mut callers = Self::default();
@@ -86,18 +86,18 @@ mod tests {
         let lines: Vec<_> = include_str!("callers.txt").lines().map(str::to_owned).collect();
         // Two lines each of etcd 3.4.23, 3.5.16, 3.5.30, 3.6.16 and 3.7.3.
         for (index, log) in lines.chunks(2).enumerate() {
-            let found = Callers::read(log, then + 5, "+0100");
+            let found = RejectedCallers::read(log, then + 5, "+0100");
             assert_eq!(found.foreign.first().unwrap().1.is_some(), index > 0);
             assert_eq!(
                 found.rejected["127.0.0.1"],
                 "certificate signed by unknown authority".into()
             );
-            assert!(Callers::read(log, then + 30, "Z").foreign.is_empty());
-            assert_eq!(Callers::read(log, then + 200, "Z"), Callers::default());
+            assert!(RejectedCallers::read(log, then + 30, "Z").foreign.is_empty());
+            assert_eq!(RejectedCallers::read(log, then + 200, "Z"), RejectedCallers::default());
         }
-        assert_eq!(Callers::read(&lines[..1], then - 3600, "+0100").foreign.len(), 1);
+        assert_eq!(RejectedCallers::read(&lines[..1], then - 3600, "+0100").foreign.len(), 1);
         let of_doctor = lines[3].replace("x509: ", "client didn't provide a ");
-        assert_eq!(Callers::read(&[of_doctor], then, "Z"), Callers::default());
-        assert_eq!(Callers::host_of("[::ffff:10.0.0.2]:4000"), "10.0.0.2");
+        assert_eq!(RejectedCallers::read(&[of_doctor], then, "Z"), RejectedCallers::default());
+        assert_eq!(RejectedCallers::host_of("[::ffff:10.0.0.2]:4000"), "10.0.0.2");
     }
 }

@@ -2,11 +2,11 @@
 
 use crate::base::amount::date;
 use crate::base::finding::{Finding, code};
-use crate::base::help::Remedy;
-use crate::evidence::certificates::{Validity, WARNING_DAYS};
-use crate::evidence::hosts::{Certificate, FileState, HostFacts, Sites};
+use crate::base::help::StockHint;
+use crate::evidence::certificates::{CertificateValidity, WARNING_DAYS};
+use crate::evidence::hosts::{Certificate, FileState, HostFacts, MemberSites};
 
-impl Sites {
+impl MemberSites {
     /// Checks the API servers' client certificates. Returns at most one finding for the broken ones, and one for those
     /// that expire soon.
     pub(crate) fn api_certificates(&self) -> impl Iterator<Item = Finding> + use<> {
@@ -32,7 +32,7 @@ impl Sites {
 
             let is_of_kubeadm = facts.kubeadm_certificates().values().any(|own| own == path);
             let help = match facts.certificate_at(path) {
-                Some(_) if is_of_kubeadm => Remedy::RenewOnHost.into(),
+                Some(_) if is_of_kubeadm => StockHint::RenewOnHost.into(),
                 // `kubeadm certs renew` skips a missing certificate, and this phase keeps what it finds.
                 None if is_of_kubeadm => format!("on `{host}`, move what is left of that certificate and its key away, and issue both: `sudo kubeadm init phase certs apiserver-etcd-client`").into(),
                 _ => "put a new client certificate from etcd's CA there, and restart the API server".into(),
@@ -71,13 +71,13 @@ impl HostFacts {
         if !own.is_for_clients {
             return Some("has an extended key usage without clientAuth".to_owned());
         }
-        Validity::new(own, path).fault(self.readiness.time?)
+        CertificateValidity::new(own, path).fault(self.readiness.time?)
     }
 
     /// Whether the certificate at `path` is invalid, expires soon, or is an API server's that etcd would reject.
     pub(super) fn needs_renewal(&self, path: &str) -> bool {
         let is_due = self.certificate_at(path).zip(self.readiness.time).map(|(own, now)| {
-            now < own.begins || Validity::new(own, path).days_left(now) < WARNING_DAYS
+            now < own.begins || CertificateValidity::new(own, path).days_left(now) < WARNING_DAYS
         });
         let is_rejected =
             self.api_certificate() == Some(path) && self.api_certificate_fault().is_some();

@@ -9,7 +9,7 @@ use crate::base::finding::{Finding, code};
 use crate::base::json::is_default;
 use crate::base::url::Urls;
 use crate::cluster::member::Name;
-use crate::evidence::hosts::{ManifestState, Site, Sites};
+use crate::evidence::hosts::{ManifestState, MemberSite, MemberSites};
 
 /// An API server that stores its objects in the member on its host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -79,7 +79,7 @@ impl ControlPlane {
     }
 }
 
-impl Site {
+impl MemberSite {
     pub(crate) fn api_server(&self) -> Option<&ApiServer> {
         self.facts().ok()?.api_server.as_ref()
     }
@@ -96,10 +96,10 @@ pub(super) fn restart_pods(manifest: &str, files: &str) -> String {
     shell_words::join(["sudo", "sh", "-c", &script])
 }
 
-impl Sites {
+impl MemberSites {
     /// Returns the API server of each host that has one.
     pub(crate) fn api_servers(&self) -> BTreeMap<String, ApiServer> {
-        let found = |site: &Site| Some((site.host.clone(), site.api_server()?.clone()));
+        let found = |site: &MemberSite| Some((site.host.clone(), site.api_server()?.clone()));
         self.0.iter().filter_map(found).collect()
     }
 

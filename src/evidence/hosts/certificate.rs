@@ -32,10 +32,10 @@ pub(crate) struct Certificate {
     pub lacks_server_auth: bool,
     /// The party that the certificate was issued to.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub subject: Party,
+    pub subject: CertificateParty,
     /// The CA that signed the certificate.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub issuer: Party,
+    pub issuer: CertificateParty,
     /// The whole certificate in Base64, for its public key and its signature.
     #[serde(default, skip_serializing_if = "is_default")]
     pub der: String,
@@ -46,7 +46,8 @@ pub(crate) struct Certificate {
 
 /// The subject or the issuer of a certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct Party {
+#[schemars(rename = "Party")]
+pub(crate) struct CertificateParty {
     /// Its distinguished name: `CN=etcd-ca`.
     pub name: String,
     /// The id of its key, in hex. A new CA often has the name of the old one.
@@ -54,7 +55,7 @@ pub(crate) struct Party {
     pub key_id: Option<String>,
 }
 
-impl Party {
+impl CertificateParty {
     /// Returns the common name. If there are several, returns the last, as Go does.
     pub(crate) fn common_name(&self) -> Option<&str> {
         let parts = self.name.split(", ").flat_map(|part| part.split(" + "));
@@ -81,8 +82,9 @@ impl Certificate {
     pub(crate) fn from_der(der: &[u8]) -> Option<Self> {
         let (_, certificate) = parse_x509_certificate(der).ok()?;
 
-        let mut subject = Party { name: certificate.subject().to_string(), key_id: None };
-        let mut issuer = Party { name: certificate.issuer().to_string(), key_id: None };
+        let mut subject =
+            CertificateParty { name: certificate.subject().to_string(), key_id: None };
+        let mut issuer = CertificateParty { name: certificate.issuer().to_string(), key_id: None };
         for extension in certificate.extensions() {
             match extension.parsed_extension() {
                 ParsedExtension::SubjectKeyIdentifier(id) => {

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::member::Name;
-use crate::config::{Key, Place};
+use crate::config::{SettingLocation, SettingName};
 
 /// The settings that are written for one member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -28,13 +28,13 @@ pub(crate) struct MemberChanges {
 pub(crate) struct SettingChange {
     /// The name of the setting.
     #[serde(rename = "name")]
-    pub key: Key,
+    pub key: SettingName,
     /// Its stored value; absent if it has none.
     pub from: Option<String>,
     /// Its new value; absent if it is removed.
     pub to: Option<String>,
     #[serde(flatten)]
-    pub place: Place,
+    pub place: SettingLocation,
 }
 
 impl SettingChange {

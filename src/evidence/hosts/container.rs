@@ -6,13 +6,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::json::is_default;
-use crate::config::{ComposeProject, Engine, Mount};
+use crate::config::{BindMount, ComposeProject, ContainerEngine};
 
 /// The container in which etcd will start next.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Container {
-    pub engine: Engine,
+    pub engine: ContainerEngine,
     pub is_engine_up: bool,
     /// The folder in which the engine keeps its containers.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -20,7 +20,7 @@ pub(crate) struct Container {
     /// The ids of the member's containers that exist, and the name of its next one if that is known.
     pub names: Vec<String>,
     /// The host directories and named volumes that are mounted into the container.
-    pub mounts: Vec<Mount>,
+    pub mounts: Vec<BindMount>,
     /// The paths in the container whose content a new container would lose, or that the host sees only while it runs.
     #[serde(default, skip_serializing_if = "is_default")]
     pub unreliable: Vec<String>,
@@ -42,12 +42,13 @@ pub(crate) struct Container {
 /// A container that its engine keeps running, without a unit.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Standalone {
+#[schemars(rename = "Standalone")]
+pub(crate) struct StandaloneContainer {
     /// The name in messages: `container NAME`, or `service NAME in FOLDER` for compose.
     pub name: String,
     pub container: Container,
     /// The compose service that can recreate the container. Without one, only the existing container can be started.
-    pub compose: Option<Compose>,
+    pub compose: Option<ComposeServiceRef>,
     /// Whether the engine starts the existing container at boot.
     pub starts_at_boot: bool,
     /// Whether it runs etcd for this member, or did so until it was stopped.
@@ -57,7 +58,8 @@ pub(crate) struct Standalone {
 /// A service of Docker Compose.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Compose {
+#[schemars(rename = "Compose")]
+pub(crate) struct ComposeServiceRef {
     pub project: ComposeProject,
     pub service: String,
 }
@@ -65,7 +67,8 @@ pub(crate) struct Compose {
 /// The consequences of compose recreating a member's container.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Recreation {
+#[schemars(rename = "Recreation")]
+pub(crate) struct ContainerRecreation {
     /// Whether any start recreates the container, because its file or image has changed. Some versions of compose also
     /// report this for an unchanged service with an `env_file`.
     pub is_due: bool,
@@ -81,7 +84,8 @@ pub(crate) struct Recreation {
 /// A way to run a container that etcdplan refuses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum Unsupported {
+#[schemars(rename = "Unsupported")]
+pub(crate) enum UnsupportedContainer {
     /// Docker Swarm decides where and whether the container runs.
     Swarm,
     /// The engine belongs to a user, so root does not see its containers.
@@ -101,7 +105,7 @@ impl Container {
             .collect::<PathBuf>()
             .display()
             .to_string();
-        Mount::on_host(&self.mounts, path).filter(|_| !self.is_unreliable(path))
+        BindMount::on_host(&self.mounts, path).filter(|_| !self.is_unreliable(path))
     }
 
     /// Whether a path in the container is under one of the `unreliable` paths. The closest mount decides.

@@ -37,7 +37,7 @@ pub(crate) struct ListedMount {
     pub source: String,
     /// Whether anything is mounted there now.
     pub is_mounted: bool,
-    pub at_boot: AtBoot,
+    pub at_boot: MountAtBoot,
 }
 
 /// What the next boot does with a listed mount.
@@ -46,7 +46,8 @@ pub(crate) struct ListedMount {
 )]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
-pub(crate) enum AtBoot {
+#[schemars(rename = "AtBoot")]
+pub(crate) enum MountAtBoot {
     /// The next boot mounts the disk, as far as the host shows.
     Mounts,
     /// The next boot mounts another disk than the one that is there now.

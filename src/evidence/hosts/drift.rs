@@ -5,16 +5,16 @@ use std::net::IpAddr;
 
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::Name;
-use crate::config::{Key, Stored, Values};
+use crate::config::{SettingName, SettingValues, StoredSettings};
 use crate::evidence::hosts::HostFacts;
 use crate::evidence::secret_values;
 use crate::topology::MemberSpec;
 
 /// The differences between one member's settings in the topology file, on its host, and in its process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Drift {
+pub(crate) struct MemberDrift {
     /// How each setting differs between the topology file and the host. A restart with the file's settings resolves that.
-    pub from_file: BTreeMap<Key, SettingDrift>,
+    pub from_file: BTreeMap<SettingName, SettingDrift>,
     /// Differences between the stored settings and the running process, in settings that the topology file does
     /// not set.
     pub pending: Vec<String>,
@@ -29,13 +29,13 @@ pub(crate) enum SettingDrift {
     Unverified,
 }
 
-impl Drift {
+impl MemberDrift {
     /// Compares an entry with the stored and running settings on its host. `closed` has the listeners that the file has
     /// dropped.
     pub(crate) fn between(entry: &MemberSpec, closed: &Urls, facts: &HostFacts) -> Self {
         let (mut wanted, mut from_file) = (variables(entry), BTreeMap::new());
         secret_values::withhold(&mut wanted);
-        let stored = facts.stored.as_ref().map(Stored::values);
+        let stored = facts.stored.as_ref().map(StoredSettings::values);
         let is_stale = stored.is_some() && facts.process.is_some() && facts.running().is_none();
 
         for (key, value) in &wanted {
@@ -71,7 +71,7 @@ impl Drift {
         let edits =
             stored.as_ref().zip(facts.running()).map(|(stored, running)| edits(stored, running));
         let mut pending = Vec::new();
-        for Edit { key, now, next } in edits.into_iter().flatten() {
+        for PendingSettingEdit { key, now, next } in edits.into_iter().flatten() {
             if let Some(value) = own_field(entry, key).filter(|it| !key.is_same(Some(it), next)) {
                 let how = format!("its next start will use {}", shown(next));
                 from_file.insert(key.clone(), and_the_file(&how, &value));
@@ -114,7 +114,7 @@ impl Drift {
 /// Describes the value for which `differs` holds: the running one, or else the stored one. Returns `None` if neither
 /// differs.
 fn where_it_differs(
-    key: &Key,
+    key: &SettingName,
     facts: &HostFacts,
     differs: impl Fn(Option<&str>) -> bool,
 ) -> Option<String> {
@@ -135,18 +135,18 @@ fn listed(urls: Option<&str>) -> Urls {
 }
 
 /// Returns the entry's value for a setting that has a dedicated field, such as `host.dataDir`.
-fn own_field(entry: &MemberSpec, key: &Key) -> Option<String> {
+fn own_field(entry: &MemberSpec, key: &SettingName) -> Option<String> {
     let fields = [
-        (Key::NAME, Some(entry.name.to_string())),
-        (Key::ADVERTISE_CLIENT_URLS, Some(entry.client_urls.to_string())),
-        (Key::DATA_DIR, entry.host.data_dir.clone()),
-        (Key::WAL_DIR, entry.host.wal_dir.clone()),
+        (SettingName::NAME, Some(entry.name.to_string())),
+        (SettingName::ADVERTISE_CLIENT_URLS, Some(entry.client_urls.to_string())),
+        (SettingName::DATA_DIR, entry.host.data_dir.clone()),
+        (SettingName::WAL_DIR, entry.host.wal_dir.clone()),
     ];
     fields.into_iter().find(|(own, _)| own == key)?.1
 }
 
 /// Returns an entry's `host.env`, with `${name}` and `${address}` expanded.
-pub(crate) fn variables(entry: &MemberSpec) -> Values {
+pub(crate) fn variables(entry: &MemberSpec) -> SettingValues {
     let variables = entry.host.env.iter().map(|(name, value)| {
         let mut value = value.replace("${name}", &entry.name);
         if name.starts_with("ETCD_LISTEN_") {
@@ -154,16 +154,16 @@ pub(crate) fn variables(entry: &MemberSpec) -> Values {
         }
         let value = value.replace("${address}", entry.address());
         // A line break would start another setting.
-        (Key::from_variable(name), value.lines().collect::<Vec<_>>().join(" "))
+        (SettingName::from_variable(name), value.lines().collect::<Vec<_>>().join(" "))
     });
     variables.collect()
 }
 
 /// Returns the listen URLs of an entry, whether they are its own or the defaults.
-pub(crate) fn listeners_of(entry: &MemberSpec) -> [(Key, &Urls); 2] {
+pub(crate) fn listeners_of(entry: &MemberSpec) -> [(SettingName, &Urls); 2] {
     [
-        (Key::LISTEN_PEER_URLS, &entry.host.listen_peer_urls),
-        (Key::LISTEN_CLIENT_URLS, &entry.host.listen_client_urls),
+        (SettingName::LISTEN_PEER_URLS, &entry.host.listen_peer_urls),
+        (SettingName::LISTEN_CLIENT_URLS, &entry.host.listen_client_urls),
     ]
 }
 
@@ -193,18 +193,21 @@ pub(crate) fn has_other_scheme(present: &Url, wanted: &Urls) -> bool {
 }
 
 /// A stored setting that has changed since the process started.
-struct Edit<'a> {
-    key: &'a Key,
+struct PendingSettingEdit<'a> {
+    key: &'a SettingName,
     now: Option<&'a str>,
     next: Option<&'a str>,
 }
 
 /// Returns the etcd settings whose stored value differs from the running one.
-fn edits<'a>(stored: &'a Values, running: &'a Values) -> impl Iterator<Item = Edit<'a>> {
+fn edits<'a>(
+    stored: &'a SettingValues,
+    running: &'a SettingValues,
+) -> impl Iterator<Item = PendingSettingEdit<'a>> {
     let only_running = running.keys().filter(|key| !stored.contains_key(*key));
     stored.keys().chain(only_running).filter(|key| key.flag().is_some()).filter_map(move |key| {
         let [next, now] = [stored, running].map(|values| values.get(key).map(String::as_str));
-        (!key.is_same(now, next)).then_some(Edit { key, now, next })
+        (!key.is_same(now, next)).then_some(PendingSettingEdit { key, now, next })
     })
 }
 

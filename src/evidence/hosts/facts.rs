@@ -13,10 +13,10 @@ use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::op::Op;
 use crate::cluster::survey::ListedMember;
-use crate::config::{Key, NotUnderstood, Stored, Values};
+use crate::config::{HostConfigError, SettingName, SettingValues, StoredSettings};
 use crate::evidence::hosts::{
-    ApiServer, BootFacts, CrashHistory, CrashLoop, Listener, Readiness, Recreation, Starter,
-    Supervisor, Unsupported,
+    ApiServer, BootFacts, ContainerRecreation, CrashHistory, CrashLoop, EtcdStarter, HostReadiness,
+    ListeningSocket, Supervisor, UnsupportedContainer,
 };
 use crate::evidence::originals::{HostOriginal, HostSettings};
 use crate::evidence::restored_data::UnstartedRestore;
@@ -35,29 +35,29 @@ pub(crate) struct HostFacts {
     pub has_other_data: bool,
     /// The settings of the next start, if they can be read.
     #[serde(skip_serializing_if = "is_default")]
-    pub stored: Option<Stored>,
+    pub stored: Option<StoredSettings>,
     /// The variables in kubespray's environment file that `stored` omits, such as `GOGC`.
     #[serde(skip_serializing_if = "is_default")]
-    pub other_variables: Values,
+    pub other_variables: SettingValues,
     /// The values that etcdplan has overridden.
     #[serde(skip_serializing_if = "is_default")]
-    pub originals: BTreeMap<Key, HostOriginal>,
+    pub originals: BTreeMap<SettingName, HostOriginal>,
     /// Why the stored settings cannot be read.
     #[serde(skip_serializing_if = "is_default")]
-    pub not_understood: Option<NotUnderstood>,
+    pub not_understood: Option<HostConfigError>,
     /// Why the compose file of a container is not used. The stored settings are then those of the container.
     #[serde(skip_serializing_if = "is_default")]
-    pub unread_file: Option<NotUnderstood>,
+    pub unread_file: Option<HostConfigError>,
     #[serde(skip_serializing_if = "is_default")]
-    pub unsupported: Option<Unsupported>,
+    pub unsupported: Option<UnsupportedContainer>,
     /// Why etcd would not start with the stored settings.
     #[serde(skip_serializing_if = "is_default")]
-    pub faults: Vec<NotUnderstood>,
+    pub faults: Vec<HostConfigError>,
     /// Why the settings of the topology file cannot be written.
     #[serde(skip_serializing_if = "is_default")]
-    pub unwritable: Option<NotUnderstood>,
+    pub unwritable: Option<HostConfigError>,
     #[serde(skip_serializing_if = "is_default")]
-    pub recreation: Option<Recreation>,
+    pub recreation: Option<ContainerRecreation>,
     /// The file that sets `force-new-cluster`.
     #[serde(skip_serializing_if = "is_default")]
     pub forced_in: Option<String>,
@@ -74,13 +74,13 @@ pub(crate) struct HostFacts {
     pub relocation: Option<Box<Relocation>>,
     /// Other units and manifests that start etcd on the same data.
     #[serde(skip_serializing_if = "is_default")]
-    pub other_starters: Vec<Starter>,
+    pub other_starters: Vec<EtcdStarter>,
     /// The reason to suspect that something unknown may start etcd on this data.
     #[serde(rename = "doubt", skip_serializing_if = "is_default")]
     pub unknown_starter_hint: Option<String>,
     /// The settings for a member that has no peer to inherit from.
     #[serde(skip_serializing_if = "is_default")]
-    pub defaults: Values,
+    pub defaults: SettingValues,
     /// The host's own addresses that each host name in the member's URLs stands for.
     #[serde(skip_serializing_if = "is_default")]
     pub resolved: BTreeMap<String, BTreeSet<String>>,
@@ -96,7 +96,7 @@ pub(crate) struct HostFacts {
     /// Whether the host's kubelet exits at every start, because kubeadm has yet to configure it.
     #[serde(skip_serializing_if = "is_default")]
     pub awaits_kubeadm: bool,
-    pub readiness: Readiness,
+    pub readiness: HostReadiness,
 }
 
 /// The programs or program options that a host lacks, grouped by the work that needs them.
@@ -125,7 +125,7 @@ pub(crate) struct HostIdentity {
 pub(crate) struct RunningEtcd {
     pub pid: u32,
     /// The settings that it was started with. Absent if its configuration file has changed since.
-    pub settings: Option<Values>,
+    pub settings: Option<SettingValues>,
     /// Whether the supervisor started it.
     pub is_supervised: bool,
     /// Whether its database was deleted, so that the open file is the only copy.
@@ -136,7 +136,7 @@ pub(crate) struct RunningEtcd {
 /// How the file's location differs from the one in use.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Relocation {
-    pub differences: Vec<Difference>,
+    pub differences: Vec<LocationMismatch>,
     /// The facts of the file's location, as a new member would find it. Data that leaves with the old member does not
     /// count.
     pub destination: HostFacts,
@@ -146,7 +146,7 @@ pub(crate) struct Relocation {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "LocationDifference")]
-pub(crate) struct Difference {
+pub(crate) struct LocationMismatch {
     pub field: LocationField,
     pub in_use: String,
     pub in_file: String,
@@ -179,7 +179,7 @@ pub(crate) struct DataDirectory {
     pub state: DataState,
     /// The member and cluster that the WAL belongs to.
     #[serde(skip_serializing_if = "is_default")]
-    pub owner: Option<Owner>,
+    pub owner: Option<WalOwner>,
     /// The index and checksum of the first request in the WAL. They distinguish two clusters that have the same
     /// id.
     #[serde(rename = "beginning", skip_serializing_if = "is_default")]
@@ -192,7 +192,7 @@ pub(crate) struct DataDirectory {
     #[serde(skip_serializing_if = "is_default")]
     pub last_renamed: Option<ClusterId>,
     #[serde(skip_serializing_if = "is_default")]
-    pub history: Option<History>,
+    pub history: Option<DatabaseHistory>,
     /// Present if the data was restored, and etcd has never started on it.
     #[serde(skip_serializing_if = "is_default")]
     pub unstarted_restore: Option<UnstartedRestore>,
@@ -247,7 +247,8 @@ impl From<FirstEntry> for (u64, u32) {
 /// served.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct History {
+#[schemars(rename = "History")]
+pub(crate) struct DatabaseHistory {
     /// The current revision. Absent if the database changed while it was read. A database without writes has revision
     /// 1.
     pub revision: Option<u64>,
@@ -308,12 +309,13 @@ pub(crate) enum DataState {
 
 /// The member and cluster that a WAL belongs to, according to its header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct Owner {
+#[schemars(rename = "Owner")]
+pub(crate) struct WalOwner {
     pub member: MemberId,
     pub cluster: ClusterId,
 }
 
-impl Owner {
+impl WalOwner {
     /// Returns the cluster that most members belong to, and their number. The first cluster wins a tie. Hosts with a
     /// package's default data all have the same ids, and count once.
     pub(crate) fn commonest_cluster(all: &[Self]) -> Option<(ClusterId, usize)> {
@@ -359,7 +361,7 @@ impl HostFacts {
                 if is_same_data =>
             {
                 after.data.state = DataState::Whole;
-                after.data.owner = Some(Owner { member: new_member, cluster });
+                after.data.owner = Some(WalOwner { member: new_member, cluster });
             }
             _ => {}
         }
@@ -369,7 +371,7 @@ impl HostFacts {
 
     /// Adds the space that wiping the data and WAL of `wiped` frees to each path on the same file system.
     fn gain_room_of(&mut self, wiped: &Self) {
-        let Readiness { used_kib, wal_kib, ref file_systems, .. } = wiped.readiness;
+        let HostReadiness { used_kib, wal_kib, ref file_systems, .. } = wiped.readiness;
         let wal = wiped.data.wal_dir.iter().map(|wal| (wal, wal_kib));
         for (path, freed) in wal.chain([(&wiped.data.path, used_kib.saturating_sub(wal_kib))]) {
             let device = file_systems.get(path).map(|disk| disk.device);
@@ -396,7 +398,7 @@ impl HostFacts {
         }
 
         if let Some(unit) = target.unit_to_stop().filter(|_| target.relocation.is_some()) {
-            self.other_starters.retain(|other| *other != Starter::Unit(unit.to_owned()));
+            self.other_starters.retain(|other| *other != EtcdStarter::Unit(unit.to_owned()));
         }
 
         if self.supervisor.name() == target.supervisor.name() && !target.supervisor_runs_other_data
@@ -436,7 +438,7 @@ impl HostFacts {
     }
 
     /// Whether a socket is that of the member. The engine holds the ports that a container publishes.
-    pub(crate) fn is_own(&self, listener: &Listener) -> bool {
+    pub(crate) fn is_own(&self, listener: &ListeningSocket) -> bool {
         // In a crash loop, the next process may start between the listing of processes and that of sockets.
         let is_restarting = self.may_crash_again();
         let last_crash = self.crash_history.as_ref().and_then(|history| history.crashes.last());
@@ -473,8 +475,8 @@ impl HostFacts {
     }
 
     /// Returns the stored settings, or else those of the process.
-    pub(crate) fn settings(&self) -> Option<Values> {
-        self.stored.as_ref().map(Stored::values).or_else(|| self.running().cloned())
+    pub(crate) fn settings(&self) -> Option<SettingValues> {
+        self.stored.as_ref().map(StoredSettings::values).or_else(|| self.running().cloned())
     }
 
     /// Returns the stored settings with their originals. Returns `None` if they cannot be read.
@@ -484,7 +486,7 @@ impl HostFacts {
     }
 
     /// Returns the settings of the process, if they are known.
-    pub(crate) fn running(&self) -> Option<&Values> {
+    pub(crate) fn running(&self) -> Option<&SettingValues> {
         self.process.as_ref()?.settings.as_ref()
     }
 }

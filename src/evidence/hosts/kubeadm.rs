@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 
 use crate::base::finding::Finding;
-use crate::base::help::{Remedy, Step};
+use crate::base::help::{HintStep, StockHint};
 use crate::base::text::Text;
 use crate::evidence::hosts::api_server::restart_pods;
-use crate::evidence::hosts::{HostFacts, Sites, Supervisor};
+use crate::evidence::hosts::{HostFacts, MemberSites, Supervisor};
 
 const API_CLIENT: &str = "apiserver-etcd-client";
 const HEALTH_CLIENT: &str = "etcd-healthcheck-client";
@@ -39,7 +39,7 @@ impl HostFacts {
     }
 }
 
-impl Sites {
+impl MemberSites {
     /// Rewrites the hints of findings for static pods and kubeadm. Most findings are made without host facts, so their
     /// hints assume a unit and an unknown CA.
     pub(crate) fn adapt_help<'f>(&self, findings: impl IntoIterator<Item = &'f mut Finding>) {
@@ -57,11 +57,11 @@ impl Sites {
             }
         }
 
-        let is_renewal = |help: &Text| match Remedy::stored_as(help) {
-            Some(Remedy::RenewInPlace | Remedy::RenewOnHost | Remedy::RenewOnMember) => {
+        let is_renewal = |help: &Text| match StockHint::stored_as(help) {
+            Some(StockHint::RenewInPlace | StockHint::RenewOnHost | StockHint::RenewOnMember) => {
                 !due.is_empty()
             }
-            Some(Remedy::RenewOwn) => due.contains(HEALTH_CLIENT),
+            Some(StockHint::RenewOwn) => due.contains(HEALTH_CLIENT),
             _ => false,
         };
 
@@ -115,7 +115,7 @@ fn renewal(hosts: &str, due: &BTreeSet<&str>, manifest: &str) -> Vec<Text> {
 /// Points a hint to inspect etcd at its static pod. Other hints are unchanged.
 fn for_static_pod(help: &Text, manifest: &str) -> Text {
     let mut hint = help.hint();
-    if let Step::Inspect { manifest: pod, .. } = &mut hint.step {
+    if let HintStep::Inspect { manifest: pod, .. } = &mut hint.step {
         *pod = Some(manifest.to_owned());
     }
     hint.into()
@@ -124,11 +124,11 @@ fn for_static_pod(help: &Text, manifest: &str) -> Text {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::help::{Hint, Subject};
+    use crate::base::help::{Hint, InspectionSubject};
 
     #[test]
     fn a_static_pod_has_no_journal() {
-        let hint = Hint::new("see").inspect(Subject::Log { pattern: "a|b" });
+        let hint = Hint::new("see").inspect(InspectionSubject::Log { pattern: "a|b" });
         let help = for_static_pod(&hint.into(), "/m/etcd.yaml");
         assert_eq!(
             help.as_str(),

@@ -1,7 +1,7 @@
 //! Recognizes the hosts on which kubespray runs etcd as a systemd unit.
 
-use crate::config::Values;
-use crate::evidence::hosts::{HostFacts, Sites};
+use crate::config::SettingValues;
+use crate::evidence::hosts::{HostFacts, MemberSites};
 
 /// The environment files that kubespray generates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub(crate) struct MemberCertificate<'a> {
 
 impl<'a> MemberCertificate<'a> {
     /// Finds a certificate that is named as kubespray names them.
-    pub(crate) fn find(settings: &'a Values) -> Option<Self> {
+    pub(crate) fn find(settings: &'a SettingValues) -> Option<Self> {
         ["ETCD_PEER_CERT_FILE", "ETCD_CERT_FILE"].into_iter().find_map(|setting| {
             let path = settings.get(setting)?.strip_suffix(".pem")?;
             let (directory, inventory_hostname) = path.rsplit_once("/member-")?;
@@ -54,7 +54,7 @@ impl HostFacts {
     }
 }
 
-impl Sites {
+impl MemberSites {
     /// Whether kubespray manages any of these hosts. Returns `None` if no member's settings were read.
     pub(crate) fn are_managed_by_kubespray(&self) -> Option<bool> {
         let hosts = self.0.iter().filter_map(|site| site.facts().ok());

@@ -4,15 +4,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::json::is_default;
 use crate::base::text::Text;
-use crate::evidence::etcd_log::{Callers, EtcdLog};
-use crate::evidence::hosts::{Owner, Site};
+use crate::evidence::etcd_log::{EtcdLog, RejectedCallers};
+use crate::evidence::hosts::{MemberSite, WalOwner};
 
 /// The current state of a member's host, with the outcome of its last start.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HostReport {
     #[serde(flatten)]
-    pub(crate) site: Site,
+    pub(crate) site: MemberSite,
     /// The member's last start, or `None` if the host was not read.
     pub(crate) last_start: Option<LastStart>,
 }
@@ -21,7 +21,7 @@ pub struct HostReport {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct LastStart {
-    pub state: RunState,
+    pub state: EtcdProcessState,
     /// How long the process has been in `state`.
     pub seconds: Option<u64>,
     /// How long ago etcd last wrote to its database. systemd forgets the times of a disabled unit.
@@ -36,13 +36,13 @@ pub(crate) struct LastStart {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub previous_error: Option<Text>,
     #[serde(skip_serializing_if = "is_default")]
-    pub callers: Callers,
+    pub callers: RejectedCallers,
     /// Whether etcd could not open the database, as far as its header and its size show.
     pub is_database_damaged: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub open_files: Option<OpenFiles>,
     /// The paths and owners of etcd data in the usual locations, if the member's own directory has none.
-    pub other_data: Vec<(String, Owner)>,
+    pub other_data: Vec<(String, WalOwner)>,
     pub unused_data: Vec<UnusedData>,
     /// The unit's `TimeoutStartSec`, if systemd has killed etcd for it, and no start has met it since.
     pub exceeded_timeout: Option<String>,
@@ -71,7 +71,7 @@ pub(crate) struct OpenFiles {
 /// The state of a member's process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum RunState {
+pub(crate) enum EtcdProcessState {
     Running,
     /// Suspended by a signal such as SIGSTOP.
     Suspended,
@@ -88,7 +88,7 @@ pub(crate) enum RunState {
     Vanished,
 }
 
-impl RunState {
+impl EtcdProcessState {
     pub(crate) const fn has_ended(self) -> bool {
         !matches!(self, Self::Running | Self::Suspended | Self::Paused)
     }

@@ -7,21 +7,23 @@ use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
 use crate::cluster::survey::ListedMember;
-use crate::config::Key;
-use crate::evidence::hosts::{DataDirectory, DataState, History, HostFacts, Owner, Site};
+use crate::config::SettingName;
+use crate::evidence::hosts::{
+    DataDirectory, DataState, DatabaseHistory, HostFacts, MemberSite, WalOwner,
+};
 use crate::topology::Topology;
 
-impl Site {
+impl MemberSite {
     /// Returns the data directory, if it has a WAL whose owner is known.
     pub(crate) fn data(&self) -> Option<&DataDirectory> {
         Some(&self.facts().ok()?.data).filter(|data| data.owner.is_some())
     }
 
-    pub(crate) fn history(&self) -> Option<&History> {
+    pub(crate) fn history(&self) -> Option<&DatabaseHistory> {
         self.data()?.history.as_ref()
     }
 
-    pub(crate) fn owner(&self) -> Option<Owner> {
+    pub(crate) fn owner(&self) -> Option<WalOwner> {
         self.data()?.owner
     }
 
@@ -80,14 +82,14 @@ impl Site {
     }
 
     pub(crate) fn has_no_write(&self) -> bool {
-        self.history().is_some_and(History::has_no_write)
+        self.history().is_some_and(DatabaseHistory::has_no_write)
     }
 
     /// Whether no other host is known to have this data's last write, although they were compared or
     /// `force-new-cluster` is set.
     pub(crate) fn may_be_ahead_of_all(&self) -> bool {
         let is_forced = self.facts().is_ok_and(HostFacts::is_forced);
-        self.history().is_some_and(|History { last_write_on, .. }| {
+        self.history().is_some_and(|DatabaseHistory { last_write_on, .. }| {
             last_write_on.values().all(|has_it| !has_it) && (is_forced || !last_write_on.is_empty())
         }) && !self.has_no_write()
     }
@@ -149,11 +151,11 @@ impl DataDirectory {
     pub(crate) fn is_blank(&self) -> bool {
         self.state == DataState::Whole
             && self.first_entry.is_none()
-            && self.history.as_ref().is_some_and(History::has_no_write)
+            && self.history.as_ref().is_some_and(DatabaseHistory::has_no_write)
     }
 }
 
-impl History {
+impl DatabaseHistory {
     pub(crate) fn has_no_write(&self) -> bool {
         self.revision.is_some_and(|revision| revision <= 1) && self.auth_revision <= Some(1)
     }
@@ -163,6 +165,6 @@ impl HostFacts {
     /// Whether `force-new-cluster` is set for the next start, or was for the running process.
     pub(crate) fn is_forced(&self) -> bool {
         let running = self.running().and_then(|values| values.get("ETCD_FORCE_NEW_CLUSTER"));
-        self.forced_in.is_some() || running.is_some_and(|value| Key::is_true(value))
+        self.forced_in.is_some() || running.is_some_and(|value| SettingName::is_true(value))
     }
 }

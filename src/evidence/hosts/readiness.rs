@@ -9,7 +9,7 @@ use crate::base::finding::Finding;
 use crate::base::json::is_default;
 use crate::base::text::Text;
 use crate::base::version::Version;
-use crate::config::{Key, Values};
+use crate::config::{SettingName, SettingValues};
 use crate::evidence::hosts::Certificate;
 use crate::evidence::hosts::disks::FileSystem;
 use crate::evidence::hosts::selinux::Selinux;
@@ -18,7 +18,8 @@ use crate::evidence::secret_values::{OTHER, WITHHELD, is_secret};
 /// The results of checking a host against the settings that etcd will start with. An absent value is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct Readiness {
+#[schemars(rename = "Readiness")]
+pub(crate) struct HostReadiness {
     /// The host's clock, in seconds since 1970.
     #[serde(skip_serializing_if = "is_default")]
     pub time: Option<i64>,
@@ -89,18 +90,18 @@ pub(crate) struct Readiness {
     pub files: BTreeMap<String, FileState>,
     /// Each certificate that could be compared with its key.
     #[serde(skip_serializing_if = "is_default")]
-    pub key_pairs: Vec<KeyPair>,
+    pub key_pairs: Vec<CheckedKeyPair>,
     /// The sockets on the ports that etcd listens on.
-    pub listeners: Vec<Listener>,
+    pub listeners: Vec<ListeningSocket>,
     /// The result of connecting to the `host:port` of each other member.
-    pub reach: BTreeMap<String, Reach>,
+    pub reach: BTreeMap<String, PeerReachability>,
 }
 
 /// Settings with which etcd's own validation has failed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct RejectedSettings {
     /// The settings that etcd validated. The result does not apply to a start with different settings.
-    pub tried: Values,
+    pub tried: SettingValues,
     /// etcd's error.
     pub reason: Text,
 }
@@ -108,7 +109,7 @@ pub(crate) struct RejectedSettings {
 impl RejectedSettings {
     /// Selects the settings that etcd can validate without side effects. Returns `None` if there are none, or if the
     /// result could be wrong.
-    pub(crate) fn to_try(values: &Values) -> Option<Values> {
+    pub(crate) fn to_try(values: &SettingValues) -> Option<SettingValues> {
         // The validation opens the log, and a log level can hide its result. The other words are those of paths,
         // secrets and the member's identity. No rule of etcd ties a setting that is left out to one that is tried.
         const LEFT_OUT: &str = "_LOG _DEBUG _FILE _DIR _TOKEN _DISCOVERY _PROXY _CLUSTER _PEER_URLS _CLIENT_URLS \
@@ -118,7 +119,7 @@ impl RejectedSettings {
             ["ETCD_V2_DEPRECATION", "ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES"];
 
         let mut tried = values.clone();
-        if values.contains_key(&Key::CONFIG_FILE) {
+        if values.contains_key(&SettingName::CONFIG_FILE) {
             tried.retain(|key, _| !STRICTER_AS_VARIABLE.contains(&key.as_str()));
         }
         tried.retain(|key, value| {
@@ -160,7 +161,8 @@ pub(crate) enum FileState {
 
 /// A certificate and the key that etcd will load with it, by their paths on the host.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct KeyPair {
+#[schemars(rename = "KeyPair")]
+pub(crate) struct CheckedKeyPair {
     pub certificate: String,
     pub key: String,
     /// Whether the certificate was issued for that key.
@@ -169,7 +171,8 @@ pub(crate) struct KeyPair {
 
 /// A listening socket.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct Listener {
+#[schemars(rename = "Listener")]
+pub(crate) struct ListeningSocket {
     pub address: String,
     pub port: u16,
     pub program: String,
@@ -191,7 +194,8 @@ pub(crate) struct Listener {
 )]
 #[serde(rename_all = "camelCase")]
 #[strum(serialize_all = "lowercase")]
-pub(crate) enum Reach {
+#[schemars(rename = "Reach")]
+pub(crate) enum PeerReachability {
     /// Something listens there.
     Connected,
     /// Nothing listens there, or a firewall rejects the connection.
@@ -201,7 +205,7 @@ pub(crate) enum Reach {
     Failed(String),
 }
 
-impl Reach {
+impl PeerReachability {
     /// Whether the host name could not be resolved, according to the error messages of glibc and musl.
     pub(crate) fn is_unresolved(&self) -> bool {
         let endings = ["not known", "name resolution", "with hostname", "does not resolve"];

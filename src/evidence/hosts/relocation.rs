@@ -1,9 +1,9 @@
 //! A member that runs in another directory or unit than its entry names. Only a replacement moves it there.
 
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, GROW_FIRST, Hint};
+use crate::base::help::{GROW_FIRST, Hint, HintFlag};
 use crate::cluster::observation::Observation;
-use crate::evidence::hosts::{DataState, Difference, LocationField, Relocation};
+use crate::evidence::hosts::{DataState, LocationField, LocationMismatch, Relocation};
 
 impl Relocation {
     /// Whether the data goes to another directory. The old data is then renamed instead of deleted.
@@ -15,7 +15,7 @@ impl Relocation {
     /// file.
     pub(crate) fn refusal(&self, member: &str, cluster: &Observation) -> Finding {
         let all = || self.differences.iter();
-        let lines = all().map(|Difference { field, in_use, in_file }| {
+        let lines = all().map(|LocationMismatch { field, in_use, in_file }| {
             format!("`host.{field}`: it uses `{in_use}`, and the file says `{in_file}`")
         });
         let kept: Vec<_> = all().map(|it| format!("`{}: {}`", it.field, it.in_use)).collect();
@@ -27,8 +27,9 @@ impl Relocation {
                 .detail("only a replacement moves it, and the only voter cannot be replaced")
                 .help(GROW_FIRST)
         } else {
-            finding
-                .help(Hint::when("to move it there").say("replace it").run(Flag::replace(member)))
+            finding.help(
+                Hint::when("to move it there").say("replace it").run(HintFlag::replace(member)),
+            )
         };
 
         finding

@@ -8,14 +8,15 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Selinux {
     /// The accesses that the start needs and SELinux would deny.
-    pub denials: Vec<Denial>,
+    pub denials: Vec<SelinuxDenial>,
     /// Whether some access could not be checked.
     pub is_incomplete: bool,
 }
 
 /// One access that SELinux would deny.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct Denial {
+#[schemars(rename = "Denial")]
+pub(crate) struct SelinuxDenial {
     /// What the path is needed for.
     pub access: FileAccess,
     /// The file or folder, which may not exist yet.

@@ -6,15 +6,15 @@ use std::collections::BTreeSet;
 use crate::base::url::{Scheme, Url, Urls};
 use crate::cluster::member::{ClusterId, MemberId, first_member};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::config::{Key, Values};
-use crate::evidence::hosts::{Owner, Sites};
+use crate::config::{SettingName, SettingValues};
+use crate::evidence::hosts::{MemberSites, WalOwner};
 
 /// The member lists in one host's database and settings.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StoredMembers {
     pub host: String,
-    pub settings: Values,
-    pub owner: Option<Owner>,
+    pub settings: SettingValues,
+    pub owner: Option<WalOwner>,
     /// The index of the last log entry applied to the host's database.
     pub index: u64,
     pub in_database: Vec<LiveMember>,
@@ -28,7 +28,7 @@ pub(crate) struct StoredCluster(pub Vec<StoredMembers>);
 impl StoredMembers {
     /// Identifies the member that runs on this host, from its settings and its database.
     pub(crate) fn own(&self) -> Option<LiveMember> {
-        let name = self.settings.get(&Key::NAME).map(|name| name.as_str().into());
+        let name = self.settings.get(&SettingName::NAME).map(|name| name.as_str().into());
         let in_database =
             self.in_database.iter().find(|own| Some(own.id) == self.owner.map(|it| it.member));
         let by_name = self.in_settings().into_iter().find(|own| own.name == name);
@@ -65,7 +65,7 @@ impl StoredMembers {
     }
 }
 
-impl Sites {
+impl MemberSites {
     /// Finds members besides the `known` ones that may be on the other side of a split.
     ///
     /// They come from the databases of split-off sites, and from the initial cluster of a member with
@@ -95,9 +95,11 @@ impl Sites {
 }
 
 /// Returns the valid client URLs in a member's settings.
-pub(crate) fn advertised_client_urls(settings: &Values) -> Urls {
-    let all =
-        settings.get(&Key::ADVERTISE_CLIENT_URLS).into_iter().flat_map(|urls| urls.split(','));
+pub(crate) fn advertised_client_urls(settings: &SettingValues) -> Urls {
+    let all = settings
+        .get(&SettingName::ADVERTISE_CLIENT_URLS)
+        .into_iter()
+        .flat_map(|urls| urls.split(','));
     all.filter_map(|url| Url::parse(url.trim()).ok()).collect()
 }
 
@@ -128,7 +130,7 @@ impl StoredCluster {
 
     fn id(&self) -> Option<ClusterId> {
         let owners: Vec<_> = self.0.iter().filter_map(|own| own.owner).collect();
-        Owner::commonest_cluster(&owners).map(|(id, _)| id)
+        WalOwner::commonest_cluster(&owners).map(|(id, _)| id)
     }
 
     /// The hosts with a member list of the cluster, the most recent first.

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::json::is_default;
 use crate::base::url::Urls;
-use crate::config::{Credential, Engine, Mount, Sandbox};
-use crate::evidence::hosts::{Container, Standalone};
+use crate::config::{BindMount, ContainerEngine, SystemdCredential, UnitHardening};
+use crate::evidence::hosts::{Container, StandaloneContainer};
 
 /// The service manager that starts a member's etcd.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -16,17 +16,18 @@ pub(crate) enum Supervisor {
     #[default]
     Unknown,
     /// A systemd unit.
-    Unit(Unit),
+    Unit(SupervisingUnit),
     /// The kubelet, from the manifest of a static pod.
     Kubelet(Kubelet),
     /// Docker or podman, by the restart policy of a container.
-    Engine(Standalone),
+    Engine(StandaloneContainer),
 }
 
 /// A systemd unit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct Unit {
+#[schemars(rename = "Unit")]
+pub(crate) struct SupervisingUnit {
     pub name: String,
     pub is_masked: bool,
     /// Whether systemd has refused to load it.
@@ -39,7 +40,7 @@ pub(crate) struct Unit {
     pub user: String,
     pub working_directory: String,
     #[serde(skip_serializing_if = "is_default")]
-    pub sandbox: Sandbox,
+    pub sandbox: UnitHardening,
     /// The binary that it starts, if that is known.
     pub program: Option<String>,
     /// Whether that binary is missing.
@@ -67,7 +68,7 @@ pub(crate) struct Kubelet {
     pub state: ManifestState,
     /// Other manifests for the same data, such as a backup copy in the same folder.
     pub copies: Vec<String>,
-    pub mounts: Vec<Mount>,
+    pub mounts: Vec<BindMount>,
     /// The URLs of the kubelet's health probes.
     #[serde(default)]
     pub probes: Urls,
@@ -107,13 +108,14 @@ impl ManifestState {
 /// A unit, manifest or container that is certain to start etcd.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum Starter {
+#[schemars(rename = "Starter")]
+pub(crate) enum EtcdStarter {
     /// A unit that runs or is enabled.
     Unit(String),
     /// A manifest that a kubelet reads.
     Manifest(String),
     /// A container that runs or has a restart policy, by its name or id.
-    Container(Engine, String),
+    Container(ContainerEngine, String),
 }
 
 impl Supervisor {
@@ -121,15 +123,17 @@ impl Supervisor {
     /// while the unit runs.
     pub(crate) fn host_path(&self, path: &str) -> Option<String> {
         match self {
-            Self::Kubelet(kubelet) => Mount::on_host(&kubelet.mounts, path),
-            Self::Engine(Standalone { container, .. }) => container.host_path(path),
-            Self::Unit(Unit { container: Some(container), .. }) => container.host_path(path),
+            Self::Kubelet(kubelet) => BindMount::on_host(&kubelet.mounts, path),
+            Self::Engine(StandaloneContainer { container, .. }) => container.host_path(path),
+            Self::Unit(SupervisingUnit { container: Some(container), .. }) => {
+                container.host_path(path)
+            }
             Self::Unit(unit) if !path.starts_with('/') => {
                 Some(format!("{}/{path}", unit.working_directory.trim_end_matches('/')))
             }
             Self::Unit(unit) => match unit.sandbox.credential(path) {
-                Some(Credential::File(source)) => Some(source),
-                Some(Credential::Opaque) => None,
+                Some(SystemdCredential::File(source)) => Some(source),
+                Some(SystemdCredential::Opaque) => None,
                 None => Some(path.to_owned()),
             },
             Self::Unknown => Some(path.to_owned()),
@@ -169,7 +173,7 @@ impl Supervisor {
     }
 
     /// Returns the mounts of the pod or container, or `None` if etcd runs directly on the host.
-    pub(crate) fn mounts(&self) -> Option<&[Mount]> {
+    pub(crate) fn mounts(&self) -> Option<&[BindMount]> {
         if let Self::Kubelet(kubelet) = self {
             Some(&kubelet.mounts)
         } else {
@@ -180,24 +184,28 @@ impl Supervisor {
     /// Whether the supervisor runs etcd on the member's data. Only then is it stopped for that member.
     pub(crate) const fn owns_data(&self) -> bool {
         match self {
-            Self::Unit(Unit { owns_data, .. })
+            Self::Unit(SupervisingUnit { owns_data, .. })
             | Self::Kubelet(Kubelet { owns_data, .. })
-            | Self::Engine(Standalone { owns_data, .. }) => *owns_data,
+            | Self::Engine(StandaloneContainer { owns_data, .. }) => *owns_data,
             Self::Unknown => false,
         }
     }
 
     /// Returns the unit, if it runs etcd itself and not in a container.
-    pub(crate) const fn plain_unit(&self) -> Option<&Unit> {
-        if let Self::Unit(unit @ Unit { container: None, .. }) = self { Some(unit) } else { None }
+    pub(crate) const fn plain_unit(&self) -> Option<&SupervisingUnit> {
+        if let Self::Unit(unit @ SupervisingUnit { container: None, .. }) = self {
+            Some(unit)
+        } else {
+            None
+        }
     }
 
     /// Returns the credential that a path in etcd's settings names.
-    pub(crate) fn credential(&self, path: &str) -> Option<Credential> {
+    pub(crate) fn credential(&self, path: &str) -> Option<SystemdCredential> {
         self.sandbox()?.credential(path)
     }
 
-    pub(crate) fn sandbox(&self) -> Option<&Sandbox> {
+    pub(crate) fn sandbox(&self) -> Option<&UnitHardening> {
         Some(&self.plain_unit()?.sandbox)
     }
 
@@ -221,12 +229,12 @@ impl Supervisor {
         }
     }
 
-    pub(crate) fn starter(&self) -> Option<Starter> {
+    pub(crate) fn starter(&self) -> Option<EtcdStarter> {
         match self {
-            Self::Unit(unit) => Some(Starter::Unit(unit.name.clone())),
-            Self::Kubelet(pod) => Some(Starter::Manifest(pod.manifest.clone())),
-            Self::Engine(Standalone { container, .. }) => {
-                Some(Starter::Container(container.engine, container.names.first()?.clone()))
+            Self::Unit(unit) => Some(EtcdStarter::Unit(unit.name.clone())),
+            Self::Kubelet(pod) => Some(EtcdStarter::Manifest(pod.manifest.clone())),
+            Self::Engine(StandaloneContainer { container, .. }) => {
+                Some(EtcdStarter::Container(container.engine, container.names.first()?.clone()))
             }
             Self::Unknown => None,
         }

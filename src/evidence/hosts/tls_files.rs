@@ -2,7 +2,7 @@
 
 use x509_parser::pem::Pem;
 
-use crate::config::{Key, Values};
+use crate::config::{SettingName, SettingValues};
 use crate::evidence::hosts::Certificate;
 
 /// Words in the names that installers give to a client's certificate: kubeadm's `healthcheck-client.crt`, and
@@ -13,14 +13,14 @@ const CLIENT_WORDS: [&str; 3] = ["client", "admin", "etcdctl"];
 pub(crate) struct TlsFiles {
     /// The file with the CAs whose clients the member accepts. Without one, the member asks for no certificate.
     trusted: Option<String>,
-    server: Option<KeyPair>,
-    peer: Option<KeyPair>,
+    server: Option<KeyPairPaths>,
+    peer: Option<KeyPairPaths>,
     /// The certificate files that were read: those in the settings, and the others in their directories.
     pub found: Vec<CertificateFile>,
 }
 
 #[derive(Debug)]
-struct KeyPair {
+struct KeyPairPaths {
     certificate: String,
     key: String,
 }
@@ -38,7 +38,7 @@ pub(crate) struct CertificateFile {
 
 /// What a certificate is meant for, in the order of preference. A peer's key could pose as a member, so it comes last.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Purpose {
+enum CertificatePurpose {
     /// A client certificate for `root`, who has all permissions when authentication is enabled.
     Root,
     Client,
@@ -68,10 +68,16 @@ impl CertificateFile {
 
 impl TlsFiles {
     /// Collects the TLS files that a member's settings name. `on_host` translates their paths to the host.
-    pub(crate) fn named_in(settings: &Values, on_host: impl Fn(&str) -> Option<String>) -> Self {
-        let path = |name| on_host(settings.get(&Key::named(name)).filter(|path| !path.is_empty())?);
-        let pair =
-            |certificate, key| Some(KeyPair { certificate: path(certificate)?, key: path(key)? });
+    pub(crate) fn named_in(
+        settings: &SettingValues,
+        on_host: impl Fn(&str) -> Option<String>,
+    ) -> Self {
+        let path = |name| {
+            on_host(settings.get(&SettingName::named(name)).filter(|path| !path.is_empty())?)
+        };
+        let pair = |certificate, key| {
+            Some(KeyPairPaths { certificate: path(certificate)?, key: path(key)? })
+        };
         Self {
             trusted: path("ETCD_TRUSTED_CA_FILE"),
             server: pair("ETCD_CERT_FILE", "ETCD_KEY_FILE"),
@@ -124,8 +130,13 @@ impl TlsFiles {
 
     /// Returns a certificate's purpose and the path of its key. Returns `None` if the key is unknown or must stay on
     /// the host, like that of a CA or another service.
-    fn purpose_and_key<'a>(&'a self, file: &'a CertificateFile) -> Option<(Purpose, &'a str)> {
-        for (purpose, pair) in [(Purpose::Server, &self.server), (Purpose::Peer, &self.peer)] {
+    fn purpose_and_key<'a>(
+        &'a self,
+        file: &'a CertificateFile,
+    ) -> Option<(CertificatePurpose, &'a str)> {
+        for (purpose, pair) in
+            [(CertificatePurpose::Server, &self.server), (CertificatePurpose::Peer, &self.peer)]
+        {
             if let Some(pair) = pair.as_ref().filter(|pair| pair.certificate == file.path) {
                 return Some((purpose, &pair.key));
             }
@@ -135,12 +146,12 @@ impl TlsFiles {
         let key =
             file.key.as_deref().filter(|_| !file.is_authority && subject.name != issuer.name)?;
         if subject.common_name() == Some("root") {
-            return Some((Purpose::Root, key));
+            return Some((CertificatePurpose::Root, key));
         }
 
         let name = file.path.rsplit('/').next()?;
         (names.is_empty() || CLIENT_WORDS.iter().any(|word| name.contains(word)))
-            .then_some((Purpose::Client, key))
+            .then_some((CertificatePurpose::Client, key))
     }
 
     fn trusted_file(&self) -> Option<&CertificateFile> {
@@ -174,7 +185,8 @@ mod tests {
 
     #[test]
     fn a_client_comes_before_a_peer_and_no_authority_gives_its_key() {
-        let pair = |name: &str| Some(KeyPair { certificate: format!("/{name}"), key: name.into() });
+        let pair =
+            |name: &str| Some(KeyPairPaths { certificate: format!("/{name}"), key: name.into() });
         let found = vec![
             file("ca", |it| it.certificate.names.clear()),
             file("client-ca", |it| it.is_authority = true),

@@ -3,24 +3,24 @@
 use crate::base::url::{Scheme, Url, Urls};
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
-use crate::config::{Key, Values};
+use crate::config::{SettingName, SettingValues};
 use crate::evidence::hosts::advertised_client_urls;
 
 /// A member whose entry cannot be written from the member list alone.
 #[derive(Clone, Copy)]
-pub(crate) struct Unpublished<'a> {
+pub(crate) struct UnpublishedMember<'a> {
     pub member: &'a LiveMember,
     /// All members, which may include this one.
     pub listed: &'a [LiveMember],
     /// The settings on the member's host. They may be a package's defaults, or a copy of a peer's.
-    pub settings: &'a Values,
+    pub settings: &'a SettingValues,
 }
 
-impl Unpublished<'_> {
+impl UnpublishedMember<'_> {
     /// Returns the name in the host's settings, if they were written for this member and the name is valid and unused.
     pub(crate) fn name_on_host(self) -> Option<Name> {
         self.client_urls_on_host()?;
-        let name = Name::from(self.settings.get(&Key::NAME)?.as_str());
+        let name = Name::from(self.settings.get(&SettingName::NAME)?.as_str());
         let is_taken = self.peers().any(|peer| peer.name.as_ref() == Some(&name));
         (!is_taken && name.problem().is_none()).then_some(name)
     }
@@ -85,9 +85,12 @@ mod tests {
             member.client_urls =
                 member.client_urls.iter().map(|it| it.with_scheme(Scheme::Https)).collect();
         }
-        let settings = [(Key::NAME, name.to_owned()), (Key::ADVERTISE_CLIENT_URLS, url.to_owned())];
+        let settings = [
+            (SettingName::NAME, name.to_owned()),
+            (SettingName::ADVERTISE_CLIENT_URLS, url.to_owned()),
+        ];
         let member = live.members.iter().find(|member| member.name.is_none()).unwrap();
-        let own = Unpublished { member, listed: &live.members, settings: &settings.into() };
+        let own = UnpublishedMember { member, listed: &live.members, settings: &settings.into() };
         (own.name_on_host(), own.client_urls_on_host(), own.guessed_client_url().to_string())
     }
 

@@ -7,10 +7,10 @@ use std::path::Path;
 use super::{ProcessDriver, free_bytes};
 use crate::base::amount::{now, seconds};
 use crate::cluster::observation::Observation;
-use crate::evidence::etcd_log::{Callers, EtcdLog};
+use crate::evidence::etcd_log::{EtcdLog, RejectedCallers};
 use crate::evidence::hosts::{
-    DataDirectory, DataState, HostFacts, HostReport, LastStart, OpenFiles, RunState, RunningEtcd,
-    Site,
+    DataDirectory, DataState, EtcdProcessState, HostFacts, HostReport, LastStart, MemberSite,
+    OpenFiles, RunningEtcd,
 };
 use crate::evidence::restored_data::MARKER_FILE;
 use crate::plan::diff::pair::fits;
@@ -48,10 +48,10 @@ impl ProcessDriver {
         let process = if is_exiting { None } else { process };
         let run = match process {
             Some((_, run)) => run,
-            None if is_open => RunState::Running,
-            None if log.was_asked_to_stop => RunState::Stopped,
-            None if log.is_fatal => RunState::Failed,
-            None => RunState::Vanished,
+            None if is_open => EtcdProcessState::Running,
+            None if log.was_asked_to_stop => EtcdProcessState::Stopped,
+            None if log.is_fatal => EtcdProcessState::Failed,
+            None => EtcdProcessState::Vanished,
         };
 
         let file = Path::new(&path).join("member/snap/db");
@@ -71,7 +71,7 @@ impl ProcessDriver {
         let wal = storage::segments(&Path::new(&path).join("member/wal")).unwrap_or_default();
         facts.readiness.wal_files = wal.iter().map(|file| storage::first_index(file)).collect();
 
-        let site = Site {
+        let site = MemberSite {
             host: job.place().host.clone(),
             entry: job.entry.as_ref().map(|entry| entry.name.clone()),
             member_id: job.live.as_ref().map(|live| live.id),
@@ -81,7 +81,9 @@ impl ProcessDriver {
             state: run,
             idle_seconds: written.and_then(|time| Some(time.elapsed().ok()?.as_secs())),
             log,
-            callers: runs_at.map(|now| Callers::read(&sources, now, "Z")).unwrap_or_default(),
+            callers: runs_at
+                .map(|now| RejectedCallers::read(&sources, now, "Z"))
+                .unwrap_or_default(),
             is_database_damaged: database.as_ref().is_some_and(DatabaseExcerpt::is_damaged),
             open_files: process.and_then(|(pid, _)| open_files(pid)),
             ..LastStart::default()
@@ -136,11 +138,15 @@ fn read_headers(path: &str) -> DataDirectory {
 
 /// Returns the id and state of the process in a pid file. Returns `None` if it has exited, or if the id now belongs to
 /// a process with a different working directory.
-pub(super) fn process_in(file: &Path) -> Option<(u32, RunState)> {
+pub(super) fn process_in(file: &Path) -> Option<(u32, EtcdProcessState)> {
     let pid: u32 = fs::read_to_string(file).ok()?.trim().parse().ok()?;
     let folder = fs::read_link(format!("/proc/{pid}/cwd")).ok()?;
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let state = if status.contains("State:\tT") { RunState::Suspended } else { RunState::Running };
+    let state = if status.contains("State:\tT") {
+        EtcdProcessState::Suspended
+    } else {
+        EtcdProcessState::Running
+    };
     (folder == file.parent()?.canonicalize().ok()?).then_some((pid, state))
 }
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use super::ProcessDriver;
 use super::report::process_in;
 use crate::base::finding::Finding;
-use crate::config::{self, Key, Values};
+use crate::config::{self, SettingName, SettingValues};
 use crate::evidence::hosts::{HostFacts, RunningEtcd, variables};
 use crate::evidence::secret_values;
 use crate::machines::verify_start;
@@ -41,7 +41,7 @@ impl ProcessDriver {
 }
 
 /// The settings of the process that has this data open, with their secrets.
-pub(super) fn running_settings(data: &Path) -> Option<Values> {
+pub(super) fn running_settings(data: &Path) -> Option<SettingValues> {
     if !storage::is_in_use(data) {
         return None;
     }
@@ -61,7 +61,7 @@ fn holder(database: &Path, started: Option<u32>) -> Option<u32> {
 }
 
 /// Reads a process's settings from `/proc`. Returns `None` if they cannot be read, or are in a configuration file.
-fn settings_of(pid: u32) -> Option<Values> {
+fn settings_of(pid: u32) -> Option<SettingValues> {
     let words = |name| {
         let bytes = fs::read(format!("/proc/{pid}/{name}")).ok()?;
         Some(
@@ -76,5 +76,5 @@ fn settings_of(pid: u32) -> Option<Values> {
     let pairs = environment.iter().filter_map(|variable| variable.split_once('='));
     let environment = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     let values = config::of_process(&words("cmdline")?, &environment, |_| true);
-    (!values.contains_key(&Key::CONFIG_FILE)).then_some(values)
+    (!values.contains_key(&SettingName::CONFIG_FILE)).then_some(values)
 }

@@ -5,7 +5,8 @@ use std::fmt;
 
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{
-    Compose, Container, HostFacts, Kubelet, Standalone, Starter, Supervisor, Unit,
+    ComposeServiceRef, Container, EtcdStarter, HostFacts, Kubelet, StandaloneContainer,
+    SupervisingUnit, Supervisor,
 };
 use crate::evidence::originals::OriginalsFile;
 use crate::evidence::reboots::BootId;
@@ -15,8 +16,8 @@ use crate::topology::{SettingsPolicy, Topology};
 
 /// The inputs of a script. If a directory or the runner is `None`, the script searches the host for it.
 #[derive(Clone, Debug, Default)]
-pub(in crate::machines) struct Host {
-    pub runner: Option<Runner>,
+pub(in crate::machines) struct ScriptInputs {
+    pub runner: Option<ScriptSupervisor>,
     pub data_dir: Option<String>,
     pub wal_dir: Option<String>,
     /// Whether `data_dir` is only the usual path, because the probe found nothing that names one.
@@ -34,7 +35,7 @@ pub(in crate::machines) struct Host {
     /// Whether the driver knows that nothing starts the stopped member again.
     pub is_disabled: bool,
     /// Another unit or manifest that starts etcd on this data.
-    pub other_starter: Option<Starter>,
+    pub other_starter: Option<EtcdStarter>,
     /// The path of etcd on the host. If this or one of the next two paths is `None`, the script searches for the
     /// program.
     pub etcd: Option<String>,
@@ -52,7 +53,7 @@ pub(in crate::machines) struct Host {
 
 /// The supervisor that a script uses to start and stop etcd.
 #[derive(Clone, Debug)]
-pub(in crate::machines) enum Runner {
+pub(in crate::machines) enum ScriptSupervisor {
     /// No unit: etcd is a plain process, or something unknown starts it.
     Process,
     Unit(String),
@@ -65,12 +66,12 @@ pub(in crate::machines) enum Runner {
 pub(in crate::machines) enum ContainerMaker {
     Unit(String),
     Quadlet(String),
-    Compose(Compose),
+    Compose(ComposeServiceRef),
     /// Nothing recreates the container, so only the existing one can be started.
     Nothing,
 }
 
-impl Runner {
+impl ScriptSupervisor {
     /// Chooses the runner for a probed supervisor. One that does not own the member's data is used only for a start.
     pub(super) fn of(supervisor: &Supervisor, starts: bool) -> Self {
         let inside =
@@ -79,14 +80,16 @@ impl Runner {
             _ if !starts && !supervisor.owns_data() => Self::Process,
             Supervisor::Unknown => Self::Process,
             Supervisor::Kubelet(kubelet) => Self::Pod(kubelet.clone()),
-            Supervisor::Unit(Unit { name, container, is_quadlet, .. }) => match container {
-                None => Self::Unit(name.clone()),
-                Some(container) if *is_quadlet => {
-                    inside(container, ContainerMaker::Quadlet(name.clone()))
+            Supervisor::Unit(SupervisingUnit { name, container, is_quadlet, .. }) => {
+                match container {
+                    None => Self::Unit(name.clone()),
+                    Some(container) if *is_quadlet => {
+                        inside(container, ContainerMaker::Quadlet(name.clone()))
+                    }
+                    Some(container) => inside(container, ContainerMaker::Unit(name.clone())),
                 }
-                Some(container) => inside(container, ContainerMaker::Unit(name.clone())),
-            },
-            Supervisor::Engine(Standalone { container, compose, .. }) => inside(
+            }
+            Supervisor::Engine(StandaloneContainer { container, compose, .. }) => inside(
                 container,
                 compose.clone().map_or(ContainerMaker::Nothing, ContainerMaker::Compose),
             ),
@@ -123,7 +126,7 @@ pub(in crate::machines) struct OriginalsWrite {
     pub after: OriginalsFile,
 }
 
-impl Host {
+impl ScriptInputs {
     /// Builds a script's inputs from the topology file alone. The script finds the rest itself.
     pub(in crate::machines) fn from_topology(job: &Job, topology: &Topology) -> Self {
         let (place, defaults) = (job.place(), &topology.host);
@@ -132,7 +135,7 @@ impl Host {
         settings.retain(|name, _| job.is_new() || !FIRST_START.contains(&name.as_str()));
 
         let mut host = Self {
-            runner: unit.or(defaults.unit.as_ref()).cloned().map(Runner::Unit),
+            runner: unit.or(defaults.unit.as_ref()).cloned().map(ScriptSupervisor::Unit),
             data_dir: place.data_dir.clone(),
             wal_dir: place.wal_dir.clone(),
             settings,
@@ -154,7 +157,7 @@ impl Host {
     pub(in crate::machines) fn probed(job: &Job, facts: &HostFacts) -> Self {
         let unit = facts.supervisor.plain_unit();
         Self {
-            runner: Some(Runner::of(&facts.supervisor, job.starts())),
+            runner: Some(ScriptSupervisor::of(&facts.supervisor, job.starts())),
             data_dir: Some(facts.data.path.clone()),
             wal_dir: facts.data.wal_dir.clone(),
             is_guess: facts.data.is_guess,

@@ -3,14 +3,14 @@
 use crate::base::text::Text;
 use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
-use crate::machines::script::Host;
+use crate::machines::script::ScriptInputs;
 use crate::plan::job::Job;
 
 const STOP: &str = "Stop etcd, and disable it at boot.";
 const KEEP_DOWN: &str = "Make sure that etcd is stopped, and cannot start again.";
 
 /// Lists what a job's script does on its host, in order.
-pub(super) fn outline(job: &Job, host: &Host) -> Vec<Text> {
+pub(super) fn outline(job: &Job, host: &ScriptInputs) -> Vec<Text> {
     let name = job.name();
     let data = match &job.place().data_dir {
         Some(path) => format!("the data directory `{path}`"),
@@ -68,7 +68,7 @@ pub(super) fn of_reboot(job: &Job) -> Vec<Text> {
     ]
 }
 
-fn start(host: &Host, check: String, start: &str) -> Vec<String> {
+fn start(host: &ScriptInputs, check: String, start: &str) -> Vec<String> {
     let settings = if host.may_write_settings {
         "Write these settings into etcd's environment file. Keep any listeners on localhost:"
     } else {

@@ -6,10 +6,10 @@
 //! The variable `SUPERVISOR` is `unit`, `pod` or `container`, and chooses the functions that start and stop etcd.
 //!
 //! `is_its_unit` and `has_no_other_supervisor` have two definitions, in `stop/other_starters_*.sh`: by hand, the script
-//! searches the host, and over ssh the probe has done so. A [`Recipe`] includes one of them.
+//! searches the host, and over ssh the probe has done so. A [`ScriptRecipe`] includes one of them.
 
 use crate::cluster::op::Op;
-use crate::machines::script::host::{Host, Runner};
+use crate::machines::script::host::{ScriptInputs, ScriptSupervisor};
 use crate::plan::job::Job;
 use crate::topology::{DataPolicy, MemberSpec};
 
@@ -22,7 +22,7 @@ macro_rules! file {
 
 /// A file of shell functions. A script has them in the order of the variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Part {
+pub(super) enum ShellFile {
     MemberData,
     LockHost,
     Systemd,
@@ -66,30 +66,30 @@ pub(super) enum Part {
 }
 
 /// The parts that make up the probe's shell functions.
-pub(super) const PROBE: [Part; 16] = [
-    Part::Engine,
-    Part::StopPod,
-    Part::StopContainer,
-    Part::ProbeContainers,
-    Part::ProbeDisks,
-    Part::Selinux,
-    Part::ProbeLastStart,
-    Part::ProbeCrashes,
-    Part::Boot,
-    Part::MemberData,
-    Part::Systemd,
-    Part::Supervisor,
-    Part::StopUnit,
-    Part::OtherStartersOverSsh,
-    Part::Probe,
-    Part::FindTools,
+pub(super) const PROBE: [ShellFile; 16] = [
+    ShellFile::Engine,
+    ShellFile::StopPod,
+    ShellFile::StopContainer,
+    ShellFile::ProbeContainers,
+    ShellFile::ProbeDisks,
+    ShellFile::Selinux,
+    ShellFile::ProbeLastStart,
+    ShellFile::ProbeCrashes,
+    ShellFile::Boot,
+    ShellFile::MemberData,
+    ShellFile::Systemd,
+    ShellFile::Supervisor,
+    ShellFile::StopUnit,
+    ShellFile::OtherStartersOverSsh,
+    ShellFile::Probe,
+    ShellFile::FindTools,
 ];
 
 /// The main part of a script, and the files with the functions that it calls.
-pub(super) struct Recipe {
+pub(super) struct ScriptRecipe {
     pub verb: &'static str,
     pub main: &'static str,
-    pub parts: Vec<Part>,
+    pub parts: Vec<ShellFile>,
 }
 
 /// What a job does to the supervisor of etcd.
@@ -102,8 +102,8 @@ enum SupervisorUse {
     OnlyData,
 }
 
-impl Recipe {
-    pub(super) fn by_hand(job: &Job, host: &Host) -> Self {
+impl ScriptRecipe {
+    pub(super) fn by_hand(job: &Job, host: &ScriptInputs) -> Self {
         let (mut recipe, role) = Self::for_job(job, file!("start/main_by_hand"));
         let moves = |entry: &MemberSpec| {
             entry.data == DataPolicy::Copy && entry.address() != job.place().host
@@ -118,33 +118,43 @@ impl Recipe {
         recipe.with_parts_by_hand(role, host)
     }
 
-    pub(super) fn over_ssh(job: &Job, host: &Host) -> Self {
+    pub(super) fn over_ssh(job: &Job, host: &ScriptInputs) -> Self {
         let (mut recipe, role) = Self::for_job(job, file!("start/main_over_ssh"));
         let parts = &mut recipe.parts;
         match role {
             SupervisorUse::Starts => {
                 parts.extend([
-                    Part::CheckData,
-                    Part::WriteSettingsOverSsh,
-                    Part::Originals,
-                    Part::RetryAndReport,
+                    ShellFile::CheckData,
+                    ShellFile::WriteSettingsOverSsh,
+                    ShellFile::Originals,
+                    ShellFile::RetryAndReport,
                 ]);
-                parts.extend::<&[Part]>(match host.runner {
-                    Some(Runner::Pod(_)) => &[Part::StopPod, Part::StartPod, Part::NewProcess],
-                    _ => &[Part::Systemd, Part::StartUnit],
+                parts.extend::<&[ShellFile]>(match host.runner {
+                    Some(ScriptSupervisor::Pod(_)) => {
+                        &[ShellFile::StopPod, ShellFile::StartPod, ShellFile::NewProcess]
+                    }
+                    _ => &[ShellFile::Systemd, ShellFile::StartUnit],
                 });
-                if let Some(Runner::Container(..)) = host.runner {
-                    parts.extend([Part::Engine, Part::StartContainer, Part::NewProcess]);
+                if let Some(ScriptSupervisor::Container(..)) = host.runner {
+                    parts.extend([
+                        ShellFile::Engine,
+                        ShellFile::StartContainer,
+                        ShellFile::NewProcess,
+                    ]);
                 }
             }
             SupervisorUse::Stops | SupervisorUse::KeepsDown => {
-                parts.extend([Part::KillProcesses, Part::Supervisor, Part::OtherStartersOverSsh]);
-                parts.extend::<&[Part]>(match host.runner {
-                    Some(Runner::Pod(_)) => &[Part::StopPod],
-                    _ => &[Part::Systemd, Part::StopUnit],
+                parts.extend([
+                    ShellFile::KillProcesses,
+                    ShellFile::Supervisor,
+                    ShellFile::OtherStartersOverSsh,
+                ]);
+                parts.extend::<&[ShellFile]>(match host.runner {
+                    Some(ScriptSupervisor::Pod(_)) => &[ShellFile::StopPod],
+                    _ => &[ShellFile::Systemd, ShellFile::StopUnit],
                 });
-                if let Some(Runner::Container(..)) = host.runner {
-                    parts.extend([Part::Engine, Part::StopContainer]);
+                if let Some(ScriptSupervisor::Container(..)) = host.runner {
+                    parts.extend([ShellFile::Engine, ShellFile::StopContainer]);
                 }
             }
             SupervisorUse::OnlyData => {}
@@ -155,59 +165,60 @@ impl Recipe {
 
     pub(super) fn reboot_by_hand() -> Self {
         let parts = vec![
-            Part::MemberData,
-            Part::LockHost,
-            Part::Systemd,
-            Part::CheckData,
-            Part::Boot,
-            Part::UnitSettings,
-            Part::PodManifests,
-            Part::Selinux,
-            Part::CheckEtcdVersion,
-            Part::CheckForceNewCluster,
-            Part::FindDataDirAndUnit,
+            ShellFile::MemberData,
+            ShellFile::LockHost,
+            ShellFile::Systemd,
+            ShellFile::CheckData,
+            ShellFile::Boot,
+            ShellFile::UnitSettings,
+            ShellFile::PodManifests,
+            ShellFile::Selinux,
+            ShellFile::CheckEtcdVersion,
+            ShellFile::CheckForceNewCluster,
+            ShellFile::FindDataDirAndUnit,
         ];
         Self { verb: "reboot the host of", main: file!("reboot/main_by_hand"), parts }
     }
 
     pub(super) fn reboot_over_ssh() -> Self {
-        let parts = vec![Part::MemberData, Part::LockHost, Part::CheckData, Part::Boot];
+        let parts =
+            vec![ShellFile::MemberData, ShellFile::LockHost, ShellFile::CheckData, ShellFile::Boot];
         Self { verb: "reboot the host of", main: file!("reboot/main_over_ssh"), parts }
     }
 
-    pub(super) fn leave_source(host: &Host) -> Self {
+    pub(super) fn leave_source(host: &ScriptInputs) -> Self {
         let recipe = Self {
             verb: "stop",
             main: file!("move_data/keep_source_down"),
-            parts: vec![Part::MemberData, Part::LockHost],
+            parts: vec![ShellFile::MemberData, ShellFile::LockHost],
         };
         recipe.with_parts_by_hand(SupervisorUse::KeepsDown, host)
     }
 
-    pub(super) fn locate_source(host: &Host) -> Self {
+    pub(super) fn locate_source(host: &ScriptInputs) -> Self {
         let main = file!("move_data/locate_source");
-        Self { verb: "find", main, parts: vec![Part::MemberData] }
+        Self { verb: "find", main, parts: vec![ShellFile::MemberData] }
             .with_parts_by_hand(SupervisorUse::OnlyData, host)
     }
 
     /// The recipe for a data transfer. It includes the stop functions, with which the old host keeps the member down.
-    pub(super) fn of_transfer(job: &Job, host: &Host, main: &'static str) -> Self {
+    pub(super) fn of_transfer(job: &Job, host: &ScriptInputs, main: &'static str) -> Self {
         let stop = job.stop_at(job.place());
         let mut parts = Self::over_ssh(&stop, host).parts;
-        parts.push(Part::Transfer);
+        parts.push(ShellFile::Transfer);
         Self { verb: "move the data of", main, parts }
     }
 
     pub(super) fn check_not_forced() -> Self {
         let parts = vec![
-            Part::MemberData,
-            Part::Systemd,
-            Part::UnitSettings,
-            Part::PodManifests,
-            Part::Selinux,
-            Part::CheckEtcdVersion,
-            Part::CheckForceNewCluster,
-            Part::ReportProblems,
+            ShellFile::MemberData,
+            ShellFile::Systemd,
+            ShellFile::UnitSettings,
+            ShellFile::PodManifests,
+            ShellFile::Selinux,
+            ShellFile::CheckEtcdVersion,
+            ShellFile::CheckForceNewCluster,
+            ShellFile::ReportProblems,
         ];
         let main = "report_problems is_not_forced program_fits\necho end";
         Self { verb: "inspect", main, parts }
@@ -254,28 +265,31 @@ impl Recipe {
             | Op::CancelDowngrade => ("work on", "exit 1", SupervisorUse::OnlyData),
         };
 
-        (Self { verb, main, parts: vec![Part::MemberData, Part::LockHost] }, role)
+        (Self { verb, main, parts: vec![ShellFile::MemberData, ShellFile::LockHost] }, role)
     }
 
     /// Adds the parts that a script needs on a host that was not probed.
-    fn with_parts_by_hand(mut self, role: SupervisorUse, host: &Host) -> Self {
-        self.parts.extend::<&[Part]>(match role {
+    fn with_parts_by_hand(mut self, role: SupervisorUse, host: &ScriptInputs) -> Self {
+        self.parts.extend::<&[ShellFile]>(match role {
             SupervisorUse::Starts => &[
-                Part::CheckData,
-                Part::KillProcesses,
-                Part::RetryAndReport,
-                Part::StartUnit,
-                Part::StartProcess,
-                Part::WriteSettingsByHand,
-                Part::Selinux,
-                Part::CheckEtcdVersion,
-                Part::CheckForceNewCluster,
+                ShellFile::CheckData,
+                ShellFile::KillProcesses,
+                ShellFile::RetryAndReport,
+                ShellFile::StartUnit,
+                ShellFile::StartProcess,
+                ShellFile::WriteSettingsByHand,
+                ShellFile::Selinux,
+                ShellFile::CheckEtcdVersion,
+                ShellFile::CheckForceNewCluster,
             ],
-            SupervisorUse::Stops => {
-                &[Part::KillProcesses, Part::Supervisor, Part::StopUnit, Part::OtherStartersByHand]
-            }
+            SupervisorUse::Stops => &[
+                ShellFile::KillProcesses,
+                ShellFile::Supervisor,
+                ShellFile::StopUnit,
+                ShellFile::OtherStartersByHand,
+            ],
             SupervisorUse::KeepsDown => {
-                &[Part::Supervisor, Part::StopUnit, Part::OtherStartersByHand]
+                &[ShellFile::Supervisor, ShellFile::StopUnit, ShellFile::OtherStartersByHand]
             }
             SupervisorUse::OnlyData => &[],
         });
@@ -283,14 +297,18 @@ impl Recipe {
         let finds =
             host.data_dir.is_none() || (host.runner.is_none() && role != SupervisorUse::OnlyData);
         if finds || role != SupervisorUse::OnlyData {
-            self.parts.extend([Part::Systemd, Part::UnitSettings, Part::PodManifests]);
+            self.parts.extend([
+                ShellFile::Systemd,
+                ShellFile::UnitSettings,
+                ShellFile::PodManifests,
+            ]);
         }
-        self.parts.extend(finds.then_some(Part::FindDataDirAndUnit));
+        self.parts.extend(finds.then_some(ShellFile::FindDataDirAndUnit));
         self
     }
 }
 
-impl Part {
+impl ShellFile {
     pub(super) fn joined(parts: &[Self]) -> String {
         let mut parts = parts.to_vec();
         parts.sort();

@@ -6,17 +6,19 @@ use base64::prelude::BASE64_STANDARD;
 use crate::base::text::sha256;
 use crate::cluster::action;
 use crate::cluster::op::{Op, force_new_cluster_token};
-use crate::evidence::hosts::{Container, ManifestState, Starter};
+use crate::evidence::hosts::{Container, EtcdStarter, ManifestState};
 use crate::evidence::originals::OriginalsFile;
-use crate::machines::script::host::{ContainerMaker, FileWrite, Host, OriginalsWrite, Runner};
+use crate::machines::script::host::{
+    ContainerMaker, FileWrite, OriginalsWrite, ScriptInputs, ScriptSupervisor,
+};
 use crate::machines::script::{Script, quote};
 use crate::plan::job::Job;
 use crate::topology::MemberSpec;
 
-type Variables = Vec<(&'static str, String)>;
+type ScriptVariables = Vec<(&'static str, String)>;
 
 /// All variables that scripts can use. An empty value means unknown.
-pub(super) fn all(job: &Job, host: &Host) -> Variables {
+pub(super) fn all(job: &Job, host: &ScriptInputs) -> ScriptVariables {
     let ids: Vec<_> = job.ids().iter().map(|byte| format!("{byte:02x}")).collect();
     let settings = host.settings.iter().map(|(name, value)| format!("{name}={value}"));
     let version = if let Op::Restart { version, .. } = job.op() { version } else { None };
@@ -44,7 +46,7 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
         ("ETCDPLAN", host.etcdplan.as_deref().unwrap_or("etcdplan").to_owned()),
         ("BOOT", host.boot.clone().map(|boot| boot.0).unwrap_or_default()),
         ("IS_DISABLED", yes_or_no(host.is_disabled)),
-        ("STARTER", starter.map(Starter::name).unwrap_or_default()),
+        ("STARTER", starter.map(EtcdStarter::name).unwrap_or_default()),
         ("REMEDY", starter.map(|starter| starter.how_to_disable().render()).unwrap_or_default()),
     ];
 
@@ -68,7 +70,7 @@ pub(super) fn each_file(files: &[FileWrite]) -> String {
 }
 
 /// Returns the shell variables that describe etcd's supervisor.
-pub(super) fn of_runner(runner: Option<&Runner>) -> Variables {
+pub(super) fn of_runner(runner: Option<&ScriptSupervisor>) -> ScriptVariables {
     let of = |kind: &str, unit: &str| {
         vec![
             ("SUPERVISOR", kind.to_owned()),
@@ -79,10 +81,10 @@ pub(super) fn of_runner(runner: Option<&Runner>) -> Variables {
 
     match runner {
         None => of("unit", ""),
-        Some(Runner::Process) => of("unit", "none"),
-        Some(Runner::Unit(unit)) => of("unit", unit),
-        Some(Runner::Container(container, maker)) => of_container(container, maker),
-        Some(Runner::Pod(pod)) => {
+        Some(ScriptSupervisor::Process) => of("unit", "none"),
+        Some(ScriptSupervisor::Unit(unit)) => of("unit", unit),
+        Some(ScriptSupervisor::Container(container, maker)) => of_container(container, maker),
+        Some(ScriptSupervisor::Pod(pod)) => {
             let own = vec![
                 ("MANIFEST", pod.manifest.clone()),
                 ("COPIES", pod.copies.join("\n")),
@@ -93,7 +95,7 @@ pub(super) fn of_runner(runner: Option<&Runner>) -> Variables {
     }
 }
 
-fn of_container(container: &Container, maker: &ContainerMaker) -> Variables {
+fn of_container(container: &Container, maker: &ContainerMaker) -> ScriptVariables {
     let (unit, compose) = match maker {
         ContainerMaker::Unit(unit) | ContainerMaker::Quadlet(unit) => (unit.as_str(), None),
         ContainerMaker::Compose(compose) => ("none", Some(compose)),
@@ -123,7 +125,7 @@ fn of_container(container: &Container, maker: &ContainerMaker) -> Variables {
     ]
 }
 
-fn of_originals(write: Option<&OriginalsWrite>) -> Variables {
+fn of_originals(write: Option<&OriginalsWrite>) -> ScriptVariables {
     let encoded = |file: Option<&OriginalsFile>| {
         BASE64_STANDARD.encode(file.and_then(OriginalsFile::text).unwrap_or_default())
     };
@@ -134,7 +136,7 @@ fn of_originals(write: Option<&OriginalsWrite>) -> Variables {
     ]
 }
 
-fn move_variables(job: &Job, host: &Host) -> Variables {
+fn move_variables(job: &Job, host: &ScriptInputs) -> ScriptVariables {
     let Some(origin) = &host.move_source else { return Vec::new() };
     vec![
         ("FROM_HOST", origin.host.clone().unwrap_or_default()),
@@ -146,7 +148,7 @@ fn move_variables(job: &Job, host: &Host) -> Variables {
     ]
 }
 
-fn recovery_variables(job: &Job, host: &Host) -> Variables {
+fn recovery_variables(job: &Job, host: &ScriptInputs) -> ScriptVariables {
     match job.op() {
         Op::PutAside { cluster, .. } => {
             let suffix = host.aside_suffix.clone().or_else(|| job.quarantine_suffix());

@@ -11,33 +11,33 @@ use crate::base::finding::{Finding, code};
 use crate::base::url::{Url, Urls};
 use crate::etcd::{Cluster, PemFiles, Settings, Tunnels, no_tunnel};
 use crate::evidence::hosts::variables;
-use crate::machines::Terminal;
-use crate::machines::ssh::login::Login;
+use crate::machines::LoginTerminal;
+use crate::machines::ssh::login::SshLogin;
 use crate::machines::ssh::probe::{CredentialProbe, EtcdOnHost, kubeadm_certificates};
 use crate::machines::ssh::script_runner::SshClient;
 use crate::machines::ssh::tunnels::SshTunnels;
 use crate::topology::{SshAccess, Topology};
 
-pub(crate) use discovery::{Reached, Route};
+pub(crate) use discovery::{DiscoveredCluster, DiscoveredRoute};
 
 /// Access to a cluster's members through ssh logins to their hosts.
 #[derive(Debug)]
-pub(crate) struct Gateway {
-    login: Arc<Login>,
+pub(crate) struct SshGateway {
+    login: Arc<SshLogin>,
     tunnels: Arc<SshTunnels>,
     is_tunnelled: bool,
 }
 
-impl Gateway {
+impl SshGateway {
     /// Creates a client for the cluster of a topology. `folder` is the directory of the topology file.
     pub(crate) async fn connect(
         topology: &Topology,
         folder: &Path,
         access: &SshAccess,
         settings: Settings,
-        terminal: Arc<dyn Terminal>,
+        terminal: Arc<dyn LoginTerminal>,
     ) -> Result<Cluster, Finding> {
-        let mut login = Login::new(topology.driver.ssh.clone().unwrap_or_default(), folder);
+        let mut login = SshLogin::new(topology.driver.ssh.clone().unwrap_or_default(), folder);
         (login.terminal, login.sibling) = (Some(terminal), access.like.clone());
         let gateway = Self::new(login, access.tunnels);
         for entry in &topology.members {
@@ -53,7 +53,7 @@ impl Gateway {
         gateway.client(settings, PemFiles::default())
     }
 
-    fn new(login: Login, is_tunnelled: bool) -> Self {
+    fn new(login: SshLogin, is_tunnelled: bool) -> Self {
         let login = Arc::new(login);
         Self { tunnels: Arc::new(SshTunnels::new(Arc::clone(&login))), login, is_tunnelled }
     }

@@ -7,7 +7,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::machines::ssh::probe::Probed;
+use crate::machines::ssh::probe::ProbedHost;
 use crate::machines::ssh::script_runner::SshClient;
 use crate::machines::ssh::upload::{Upload, private_folder};
 
@@ -16,7 +16,7 @@ const VERSION: &str = concat!("etcdplan ", env!("CARGO_PKG_VERSION"));
 
 /// The program to upload, and the notices about its uploads.
 #[derive(Debug, Default)]
-pub(super) struct Uploads {
+pub(super) struct HostProgramUploads {
     /// The binary to upload. If `None`, only an installed etcdplan is used.
     pub program: Option<PathBuf>,
     /// The size and digest of `program`, computed on first use.
@@ -25,12 +25,12 @@ pub(super) struct Uploads {
     notices: Mutex<Vec<Text>>,
 }
 
-impl Uploads {
+impl HostProgramUploads {
     /// Returns the path of etcdplan on a host, after uploading it if necessary.
     pub(super) async fn program(
         &self,
         ssh: &SshClient,
-        probed: &Probed<'_>,
+        probed: &ProbedHost<'_>,
     ) -> Result<String, Finding> {
         let host = probed.host().to_owned();
         if let Some(program) = probed.uploaded().await? {

@@ -7,9 +7,9 @@ use crate::evidence::default_ids::{DEFAULT_IDS, rename_hints};
 use crate::evidence::disks::HostStates;
 use crate::evidence::hosts::DataState;
 use crate::evidence::v2::Inspection;
-use crate::machines::data_owner::Inspected;
+use crate::machines::data_owner::InspectedData;
 use crate::machines::ssh::SshDriver;
-use crate::machines::ssh::probe::Probed;
+use crate::machines::ssh::probe::ProbedHost;
 use crate::plan::job::Job;
 
 impl SshDriver {
@@ -18,7 +18,7 @@ impl SshDriver {
         &self,
         job: &Job,
         states: &mut HostStates,
-    ) -> Result<Inspected, Finding> {
+    ) -> Result<InspectedData, Finding> {
         let name = || job.member.clone();
         let mut probed =
             self.probe(job).await.inspect_err(|_| states.unreachable.extend([name()]))?;
@@ -33,7 +33,7 @@ impl SshDriver {
         }
 
         let Some(found) = self.read_data(job, &probed).await? else {
-            return Ok(Inspected::Empty);
+            return Ok(InspectedData::Empty);
         };
 
         if probed.facts.data.owner == Some(DEFAULT_IDS) {
@@ -57,14 +57,14 @@ impl SshDriver {
             states.cut_off.extend(probed.reaches_none(&urls).await?.then(name));
         }
 
-        Ok(Inspected::Found(found.into()))
+        Ok(InspectedData::Found(found.into()))
     }
 
     /// Runs `etcdplan inspect` on the host. Nothing is uploaded to a host that has no data.
     async fn read_data(
         &self,
         job: &Job,
-        probed: &Probed<'_>,
+        probed: &ProbedHost<'_>,
     ) -> Result<Option<Inspection>, Finding> {
         let data = probed.facts.data.clone();
         let cannot =

@@ -18,17 +18,19 @@ use tempfile::TempDir;
 use tokio::process::Command;
 
 use crate::base::finding::{Finding, code};
-use crate::machines::Terminal;
-use crate::machines::ssh::shell::{Broken, FIRST_COMMAND, Greeting, PROMPT, SSH_FAILED, Shell};
+use crate::machines::LoginTerminal;
+use crate::machines::ssh::shell::{
+    FIRST_COMMAND, LoginGreeting, PROMPT, RootShell, SSH_FAILED, ShellFailure,
+};
 use crate::machines::subprocess::without_password;
 use crate::topology::Ssh;
 
 use failure::{cannot_work, needs_password, rejects_password};
 use password::{PASSWORD, SudoPassword};
-use ssh_options::HostConfig;
+use ssh_options::SshHostConfig;
 
 pub(super) use failure::{FailedLogin, lost_connection};
-pub(super) use master::{Master, NotForwarded};
+pub(super) use master::{ForwardingError, SshMaster};
 
 /// How long a host may take from accepting the connection to running the shell.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -44,38 +46,38 @@ static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 /// How to log in, for all hosts of a command.
 #[derive(Clone, Debug)]
-pub(super) struct Login {
+pub(super) struct SshLogin {
     user: Option<String>,
     config_file: Option<PathBuf>,
     /// The socket of an ssh master connection that this command uses.
     socket: Option<PathBuf>,
     /// The ssh alias of one host of the cluster. Its jump host is also used for hosts that have no ssh configuration.
     pub sibling: Option<String>,
-    pub terminal: Option<Arc<dyn Terminal>>,
+    pub terminal: Option<Arc<dyn LoginTerminal>>,
 }
 
 /// A host, and how ssh gets there.
 #[derive(Debug)]
-struct Destination {
+struct SshDestination {
     host: String,
     /// The name that ssh is given.
     name: String,
     arguments: Vec<String>,
     /// The arguments for a person who tries the same login.
     shown: Vec<String>,
-    config: HostConfig,
+    config: SshHostConfig,
     /// The temporary directory that holds a symlink to the configuration file, if its path needs one.
     _folder: Option<TempDir>,
 }
 
 /// An ssh process whose greeting has not been read yet.
 #[derive(Debug)]
-pub(super) struct BegunLogin {
-    to: Destination,
-    shell: Shell,
+pub(super) struct PendingLogin {
+    to: SshDestination,
+    shell: RootShell,
 }
 
-impl Login {
+impl SshLogin {
     /// Creates a login from the file's ssh settings. `folder` is the directory of the topology file.
     pub(super) fn new(settings: Ssh, folder: &Path) -> Self {
         let config_file = settings.config_file.map(|file| folder.join(file));
@@ -89,7 +91,7 @@ impl Login {
 
     /// Starts ssh without waiting for the login. Skips a host behind a jump host, which may be busy with the tunnels'
     /// logins, and drops connections if too many arrive at once.
-    pub(super) async fn begin(&self, host: &str) -> Option<BegunLogin> {
+    pub(super) async fn begin(&self, host: &str) -> Option<PendingLogin> {
         self.destination(host).await.ok().filter(|to| to.config.jump_host().is_none())?.begin().ok()
     }
 
@@ -97,24 +99,24 @@ impl Login {
     pub(super) async fn open(
         &self,
         host: &str,
-        begun: Option<BegunLogin>,
-    ) -> Result<Shell, Finding> {
-        let BegunLogin { to, mut shell } = match begun {
+        begun: Option<PendingLogin>,
+    ) -> Result<RootShell, Finding> {
+        let PendingLogin { to, mut shell } = match begun {
             Some(begun) => begun,
             None => self.destination(host).await?.begin()?,
         };
 
         let shell = match shell.greeting(to.limit()).await {
-            Ok(Greeting::Ready) => shell,
+            Ok(LoginGreeting::Ready) => shell,
             Err(broken) if !needs_password(&broken) => return Err(to.explain(broken)),
-            Ok(Greeting::AsksForPassword) | Err(_) => self.open_with_password(&to).await?,
+            Ok(LoginGreeting::AsksForPassword) | Err(_) => self.open_with_password(&to).await?,
         };
 
         self.warn_of_unchecked_key(&to);
         Ok(shell)
     }
 
-    async fn open_with_password(&self, to: &Destination) -> Result<Shell, Finding> {
+    async fn open_with_password(&self, to: &SshDestination) -> Result<RootShell, Finding> {
         if let Some(setting) = to.config.skips_host_key() {
             return Err(cannot_work(&to.host, "sudo asks for a password")
                 .detail(format!(
@@ -135,7 +137,7 @@ impl Login {
         let (first, rest) = PROMPT.split_at(1);
         let mut shell = to.spawn(&format!(r#"-S -p "{first}""{rest}""#))?;
         let greeting = shell.greeting(to.limit()).await.map_err(|broken| to.explain(broken))?;
-        if greeting == Greeting::Ready {
+        if greeting == LoginGreeting::Ready {
             return Ok(shell);
         }
 
@@ -148,19 +150,19 @@ impl Login {
         };
 
         match answer {
-            Ok(Greeting::Ready) => {
+            Ok(LoginGreeting::Ready) => {
                 *state = before;
                 Ok(shell)
             }
-            Ok(Greeting::AsksForPassword) => Err(state.reject_for(&to.host)),
+            Ok(LoginGreeting::AsksForPassword) => Err(state.reject_for(&to.host)),
             Err(broken) if rejects_password(&broken) => Err(state.reject_for(&to.host)),
             Err(
-                broken @ (Broken::Stalled(_)
-                | Broken::Asks
-                | Broken::Ended { status: SSH_FAILED, .. }),
+                broken @ (ShellFailure::Stalled(_)
+                | ShellFailure::Asks
+                | ShellFailure::Ended { status: SSH_FAILED, .. }),
             ) => Err(to.explain(broken)),
             // sudo failed for another reason, so the other hosts may still get the password.
-            Err(broken @ Broken::Ended { .. }) => {
+            Err(broken @ ShellFailure::Ended { .. }) => {
                 *state = before;
                 Err(to.explain(broken))
             }
@@ -185,7 +187,7 @@ impl Login {
         }
     }
 
-    fn warn_of_unchecked_key(&self, to: &Destination) {
+    fn warn_of_unchecked_key(&self, to: &SshDestination) {
         let mut warned = WARNED.lock().unwrap_or_else(PoisonError::into_inner);
         if to.config.skips_host_key().is_some() && warned.insert(to.host.clone()) {
             let message = format!("the host key of `{}` is not checked", to.host);
@@ -199,7 +201,7 @@ impl Login {
         host: &str,
         name: &str,
         options: &[String],
-    ) -> Result<Destination, Finding> {
+    ) -> Result<SshDestination, Finding> {
         let with = |file: Option<&PathBuf>, socket: Option<&PathBuf>| -> Vec<String> {
             let [file, socket] =
                 [file, socket].map(|path| path.map(|path| path.display().to_string()));
@@ -209,7 +211,7 @@ impl Login {
         };
 
         let shown = with(self.config_file.as_ref(), None);
-        let config = HostConfig::read(&shown, name).await;
+        let config = SshHostConfig::read(&shown, name).await;
 
         // For `ProxyJump`, ssh puts the path into a shell command without quotes.
         let unsafe_path = self
@@ -221,7 +223,7 @@ impl Login {
             link.map_err(|error| cannot_work(host, "cannot run `ssh`").detail(error))?.unzip();
 
         let arguments = with(link.as_ref().or(self.config_file.as_ref()), self.socket.as_ref());
-        Ok(Destination {
+        Ok(SshDestination {
             host: host.to_owned(),
             name: name.to_owned(),
             arguments,
@@ -232,25 +234,25 @@ impl Login {
     }
 }
 
-impl Destination {
+impl SshDestination {
     /// Starts the login with `sudo -n`. sudo must not prompt before a password is known, because PAM counts an
     /// unanswered prompt as a wrong password.
-    fn begin(self) -> Result<BegunLogin, Finding> {
-        Ok(BegunLogin { shell: self.spawn("-n")?, to: self })
+    fn begin(self) -> Result<PendingLogin, Finding> {
+        Ok(PendingLogin { shell: self.spawn("-n")?, to: self })
     }
 
     /// Starts ssh with a command that opens a root shell.
     ///
     /// The login shell may be csh or fish, so the command is one short line, all in single quotes. It changes to `/`,
     /// because root may be unable to enter the user's home.
-    fn spawn(&self, sudo_options: &str) -> Result<Shell, Finding> {
+    fn spawn(&self, sudo_options: &str) -> Result<RootShell, Finding> {
         let as_root = format!(
             r#"cd /; export LC_ALL=C; [ "$(id -u)" = 0 ] && exec sh -c "$0"; exec sudo {sudo_options} sh -c "$0""#
         );
         let mut ssh = Command::new("ssh");
         ssh.args(self.options()).args(["--", &self.name]);
         ssh.arg(format!("sh -c '{as_root}' '{FIRST_COMMAND}'"));
-        Shell::spawn(without_password(&mut ssh))
+        RootShell::spawn(without_password(&mut ssh))
             .map_err(|error| cannot_work(&self.host, "cannot run `ssh`").detail(error))
     }
 

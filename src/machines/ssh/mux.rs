@@ -13,7 +13,7 @@ use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg}
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, Interest, ReadBuf};
 use tokio::net::UnixStream;
 
-use crate::etcd::Stream;
+use crate::etcd::ByteStream;
 
 const VERSION: u32 = 4;
 const HELLO: u32 = 0x0000_0001;
@@ -22,16 +22,16 @@ const SESSION_OPENED: u32 = 0x8000_0006;
 
 /// A connection to the control socket of an ssh master.
 #[derive(Debug)]
-pub(super) struct Control(UnixStream);
+pub(super) struct MuxConnection(UnixStream);
 
 /// The receiving half of a forwarded connection.
-struct Received {
+struct TunnelReadHalf {
     stream: UnixStream,
     /// Keeps the forwarding open. The master ends it when this connection closes, even if etcdplan is killed.
-    _control: Control,
+    _control: MuxConnection,
 }
 
-impl Control {
+impl MuxConnection {
     pub(super) async fn connect(socket: &Path) -> io::Result<Self> {
         let mut control = Self(UnixStream::connect(socket).await?);
         control.send(HELLO, &VERSION.to_be_bytes()).await?;
@@ -51,7 +51,7 @@ impl Control {
         mut self,
         host: &str,
         port: u16,
-    ) -> io::Result<Option<Box<dyn Stream>>> {
+    ) -> io::Result<Option<Box<dyn ByteStream>>> {
         let (request_id, reserved) = (0_u32.to_be_bytes(), with_length(b"")?);
         let (host, port) = (with_length(host.as_bytes())?, u32::from(port).to_be_bytes());
         self.send(NEW_STDIO_FORWARDING, &[&request_id[..], &reserved, &host, &port].concat())
@@ -62,7 +62,10 @@ impl Control {
         if self.receive().await? != SESSION_OPENED {
             return Ok(None);
         }
-        Ok(Some(Box::new(tokio::io::join(Received { stream: received, _control: self }, sent))))
+        Ok(Some(Box::new(tokio::io::join(
+            TunnelReadHalf { stream: received, _control: self },
+            sent,
+        ))))
     }
 
     /// Gives the master one end of a new pair of sockets, and returns the other.
@@ -98,7 +101,7 @@ fn with_length(bytes: &[u8]) -> io::Result<Vec<u8>> {
     Ok([&length.to_be_bytes(), bytes].concat())
 }
 
-impl AsyncRead for Received {
+impl AsyncRead for TunnelReadHalf {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

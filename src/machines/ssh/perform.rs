@@ -10,15 +10,15 @@ use crate::base::text::Say;
 use crate::cluster::action::HostTask;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{DataState, HostFacts, Owner, SettingChange};
-use crate::machines::script::{Host, Script};
+use crate::evidence::hosts::{DataState, HostFacts, SettingChange, WalOwner};
+use crate::machines::script::{Script, ScriptInputs};
 use crate::machines::ssh::SshDriver;
-use crate::machines::ssh::probe::Probed;
+use crate::machines::ssh::probe::ProbedHost;
 use crate::machines::verify_start;
 use crate::plan::host_settings::{CLUSTER_STATE, StartSettings};
 use crate::plan::job::Job;
 use crate::plan::progress::stale::settings::still_to_write;
-use crate::plan::start_obstacles::{Obstacle, Occasion, Start, obstacles};
+use crate::plan::start_obstacles::{StartContext, StartObstacle, StartTrigger, obstacles};
 use crate::topology::{DataPolicy, SettingsPolicy};
 
 /// How many times the host is probed for the effect of a start, at intervals of one second.
@@ -42,11 +42,11 @@ impl SshDriver {
             && self.gathered.hosts.facts_of(job).is_some_and(HostFacts::keeps_old_data)
             && let Some((live, cluster)) = job.live.as_ref().zip(job.cluster)
         {
-            let owner = Owner { member: live.id, cluster };
+            let owner = WalOwner { member: live.id, cluster };
             let task = HostTask::PutAside { at: at.clone(), cluster: owner.cluster };
             let job = &Job { task, ..job.clone() };
-            let host = Host::probed(job, &self.probe(job).await?.facts);
-            let host = Host { aside_suffix: Some(owner.removed_suffix()), ..host };
+            let host = ScriptInputs::probed(job, &self.probe(job).await?.facts);
+            let host = ScriptInputs { aside_suffix: Some(owner.removed_suffix()), ..host };
             return self
                 .client
                 .run(&Script::over_ssh(job, &host), &mut |line| say(line.into()))
@@ -90,9 +90,9 @@ impl SshDriver {
             return Ok(());
         }
 
-        let host = Host {
+        let host = ScriptInputs {
             aside_suffix: Some(owner.removed_suffix()),
-            ..Host::probed(&job, &probed.facts)
+            ..ScriptInputs::probed(&job, &probed.facts)
         };
         let say = &mut |line: String| say(line.into());
         // A host that was off during the removal keeps restarting its etcd, so stop that first.
@@ -165,7 +165,7 @@ impl SshDriver {
         if gets_settings {
             let changes = self.check_start(job, &mut probed).await?;
             // Rebuild the inputs, because the check may have added facts about a container.
-            host = Host::probed(job, &probed.facts);
+            host = ScriptInputs::probed(job, &probed.facts);
             if let Some(originals) = self.originals.get(&job.member) {
                 host.originals = probed.originals_around(job, originals, &changes);
             }
@@ -227,7 +227,7 @@ impl SshDriver {
     async fn check_start(
         &self,
         job: &Job,
-        probed: &mut Probed<'_>,
+        probed: &mut ProbedHost<'_>,
     ) -> Result<Vec<SettingChange>, Finding> {
         let may_write = self.topology.host.settings == SettingsPolicy::Write;
         let approved = self.approved.as_ref().filter(|_| may_write).map(|all| {
@@ -245,8 +245,8 @@ impl SshDriver {
         };
 
         let values = &wanted.effective(facts);
-        let start = Start {
-            occasion: Occasion::AsPlanned,
+        let start = StartContext {
+            occasion: StartTrigger::AsPlanned,
             topology: &self.topology,
             members: &[],
             job,
@@ -258,7 +258,7 @@ impl SshDriver {
         };
 
         // The warnings were shown before the first step.
-        if let Some(obstacle) = obstacles(&start).into_iter().find(Obstacle::is_certain) {
+        if let Some(obstacle) = obstacles(&start).into_iter().find(StartObstacle::is_certain) {
             return Err(obstacle.finding.into_error());
         }
 

@@ -46,7 +46,7 @@ use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::hosts::{DataState, HostFacts, HostReport, Relocation, Sites};
+use crate::evidence::hosts::{DataState, HostFacts, HostReport, MemberSites, Relocation};
 use crate::machines::ssh::script_runner::SshClient;
 use crate::plan::host_settings::{SettingsSource, StartSettings, data_dir, wal_dir};
 use crate::storage::add_histories;
@@ -54,30 +54,30 @@ use crate::topology::{MemberSpec, Topology};
 
 use find_supervisor_and_data::FoundMember;
 use installation::Installation;
-use inventory::Inventory;
-use last_start::Concern;
-use parse::Directories;
-use relocation::Displaced;
-use session::Session;
+use inventory::HostInventory;
+use last_start::LastStartRelevance;
+use parse::DataAndWalDirs;
+use relocation::DisplacedMember;
+use session::ProbeSession;
 
 pub(super) use boot::boot_id;
 pub(super) use credentials::{CredentialProbe, EtcdOnHost, kubeadm_certificates};
-pub(super) use installation::Template;
+pub(super) use installation::InstallationTemplate;
 pub(super) use peer_connections::peers_have_connected;
-pub(super) use recovery_questions::Tool;
-pub(super) use target::Target;
+pub(super) use recovery_questions::EtcdTool;
+pub(super) use target::ProbeTarget;
 
 /// The result of probing all hosts.
 #[derive(Clone, Default)]
-pub(super) struct Gathered {
-    pub hosts: Sites,
+pub(super) struct ProbeResults {
+    pub hosts: MemberSites,
     /// The manifest or compose file for each entry whose host has none.
-    pub templates: BTreeMap<Name, Template>,
+    pub templates: BTreeMap<Name, InstallationTemplate>,
 }
 
 /// How thorough a probe of all hosts is.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Depth {
+pub(super) enum ProbeDepth {
     /// For planning: does not wait for the host of a dead member that the plan only removes.
     Plan,
     /// For an apply: waits for every host.
@@ -90,11 +90,11 @@ pub(super) enum Depth {
 const GRACE: Duration = Duration::from_secs(1);
 
 /// The result of probing one member's host, which can be asked further questions.
-pub(super) struct Probed<'a> {
+pub(super) struct ProbedHost<'a> {
     pub facts: HostFacts,
-    target: Target,
+    target: ProbeTarget,
     found: FoundMember,
-    inventory: Inventory<'a>,
+    inventory: HostInventory<'a>,
 }
 
 /// Probes the hosts of all live members and all entries. `topology` must have its secrets revealed.
@@ -102,10 +102,13 @@ pub(super) async fn gather(
     ssh: &SshClient,
     topology: &Topology,
     live: &Observation,
-    depth: Depth,
-) -> Gathered {
+    depth: ProbeDepth,
+) -> ProbeResults {
     let (reports, templates) = probe_all(ssh, topology, live, depth).await;
-    Gathered { hosts: Sites(reports.into_iter().map(|report| report.site).collect()), templates }
+    ProbeResults {
+        hosts: MemberSites(reports.into_iter().map(|report| report.site).collect()),
+        templates,
+    }
 }
 
 /// Probes all hosts like `gather`, and also reads how each member's last start went.
@@ -114,30 +117,30 @@ pub(super) async fn examine(
     topology: &Topology,
     live: &Observation,
 ) -> Vec<HostReport> {
-    probe_all(ssh, topology, live, Depth::LastStarts).await.0
+    probe_all(ssh, topology, live, ProbeDepth::LastStarts).await.0
 }
 
 async fn probe_all(
     ssh: &SshClient,
     topology: &Topology,
     live: &Observation,
-    depth: Depth,
-) -> (Vec<HostReport>, BTreeMap<Name, Template>) {
-    let mut targets = BTreeMap::<String, Vec<Target>>::new();
-    for target in Target::all(topology, live) {
+    depth: ProbeDepth,
+) -> (Vec<HostReport>, BTreeMap<Name, InstallationTemplate>) {
+    let mut targets = BTreeMap::<String, Vec<ProbeTarget>>::new();
+    for target in ProbeTarget::all(topology, live) {
         targets.entry(target.host.clone()).or_default().push(target);
     }
     let inventories = read_all(ssh, &targets, |targets| {
-        depth == Depth::Plan && targets.iter().all(|target| target.only_leaves(topology, live))
+        depth == ProbeDepth::Plan && targets.iter().all(|target| target.only_leaves(topology, live))
     })
     .await;
 
-    let reads_last_starts = depth == Depth::LastStarts;
-    let mut first_round = FirstRound {
+    let reads_last_starts = depth == ProbeDepth::LastStarts;
+    let mut first_round = FirstProbeRound {
         topology,
         live,
         tries_clients: reads_last_starts,
-        hosts: Sites::default(),
+        hosts: MemberSites::default(),
         inheritable: BTreeMap::new(),
     };
     for (targets, inventory) in targets.values().zip(&inventories) {
@@ -165,10 +168,10 @@ async fn probe_all(
                 if reads_last_starts {
                     let own = inventory.find_member(target, None).installation;
                     let concern = match &target.member {
-                        Some(member) if !serves(member) => Concern::Down,
-                        Some(_) if live.members.iter().all(serves) => Concern::None,
-                        Some(_) => Concern::Witness,
-                        None => Concern::Down,
+                        Some(member) if !serves(member) => LastStartRelevance::Down,
+                        Some(_) if live.members.iter().all(serves) => LastStartRelevance::None,
+                        Some(_) => LastStartRelevance::Witness,
+                        None => LastStartRelevance::Down,
                     };
                     facts.crash_history = inventory.session.crash_history(&facts).await?;
                     last_start =
@@ -191,12 +194,12 @@ async fn probe_all(
     (reports, templates.into_iter().flatten().collect())
 }
 
-impl<'a> Probed<'a> {
+impl<'a> ProbedHost<'a> {
     /// Finds one member on its host.
     pub(super) async fn find(
         ssh: &'a SshClient,
-        target: Target,
-        template: Option<&Template>,
+        target: ProbeTarget,
+        template: Option<&InstallationTemplate>,
     ) -> Result<Self, Finding> {
         let mut inventory = read(ssh, &target.host, std::slice::from_ref(&target)).await?;
         if let Some(template) = template {
@@ -228,7 +231,8 @@ impl<'a> Probed<'a> {
         let (own, as_it_is) = (self.found.installation.as_ref(), &StartSettings::planned(&[]));
         self.inventory.add_readiness(&self.target, &mut self.facts, own, as_it_is, peers).await?;
         self.facts.crash_history = self.inventory.session.crash_history(&self.facts).await?;
-        let last_start = self.inventory.session.last_start(&self.facts, own, Concern::Down).await?;
+        let last_start =
+            self.inventory.session.last_start(&self.facts, own, LastStartRelevance::Down).await?;
         let last_start = Some(last_start);
         Ok(HostReport { site: self.target.site(Ok(self.facts)), last_start })
     }
@@ -243,9 +247,9 @@ impl<'a> Probed<'a> {
 /// off, waiting for ssh's timeout would delay its own replacement.
 async fn read_all<'a>(
     ssh: &'a SshClient,
-    targets: &BTreeMap<String, Vec<Target>>,
-    is_optional: impl Fn(&[Target]) -> bool,
-) -> Vec<Result<Inventory<'a>, Finding>> {
+    targets: &BTreeMap<String, Vec<ProbeTarget>>,
+    is_optional: impl Fn(&[ProbeTarget]) -> bool,
+) -> Vec<Result<HostInventory<'a>, Finding>> {
     let needed = watch::Sender::new(targets.values().filter(|own| !is_optional(own)).count());
     let reads = targets.iter().map(async |(host, targets)| {
         if !is_optional(targets) {
@@ -270,15 +274,15 @@ async fn read_all<'a>(
 async fn read<'a>(
     ssh: &'a SshClient,
     host: &str,
-    targets: &[Target],
-) -> Result<Inventory<'a>, Finding> {
+    targets: &[ProbeTarget],
+) -> Result<HostInventory<'a>, Finding> {
     // The names of manifests and containers have characters that no unit has.
     let units = targets
         .iter()
         .filter_map(|target| target.supervisor.as_deref())
         .filter(|name| !name.contains(['/', ' ']));
-    let session = Session { ssh, host: host.to_owned() };
-    let mut inventory = Inventory::take(session, units.collect()).await?;
+    let session = ProbeSession { ssh, host: host.to_owned() };
+    let mut inventory = HostInventory::take(session, units.collect()).await?;
 
     let mut all: Vec<_> =
         inventory.installations.iter().flat_map(Installation::directories).collect();
@@ -290,18 +294,18 @@ async fn read<'a>(
 }
 
 /// The result of the first round: the installations on all hosts, from which new members inherit settings.
-struct FirstRound<'a> {
+struct FirstProbeRound<'a> {
     topology: &'a Topology,
     live: &'a Observation,
     /// Whether each host also connects to the client ports of the others.
     tries_clients: bool,
-    hosts: Sites,
+    hosts: MemberSites,
     /// The file of each pod and compose service, by host and supervisor.
-    inheritable: BTreeMap<(String, String), Template>,
+    inheritable: BTreeMap<(String, String), InstallationTemplate>,
 }
 
-impl FirstRound<'_> {
-    fn add(&mut self, inventory: &Inventory<'_>, targets: &[Target]) {
+impl FirstProbeRound<'_> {
+    fn add(&mut self, inventory: &HostInventory<'_>, targets: &[ProbeTarget]) {
         for target in targets {
             let displaced = inventory.displaced(target);
             let target = displaced.as_ref().map_or(target, |displaced| &displaced.in_use);
@@ -319,9 +323,9 @@ impl FirstRound<'_> {
     /// facts.
     async fn complete(
         &self,
-        inventory: &mut Inventory<'_>,
-        target: &Target,
-        templates: &mut BTreeMap<Name, Template>,
+        inventory: &mut HostInventory<'_>,
+        target: &ProbeTarget,
+        templates: &mut BTreeMap<Name, InstallationTemplate>,
     ) -> Result<HostFacts, Finding> {
         let model = target
             .entry
@@ -357,7 +361,7 @@ impl FirstRound<'_> {
         if let Some(data) =
             data_dir(&values, &facts.supervisor).filter(|_| job.is_new() && facts.stored.is_some())
         {
-            found.directories = Directories { data, wal: wal_dir(&values, &facts.supervisor) };
+            found.directories = DataAndWalDirs { data, wal: wal_dir(&values, &facts.supervisor) };
             found.is_guess = false;
             inventory.read_directories([found.directories.clone()]).await?;
             facts = HostFacts { defaults, ..inventory.facts(target, &found) };
@@ -372,9 +376,9 @@ impl FirstRound<'_> {
     /// host.
     async fn relocation(
         &self,
-        inventory: &mut Inventory<'_>,
-        Displaced { successor, differences, obstacle, .. }: &Displaced,
-        templates: &mut BTreeMap<Name, Template>,
+        inventory: &mut HostInventory<'_>,
+        DisplacedMember { successor, differences, obstacle, .. }: &DisplacedMember,
+        templates: &mut BTreeMap<Name, InstallationTemplate>,
     ) -> Result<Relocation, Finding> {
         let mut destination = self.complete(inventory, successor, templates).await?;
         (destination.data.state, destination.data.owner) =
@@ -383,27 +387,32 @@ impl FirstRound<'_> {
     }
 
     /// The peer's manifest or compose file as it would be on this host.
-    fn template(&self, model: &SettingsSource<'_>, inventory: &Inventory<'_>) -> Option<Template> {
+    fn template(
+        &self,
+        model: &SettingsSource<'_>,
+        inventory: &HostInventory<'_>,
+    ) -> Option<InstallationTemplate> {
         let (peer, renaming) = (&model.facts.supervisor, model.renaming(&inventory.machine));
         match self.inheritable.get(&(model.host.to_owned(), peer.name()?.to_owned()))? {
-            Template::Pod { manifest, text } => {
+            InstallationTemplate::Pod { manifest, text } => {
                 let (peers_folder, name) = manifest.rsplit_once('/')?;
                 let folder = kubelet::folder(&inventory.kubelets, &inventory.files);
                 let manifest = format!("{}/{name}", folder.as_deref().unwrap_or(peers_folder));
-                Some(Template::Pod { manifest, text: renaming.apply_to_manifest(text) })
+                Some(InstallationTemplate::Pod { manifest, text: renaming.apply_to_manifest(text) })
             }
-            Template::Compose(compose) => {
+            InstallationTemplate::Compose(compose) => {
                 let has_engine = inventory.engines.is_up.contains_key(&peer.container()?.engine);
                 let others = self.inheritable.iter().filter(|((host, _), _)| host != model.host);
                 let others: Vec<_> = others.filter_map(|(_, other)| other.compose()).collect();
-                has_engine.then(|| Template::Compose(compose.renamed(&renaming, &others)))
+                has_engine
+                    .then(|| InstallationTemplate::Compose(compose.renamed(&renaming, &others)))
             }
         }
     }
 
     /// Returns the `host:port` addresses that a target's host should reach. Its own are left out, because a host behind
     /// NAT may be unable to reach them.
-    fn peers_of(&self, target: &Target) -> BTreeSet<&str> {
+    fn peers_of(&self, target: &ProbeTarget) -> BTreeSet<&str> {
         let running = self.live.members.iter().filter(|member| member.health.may_run());
         // Skip members that are down, unless there is no quorum: then they are about to be started.
         let is_down = |entry: &&MemberSpec| {
@@ -432,7 +441,7 @@ impl FirstRound<'_> {
     }
 }
 
-impl fmt::Debug for Gathered {
+impl fmt::Debug for ProbeResults {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.hosts.fmt(f)
     }

@@ -2,17 +2,17 @@
 
 use crate::base::finding::Finding;
 use crate::cluster::observation::Observation;
-use crate::evidence::hosts::Sites;
+use crate::evidence::hosts::MemberSites;
 use crate::evidence::reboots::BootId;
-use crate::machines::script::{Host, Script};
+use crate::machines::script::{Script, ScriptInputs};
 use crate::machines::ssh::{SshDriver, probe};
 use crate::plan::job::Job;
 
 impl SshDriver {
     /// Probes all hosts after a hook, which may have changed any of them.
-    pub(in crate::machines) async fn fresh_facts(&self, live: &Observation) -> Sites {
+    pub(in crate::machines) async fn fresh_facts(&self, live: &Observation) -> MemberSites {
         self.client.recent.forget();
-        probe::gather(&self.client, &self.topology, live, probe::Depth::Run).await.hosts
+        probe::gather(&self.client, &self.topology, live, probe::ProbeDepth::Run).await.hosts
     }
 
     pub(in crate::machines) async fn boot_id(&self, host: &str) -> Result<BootId, Finding> {
@@ -25,7 +25,10 @@ impl SshDriver {
         job: &Job,
         boot: Option<&BootId>,
     ) -> Result<(), Finding> {
-        let host = Host { boot: boot.cloned(), ..Host::probed(job, &self.probe(job).await?.facts) };
+        let host = ScriptInputs {
+            boot: boot.cloned(),
+            ..ScriptInputs::probed(job, &self.probe(job).await?.facts)
+        };
         self.client.run(&Script::reboot_over_ssh(job, &host), &mut drop).await
     }
 }

@@ -14,10 +14,10 @@ use tokio::time::Instant;
 const LASTS: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
-pub(super) struct RecentAnswers(Mutex<BTreeMap<String, OfHost>>);
+pub(super) struct RecentAnswers(Mutex<BTreeMap<String, HostAnswerCache>>);
 
 #[derive(Default)]
-struct OfHost {
+struct HostAnswerCache {
     /// The answer to each question, with the time at which it arrived.
     answers: BTreeMap<String, (Instant, String)>,
     /// The questions of earlier inventories. The first inventory learns each from an earlier answer, but the next can
@@ -55,7 +55,7 @@ impl RecentAnswers {
         self.hosts().values_mut().for_each(|host| host.answers.clear());
     }
 
-    fn hosts(&self) -> MutexGuard<'_, BTreeMap<String, OfHost>> {
+    fn hosts(&self) -> MutexGuard<'_, BTreeMap<String, HostAnswerCache>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

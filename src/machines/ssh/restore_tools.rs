@@ -9,12 +9,12 @@ use crate::base::text::Say;
 use crate::base::version::Version;
 use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
-use crate::config::Key;
-use crate::evidence::hosts::{DataState, Owner, Supervisor, image_version};
+use crate::config::SettingName;
+use crate::evidence::hosts::{DataState, Supervisor, WalOwner, image_version};
 use crate::machines::data_owner::{self, WAL_SPACE};
-use crate::machines::script::Host;
+use crate::machines::script::ScriptInputs;
 use crate::machines::ssh::SshDriver;
-use crate::machines::ssh::probe::{Probed, Tool};
+use crate::machines::ssh::probe::{EtcdTool, ProbedHost};
 use crate::machines::ssh::script_runner::SshClient;
 use crate::machines::ssh::upload::{Upload, private_folder};
 use crate::plan::job::Job;
@@ -56,13 +56,13 @@ impl SshDriver {
     pub(super) async fn provide_restore_tools(
         &self,
         job: &Job,
-        probed: &Probed<'_>,
+        probed: &ProbedHost<'_>,
         say: &mut Say<'_>,
-    ) -> Result<Host, Finding> {
-        let mut host = Host::probed(job, &probed.facts);
+    ) -> Result<ScriptInputs, Finding> {
+        let mut host = ScriptInputs::probed(job, &probed.facts);
         let (restored, from) = match job.op() {
             Op::Restore { cluster, new_member, from, .. } => {
-                (Some(Owner { member: new_member, cluster }), from)
+                (Some(WalOwner { member: new_member, cluster }), from)
             }
             Op::ForceNewCluster { .. } => (None, &Origin::Log),
             _ => return Ok(host),
@@ -101,7 +101,7 @@ impl SshDriver {
     }
 
     /// Lists etcd's programs on the host. Those beside the unit's etcd, or from its image, come first.
-    async fn tools(&self, job: &Job, probed: &Probed<'_>) -> Result<Vec<Tool>, Finding> {
+    async fn tools(&self, job: &Job, probed: &ProbedHost<'_>) -> Result<Vec<EtcdTool>, Finding> {
         if let Some(unit) = probed.facts.supervisor.plain_unit()
             && let Some(program) = unit.program.clone()
         {
@@ -113,9 +113,10 @@ impl SshDriver {
         let folder = private_folder(&self.client, probed.host(), 0).await?;
         let changes =
             self.approved.iter().flatten().filter(|approved| approved.member == job.member);
-        let planned =
-            changes.flat_map(|approved| &approved.changes).find(|change| change.key == Key::IMAGE);
-        let stored = probed.facts.settings().unwrap_or_default().remove(&Key::IMAGE);
+        let planned = changes
+            .flat_map(|approved| &approved.changes)
+            .find(|change| change.key == SettingName::IMAGE);
+        let stored = probed.facts.settings().unwrap_or_default().remove(&SettingName::IMAGE);
         let image = planned.and_then(|change| change.to.clone()).or(stored).unwrap_or_default();
         probed.unpack(&folder, &image).await?;
 
@@ -132,7 +133,7 @@ impl SshDriver {
 }
 
 impl<'a> BackupUpload<'a> {
-    fn of_job(job: &'a Job, probed: &Probed<'_>) -> Option<Self> {
+    fn of_job(job: &'a Job, probed: &ProbedHost<'_>) -> Option<Self> {
         let Op::Restore { from: Origin::Backup { path, sha256 }, .. } = job.op() else {
             return None;
         };
@@ -143,7 +144,7 @@ impl<'a> BackupUpload<'a> {
 
     /// Deletes a backup that an earlier run uploaded, if its digest is wrong. Later steps trust the file by its name,
     /// so that no member is down while it is hashed.
-    async fn delete_if_damaged(&self, probed: &Probed<'_>) -> Result<(), Finding> {
+    async fn delete_if_damaged(&self, probed: &ProbedHost<'_>) -> Result<(), Finding> {
         let Self { sha256, to, .. } = self;
         if !probed.room(to).await?.has_backup || probed.has_digest(to, sha256).await? {
             return Ok(());
@@ -156,7 +157,7 @@ impl<'a> BackupUpload<'a> {
     async fn send(
         &self,
         ssh: &SshClient,
-        probed: &Probed<'_>,
+        probed: &ProbedHost<'_>,
         etcd: Option<Version>,
         say: &mut Say<'_>,
     ) -> Result<(), Finding> {
@@ -187,24 +188,24 @@ impl<'a> BackupUpload<'a> {
 
 /// Chooses the program that restores a snapshot for this etcd: etcdctl up to 3.5, and etcdutl from 3.5 on. The
 /// programs of 3.4 and 3.5 write the same format.
-fn restorer<'t>(tools: &'t [Tool], etcd: Option<&Tool>) -> Option<&'t Tool> {
+fn restorer<'t>(tools: &'t [EtcdTool], etcd: Option<&EtcdTool>) -> Option<&'t EtcdTool> {
     let format = |version: Version| (version.major, version.minor.max(5));
     let wanted = etcd.and_then(|etcd| etcd.version);
-    let fits = |tool: &&Tool| {
+    let fits = |tool: &&EtcdTool| {
         let Some(version) = tool.version else { return false };
         let restores =
             tool.name == "etcdutl" || (tool.name == "etcdctl" && format(version) == (3, 5));
         restores && wanted.is_none_or(|wanted| format(wanted) == format(version))
     };
 
-    let is_other = |tool: &Tool| {
+    let is_other = |tool: &EtcdTool| {
         tool.version.map(|version| version.minor) != wanted.map(|version| version.minor)
     };
     tools.iter().filter(fits).min_by_key(|tool| is_other(tool))
 }
 
-fn missing_tool(probed: &Probed<'_>, program: &str, tools: &[Tool]) -> Finding {
-    let found = tools.iter().map(|Tool { path, version, .. }| match version {
+fn missing_tool(probed: &ProbedHost<'_>, program: &str, tools: &[EtcdTool]) -> Finding {
+    let found = tools.iter().map(|EtcdTool { path, version, .. }| match version {
         Some(version) => format!("found: `{path}`, version {version}"),
         None => format!("found: `{path}`, which is a script or does not run"),
     });
@@ -229,7 +230,7 @@ fn missing_tool(probed: &Probed<'_>, program: &str, tools: &[Tool]) -> Finding {
 }
 
 fn check_free_space(
-    probed: &Probed<'_>,
+    probed: &ProbedHost<'_>,
     free: Option<u64>,
     needed: u64,
     say: &mut Say<'_>,
@@ -252,7 +253,7 @@ mod tests {
         let chosen = |found: &str| {
             let tools = found.split(' ').map(|word| {
                 let (name, version) = word.split_once('@').unwrap();
-                Tool { name: name.into(), path: word.into(), version: version.parse().ok() }
+                EtcdTool { name: name.into(), path: word.into(), version: version.parse().ok() }
             });
             let tools: Vec<_> = tools.collect();
             restorer(&tools, tools.first()).map(|tool| tool.path.clone()).unwrap_or_default()

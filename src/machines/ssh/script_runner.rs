@@ -7,13 +7,13 @@ use std::time::Duration;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use crate::base::amount::TimeSpan;
-use crate::base::awaited::Awaited;
+use crate::base::awaited::AwaitedGuard;
 use crate::base::finding::Finding;
-use crate::evidence::debug_log::{self, Logged};
+use crate::evidence::debug_log::{self, LoggedOperation};
 use crate::machines::script::{Script, UNLIMITED, probe_functions, quote, with_stderr};
-use crate::machines::ssh::login::{BegunLogin, Login, lost_connection};
+use crate::machines::ssh::login::{PendingLogin, SshLogin, lost_connection};
 use crate::machines::ssh::recent_answers::RecentAnswers;
-use crate::machines::ssh::shell::{Broken, SSH_FAILED, Shell};
+use crate::machines::ssh::shell::{RootShell, SSH_FAILED, ShellFailure};
 
 /// How long a shell may take to begin a script.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -23,30 +23,30 @@ pub(super) const PROBE_FUNCTIONS: &str = "probe_functions";
 
 #[derive(Debug)]
 pub(super) struct SshClient {
-    pub login: Login,
+    pub login: SshLogin,
     pub recent: RecentAnswers,
     /// The shell of each host. It is locked, and taken out, while it runs a script.
-    shells: std::sync::Mutex<BTreeMap<String, Arc<Mutex<Option<Shell>>>>>,
+    shells: std::sync::Mutex<BTreeMap<String, Arc<Mutex<Option<RootShell>>>>>,
     /// The logins that were begun before a script needed them.
-    begun: Mutex<BTreeMap<String, BegunLogin>>,
+    begun: Mutex<BTreeMap<String, PendingLogin>>,
 }
 
 /// A script that runs on a host. If it is dropped before its end, the connection is closed.
-pub(super) struct Call {
+pub(super) struct RunningScript {
     host: String,
-    shell: Shell,
+    shell: RootShell,
     /// The slot that the shell is returned to when the script succeeds.
-    slot: OwnedMutexGuard<Option<Shell>>,
+    slot: OwnedMutexGuard<Option<RootShell>>,
     /// The timeout for each read or write.
     limit: Duration,
     /// The finding to report if the script fails. Hints that the script prints replace its own.
     failed: Finding,
-    logged: Logged,
-    _awaited: Awaited,
+    logged: LoggedOperation,
+    _awaited: AwaitedGuard,
 }
 
 impl SshClient {
-    pub(super) fn new(login: Login) -> Self {
+    pub(super) fn new(login: SshLogin) -> Self {
         Self {
             login,
             recent: RecentAnswers::default(),
@@ -96,7 +96,7 @@ impl SshClient {
         limit: Duration,
         purpose: &str,
         failed: Finding,
-    ) -> Result<Call, Finding> {
+    ) -> Result<RunningScript, Finding> {
         self.start_in_shell(host, &format!("(\n{script}\n)"), limit, purpose, failed).await
     }
 
@@ -108,26 +108,35 @@ impl SshClient {
         limit: Duration,
         purpose: &str,
         failed: Finding,
-    ) -> Result<Call, Finding> {
+    ) -> Result<RunningScript, Finding> {
         let mut slot = self.slot(host).lock_owned().await;
-        let (awaited, host) = (Awaited::new(host), host.to_owned());
+        let (awaited, host) = (AwaitedGuard::new(host), host.to_owned());
         // The script may hold secrets, so the log only says what it is for.
-        let logged = Logged::begin(format!("ssh: {purpose} on `{host}`"));
+        let logged = LoggedOperation::begin(format!("ssh: {purpose} on `{host}`"));
 
         // Log in again if the old shell is dead, as after a reboot. Every script is safe to run twice.
         if let Some(mut shell) = slot.take()
             && shell.begin(script, BEGIN_TIMEOUT).await.is_ok()
         {
-            return Ok(Call { host, shell, slot, limit, failed, logged, _awaited: awaited });
+            return Ok(RunningScript {
+                host,
+                shell,
+                slot,
+                limit,
+                failed,
+                logged,
+                _awaited: awaited,
+            });
         }
 
-        let mut login = Logged::begin(format!("ssh: log in to `{host}`"));
+        let mut login = LoggedOperation::begin(format!("ssh: log in to `{host}`"));
         let begun = self.begun.lock().await.remove(&host);
         let shell = Box::pin(self.login.open(&host, begun)).await;
         let shell = shell.inspect_err(|why| login.end(debug_log::reason(why)))?;
         login.end_with(&shell.stderr, "ok");
 
-        let mut call = Call { host, shell, slot, limit, failed, logged, _awaited: awaited };
+        let mut call =
+            RunningScript { host, shell, slot, limit, failed, logged, _awaited: awaited };
         let script = format!("{PROBE_FUNCTIONS}={}\n{script}", quote(&probe_functions()));
         match call.shell.begin(&script, BEGIN_TIMEOUT).await {
             Ok(()) => Ok(call),
@@ -135,13 +144,13 @@ impl SshClient {
         }
     }
 
-    fn slot(&self, host: &str) -> Arc<Mutex<Option<Shell>>> {
+    fn slot(&self, host: &str) -> Arc<Mutex<Option<RootShell>>> {
         let mut shells = self.shells.lock().unwrap_or_else(PoisonError::into_inner);
         Arc::clone(shells.entry(host.to_owned()).or_default())
     }
 }
 
-impl Call {
+impl RunningScript {
     pub(super) async fn write(&mut self, bytes: &[u8]) -> Result<(), Finding> {
         self.shell.write(bytes, self.limit).await.map_err(|broken| self.explain(broken))
     }
@@ -174,24 +183,24 @@ impl Call {
         self.finish(|line| lines.push(line)).await.map(|()| lines)
     }
 
-    fn explain(&mut self, broken: Broken) -> Finding {
+    fn explain(&mut self, broken: ShellFailure) -> Finding {
         let outcome = match &broken {
-            Broken::Ended { status, .. } => format!("exit status: {status}"),
+            ShellFailure::Ended { status, .. } => format!("exit status: {status}"),
             other => format!("{other:?}"),
         };
         self.logged.end_with(&self.shell.stderr, outcome);
 
         let failed = self.failed.clone();
         match broken {
-            Broken::Stalled(limit) => {
+            ShellFailure::Stalled(limit) => {
                 failed.detail(format!("no answer within {}", TimeSpan::rounded(limit)))
             }
-            Broken::Asks => lost_connection(&self.host),
+            ShellFailure::Asks => lost_connection(&self.host),
             // The script may still be running.
-            Broken::Ended { status: SSH_FAILED, stderr } => {
+            ShellFailure::Ended { status: SSH_FAILED, stderr } => {
                 lost_connection(&self.host).details(stderr)
             }
-            Broken::Ended { status, stderr } => {
+            ShellFailure::Ended { status, stderr } => {
                 let told = with_stderr(Finding { help: Vec::new(), ..failed.clone() }, &stderr);
                 if !told.help.is_empty() {
                     return told;

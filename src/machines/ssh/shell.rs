@@ -44,7 +44,7 @@ const MAX_STDERR_LINES: usize = 40;
 
 /// A root shell on a host, over one ssh process. The connection is closed on drop.
 #[derive(Debug)]
-pub(super) struct Shell {
+pub(super) struct RootShell {
     ssh: Child,
     input: ChildStdin,
     output: BufReader<ChildStdout>,
@@ -57,7 +57,7 @@ pub(super) struct Shell {
 
 /// Why a shell is of no further use.
 #[derive(Debug)]
-pub(super) enum Broken {
+pub(super) enum ShellFailure {
     /// The script or ssh has ended too soon, with the status of the script or with [`SSH_FAILED`].
     Ended { status: i32, stderr: Vec<String> },
     /// The connection made no progress for this long.
@@ -68,13 +68,13 @@ pub(super) enum Broken {
 
 /// What a host answers to a login.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Greeting {
+pub(super) enum LoginGreeting {
     Ready,
     AsksForPassword,
 }
 
-impl Shell {
-    /// Starts ssh. Nothing but a password that was asked for may be written before [`Greeting::Ready`].
+impl RootShell {
+    /// Starts ssh. Nothing but a password that was asked for may be written before [`LoginGreeting::Ready`].
     pub(super) fn spawn(ssh: &mut Command) -> io::Result<Self> {
         // In its own process group, ssh does not get the Ctrl-C that ends the run after the current step.
         ssh.kill_on_drop(true).process_group(0);
@@ -91,21 +91,24 @@ impl Shell {
     }
 
     /// Skips the output of login scripts, until the shell runs or sudo asks.
-    pub(super) async fn greeting(&mut self, limit: Duration) -> Result<Greeting, Broken> {
+    pub(super) async fn greeting(
+        &mut self,
+        limit: Duration,
+    ) -> Result<LoginGreeting, ShellFailure> {
         let asks = end_if_it_asks(&self.ssh);
         let answer = async {
             let mut line = Vec::new();
             loop {
                 tokio::select! {
                     read = self.output.read_until(b'\n', &mut line) => match read {
-                        Ok(1..) if line == GREETING => return Some(Greeting::Ready),
+                        Ok(1..) if line == GREETING => return Some(LoginGreeting::Ready),
                         Ok(1..) => line.clear(),
                         Ok(0) | Err(_) => return None,
                     },
                     Ok(1..) = self.errors.read_buf(&mut self.stderr) => {
                         if String::from_utf8_lossy(&self.stderr).contains(PROMPT) {
                             self.stderr.clear();
-                            return Some(Greeting::AsksForPassword);
+                            return Some(LoginGreeting::AsksForPassword);
                         }
                     }
                 }
@@ -119,12 +122,16 @@ impl Shell {
         match answer {
             Ok(Some(greeting)) => Ok(greeting),
             Ok(None) => Err(self.ended(limit).await),
-            Err(_) => Err(Broken::Stalled(limit)),
+            Err(_) => Err(ShellFailure::Stalled(limit)),
         }
     }
 
     /// Sends a script, and waits until it runs. The shell has read all of it by then, so what follows is its input.
-    pub(super) async fn begin(&mut self, script: &str, limit: Duration) -> Result<(), Broken> {
+    pub(super) async fn begin(
+        &mut self,
+        script: &str,
+        limit: Duration,
+    ) -> Result<(), ShellFailure> {
         let mark = self.mark.trim_end();
         // The pause lets sudo forward the last output of a failed script.
         let text = format!(
@@ -138,17 +145,21 @@ impl Shell {
         Ok(())
     }
 
-    pub(super) async fn write(&mut self, bytes: &[u8], limit: Duration) -> Result<(), Broken> {
+    pub(super) async fn write(
+        &mut self,
+        bytes: &[u8],
+        limit: Duration,
+    ) -> Result<(), ShellFailure> {
         match timeout(limit, self.input.write_all(bytes)).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) => Err(self.ended(limit).await),
-            Err(_) => Err(Broken::Stalled(limit)),
+            Err(_) => Err(ShellFailure::Stalled(limit)),
         }
     }
 
     /// Reads the next line of output, or returns `None` once the script has succeeded. The script's output must end
     /// with a line break.
-    pub(super) async fn line(&mut self, limit: Duration) -> Result<Option<String>, Broken> {
+    pub(super) async fn line(&mut self, limit: Duration) -> Result<Option<String>, ShellFailure> {
         let mut line = Vec::new();
         let read = async {
             loop {
@@ -164,7 +175,7 @@ impl Shell {
                 Ok(Some(String::from_utf8_lossy(&line).into_owned()))
             }
             Ok(_) => Err(self.ended(limit).await),
-            Err(_) => Err(Broken::Stalled(limit)),
+            Err(_) => Err(ShellFailure::Stalled(limit)),
         }
     }
 
@@ -174,18 +185,18 @@ impl Shell {
         buffer: &'b mut [u8],
         most: u64,
         limit: Duration,
-    ) -> Result<&'b [u8], Broken> {
+    ) -> Result<&'b [u8], ShellFailure> {
         match timeout(limit, (&mut self.output).take(most).read(buffer)).await {
             Ok(Ok(length @ 1..)) => {
                 let bytes = buffer.get(..length).unwrap_or_default();
                 if bytes.ends_with(self.mark.as_bytes()) {
                     let stderr = vec!["the host sent less data than was requested".to_owned()];
-                    return Err(Broken::Ended { status: 0, stderr });
+                    return Err(ShellFailure::Ended { status: 0, stderr });
                 }
                 Ok(bytes)
             }
             Ok(_) => Err(self.ended(limit).await),
-            Err(_) => Err(Broken::Stalled(limit)),
+            Err(_) => Err(ShellFailure::Stalled(limit)),
         }
     }
 
@@ -194,15 +205,15 @@ impl Shell {
         self.input.write_all(self.mark.as_bytes()).await.ok().map(|()| self)
     }
 
-    async fn ended(&mut self, limit: Duration) -> Broken {
+    async fn ended(&mut self, limit: Duration) -> ShellFailure {
         let Ok(status) = timeout(limit, self.ssh.wait()).await else {
-            return Broken::Stalled(limit);
+            return ShellFailure::Stalled(limit);
         };
 
         // Use what has arrived by the timeout.
         let _ = timeout(DRAIN, self.errors.read_to_end(&mut self.stderr)).await;
         let status = status.ok().and_then(|status| status.code()).unwrap_or(SSH_FAILED);
-        Broken::Ended { status, stderr: last_lines(&self.stderr) }
+        ShellFailure::Ended { status, stderr: last_lines(&self.stderr) }
     }
 }
 
@@ -219,7 +230,7 @@ pub(super) fn last_lines(stderr: &[u8]) -> Vec<String> {
 ///
 /// A proxy does not inherit `BatchMode`. If it uses the terminal, the kernel stops the whole group, which this function
 /// detects.
-pub(super) fn end_if_it_asks(ssh: &Child) -> impl Future<Output = Broken> + use<> {
+pub(super) fn end_if_it_asks(ssh: &Child) -> impl Future<Output = ShellFailure> + use<> {
     let group = ssh.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
     async move {
         let Some(group) = group else { return pending().await };
@@ -230,7 +241,7 @@ pub(super) fn end_if_it_asks(ssh: &Child) -> impl Future<Output = Broken> + use<
 
         // A group that is gone already needs no signal.
         let _ = kill_process_group(group, Signal::KILL);
-        Broken::Asks
+        ShellFailure::Asks
     }
 }
 
@@ -242,7 +253,7 @@ mod tests {
     async fn no_script_inherits_a_timeout_for_its_reads() {
         let mut login = Command::new("sh");
         login.args(["-c", FIRST_COMMAND]).env("TMOUT", "900");
-        let mut shell = Shell::spawn(&mut login).unwrap();
+        let mut shell = RootShell::spawn(&mut login).unwrap();
         shell.begin("echo ${TMOUT-none}", Duration::MAX).await.unwrap();
         assert_eq!(shell.line(Duration::MAX).await.unwrap().unwrap(), "none");
     }

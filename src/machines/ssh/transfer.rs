@@ -26,14 +26,14 @@ use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::cluster::member::Name;
 use crate::evidence::hosts::{DataState, HostFacts};
-use crate::machines::script::{Host, Script, quote};
+use crate::machines::script::{Script, ScriptInputs, quote};
 use crate::machines::ssh::SshDriver;
-use crate::machines::ssh::script_runner::{Call, SshClient};
+use crate::machines::ssh::script_runner::{RunningScript, SshClient};
 use crate::plan::job::Job;
 
 use batch::BLOCK;
-use contents::Contents;
-use progress::Meter;
+use contents::DirectoryDigests;
+use progress::CopyMeter;
 
 pub use progress::CopyProgress;
 
@@ -55,20 +55,20 @@ pub(crate) type OnProgress<'a> = dyn FnMut(&CopyProgress) + Send + 'a;
 /// The digests of each member's data and of its copy, from earlier passes of this run. Without them, the next pass
 /// only has to read more.
 #[derive(Debug, Default)]
-pub(super) struct DigestCache(Mutex<BTreeMap<Name, (Contents, Contents)>>);
+pub(super) struct DigestCache(Mutex<BTreeMap<Name, (DirectoryDigests, DirectoryDigests)>>);
 
 /// The two ends of a move.
-struct Transfer<'a> {
-    source: End<'a>,
-    target: End<'a>,
+struct DataTransfer<'a> {
+    source: TransferHost<'a>,
+    target: TransferHost<'a>,
 }
 
 /// One host of a move, as a probe has just found it.
-struct End<'a> {
+struct TransferHost<'a> {
     ssh: &'a SshClient,
     job: Job,
     facts: HostFacts,
-    contents: Contents,
+    contents: DirectoryDigests,
 }
 
 impl SshDriver {
@@ -78,7 +78,7 @@ impl SshDriver {
         job: &Job,
         on_progress: &mut OnProgress<'_>,
     ) -> Result<Text, Finding> {
-        let (mut transfer, meter) = (self.transfer(job).await?, Meter::new(on_progress));
+        let (mut transfer, meter) = (self.transfer(job).await?, CopyMeter::new(on_progress));
         let mut sent = 0;
         for _ in 0..MAX_PASSES {
             let now = transfer.pass("list_source", &meter).await?;
@@ -88,7 +88,7 @@ impl SshDriver {
             }
         }
 
-        let Transfer { source, target } = transfer;
+        let DataTransfer { source, target } = transfer;
         let (member, host) = (&job.member, target.host());
         let line = format!("sent {} to `{host}` while {member} was running", Size(sent));
         self.digests.keep(member, (source.contents, target.contents));
@@ -107,7 +107,7 @@ impl SshDriver {
             "an earlier run sent the data".to_owned()
         } else {
             let list = "lock_host\nkeep_down\nlist_source";
-            let sent = transfer.pass(list, &Meter::new(on_progress)).await;
+            let sent = transfer.pass(list, &CopyMeter::new(on_progress)).await;
             let sent = sent.and_then(|sent| transfer.verify().map(|()| sent));
             let sent = sent.map_err(|why| if was_placed { half_done(job, why) } else { why })?;
 
@@ -128,12 +128,12 @@ impl SshDriver {
         Ok(format!("{what}; `{}` keeps the old data in {kept}", transfer.source.host()).into())
     }
 
-    async fn transfer(&self, job: &Job) -> Result<Transfer<'_>, Finding> {
+    async fn transfer(&self, job: &Job) -> Result<DataTransfer<'_>, Finding> {
         let stop = job.stop_before().ok_or_else(|| cannot_copy(job))?;
         let start = job.start_there();
         let end = async |job: Job, contents| {
             let facts = self.probe(&job).await?.facts;
-            Ok::<_, Finding>(End { ssh: &self.client, job, facts, contents })
+            Ok::<_, Finding>(TransferHost { ssh: &self.client, job, facts, contents })
         };
 
         let (data, copy) = self.digests.take(&stop.member);
@@ -143,21 +143,21 @@ impl SshDriver {
                 .detail("no setting on that host specifies a data directory")
                 .help("set `host.dataDir` in the topology file"));
         }
-        Ok(Transfer { source, target })
+        Ok(DataTransfer { source, target })
     }
 }
 
 impl DigestCache {
-    fn take(&self, member: &Name) -> (Contents, Contents) {
+    fn take(&self, member: &Name) -> (DirectoryDigests, DirectoryDigests) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(member).unwrap_or_default()
     }
 
-    fn keep(&self, member: &Name, seen: (Contents, Contents)) {
+    fn keep(&self, member: &Name, seen: (DirectoryDigests, DirectoryDigests)) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(member.clone(), seen);
     }
 }
 
-impl Transfer<'_> {
+impl DataTransfer<'_> {
     /// Fails if the copy differs from the source, by the digests that each host has computed from its own files.
     fn verify(&self) -> Result<(), Finding> {
         let Some(name) = self.source.contents.first_difference(&self.target.contents) else {
@@ -169,7 +169,7 @@ impl Transfer<'_> {
     }
 }
 
-impl End<'_> {
+impl TransferHost<'_> {
     fn host(&self) -> &str {
         &self.job.place().host
     }
@@ -181,8 +181,8 @@ impl End<'_> {
     }
 
     /// Starts a script on this host whose `main` calls functions of `move_data/transfer_over_ssh.sh`.
-    async fn start(&self, main: &'static str) -> Result<Call, Finding> {
-        let host = Host::probed(&self.job, &self.facts);
+    async fn start(&self, main: &'static str) -> Result<RunningScript, Finding> {
+        let host = ScriptInputs::probed(&self.job, &self.facts);
         let script = Script::of_transfer(&self.job, &host, main);
         let (owner, listing) = (quote(&host.owner.unwrap_or_default()), self.contents.listing());
         let text = format!("BLOCK={BLOCK} OWNER={owner} LISTING={listing}\nexec 4<&0\n{script}");

@@ -16,11 +16,11 @@ use tokio::time::Instant;
 
 use crate::base::finding::Finding;
 use crate::base::url::Url;
-use crate::etcd::{Stream, TunnelError, Tunnels};
+use crate::etcd::{ByteStream, TunnelError, Tunnels};
 use crate::machines::script::quote;
-use crate::machines::ssh::login::{Login, Master, NotForwarded, lost_connection};
+use crate::machines::ssh::login::{ForwardingError, SshLogin, SshMaster, lost_connection};
 
-use logins::Logins;
+use logins::MasterPool;
 
 /// How long to wait before retrying a detour that timed out. sshd keeps each such attempt open for two minutes.
 const DETOUR_PAUSE: Duration = Duration::from_secs(30);
@@ -30,13 +30,13 @@ const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(super) struct SshTunnels {
-    login: Arc<Login>,
-    logins: Logins,
-    known: Mutex<Known>,
+    login: Arc<SshLogin>,
+    logins: MasterPool,
+    known: Mutex<TunnelCache>,
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct TunnelCache {
     /// The ssh host name or alias for each URL.
     hosts: Vec<(Url, String)>,
     /// The addresses of each host name.
@@ -48,8 +48,8 @@ struct Known {
 }
 
 impl SshTunnels {
-    pub(super) fn new(login: Arc<Login>) -> Self {
-        Self { logins: Logins::new(Arc::clone(&login)), login, known: Mutex::default() }
+    pub(super) fn new(login: Arc<SshLogin>) -> Self {
+        Self { logins: MasterPool::new(Arc::clone(&login)), login, known: Mutex::default() }
     }
 
     /// Records that these URLs are on a host.
@@ -67,7 +67,7 @@ impl SshTunnels {
     }
 
     /// Returns the ssh master for a URL's host, logging in first if necessary.
-    pub(super) async fn master_for(&self, url: &Url) -> Result<Arc<Master>, Finding> {
+    pub(super) async fn master_for(&self, url: &Url) -> Result<Arc<SshMaster>, Finding> {
         // The member list may hold any text, and ssh passes a host's name to the shell of a `ProxyCommand`.
         Url::parse(url.as_str()).map_err(|problem| Finding::error("E0510", problem))?;
         let host = self.host_of(url);
@@ -85,7 +85,11 @@ impl SshTunnels {
     }
 
     /// Opens a tunnel to a URL through its own host, or else through another host.
-    async fn connect(&self, url: &Url, limit: Duration) -> Result<Box<dyn Stream>, TunnelError> {
+    async fn connect(
+        &self,
+        url: &Url,
+        limit: Duration,
+    ) -> Result<Box<dyn ByteStream>, TunnelError> {
         let host = self.host_of(url);
         let why = match self.master_for(url).await {
             Ok(master) => match self.forward_on_own_host(&master, url, limit).await {
@@ -94,20 +98,20 @@ impl SshTunnels {
                     return Ok(stream);
                 }
                 // Without its addresses, a name may have led to the wrong interface.
-                Err(NotForwarded::Refused)
+                Err(ForwardingError::Refused)
                     if url.has_host_name() && self.addresses(&master, url).await.is_empty() =>
                 {
                     let (_, stream) =
                         self.detour(&host, url, limit).await.ok_or(TunnelError::Refused)?;
                     return Ok(stream);
                 }
-                Err(NotForwarded::Refused) => return Err(TunnelError::Refused),
-                Err(NotForwarded::Lost) => lost_connection(&host),
-                Err(NotForwarded::Forbidden) => forbidden(&host, url),
-                Err(NotForwarded::Failed(why)) => {
+                Err(ForwardingError::Refused) => return Err(TunnelError::Refused),
+                Err(ForwardingError::Lost) => lost_connection(&host),
+                Err(ForwardingError::Forbidden) => forbidden(&host, url),
+                Err(ForwardingError::Failed(why)) => {
                     Finding::not_yet("E0510", format!("`{host}` cannot connect to it: {why}"))
                 }
-                Err(NotForwarded::Unanswered) => {
+                Err(ForwardingError::Unanswered) => {
                     Finding::not_yet("E0510", format!("the connection to `{host}` hangs"))
                 }
             },
@@ -134,12 +138,12 @@ impl SshTunnels {
     /// own name to 127.0.1.1, where etcd does not listen.
     async fn forward_on_own_host(
         &self,
-        master: &Master,
+        master: &SshMaster,
         url: &Url,
         limit: Duration,
-    ) -> Result<Box<dyn Stream>, NotForwarded> {
+    ) -> Result<Box<dyn ByteStream>, ForwardingError> {
         let by_name = forward(master, url.host(), url, limit).await;
-        if by_name.as_ref().err() == Some(&NotForwarded::Refused) {
+        if by_name.as_ref().err() == Some(&ForwardingError::Refused) {
             for address in self.addresses(master, url).await {
                 if let Ok(stream) = forward(master, &address.to_string(), url, limit).await {
                     return Ok(stream);
@@ -156,7 +160,7 @@ impl SshTunnels {
         own: &str,
         url: &Url,
         limit: Duration,
-    ) -> Option<(String, Box<dyn Stream>)> {
+    ) -> Option<(String, Box<dyn ByteStream>)> {
         if url.is_localhost() || url.is_wildcard() {
             return None;
         }
@@ -172,9 +176,9 @@ impl SshTunnels {
 
             match forward(&master, url.host(), url, limit).await {
                 Ok(stream) => return Some((host, stream)),
-                Err(NotForwarded::Forbidden | NotForwarded::Lost) => {}
-                Err(NotForwarded::Refused | NotForwarded::Failed(_)) => break,
-                Err(NotForwarded::Unanswered) => {
+                Err(ForwardingError::Forbidden | ForwardingError::Lost) => {}
+                Err(ForwardingError::Refused | ForwardingError::Failed(_)) => break,
+                Err(ForwardingError::Unanswered) => {
                     self.known().unanswered.insert(way, Instant::now());
                     break;
                 }
@@ -184,7 +188,7 @@ impl SshTunnels {
     }
 
     /// Resolves a URL's host name on the master's host, and caches the first answer. Empty if the URL has no host name.
-    async fn addresses(&self, master: &Master, url: &Url) -> BTreeSet<IpAddr> {
+    async fn addresses(&self, master: &SshMaster, url: &Url) -> BTreeSet<IpAddr> {
         if !url.has_host_name() {
             return BTreeSet::new();
         }
@@ -202,7 +206,7 @@ impl SshTunnels {
         known.get_or_try_init(ask).await.cloned().unwrap_or_default()
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn known(&self) -> MutexGuard<'_, TunnelCache> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -220,7 +224,7 @@ impl Tunnels for SshTunnels {
         &'a self,
         url: &'a Url,
         limit: Duration,
-    ) -> BoxFuture<'a, Result<Box<dyn Stream>, TunnelError>> {
+    ) -> BoxFuture<'a, Result<Box<dyn ByteStream>, TunnelError>> {
         Box::pin(self.connect(url, limit))
     }
 
@@ -235,12 +239,13 @@ impl Tunnels for SshTunnels {
 }
 
 async fn forward(
-    master: &Master,
+    master: &SshMaster,
     address: &str,
     url: &Url,
     limit: Duration,
-) -> Result<Box<dyn Stream>, NotForwarded> {
-    let port = url.port().ok_or_else(|| NotForwarded::Failed("the URL has no port".to_owned()))?;
+) -> Result<Box<dyn ByteStream>, ForwardingError> {
+    let port =
+        url.port().ok_or_else(|| ForwardingError::Failed("the URL has no port".to_owned()))?;
     master.forward(address, port, limit).await
 }
 

@@ -3,7 +3,7 @@
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log};
-use crate::evidence::hosts::{DataState, HostFacts, Owner, Sites};
+use crate::evidence::hosts::{DataState, HostFacts, MemberSites, WalOwner};
 use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::diff::pair::fits;
 use crate::topology::Topology;
@@ -13,7 +13,7 @@ use crate::topology::Topology;
 pub(crate) fn assumed_remains(
     topology: &Topology,
     live: &Observation,
-    hosts: Option<&Sites>,
+    hosts: Option<&MemberSites>,
     damaged: &[Name],
 ) -> RecoveryEvidence {
     let mut remains = RecoveryEvidence::default();
@@ -67,8 +67,8 @@ fn as_probed(facts: &HostFacts, member: Option<&LiveMember>, live: &Observation)
 
     // A first start that has failed leaves an empty database.
     let has_run = |member: &&LiveMember| member.health != Health::Unstarted;
-    let own = member.filter(has_run).map(|it| Owner { member: it.id, cluster: live.cluster_id });
-    let Owner { member, cluster } = data.owner.or(own)?;
+    let own = member.filter(has_run).map(|it| WalOwner { member: it.id, cluster: live.cluster_id });
+    let WalOwner { member, cluster } = data.owner.or(own)?;
     let mut disk = Disk { member, cluster, flaw, ..whole(&LiveMember::default(), live) };
     disk.state = if facts.process.is_some() { DiskState::Runs } else { DiskState::Stopped };
     disk.log.beginning = data.first_entry.map(Into::into);

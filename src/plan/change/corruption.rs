@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{AlarmKind, Op};
-use crate::plan::order::outside_the_graph::{Neighbours, splice};
+use crate::plan::order::outside_the_graph::{OrderingReasons, splice};
 use crate::plan::{Plan, Step};
 
 /// Adds the `disarm` step after the last corrupt member has left. Adds nothing if a corrupt member stays. `former`
@@ -18,7 +18,7 @@ pub(crate) fn disarm(steps: &mut Vec<Step>, plan: &Plan, former: &BTreeSet<Membe
 
     let action = Op::Disarm { alarm: AlarmKind::Corrupt }.on(&member);
     let step = Step::new(action, "the alarm of a member that has left still blocks all writes");
-    let why = Neighbours {
+    let why = OrderingReasons {
         after_previous: "the corrupt member leaves first",
         before_next: "the alarm must be disarmed first, to allow writes",
     };

@@ -10,9 +10,9 @@ use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::Op;
-use crate::evidence::installs::Installs;
+use crate::evidence::installs::InstallRecords;
 use crate::plan::diff::ChangeKind;
-use crate::plan::order::outside_the_graph::{Neighbours, splice};
+use crate::plan::order::outside_the_graph::{OrderingReasons, splice};
 use crate::plan::order::steps_of_a_change::Sequence;
 use crate::plan::order::what_comes_first::Graph;
 use crate::plan::{Plan, Step};
@@ -70,7 +70,7 @@ pub(super) fn members_first(plan: &Plan, mut refusals: Vec<Finding>) -> Vec<Find
 /// that the restart depends on.
 ///
 /// Members cannot change until the downgrade is cancelled, and cancelling must wait for the newer etcd.
-pub(super) fn reinstall_first(graph: &mut Graph<'_>, untried: &Installs) {
+pub(super) fn reinstall_first(graph: &mut Graph<'_>, untried: &InstallRecords) {
     let changes_members =
         |sequence: &Sequence<'_>| sequence.steps.iter().any(|step| step.op().changes_members());
     for restart in graph.node_indices() {
@@ -95,7 +95,11 @@ pub(super) fn reinstall_first(graph: &mut Graph<'_>, untried: &Installs) {
 ///
 /// A move has no restart that could reinstall the newer etcd, and a failed move starts the member on its old host. A
 /// plan that removes a member is exempt.
-pub(super) fn check_moves(plan: &Plan, first: Op<'_>, untried: &Installs) -> Result<(), Finding> {
+pub(super) fn check_moves(
+    plan: &Plan,
+    first: Op<'_>,
+    untried: &InstallRecords,
+) -> Result<(), Finding> {
     if first != Op::CancelDowngrade || plan.changes.iter().any(|change| change.kind.removes()) {
         return Ok(());
     }
@@ -113,7 +117,7 @@ pub(super) fn check_moves(plan: &Plan, first: Op<'_>, untried: &Installs) -> Res
 /// It normally comes first, after the backup, which must capture the unchanged cluster. After a cancellation, the older
 /// etcd may no longer start. So where the `install` hook may have left it, the restarts that reinstall the newer etcd
 /// come first.
-pub(super) fn insert(steps: &mut Vec<Step>, plan: &Plan, first: Op<'_>, untried: &Installs) {
+pub(super) fn insert(steps: &mut Vec<Step>, plan: &Plan, first: Op<'_>, untried: &InstallRecords) {
     let leader = plan.base_model().leader;
     let Some(member) = leader.or_else(|| Some(plan.changes.first()?.member.clone())) else {
         return;
@@ -145,7 +149,7 @@ pub(super) fn insert(steps: &mut Vec<Step>, plan: &Plan, first: Op<'_>, untried:
         ),
     };
 
-    splice(steps, at, step, Neighbours { after_previous: why, before_next: reason });
+    splice(steps, at, step, OrderingReasons { after_previous: why, before_next: reason });
 }
 
 impl Plan {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, code};
-use crate::base::help::{CONTINUE_THE_MOVE, Flag, Hint};
+use crate::base::help::{CONTINUE_THE_MOVE, Hint, HintFlag};
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{LiveMember, Machine};
 use crate::evidence::given_settings::settings_of;
@@ -80,7 +80,7 @@ pub(super) fn refuse(
         let message = format!("cannot tell whether `{new}` and `{old}` are the same machine");
         return Finding::refusal("E0205", message)
             .help(format!("if {name} stays on its machine: add `data: inPlace`, or write `{old}`"))
-            .help(Hint::when("if it moves to another machine").run(Flag::replace(name)))
+            .help(Hint::when("if it moves to another machine").run(HintFlag::replace(name)))
             .into();
     }
 
@@ -91,7 +91,7 @@ pub(super) fn refuse(
         .detail("etcdplan did not see the data on the member's host, and has no record of an interrupted move for this command")
         .help(CONTINUE_THE_MOVE)
         .help(format!("start {name} where its data is"))
-        .help(Hint::when("to discard the member's data, and get a new copy from the leader").run(Flag::replace(name)))
+        .help(Hint::when("to discard the member's data, and get a new copy from the leader").run(HintFlag::replace(name)))
         .into();
     }
 

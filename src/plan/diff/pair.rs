@@ -20,10 +20,10 @@ pub struct Pairing<'a> {
 }
 
 /// A test of whether an entry matches a live member.
-type Criterion = fn(&MemberSpec, &LiveMember) -> bool;
+type MatchCriterion = fn(&MemberSpec, &LiveMember) -> bool;
 
 /// The criteria for a match, from the strongest to the weakest.
-const CRITERIA: [(&str, Criterion); 5] = [
+const CRITERIA: [(&str, MatchCriterion); 5] = [
     ("id", |wanted, live| wanted.id.as_ref() == Some(&live.id)),
     ("peer URLs", |wanted, live| wanted.peer_urls == live.peer_urls),
     ("peer URL", |wanted, live| wanted.peer_urls.shares_any(&live.peer_urls)),
@@ -70,7 +70,7 @@ impl<'a> Pairing<'a> {
     fn compare(
         &self,
         sign: &str,
-        fits: Criterion,
+        fits: MatchCriterion,
     ) -> (Vec<(&'a MemberSpec, &'a LiveMember)>, Vec<Finding>) {
         let (mut found, mut unclear) = (Vec::new(), Vec::new());
         for wanted in &self.missing {

@@ -3,11 +3,13 @@
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::config::{Key, Syntax, Values};
-use crate::evidence::hosts::{HostFacts, HostIdentity, Owner, Site, Sites, Supervisor};
+use crate::config::{SettingName, SettingSyntax, SettingValues};
+use crate::evidence::hosts::{
+    HostFacts, HostIdentity, MemberSite, MemberSites, Supervisor, WalOwner,
+};
 use crate::evidence::secret_values;
 use crate::plan::diff::pair::{as_member, fits};
-use crate::plan::host_settings::{LISTENERS, Renaming, urls};
+use crate::plan::host_settings::{HostRenaming, LISTENERS, urls};
 use crate::topology::{MemberSpec, Topology, identity};
 
 /// The member whose settings an entry of the topology file inherits.
@@ -18,9 +20,9 @@ pub(crate) struct SettingsSource<'a> {
     pub facts: &'a HostFacts,
     entry: &'a MemberSpec,
     /// The settings to inherit, as they are on the peer's host.
-    values: Values,
+    values: SettingValues,
     /// The settings of the other members, both current and original.
-    others: Vec<Values>,
+    others: Vec<SettingValues>,
 }
 
 impl<'a> SettingsSource<'a> {
@@ -31,9 +33,9 @@ impl<'a> SettingsSource<'a> {
         entry: &'a MemberSpec,
         topology: &Topology,
         live: &Observation,
-        hosts: &'a Sites,
+        hosts: &'a MemberSites,
     ) -> Option<Self> {
-        let peer = |member: LiveMember, site: Option<&'a Site>| {
+        let peer = |member: LiveMember, site: Option<&'a MemberSite>| {
             let facts = site?.facts().ok().filter(|facts| is_configured(facts))?;
             let values = facts.settings()?;
             Some(Self { member, host: &site?.host, facts, entry, values, others: Vec::new() })
@@ -62,7 +64,7 @@ impl<'a> SettingsSource<'a> {
         let with_originals = |peer: &Self| {
             [
                 peer.values.clone(),
-                peer.reverting(peer.facts.originals.keys(), &Values::new()).values,
+                peer.reverting(peer.facts.originals.keys(), &SettingValues::new()).values,
             ]
         };
         let others = others.flat_map(with_originals).collect();
@@ -73,8 +75,8 @@ impl<'a> SettingsSource<'a> {
     /// from the cluster's record.
     pub(super) fn reverting<'k>(
         &self,
-        keys: impl IntoIterator<Item = &'k Key>,
-        recorded: &Values,
+        keys: impl IntoIterator<Item = &'k SettingName>,
+        recorded: &SettingValues,
     ) -> Self {
         let mut peer = self.clone();
         let Some(host) = self.facts.host_settings() else { return peer };
@@ -95,10 +97,10 @@ impl<'a> SettingsSource<'a> {
     }
 
     /// The settings that a host inherits from this peer, rewritten for that host.
-    pub(super) fn inherited(&self, facts: &HostFacts) -> Values {
-        let is_here = |owner: Owner| owner.member == self.member.id;
+    pub(super) fn inherited(&self, facts: &HostFacts) -> SettingValues {
+        let is_here = |owner: WalOwner| owner.member == self.member.id;
         if facts.machine == self.facts.machine && facts.data.owner.is_some_and(is_here) {
-            return Values::new();
+            return SettingValues::new();
         }
 
         let mut values = self.rewritten(facts);
@@ -107,7 +109,7 @@ impl<'a> SettingsSource<'a> {
     }
 
     /// This peer's settings, rewritten for the entry's host. Settings that identify the peer are left out.
-    pub(crate) fn rewritten(&self, facts: &HostFacts) -> Values {
+    pub(crate) fn rewritten(&self, facts: &HostFacts) -> SettingValues {
         let renaming = self.renaming(&facts.machine);
         // etcd cannot listen on a host name, so in a listener an address becomes that of the same interface.
         let mut of_listeners = renaming.clone().keeping_addresses();
@@ -128,7 +130,9 @@ impl<'a> SettingsSource<'a> {
         for (key, value) in &mut values {
             // A value that another peer shares cannot contain this peer's name, even if the peer is called
             // `etcd` or `data`. Such a value is copied unchanged.
-            if self.others.iter().all(|other| other.get(key) != Some(value)) && *key != Key::IMAGE {
+            if self.others.iter().all(|other| other.get(key) != Some(value))
+                && *key != SettingName::IMAGE
+            {
                 *value =
                     if LISTENERS.contains(key) { &of_listeners } else { &renaming }.apply(value);
             }
@@ -158,10 +162,10 @@ impl<'a> SettingsSource<'a> {
     }
 
     /// Builds the mapping from this peer's names and addresses to those of the entry and its host.
-    pub(crate) fn renaming(&self, to: &HostIdentity) -> Renaming {
+    pub(crate) fn renaming(&self, to: &HostIdentity) -> HostRenaming {
         let from = &self.facts.machine;
         let short = |name: &'_ str| name.split('.').next().unwrap_or(name).to_owned();
-        let mut renaming = Renaming::default();
+        let mut renaming = HostRenaming::default();
         // The first pair for a word wins. If host and member have the same name, a file with that name is more
         // likely named after the host.
         renaming.add(&from.name, &to.name);
@@ -175,7 +179,7 @@ impl<'a> SettingsSource<'a> {
     }
 
     /// Maps each address of the peer's host to the corresponding address on the same interface of `to`.
-    fn add_interfaces(&self, renaming: &mut Renaming, to: &HostIdentity) {
+    fn add_interfaces(&self, renaming: &mut HostRenaming, to: &HostIdentity) {
         for (interface, addresses) in &self.facts.machine.addresses {
             for (old, new) in
                 addresses.iter().zip(to.addresses.get(interface).into_iter().flatten())
@@ -186,8 +190,9 @@ impl<'a> SettingsSource<'a> {
     }
 
     /// The syntax in which this peer has its settings.
-    pub(super) fn syntax(&self) -> Option<Syntax> {
-        let setting = self.facts.stored.as_ref()?.settings.get(&Key::ADVERTISE_CLIENT_URLS)?;
+    pub(super) fn syntax(&self) -> Option<SettingSyntax> {
+        let setting =
+            self.facts.stored.as_ref()?.settings.get(&SettingName::ADVERTISE_CLIENT_URLS)?;
         Some(setting.place.syntax.clone())
     }
 
@@ -209,24 +214,26 @@ impl<'a> SettingsSource<'a> {
 /// Whether the host was configured for a member of a cluster. The defaults of a package only use localhost.
 fn is_configured(facts: &HostFacts) -> bool {
     let values = facts.settings().unwrap_or_default();
-    let mut keys = LISTENERS.into_iter().chain([Key::ADVERTISE_CLIENT_URLS]);
+    let mut keys = LISTENERS.into_iter().chain([SettingName::ADVERTISE_CLIENT_URLS]);
     keys.any(|key| urls(&values, &key).iter().any(|url| !url.is_localhost()))
 }
 
 /// Whether the host keeps its own value instead of inheriting one. A value that an operator has set is kept,
 /// and a default from a package is overridden.
-fn keeps_own(key: &Key, facts: &HostFacts) -> bool {
+fn keeps_own(key: &SettingName, facts: &HostFacts) -> bool {
     let Some(own) = facts.stored.as_ref().and_then(|stored| stored.settings.get(key)) else {
         return false;
     };
-    let has_default = [Key::DATA_DIR, Key::WAL_DIR].contains(key) || LISTENERS.contains(key);
-    let lacks_image = *key == Key::IMAGE && own.value.is_empty();
+    let has_default =
+        [SettingName::DATA_DIR, SettingName::WAL_DIR].contains(key) || LISTENERS.contains(key);
+    let lacks_image = *key == SettingName::IMAGE && own.value.is_empty();
     !lacks_image && own.file == own.place.file && (!has_default || is_configured(facts))
 }
 
-fn is_inheritable(key: &Key) -> bool {
-    let is_location = [Key::DATA_DIR, Key::WAL_DIR].contains(key) || LISTENERS.contains(key);
-    let is_for_etcd =
-        key.as_str().starts_with("ETCD_") || [Key::IMAGE, Key::STARTUP_FAILURES].contains(key);
+fn is_inheritable(key: &SettingName) -> bool {
+    let is_location =
+        [SettingName::DATA_DIR, SettingName::WAL_DIR].contains(key) || LISTENERS.contains(key);
+    let is_for_etcd = key.as_str().starts_with("ETCD_")
+        || [SettingName::IMAGE, SettingName::STARTUP_FAILURES].contains(key);
     is_for_etcd && (is_location || identity(key.as_str()).is_none())
 }

@@ -5,45 +5,45 @@ use std::collections::BTreeSet;
 
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::Health;
-use crate::config::{Key, Values};
+use crate::config::{SettingName, SettingValues};
 use crate::evidence::hosts::{HostFacts, covers, has_other_scheme};
 use crate::plan::job::Job;
 
 /// Every setting that makes etcd listen.
-pub(crate) const LISTENERS: [Key; 4] = [
-    Key::LISTEN_PEER_URLS,
-    Key::LISTEN_CLIENT_URLS,
-    Key::named("ETCD_LISTEN_CLIENT_HTTP_URLS"),
-    Key::named("ETCD_LISTEN_METRICS_URLS"),
+pub(crate) const LISTENERS: [SettingName; 4] = [
+    SettingName::LISTEN_PEER_URLS,
+    SettingName::LISTEN_CLIENT_URLS,
+    SettingName::named("ETCD_LISTEN_CLIENT_HTTP_URLS"),
+    SettingName::named("ETCD_LISTEN_METRICS_URLS"),
 ];
 
 /// Parses the comma-separated URLs in a setting.
-pub(crate) fn urls(values: &Values, key: &Key) -> Urls {
+pub(crate) fn urls(values: &SettingValues, key: &SettingName) -> Urls {
     let list = values.get(key).map_or("", String::as_str).split(',').map(str::trim);
     list.filter(|url| !url.is_empty()).map(Url::observed).collect()
 }
 
 /// The peer and client listen URLs that the member of a job will start with.
-pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &Values) -> Values {
-    let Some(entry) = &job.entry else { return Values::new() };
+pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &SettingValues) -> SettingValues {
+    let Some(entry) = &job.entry else { return SettingValues::new() };
     let (own, live) =
         (facts.settings().unwrap_or_default(), job.live.as_ref().filter(|_| !job.is_new()));
     let sides = [
-        Side {
-            key: Key::LISTEN_PEER_URLS,
+        ListenerSetting {
+            key: SettingName::LISTEN_PEER_URLS,
             wanted: &entry.host.listen_peer_urls,
             advertised: &entry.peer_urls,
             before: live.map(|live| &live.peer_urls),
         },
-        Side {
-            key: Key::LISTEN_CLIENT_URLS,
+        ListenerSetting {
+            key: SettingName::LISTEN_CLIENT_URLS,
             wanted: &entry.host.listen_client_urls,
             advertised: &entry.client_urls,
             before: live.map(|live| &live.client_urls),
         },
     ];
 
-    let mut merged = Values::new();
+    let mut merged = SettingValues::new();
     for side in sides {
         let is_default = entry.own_listeners().all(|(key, _)| key != side.key.as_str());
         let values = if inherited.contains_key(&side.key) { inherited } else { &own };
@@ -79,7 +79,12 @@ pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &Values) -> Values
 }
 
 /// Returns the host's original listeners that a wildcard replaced, if this job closes that wildcard.
-fn displaced_by_closed_wildcard(key: &Key, listed: &Urls, job: &Job, facts: &HostFacts) -> Urls {
+fn displaced_by_closed_wildcard(
+    key: &SettingName,
+    listed: &Urls,
+    job: &Job,
+    facts: &HostFacts,
+) -> Urls {
     let Some(original) = facts.originals.get(key) else { return Urls::default() };
     let was_displaced = |url: &Url| {
         !listed.contains(url)
@@ -89,15 +94,15 @@ fn displaced_by_closed_wildcard(key: &Key, listed: &Urls, job: &Job, facts: &Hos
 }
 
 /// The listeners for peers, or those for clients.
-struct Side<'a> {
-    key: Key,
+struct ListenerSetting<'a> {
+    key: SettingName,
     wanted: &'a Urls,
     advertised: &'a Urls,
     /// What the member advertises now.
     before: Option<&'a Urls>,
 }
 
-impl Side<'_> {
+impl ListenerSetting<'_> {
     /// The default listen URLs, with addresses in the place of the `0.0.0.0` that stands for a host name.
     fn narrowed(&self, present: &Urls, facts: &HostFacts) -> Urls {
         let narrow = |url: &Url| {

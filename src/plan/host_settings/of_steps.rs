@@ -2,17 +2,17 @@
 
 use crate::base::url::Urls;
 use crate::cluster::member::MemberId;
-use crate::config::{Key, Values};
+use crate::config::{SettingName, SettingValues};
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings, settings_of};
-use crate::evidence::hosts::{Drift, HostFacts};
+use crate::evidence::hosts::{HostFacts, MemberDrift};
 use crate::evidence::originals::ManagedSettings;
 use crate::evidence::settings_record::{SettingsBase, SettingsRecord, is_listener, is_named};
 use crate::plan::Step;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::topology::{MemberSpec, identity};
 
-impl Document {
+impl PlanDocument {
     /// Returns the recorded settings that the plan compares the file with, or `None` if it makes no such comparison.
     pub(crate) const fn settings_base(&self) -> Option<&SettingsBase> {
         self.requires.sync_settings.as_ref()
@@ -45,7 +45,7 @@ impl Document {
 
         if let Some((quota, to)) = self.changed_quota(step, &self.base).zip(self.given_quota(step))
         {
-            let (key, from) = (Key::named(QUOTA), Some(quota.from.0.to_string()));
+            let (key, from) = (SettingName::named(QUOTA), Some(quota.from.0.to_string()));
             shown.retain(|change| change.key != key);
             shown
                 .insert(shown.partition_point(|it| it.key < key), ChangedSetting { key, from, to });
@@ -54,13 +54,14 @@ impl Document {
     }
 
     /// How the host differs from the file before a restart. Returns `None` if it matches, or was not read.
-    pub(crate) fn drift_at(&self, step: &Step) -> Option<Drift> {
+    pub(crate) fn drift_at(&self, step: &Step) -> Option<MemberDrift> {
         if !step.op().restarts() || !step.op().applies_settings() {
             return None;
         }
 
         let facts = self.facts_before(step)?;
-        let drift = Drift::between(&self.entry_for(step)?, &self.closed_listeners(step), facts);
+        let drift =
+            MemberDrift::between(&self.entry_for(step)?, &self.closed_listeners(step), facts);
         (!drift.from_file.is_empty()).then_some(drift)
     }
 
@@ -113,27 +114,29 @@ impl Document {
     }
 
     /// Returns the original values that a step restores on its member.
-    pub(crate) fn restored_settings(&self, step: &Step) -> Values {
+    pub(crate) fn restored_settings(&self, step: &Step) -> SettingValues {
         let entry = self.topology.member(&step.action.member);
         match (self.settings_base(), self.settings_owner(step), entry) {
             (Some(base), Some(id), Some(entry)) if step.op().applies_settings() => {
                 base.restored(id, entry)
             }
-            _ => Values::new(),
+            _ => SettingValues::new(),
         }
     }
 
     /// The originals that a member takes from another host. They may have that host's name or address, so they go
     /// through `inheritance.rs`, and not through the entry.
-    fn inherited_originals(&self, step: &Step) -> Values {
-        let Some(entry) = self.topology.member(&step.action.member) else { return Values::new() };
+    fn inherited_originals(&self, step: &Step) -> SettingValues {
+        let Some(entry) = self.topology.member(&step.action.member) else {
+            return SettingValues::new();
+        };
         let probes_hosts = self.topology.driver.capabilities().probes_hosts;
         if !probes_hosts
             || self.is_recovery()
             || !self.arrives(step)
             || self.predecessor(step).is_some()
         {
-            return Values::new();
+            return SettingValues::new();
         }
 
         let mut originals = self.restored_settings(step);

@@ -5,19 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::finding::{Finding, code};
 use crate::cluster::member::Name;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
 use crate::plan::diff::ChangeKind;
 use crate::plan::diff::pair::pair;
-use crate::plan::document::Document;
-use crate::plan::draft::Draft;
+use crate::plan::document::PlanDocument;
+use crate::plan::draft::PlanDraft;
 use crate::plan::host_settings::reverts;
-use crate::plan::host_settings::sync::{Mode, SettingsSync};
+use crate::plan::host_settings::sync::{DriftMode, SettingsSync};
 use crate::plan::repairs::may_be_down_for_its_settings;
-use crate::plan::request::{Request, Task};
+use crate::plan::request::{PlanRequest, PlanTask};
 use crate::topology::Topology;
 
 /// Returns the settings last applied to each member, with the reverts decided. Returns `None` if `policy.syncSettings`
@@ -25,9 +25,9 @@ use crate::topology::Topology;
 pub(crate) fn record(
     topology: &Topology,
     seen: &Recording,
-    request: &Request,
+    request: &PlanRequest,
 ) -> Option<SettingsBase> {
-    let may_start = !matches!(request.task, Task::Upkeep(_) | Task::Destroy);
+    let may_start = !matches!(request.task, PlanTask::Upkeep(_) | PlanTask::Destroy);
     if !request.syncs_settings || !may_start || seen.evidence.unread_keys.is_some() {
         return None;
     }
@@ -47,20 +47,22 @@ pub(crate) fn record(
 
 /// Adds the recorded settings to the draft. With `policy.syncSettings`, every plan that may start a member shows the
 /// settings that it changes, and records them.
-pub(crate) fn add_record(draft: &mut Draft, seen: &Recording, request: &Request) {
+pub(crate) fn add_record(draft: &mut PlanDraft, seen: &Recording, request: &PlanRequest) {
     draft.requires.sync_settings = record(&draft.topology, seen, request);
 }
 
 /// Returns the members to restart because their settings differ from the file, according to the record or the hosts.
 pub(crate) fn drifted(
-    draft: &mut Draft,
+    draft: &mut PlanDraft,
     seen: &Recording,
-    request: &Request,
+    request: &PlanRequest,
     on_hosts: &SettingsSync,
 ) -> Result<BTreeSet<Name>, Vec<Finding>> {
     let begun = request.change().and_then(|change| change.begun_restarts.as_ref());
-    Ok(match begun.filter(|_| on_hosts.mode != Mode::Sync) {
-        Some(begun) if on_hosts.mode == Mode::Refresh && !request.syncs_settings => begun.clone(),
+    Ok(match begun.filter(|_| on_hosts.mode != DriftMode::Sync) {
+        Some(begun) if on_hosts.mode == DriftMode::Refresh && !request.syncs_settings => {
+            begun.clone()
+        }
         // The intent's record already includes what the hosts showed when that apply began.
         Some(begun) => &compare(draft, seen, request, &SettingsSync::default())? & begun,
         None => {
@@ -72,13 +74,14 @@ pub(crate) fn drifted(
 /// Corrects the record with what the members and hosts report, and returns the members to restart because their record
 /// differs from the file.
 fn compare(
-    draft: &mut Draft,
+    draft: &mut PlanDraft,
     seen: &Recording,
-    request: &Request,
+    request: &PlanRequest,
     on_hosts: &SettingsSync,
 ) -> Result<BTreeSet<Name>, Vec<Finding>> {
     let mut restarts = BTreeSet::new();
-    if !request.syncs_settings || !matches!(request.task, Task::Change(_) | Task::Bootstrap) {
+    if !request.syncs_settings || !matches!(request.task, PlanTask::Change(_) | PlanTask::Bootstrap)
+    {
         return Ok(restarts);
     }
 
@@ -95,7 +98,7 @@ fn compare(
     }
 
     let mut base = draft.requires.sync_settings.take().unwrap_or_default();
-    let is_refresh = on_hosts.mode == Mode::Refresh;
+    let is_refresh = on_hosts.mode == DriftMode::Refresh;
     for (entry, live) in pair(&draft.topology, &seen.live)?.kept {
         let differs = |base: &SettingsBase| !base.changes(Some(live.id), entry).is_empty();
         // Without a record, only the host can show a difference.
@@ -105,7 +108,7 @@ fn compare(
         if seen.evidence.databases.get(live).is_some_and(|database| database.has_no_quota)
             && entry.host.env.get(QUOTA).is_some_and(|it| quota_setting(Some(it)).is_some())
         {
-            let key = &Key::named(QUOTA);
+            let key = &SettingName::named(QUOTA);
             if reverts::keeps_originals(&draft.topology) && !base.given.contains(live.id, key) {
                 base.originals.insert(live.id, key, "-1");
             }
@@ -134,16 +137,17 @@ fn compare(
 /// Replaces the recorded quota with the one that etcd reports. A quota is often raised during an alarm, when nothing
 /// can be recorded.
 fn correct_quota(given: &mut GivenSettings, live: &LiveMember) {
-    let recorded = given.0.get_mut(&live.id).and_then(|given| given.get_mut(&Key::named(QUOTA)));
+    let recorded =
+        given.0.get_mut(&live.id).and_then(|given| given.get_mut(&SettingName::named(QUOTA)));
     if let (Some(Some(recorded)), Some(quota)) = (recorded, live.quota)
-        && Key::number(recorded).is_some_and(|bytes| bytes != 0 && bytes != quota.0)
+        && SettingName::number(recorded).is_some_and(|bytes| bytes != 0 && bytes != quota.0)
     {
         *recorded = quota.0.to_string();
     }
 }
 
 /// Returns a warning for each member that does not get the file's settings because it is down.
-pub(crate) fn left_out(plan: &Document) -> Vec<Finding> {
+pub(crate) fn left_out(plan: &PlanDocument) -> Vec<Finding> {
     let Some(base) = plan.settings_base().filter(|_| !plan.is_recovery()) else {
         return Vec::new();
     };

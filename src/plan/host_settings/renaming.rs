@@ -7,9 +7,9 @@ const COMMON: [&str; 4] = ["etcd", "default", "localhost", "127.0.0.1"];
 
 /// Pairs of an old and a new word, the longest old word first.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Renaming(Vec<(String, String)>);
+pub(crate) struct HostRenaming(Vec<(String, String)>);
 
-impl Renaming {
+impl HostRenaming {
     /// Adds a pair, unless the old word already has a replacement.
     pub(super) fn add(&mut self, old: &str, new: &str) {
         let is_known = self.0.iter().any(|(known, _)| known == old);
@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn only_whole_words_change_and_each_only_once() {
-        let mut renaming = Renaming::default();
+        let mut renaming = HostRenaming::default();
         for (old, new) in [("m1", "m2"), ("m2", "m3"), ("10.0.0.1", "10.0.0.4"), ("etcd", "m4")] {
             renaming.add(old, new);
         }

@@ -3,24 +3,24 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Flag, Hint, Verb};
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::given_settings::settings_of;
-use crate::evidence::hosts::{Sites, covers};
+use crate::evidence::hosts::{MemberSites, covers};
 use crate::evidence::originals::{HostSettings, is_placeholder};
 use crate::evidence::recording::Recording;
 use crate::evidence::secret_values::OTHER;
 use crate::evidence::settings_record::{SettingsBase, WhyLeftAlone, is_listener, is_named};
 use crate::plan::Step;
 use crate::plan::diff::pair::fits;
-use crate::plan::document::Document;
-use crate::plan::draft::Draft;
+use crate::plan::document::PlanDocument;
+use crate::plan::draft::PlanDraft;
 use crate::plan::host_settings::{names_a_file, urls};
 use crate::plan::job::Job;
-use crate::plan::request::Request;
+use crate::plan::request::PlanRequest;
 use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
 /// Whether the file's driver keeps the values that it overrides.
@@ -34,7 +34,7 @@ pub(super) fn decide(
     base: &mut SettingsBase,
     topology: &Topology,
     seen: &Recording,
-    request: &Request,
+    request: &PlanRequest,
 ) {
     if !keeps_originals(topology) {
         base.originals.0.clear();
@@ -53,7 +53,11 @@ pub(super) fn decide(
 }
 
 /// Decides the reverts of a recovery from the hosts alone, because the record is stored in the cluster that is down.
-pub(in crate::plan) fn decide_in_outage(draft: &mut Draft, seen: &Recording, request: &Request) {
+pub(in crate::plan) fn decide_in_outage(
+    draft: &mut PlanDraft,
+    seen: &Recording,
+    request: &PlanRequest,
+) {
     if !draft.is_recovery() || !request.syncs_settings || !keeps_originals(&draft.topology) {
         return;
     }
@@ -73,7 +77,7 @@ pub(in crate::plan) fn decide_in_outage(draft: &mut Draft, seen: &Recording, req
         MemberReverts { id, entry, request }.decide(&mut base, Some(host));
 
         // The checkout may only be stale, and a quota that is too small would stop all writes.
-        let quota = &Key::named(QUOTA);
+        let quota = &SettingName::named(QUOTA);
         if base.dropped(id, entry).contains(quota)
             && let Some(current) = host.current.get(quota)
             && let Some(original) = quota_setting(base.restored(id, entry).get(quota))
@@ -125,7 +129,7 @@ pub(super) fn add_found_originals(
 
 /// Returns jobs that clean up obsolete original values on the hosts. A member needs one if the plan resolves one of its
 /// settings without starting it.
-pub(crate) fn cleanup_jobs(plan: &Document) -> Vec<Job> {
+pub(crate) fn cleanup_jobs(plan: &PlanDocument) -> Vec<Job> {
     let Some(base) = plan.settings_base() else { return Vec::new() };
     let has_read_hosts = plan.sites().is_some() || plan.topology.driver.capabilities().runs_locally;
     if !has_read_hosts || !keeps_originals(&plan.topology) {
@@ -152,9 +156,9 @@ pub(crate) fn cleanup_jobs(plan: &Document) -> Vec<Job> {
 
 /// Warns of the dropped settings that stay in effect, because the file has also dropped the policy that reverts them.
 pub(in crate::plan) fn without_policy(
-    plan: &Document,
+    plan: &PlanDocument,
     seen: &Recording,
-    request: &Request,
+    request: &PlanRequest,
 ) -> Option<Finding> {
     if request.syncs_settings || request.change().is_none() {
         return None;
@@ -181,7 +185,7 @@ pub(in crate::plan) fn without_policy(
     })
 }
 
-fn probed_settings(sites: &Sites, id: MemberId) -> Option<HostSettings> {
+fn probed_settings(sites: &MemberSites, id: MemberId) -> Option<HostSettings> {
     sites.of_member(id)?.facts().ok()?.host_settings()
 }
 
@@ -189,7 +193,7 @@ fn probed_settings(sites: &Sites, id: MemberId) -> Option<HostSettings> {
 struct MemberReverts<'a> {
     id: MemberId,
     entry: &'a MemberSpec,
-    request: &'a Request,
+    request: &'a PlanRequest,
 }
 
 impl MemberReverts<'_> {
@@ -260,7 +264,7 @@ impl MemberReverts<'_> {
     ///
     /// Listen URLs may only if the file omits their field, and the original ones still serve the member's URLs.
     /// Otherwise the URLs that the file has dropped are closed.
-    fn may_restore(&self, key: &Key, original: &str) -> bool {
+    fn may_restore(&self, key: &SettingName, original: &str) -> bool {
         if !is_listener(key) {
             return true;
         }
@@ -269,7 +273,7 @@ impl MemberReverts<'_> {
         }
 
         let host = &self.entry.host;
-        let needed = if *key == Key::LISTEN_PEER_URLS {
+        let needed = if *key == SettingName::LISTEN_PEER_URLS {
             &host.listen_peer_urls
         } else {
             &host.listen_client_urls
@@ -285,7 +289,7 @@ impl MemberReverts<'_> {
 
 /// Refuses a plan whose reverts contradict what the hosts have. This can happen to a saved plan, or to one made only
 /// from the record.
-pub(in crate::plan) fn check_hosts(plan: &Document, sites: &Sites) -> Option<Finding> {
+pub(in crate::plan) fn check_hosts(plan: &PlanDocument, sites: &MemberSites) -> Option<Finding> {
     let base = plan.settings_base().filter(|_| keeps_originals(&plan.topology))?;
     let mut differences = Vec::new();
     for step in plan.steps.iter().filter(|step| step.op().applies_settings()) {
@@ -318,16 +322,17 @@ pub(in crate::plan) fn check_hosts(plan: &Document, sites: &Sites) -> Option<Fin
 /// Builds the hint to run `apply --refresh`, for when the hosts contradict the recorded originals.
 pub(crate) fn refresh_hint() -> Hint {
     Hint::when("to plan from the hosts, and correct the record")
-        .run(Verb::Apply.with([Flag::Refresh]))
+        .run(HintSubcommand::Apply.with([HintFlag::Refresh]))
         .planned()
 }
 
 /// Warns if the plan restores original TLS settings. They may name a retired CA, or allow what has since been
 /// forbidden.
-pub(in crate::plan) fn tls_warning(plan: &Document) -> Option<Finding> {
+pub(in crate::plan) fn tls_warning(plan: &PlanDocument) -> Option<Finding> {
     let words = ["TLS", "CIPHER", "CERT_AUTH", "CERT_ALLOWED", "SAN_VERIFICATION"];
-    let is_tls =
-        |key: &Key| names_a_file(key) || words.iter().any(|word| key.as_str().contains(word));
+    let is_tls = |key: &SettingName| {
+        names_a_file(key) || words.iter().any(|word| key.as_str().contains(word))
+    };
     let lines_of = |step: &Step| {
         let restored = plan.restored_settings(step).into_iter().filter(|(key, _)| is_tls(key));
         restored.map(|(key, value)| format!("`{key}={value}`"))

@@ -6,17 +6,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::help::{Flag, Hint, NEW_HOST};
+use crate::base::help::{Hint, HintFlag, NEW_HOST};
 use crate::base::json;
 use crate::base::url::Urls;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::config::Key;
-use crate::evidence::hosts::{Drift, HostFacts, Site, unchecked};
+use crate::config::SettingName;
+use crate::evidence::hosts::{HostFacts, MemberDrift, MemberSite, unchecked};
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
-use crate::plan::request::Request;
+use crate::plan::request::PlanRequest;
 use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
 const WITHOUT_HOSTS: &str = "to plan without reading the hosts: `--no-refresh`";
@@ -25,18 +25,18 @@ const WITHOUT_HOSTS: &str = "to plan without reading the hosts: `--no-refresh`";
 /// the plan's `hosts` section.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SettingsSync {
-    pub mode: Mode,
+    pub mode: DriftMode,
     /// The members to restart, each with the settings that differ.
-    pub restarts: BTreeMap<Name, BTreeSet<Key>>,
+    pub restarts: BTreeMap<Name, BTreeSet<SettingName>>,
     /// The members that run with the settings of the file.
     pub matching: BTreeSet<MemberId>,
     /// The differences that no step corrects, and the hosts that were not read.
-    unresolved: Vec<Unresolved>,
+    unresolved: Vec<UnresolvedDrift>,
 }
 
 /// Whether a plan corrects drift on the hosts, or only reports it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Mode {
+pub(crate) enum DriftMode {
     /// Drift is only reported.
     #[default]
     Report,
@@ -48,7 +48,7 @@ pub(crate) enum Mode {
 
 /// A member whose drift no step corrects, or whose host could not be compared with the file.
 #[derive(Clone, Debug)]
-struct Unresolved {
+struct UnresolvedDrift {
     /// The finding to report if the plan has nothing else to do.
     refusal: Finding,
     /// The finding to report if the plan has other work. If `None`, that plan is refused too.
@@ -57,13 +57,13 @@ struct Unresolved {
 }
 
 /// The inputs for comparing one member's host with the file.
-struct Subject<'a> {
+struct ComparedMember<'a> {
     /// The member's entry, plus the original or an empty value for each setting that the file has dropped.
     entry: MemberSpec,
     /// The listeners that the file has dropped.
     closed: Urls,
     live: &'a LiveMember,
-    site: &'a Site,
+    site: &'a MemberSite,
     /// Whether an unfinished apply restarts it. Its new settings may be why it is down.
     was_restarted: bool,
 }
@@ -75,15 +75,15 @@ impl SettingsSync {
         topology: &Topology,
         seen: &Recording,
         record: &SettingsBase,
-        request: &Request,
+        request: &PlanRequest,
     ) -> Self {
         let Some(change) = request.change() else { return Self::default() };
         let mode = match (change.sync_settings, request.refreshes) {
-            (true, _) => Mode::Sync,
+            (true, _) => DriftMode::Sync,
             (false, true) if seen.evidence.hosts.is_some() && seen.live.standing().has_quorum() => {
-                Mode::Refresh
+                DriftMode::Refresh
             }
-            (false, _) => Mode::Report,
+            (false, _) => DriftMode::Report,
         };
 
         let (mut sync, intent) = (Self { mode, ..Self::default() }, seen.evidence.intent.as_ref());
@@ -96,7 +96,7 @@ impl SettingsSync {
             let (closed, was_restarted) =
                 (record.given.closed_listeners(live.id, &entry), begun.contains(&entry.name));
             sync.compare(
-                &Subject { entry, closed, live, site, was_restarted },
+                &ComparedMember { entry, closed, live, site, was_restarted },
                 topology,
                 &seen.live,
             );
@@ -107,7 +107,7 @@ impl SettingsSync {
         }
 
         // Repeating the command continues the same change, even for members whose settings are already written.
-        if mode == Mode::Sync
+        if mode == DriftMode::Sync
             && intent.is_some_and(|it| it.topology_digest == json::digest(topology))
         {
             for name in begun {
@@ -123,7 +123,7 @@ impl SettingsSync {
     pub(crate) fn only(&self, members: &BTreeSet<Name>) -> Option<Self> {
         let mut less = self.clone();
         less.restarts.retain(|name, _| members.contains(name));
-        (self.mode == Mode::Refresh && less.restarts != self.restarts).then_some(less)
+        (self.mode == DriftMode::Refresh && less.restarts != self.restarts).then_some(less)
     }
 
     /// Returns the refusals and warnings for the unresolved differences.
@@ -135,7 +135,8 @@ impl SettingsSync {
         is_empty: bool,
         is_handled: impl Fn(MemberId) -> bool,
     ) -> Vec<Finding> {
-        let finding = |Unresolved { refusal, warning, member }: &Unresolved| match warning {
+        let finding = |UnresolvedDrift { refusal, warning, member }: &UnresolvedDrift| match warning
+        {
             Some(warning) if !is_empty => (!is_handled(*member)).then(|| warning.clone()),
             _ => Some(refusal.clone()),
         };
@@ -145,25 +146,25 @@ impl SettingsSync {
     /// Compares one member's host with the file, and records a match, a restart or an unresolved difference.
     fn compare(
         &mut self,
-        Subject { entry, closed, live, site, was_restarted }: &Subject<'_>,
+        ComparedMember { entry, closed, live, site, was_restarted }: &ComparedMember<'_>,
         topology: &Topology,
         cluster: &Observation,
     ) {
         let (name, member) = (&entry.name, live.id);
         let facts = match (site.facts(), self.mode) {
             (Ok(facts), _) => facts,
-            (Err(why), Mode::Refresh) => {
+            (Err(why), DriftMode::Refresh) => {
                 let refusal = Finding { severity: Severity::Refusal, ..why.clone() };
                 let refusal =
                     if live.health.may_run() { refusal } else { with_repairs(refusal, live) }
                         .help(WITHOUT_HOSTS);
-                return self.unresolved.push(Unresolved {
+                return self.unresolved.push(UnresolvedDrift {
                     refusal,
                     warning: Some(unchecked(why)),
                     member,
                 });
             }
-            (Err(why), Mode::Sync) if live.health.may_run() => {
+            (Err(why), DriftMode::Sync) if live.health.may_run() => {
                 return self.refuse(member, why.clone());
             }
             (Err(_), _) => return,
@@ -174,15 +175,15 @@ impl SettingsSync {
         }
 
         let may_restart = live.health.may_run() || *was_restarted || facts.may_crash_again();
-        if self.mode == Mode::Report || !may_restart {
+        if self.mode == DriftMode::Report || !may_restart {
             return;
         }
 
         let down = cluster.down().next().and_then(|id| cluster.member(id));
-        let drift = Drift::between(entry, closed, facts);
+        let drift = MemberDrift::between(entry, closed, facts);
         let stored = HostFacts { process: None, ..facts.clone() };
-        let is_written =
-            facts.stored.is_some() && Drift::between(entry, closed, &stored).from_file.is_empty();
+        let is_written = facts.stored.is_some()
+            && MemberDrift::between(entry, closed, &stored).from_file.is_empty();
         let may_write = topology.host.settings == SettingsPolicy::Write && facts.stored.is_some();
         let differs = Finding::refusal("E0524", drift.headline(name)).details(drift.lines());
 
@@ -195,27 +196,29 @@ impl SettingsSync {
                 Finding::refusal("E0516", format!("the settings of {name} were not compared"))
                     .details(why);
             match self.mode {
-                Mode::Sync => self.refuse(
+                DriftMode::Sync => self.refuse(
                     member,
                     unread.help(
                         Hint::new("change the settings manually, then restart the members")
-                            .run(Flag::RESTART_ALL),
+                            .run(HintFlag::RESTART_ALL),
                     ),
                 ),
-                Mode::Refresh | Mode::Report => self.leave(member, unread.help(WITHOUT_HOSTS)),
+                DriftMode::Refresh | DriftMode::Report => {
+                    self.leave(member, unread.help(WITHOUT_HOSTS))
+                }
             }
         } else if drift.from_file.is_empty() {
             self.matching.extend(facts.running().map(|_| member));
-        } else if self.mode == Mode::Refresh && !may_write && !is_written {
+        } else if self.mode == DriftMode::Refresh && !may_write && !is_written {
             let help =
                 Hint::new("change them with the tool that owns them, then restart the member")
-                    .run(Flag::restart(name));
+                    .run(HintFlag::restart(name));
             self.leave(
                 member,
                 differs.detail("etcdplan may not write the settings on that host").help(help),
             );
         } else if let Some(down) =
-            down.filter(|_| self.mode == Mode::Refresh && live.health.may_run())
+            down.filter(|_| self.mode == DriftMode::Refresh && live.health.may_run())
         {
             let differs = differs.detail(format!(
                 "no member is restarted for drift while {down} is {}",
@@ -229,7 +232,7 @@ impl SettingsSync {
 
     /// Records a problem that refuses any plan.
     fn refuse(&mut self, member: MemberId, refusal: Finding) {
-        self.unresolved.push(Unresolved { refusal, warning: None, member });
+        self.unresolved.push(UnresolvedDrift { refusal, warning: None, member });
     }
 
     /// Records a problem that refuses an otherwise empty plan, and is only a warning in any other.
@@ -239,7 +242,7 @@ impl SettingsSync {
             code: code::OTHER_SETTINGS.into(),
             ..refusal.clone()
         };
-        self.unresolved.push(Unresolved { refusal, warning: Some(warning), member });
+        self.unresolved.push(UnresolvedDrift { refusal, warning: Some(warning), member });
     }
 }
 

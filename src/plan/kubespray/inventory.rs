@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::template::{self, MEMBER_NAME, Variables};
-use crate::config::{Key, Values};
-use crate::evidence::hosts::{KubesprayFile, MemberCertificate, MemberChanges, Sites};
+use super::template::{self, AnsibleVariables, MEMBER_NAME};
+use crate::config::{SettingName, SettingValues};
+use crate::evidence::hosts::{KubesprayFile, MemberCertificate, MemberChanges, MemberSites};
 use crate::evidence::originals::is_placeholder;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::topology::MemberSpec;
 
 /// A member's host in the inventory.
@@ -15,13 +15,13 @@ struct InventoryHost<'a> {
     /// The host's name in the inventory, if the path of its certificate shows it.
     inventory_hostname: Option<String>,
     /// The host's Ansible variables, or `None` if its settings are unknown.
-    variables: Option<Variables>,
+    variables: Option<AnsibleVariables>,
 }
 
 /// Returns the lines of the snippet: the variables that all hosts share, and then those of each host.
 pub(super) fn snippet(
-    plan: &Document,
-    sites: &Sites,
+    plan: &PlanDocument,
+    sites: &MemberSites,
     written: &[MemberChanges],
     file: KubesprayFile,
 ) -> Vec<String> {
@@ -63,7 +63,7 @@ pub(super) fn snippet(
 impl<'a> InventoryHost<'a> {
     fn new(
         entry: &'a MemberSpec,
-        sites: &Sites,
+        sites: &MemberSites,
         written: &[MemberChanges],
         file: KubesprayFile,
     ) -> Self {
@@ -84,7 +84,7 @@ impl<'a> InventoryHost<'a> {
         };
         let inventory_hostname = certificate.map(|it| it.inventory_hostname).filter(is_own);
 
-        let is_configured = after.contains_key(&Key::ADVERTISE_CLIENT_URLS);
+        let is_configured = after.contains_key(&SettingName::ADVERTISE_CLIENT_URLS);
         Self {
             entry,
             inventory_hostname: inventory_hostname.map(str::to_owned),
@@ -95,7 +95,7 @@ impl<'a> InventoryHost<'a> {
 }
 
 /// Returns the variables in a host's environment file.
-fn current_settings(entry: &MemberSpec, sites: &Sites, file: KubesprayFile) -> Values {
+fn current_settings(entry: &MemberSpec, sites: &MemberSites, file: KubesprayFile) -> SettingValues {
     let facts = sites.of_entry(&entry.name).and_then(|site| site.facts().ok());
     let mut settings =
         facts.and_then(|facts| Some(facts.stored.as_ref()?.values())).unwrap_or_default();
@@ -109,7 +109,7 @@ fn current_settings(entry: &MemberSpec, sites: &Sites, file: KubesprayFile) -> V
     settings
 }
 
-fn yaml(variables: &Variables) -> Vec<String> {
+fn yaml(variables: &AnsibleVariables) -> Vec<String> {
     let mut lines = Vec::new();
     for (name, value) in variables {
         match value {

@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::base::url::Url;
-use crate::config::{Key, Values};
+use crate::config::{SettingName, SettingValues};
 use crate::evidence::hosts::{KubesprayFile, MemberCertificate};
 use crate::plan::host_settings::urls;
 use crate::topology::MemberSpec;
 
 /// Ansible variables by name.
-pub(super) type Variables = BTreeMap<&'static str, Value>;
+pub(super) type AnsibleVariables = BTreeMap<&'static str, Value>;
 
 pub(super) const MEMBER_NAME: &str = "etcd_member_name";
 
@@ -61,10 +61,10 @@ const IF_TRACING: &[(&str, &str)] = &[
 ];
 
 /// Whether kubespray generates a setting that needs no variable, or that matters only at a member's first start.
-pub(super) fn is_generated(key: &Key) -> bool {
+pub(super) fn is_generated(key: &SettingName) -> bool {
     key.as_str().starts_with("ETCD_INITIAL_CLUSTER")
         || key.as_str() == "ETCD_PROXY"
-        || *key == Key::IMAGE
+        || *key == SettingName::IMAGE
 }
 
 /// Returns the value of `etcd_member_name`, to which kubespray adds a suffix in the events cluster.
@@ -78,13 +78,16 @@ pub(super) fn member_name(entry: &MemberSpec, file: KubesprayFile) -> Value {
 /// Returns the variables that give a member these settings. A setting that the plan deletes has an empty value.
 pub(super) fn variables(
     entry: &MemberSpec,
-    mut settings: Values,
+    mut settings: SettingValues,
     certificate: Option<MemberCertificate<'_>>,
     file: KubesprayFile,
-) -> Variables {
-    settings.retain(|key, _| !is_generated(key) && *key != Key::NAME);
-    let mut host =
-        HostVariables { remaining: settings, own: Variables::new(), extra: Values::new() };
+) -> AnsibleVariables {
+    settings.retain(|key, _| !is_generated(key) && *key != SettingName::NAME);
+    let mut host = HostVariables {
+        remaining: settings,
+        own: AnsibleVariables::new(),
+        extra: SettingValues::new(),
+    };
 
     host.take(IN_BOTH_FILES);
     if let Some(suites) = host.remaining.remove("ETCD_CIPHER_SUITES") {
@@ -107,10 +110,10 @@ pub(super) fn variables(
             host.take(IN_EVENTS_FILE);
             // In `etcd_extra_vars`, these would also replace the main cluster's URLs.
             for key in [
-                Key::ADVERTISE_CLIENT_URLS,
-                Key::PEER_URLS,
-                Key::LISTEN_CLIENT_URLS,
-                Key::LISTEN_PEER_URLS,
+                SettingName::ADVERTISE_CLIENT_URLS,
+                SettingName::PEER_URLS,
+                SettingName::LISTEN_CLIENT_URLS,
+                SettingName::LISTEN_PEER_URLS,
             ] {
                 host.remaining.remove(&key);
             }
@@ -125,11 +128,11 @@ pub(super) fn variables(
 
 /// One host's settings, while they are being assigned to variables.
 struct HostVariables {
-    remaining: Values,
+    remaining: SettingValues,
     /// kubespray's own variables.
-    own: Variables,
+    own: AnsibleVariables,
     /// The entries of `etcd_extra_vars` that override a fixed line.
-    extra: Values,
+    extra: SettingValues,
 }
 
 impl HostVariables {
@@ -141,12 +144,12 @@ impl HostVariables {
     }
 
     /// Takes a setting out, and returns its value if kubespray would render a different one.
-    fn take_if_different(&mut self, key: &Key, rendered: &str) -> Option<String> {
+    fn take_if_different(&mut self, key: &SettingName, rendered: &str) -> Option<String> {
         let value = self.remaining.remove(key).unwrap_or_default();
         (!key.is_same(Some(&value), Some(rendered))).then_some(value)
     }
 
-    fn override_if_different(&mut self, key: Key, rendered: &str) {
+    fn override_if_different(&mut self, key: SettingName, rendered: &str) {
         if let Some(value) = self.take_if_different(&key, rendered) {
             self.extra.insert(key, value);
         }
@@ -161,7 +164,7 @@ impl HostVariables {
                 ("KEY_FILE", format!("{directory}/member-{host}-key.pem")),
             ] {
                 self.override_if_different(
-                    Key::from_variable(&format!("{prefix}_{setting}")),
+                    SettingName::from_variable(&format!("{prefix}_{setting}")),
                     &rendered,
                 );
             }
@@ -173,8 +176,8 @@ impl HostVariables {
             ["https://127.0.0.1:2379", "https://127.0.0.1:2380"].map(Url::observed);
         let advertised = entry.peer_urls.first_host();
         for (key, variable, url) in [
-            (Key::ADVERTISE_CLIENT_URLS, "etcd_client_url", &client),
-            (Key::PEER_URLS, "etcd_peer_url", &peer),
+            (SettingName::ADVERTISE_CLIENT_URLS, "etcd_client_url", &client),
+            (SettingName::PEER_URLS, "etcd_peer_url", &peer),
         ] {
             let value = self.take_if_different(&key, url.on_host(advertised).as_str());
             if let Some(value) = value.filter(|value| !value.is_empty()) {
@@ -183,11 +186,11 @@ impl HostVariables {
         }
 
         // Behind NAT, a host listens on a different address than it advertises.
-        let listeners = urls(&self.remaining, &Key::LISTEN_PEER_URLS);
+        let listeners = urls(&self.remaining, &SettingName::LISTEN_PEER_URLS);
         let address = listeners.iter().find(|url| !url.is_wildcard()).map_or(advertised, Url::host);
-        self.override_if_different(Key::LISTEN_PEER_URLS, peer.on_host(address).as_str());
+        self.override_if_different(SettingName::LISTEN_PEER_URLS, peer.on_host(address).as_str());
         self.override_if_different(
-            Key::LISTEN_CLIENT_URLS,
+            SettingName::LISTEN_CLIENT_URLS,
             &format!("{},{client}", client.on_host(address)),
         );
     }
@@ -198,7 +201,7 @@ impl HostVariables {
         const INSTANCE: &str = "ETCD_EXPERIMENTAL_DISTRIBUTED_TRACING_INSTANCE_ID";
         let Some(enable) = self.remaining.get(ENABLE) else { return };
 
-        let fits = Key::is_true(enable)
+        let fits = SettingName::is_true(enable)
             && self.remaining.get(INSTANCE).is_some_and(|id| **id == *entry.name);
         self.own.insert("etcd_experimental_enable_distributed_tracing", fits.into());
         if fits {

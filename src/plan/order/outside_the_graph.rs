@@ -4,13 +4,13 @@ use crate::plan::{Dependency, Step};
 
 /// Why a step comes after its predecessor, and before its successor.
 #[derive(Clone, Copy)]
-pub(crate) struct Neighbours {
+pub(crate) struct OrderingReasons {
     pub after_previous: &'static str,
     pub before_next: &'static str,
 }
 
 /// Inserts a step after the first `done` steps, and renumbers the dependencies of the later ones.
-pub(crate) fn splice(steps: &mut Vec<Step>, done: usize, mut step: Step, why: Neighbours) {
+pub(crate) fn splice(steps: &mut Vec<Step>, done: usize, mut step: Step, why: OrderingReasons) {
     for dependency in steps.iter_mut().flat_map(|later| &mut later.depends_on) {
         if dependency.step > done {
             dependency.step += 1;

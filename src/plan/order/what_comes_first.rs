@@ -29,7 +29,7 @@ pub type Order = Vec<(NodeIndex, Vec<Step>)>;
 
 /// The preferred order of changes. Each string says why its phase follows the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
-enum Phase {
+enum ChangePhase {
     /// Members that stay, but are down or have not finished joining.
     Finish,
     #[strum(serialize = "unfinished changes are completed first")]
@@ -63,8 +63,8 @@ pub(crate) fn with_first_restarts<'p>(
         // Only one learner can join at a time, so a permanent learner joins last. It is restarted first.
         let is_learner = plan.wanted(change).is_some_and(|wanted| wanted.role == Role::Learner);
         let ahead = first.iter().take_while(|name| **name != change.member).count();
-        let turn = (phase == Phase::Restart).then_some(ahead);
-        (phase, answers, turn, is_leader, is_learner != (phase == Phase::Restart))
+        let turn = (phase == ChangePhase::Restart).then_some(ahead);
+        (phase, answers, turn, is_leader, is_learner != (phase == ChangePhase::Restart))
     });
 
     let mut graph = Graph::new();
@@ -85,7 +85,7 @@ pub(crate) fn with_first_restarts<'p>(
     Ok(graph)
 }
 
-fn phase(change: &Change, plan: &Plan) -> Phase {
+fn phase(change: &Change, plan: &Plan) -> ChangePhase {
     let (wanted, live) = (plan.wanted(change), plan.live(change));
     let is_down = live.is_some_and(|live| !live.health.may_run());
     let loses_vote_first = wanted.zip(live).is_some_and(|(new, old)| {
@@ -103,22 +103,22 @@ fn phase(change: &Change, plan: &Plan) -> Phase {
     });
 
     match change.kind {
-        kind if is_down && kind.removes() => Phase::DeadLeave,
-        kind if loses_vote_first && kind.removes() => Phase::Shrink,
-        _ if is_down => Phase::Finish,
-        kind if awaits_promotion && !kind.removes() => Phase::Finish,
-        ChangeKind::Move if is_half_moved => Phase::Finish,
-        ChangeKind::Finish => Phase::Finish,
-        ChangeKind::Replace | ChangeKind::Demote => Phase::Replace,
-        ChangeKind::Remove if is_replaced => Phase::Replace,
-        ChangeKind::Add => Phase::Grow,
-        ChangeKind::Remove => Phase::Shrink,
+        kind if is_down && kind.removes() => ChangePhase::DeadLeave,
+        kind if loses_vote_first && kind.removes() => ChangePhase::Shrink,
+        _ if is_down => ChangePhase::Finish,
+        kind if awaits_promotion && !kind.removes() => ChangePhase::Finish,
+        ChangeKind::Move if is_half_moved => ChangePhase::Finish,
+        ChangeKind::Finish => ChangePhase::Finish,
+        ChangeKind::Replace | ChangeKind::Demote => ChangePhase::Replace,
+        ChangeKind::Remove if is_replaced => ChangePhase::Replace,
+        ChangeKind::Add => ChangePhase::Grow,
+        ChangeKind::Remove => ChangePhase::Shrink,
         ChangeKind::Keep
         | ChangeKind::Move
         | ChangeKind::Readdress
         | ChangeKind::Rename
         | ChangeKind::Upgrade
-        | ChangeKind::Restart => Phase::Restart,
+        | ChangeKind::Restart => ChangePhase::Restart,
     }
 }
 
@@ -261,7 +261,7 @@ fn preference(graph: &Graph<'_>, before: NodeIndex, after: NodeIndex, plan: &Pla
     let follows_leader = graph[before].live.is_some_and(|it| plan.base.leads(it));
     if after < before {
         "the opposite order is less safe, or impossible"
-    } else if earlier == Phase::Restart && follows_leader {
+    } else if earlier == ChangePhase::Restart && follows_leader {
         "members that may be broken are restarted first"
     } else if earlier == later {
         "one member changes at a time, the leader last"

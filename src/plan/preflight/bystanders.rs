@@ -2,19 +2,21 @@
 //! start.
 
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Flag, Hint};
+use crate::base::help::{Hint, HintFlag};
 use crate::base::url::Urls;
 use crate::cluster::action::DataLocation;
 use crate::cluster::observation::LiveMember;
 use crate::config::SettingEffect;
-use crate::evidence::hosts::{Drift, HostFacts, Site, unchecked};
+use crate::evidence::hosts::{HostFacts, MemberDrift, MemberSite, unchecked};
 use crate::plan::invalid_settings::ProblemsByMember;
 use crate::plan::job::Job;
-use crate::plan::preflight::Reviewer;
-use crate::plan::start_obstacles::{self, Cause, Occasion, Start, as_warning, obstacles};
+use crate::plan::preflight::PreflightChecker;
+use crate::plan::start_obstacles::{
+    self, FailureCause, StartContext, StartTrigger, as_warning, obstacles,
+};
 use crate::topology::MemberSpec;
 
-impl Reviewer<'_> {
+impl PreflightChecker<'_> {
     /// Checks the host of each current member for drift, and for problems at its next start. An unreachable host that
     /// only has a dead member to clean up never blocks the repair of the cluster.
     pub(super) fn of_members(&self) -> Vec<Finding> {
@@ -82,7 +84,7 @@ impl Reviewer<'_> {
         &self,
         entry: &MemberSpec,
         live: &LiveMember,
-        site: &Site,
+        site: &MemberSite,
         facts: &HostFacts,
     ) -> Vec<Finding> {
         let at = DataLocation { host: site.host.clone(), ..DataLocation::default() };
@@ -99,8 +101,8 @@ impl Reviewer<'_> {
             ..Job::start(live.to_string().into(), at)
         };
 
-        let start = Start {
-            occasion: Occasion::AfterBoot,
+        let start = StartContext {
+            occasion: StartTrigger::AfterBoot,
             topology: &self.plan.topology,
             members: &self.plan.base.members,
             job,
@@ -114,7 +116,10 @@ impl Reviewer<'_> {
         // A peer that is down looks like a fault of the network.
         let found = obstacles(&start).into_iter().filter(|obstacle| {
             obstacle.is_certain()
-                && !matches!(obstacle.cause, Cause::Network | Cause::Names | Cause::Unsupported)
+                && !matches!(
+                    obstacle.cause,
+                    FailureCause::Network | FailureCause::Names | FailureCause::Unsupported
+                )
         });
         found.map(|obstacle| as_warning(code::NEXT_START_FAILS, obstacle.finding)).collect()
     }
@@ -123,7 +128,7 @@ impl Reviewer<'_> {
     fn of_installed_version(
         &self,
         live: &LiveMember,
-        site: &Site,
+        site: &MemberSite,
         facts: &HostFacts,
     ) -> Option<Finding> {
         let plan = self.plan;
@@ -148,15 +153,15 @@ impl Reviewer<'_> {
                 .into();
         }
 
-        let (drift, mut findings) = (Drift::between(entry, &Urls::default(), facts), Vec::new());
+        let (drift, mut findings) =
+            (MemberDrift::between(entry, &Urls::default(), facts), Vec::new());
         if !drift.from_file.is_empty() && !is_started && !self.plan.is_refused() {
             let help = match facts.process {
                 Some(_) => Hint::new(
                     "to restart the members that differ, apply the file by itself, with `policy.refresh` or `--refresh`",
                 ),
-                None => {
-                    Hint::new("start the member with the file's settings").run(Flag::restart(name))
-                }
+                None => Hint::new("start the member with the file's settings")
+                    .run(HintFlag::restart(name)),
             };
             let message = drift.headline(name);
             findings.push(

@@ -1,18 +1,19 @@
 use super::fixture::Bed;
-use crate::config::{ComposeProject, Engine, Mount, Syntax};
+use crate::config::{BindMount, ComposeProject, ContainerEngine, SettingSyntax};
 use crate::evidence::hosts::{
-    Compose, Container, DataDirectory, Recreation, Standalone, Supervisor, Unsupported,
+    ComposeServiceRef, Container, ContainerRecreation, DataDirectory, StandaloneContainer,
+    Supervisor, UnsupportedContainer,
 };
 use crate::plan::host_settings::CLUSTER_STATE;
 
 fn with_containers(mut bed: Bed) -> Bed {
     for number in 1..=4 {
         let container = Container {
-            engine: Engine::Docker,
+            engine: ContainerEngine::Docker,
             is_engine_up: true,
             names: vec!["etcd".into()],
             mounts: ["/data", "/pki"]
-                .map(|path| Mount { host: path.into(), container: path.into() })
+                .map(|path| BindMount { host: path.into(), container: path.into() })
                 .into(),
             unreliable: Vec::new(),
             user: None,
@@ -23,7 +24,7 @@ fn with_containers(mut bed: Bed) -> Bed {
             published_ports: Vec::new(),
         };
         let name = "container etcd".to_owned();
-        bed.host(number).supervisor = Supervisor::Engine(Standalone {
+        bed.host(number).supervisor = Supervisor::Engine(StandaloneContainer {
             name,
             container,
             compose: None,
@@ -35,7 +36,7 @@ fn with_containers(mut bed: Bed) -> Bed {
     bed
 }
 
-fn of_m3(bed: &mut Bed) -> &mut Standalone {
+fn of_m3(bed: &mut Bed) -> &mut StandaloneContainer {
     let Supervisor::Engine(own) = &mut bed.host(3).supervisor else { unreachable!() };
     own
 }
@@ -51,12 +52,12 @@ fn a_container_that_cannot_start_again_is_replaced_elsewhere() {
     let faults: [(Fault, &str); 5] = [
         (|bed| drop(of_m3(bed).container.mounts.remove(0)), "outside of any volume"),
         (|bed| of_m3(bed).container.unreliable.push("/data/m3".into()), "anonymous volume"),
-        (|bed| bed.host(3).unsupported = Some(Unsupported::Bitnami), "Bitnami"),
-        (|bed| bed.host(3).unsupported = Some(Unsupported::RemovedAtStop), "`--rm`"),
+        (|bed| bed.host(3).unsupported = Some(UnsupportedContainer::Bitnami), "Bitnami"),
+        (|bed| bed.host(3).unsupported = Some(UnsupportedContainer::RemovedAtStop), "`--rm`"),
         (
             |bed| {
                 bed.topology.members[2].host.env.insert("ETCD_SNAPSHOT_COUNT".into(), "5".into());
-                bed.host(3).stored.as_mut().unwrap().for_flags[0].syntax = Syntax::Engine;
+                bed.host(3).stored.as_mut().unwrap().for_flags[0].syntax = SettingSyntax::Engine;
             },
             "no file has them",
         ),
@@ -74,8 +75,8 @@ fn a_container_that_cannot_start_again_is_replaced_elsewhere() {
 #[test]
 fn a_member_that_cannot_be_kept_down_is_not_removed() {
     let faults: [(Fault, &str); 5] = [
-        (|bed| bed.host(3).unsupported = Some(Unsupported::Swarm), "swarm"),
-        (|bed| bed.host(3).unsupported = Some(Unsupported::Rootless), "rootless"),
+        (|bed| bed.host(3).unsupported = Some(UnsupportedContainer::Swarm), "swarm"),
+        (|bed| bed.host(3).unsupported = Some(UnsupportedContainer::Rootless), "rootless"),
         (|bed| of_m3(bed).container.is_engine_up = false, "`sudo systemctl start docker`"),
         (
             |bed| {
@@ -107,7 +108,8 @@ fn a_removed_member_stays_in_its_compose_file() {
         ComposeProject { files: vec!["/opt/compose.yaml".into()], ..ComposeProject::default() };
     for (mut bed, warns) in [(with_containers(Bed::replacement()), true), (restart_of_m3(), false)]
     {
-        of_m3(&mut bed).compose = Some(Compose { project: project.clone(), service: "db".into() });
+        of_m3(&mut bed).compose =
+            Some(ComposeServiceRef { project: project.clone(), service: "db".into() });
         assert_eq!(
             bed.findings().contains("delete its service `db` from `/opt/compose.yaml`"),
             warns
@@ -142,8 +144,12 @@ fn behind_a_wrapper_only_a_member_that_would_join_is_replaced_in_place() {
 fn only_a_new_container_loses_something() {
     let findings = |is_due, would_fail, file: &str| {
         let mut bed = restart_of_m3();
-        bed.host(3).recreation =
-            Some(Recreation { is_due, would_fail, losses: Vec::new(), files: vec![file.into()] });
+        bed.host(3).recreation = Some(ContainerRecreation {
+            is_due,
+            would_fail,
+            losses: Vec::new(),
+            files: vec![file.into()],
+        });
         bed.findings()
     };
     assert_eq!(findings(false, true, "/notes"), "");

@@ -1,20 +1,20 @@
 //! What a plan does to a Kubernetes control plane on the members' hosts, and what it leaves to kubeadm.
 
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Flag, Hint, Verb};
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{ApiServer, HostFacts, ManifestState, Site, Supervisor};
+use crate::evidence::hosts::{ApiServer, HostFacts, ManifestState, MemberSite, Supervisor};
 use crate::plan::job::Job;
-use crate::plan::preflight::Reviewer;
-use crate::plan::purpose::Purpose;
+use crate::plan::preflight::PreflightChecker;
+use crate::plan::purpose::PlanPurpose;
 
 /// The shell command that prints a `kubeadm join` for a control-plane host. If the certificate upload fails, it prints
 /// no join command, rather than a worker's.
 const PRINT_JOIN: &str = "sudo sh -c 'key=$(kubeadm certs certificate-key) && kubeadm init phase upload-certs --upload-certs --certificate-key $key && kubeadm token create --print-join-command --certificate-key $key'";
 
-impl Reviewer<'_> {
+impl PreflightChecker<'_> {
     pub(super) fn effects_on_api_servers(&self) -> Vec<Finding> {
         let Self { plan, hosts, .. } = self;
         let mut left = hosts.api_servers();
@@ -43,12 +43,13 @@ impl Reviewer<'_> {
         let Supervisor::Kubelet(kubelet) = &facts.supervisor else { return None };
         let is_fresh =
             facts.awaits_kubeadm || (!kubelet.runs && kubelet.state == ManifestState::Absent);
-        if !is_fresh || !job.is_new() || self.plan.purpose() != Purpose::Change {
+        if !is_fresh || !job.is_new() || self.plan.purpose() != PlanPurpose::Change {
             return None;
         }
 
-        let serves =
-            |site: &&Site| self.member_at(site).is_some_and(|it| it.health == Health::Healthy);
+        let serves = |site: &&MemberSite| {
+            self.member_at(site).is_some_and(|it| it.health == Health::Healthy)
+        };
         let peer = self.hosts.0.iter().filter(|site| site.api_server().is_some()).find(serves)?;
 
         let (host, entry) = (&job.place().host, job.entry.as_ref()?);
@@ -70,7 +71,7 @@ impl Reviewer<'_> {
         let flags = ["--node-name", &entry.name, "--apiserver-advertise-address", address];
         let flags = shell_words::join(flags);
         let is_compared = entry.host.env.is_empty() || self.plan.settings_base().is_some();
-        let sync = (!is_compared).then_some(Flag::Refresh);
+        let sync = (!is_compared).then_some(HintFlag::Refresh);
 
         Some(
             finding
@@ -78,7 +79,7 @@ impl Reviewer<'_> {
                 .help(format!(
                     "run that command as root on `{host}`, with these flags added: `{flags}`"
                 ))
-                .help(Hint::new("finish the change").run(Verb::Apply.with(sync)).next()),
+                .help(Hint::new("finish the change").run(HintSubcommand::Apply.with(sync)).next()),
         )
     }
 
@@ -103,7 +104,7 @@ impl Reviewer<'_> {
     }
 
     /// Warns if the API server on this host may permanently lose its only etcd member.
-    fn loss_for_good(&self, site: &Site) -> Option<Finding> {
+    fn loss_for_good(&self, site: &MemberSite) -> Option<Finding> {
         let (host, member) = (&site.host, self.member_at(site)?);
         if !self.leaves_for_good(member) {
             return None;
@@ -125,7 +126,7 @@ impl Reviewer<'_> {
 
         let finding = Finding::warning("W0574", message)
             .detail("without its member, an API server fails every request, and the Node stays in Kubernetes");
-        if self.plan.purpose() == Purpose::Destroy {
+        if self.plan.purpose() == PlanPurpose::Destroy {
             return Some(finding);
         }
         Some(
@@ -137,7 +138,7 @@ impl Reviewer<'_> {
 
     /// Warns of the API servers that are unavailable while a step takes their member down.
     fn losses_for_a_while(&self) -> Option<Finding> {
-        let is_hit = |site: &&Site| {
+        let is_hit = |site: &&MemberSite| {
             site.api_server().zip(self.member_at(site)).is_some_and(|(server, member)| {
                 member.health.may_run()
                     && self.has_step_for(member, Op::takes_down)
@@ -178,7 +179,7 @@ impl Reviewer<'_> {
         self.plan.steps.iter().any(|step| step.member_id == Some(member.id) && is_meant(step.op()))
     }
 
-    fn member_at(&self, site: &Site) -> Option<&LiveMember> {
+    fn member_at(&self, site: &MemberSite) -> Option<&LiveMember> {
         self.plan.base.member(site.member_id?)
     }
 }

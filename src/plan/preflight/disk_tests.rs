@@ -1,7 +1,7 @@
 //! Disks that are full, read-only or not mounted.
 
 use super::fixture::{Bed, FILE, codes};
-use crate::evidence::hosts::{AtBoot, FileSystem, ListedMount};
+use crate::evidence::hosts::{FileSystem, ListedMount, MountAtBoot};
 
 fn disk(bed: &mut Bed, host: usize, path: &str, free: u64, is_read_only: bool) {
     let found = FileSystem {
@@ -49,13 +49,13 @@ fn a_member_with_a_broken_disk_can_leave() {
 #[test]
 fn a_member_joins_on_the_disk_of_the_next_boot() {
     for (is_mounted, at_boot, code) in [
-        (false, AtBoot::Mounts, Some("E0563")),
-        (true, AtBoot::Other, Some("E0563")),
-        (true, AtBoot::Manual, Some("W0563")),
-        (false, AtBoot::Missing, Some("W0563")),
-        (true, AtBoot::WrongType, Some("W0563")),
-        (true, AtBoot::ReadOnly, Some("W0563")),
-        (true, AtBoot::Mounts, None),
+        (false, MountAtBoot::Mounts, Some("E0563")),
+        (true, MountAtBoot::Other, Some("E0563")),
+        (true, MountAtBoot::Manual, Some("W0563")),
+        (false, MountAtBoot::Missing, Some("W0563")),
+        (true, MountAtBoot::WrongType, Some("W0563")),
+        (true, MountAtBoot::ReadOnly, Some("W0563")),
+        (true, MountAtBoot::Mounts, None),
     ] {
         let mut bed = Bed::replacement();
         let [point, file, source] = ["/data", "/etc/fstab", "/dev/sdb"].map(str::to_owned);

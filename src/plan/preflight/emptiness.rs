@@ -1,19 +1,19 @@
 //! A bootstrap needs proof that every host is empty. A host that does not answer does not count as empty.
 
 use crate::base::finding::Finding;
-use crate::base::help::{Hint, Verb};
+use crate::base::help::{Hint, HintSubcommand};
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::BOOTSTRAP_TOKEN;
 use crate::cluster::survey::DiskState;
 use crate::evidence::default_ids::{CLEAR_THE_HOST, is_unconfigured, obstruction};
 use crate::evidence::disks::DiskInspections;
-use crate::evidence::hosts::{DataState, HostFacts, Sites};
+use crate::evidence::hosts::{DataState, HostFacts, MemberSites};
 use crate::plan::Plan;
 use crate::plan::host_settings::CLUSTER_STATE;
 use crate::topology::MemberSpec;
 
 /// The findings that block a bootstrap, based on the facts of the hosts.
-pub(crate) fn of_hosts(plan: &Plan, hosts: &Sites) -> Vec<Finding> {
+pub(crate) fn of_hosts(plan: &Plan, hosts: &MemberSites) -> Vec<Finding> {
     let problem = |entry: &MemberSpec| {
         let facts = match hosts.of_entry(&entry.name).map(|site| site.facts()) {
             Some(Ok(facts)) => facts,
@@ -113,6 +113,6 @@ fn has_data(entry: &MemberSpec, evidence: String) -> Finding {
         format!("the host of {} is not empty: `{}`", entry.name, entry.address()),
     )
     .detail(evidence)
-    .help(Hint::when("to bring that cluster back").run(Verb::Recover))
+    .help(Hint::when("to bring that cluster back").run(HintSubcommand::Recover))
     .help(CLEAR_THE_HOST)
 }

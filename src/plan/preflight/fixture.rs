@@ -2,21 +2,24 @@
 
 use std::collections::BTreeMap;
 
-use super::{Review, review};
+use super::{PreflightResult, review};
 use crate::base::finding::Finding;
 use crate::base::url::{Scheme, Urls};
 use crate::cluster::observation::Observation;
-use crate::config::{Key, Mount, Place, Setting, Stored, Syntax};
+use crate::config::{
+    BindMount, SettingLocation, SettingName, SettingSyntax, StoredSetting, StoredSettings,
+};
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{
-    Certificate, DataDirectory, DataState, FileState, HostFacts, HostIdentity, Kubelet,
-    ManifestState, Owner, Readiness, RunningEtcd, Seen, Site, Sites, Supervisor, Unit,
+    Certificate, DataDirectory, DataState, FileState, HostFacts, HostIdentity, HostReadiness,
+    Kubelet, ManifestState, MemberSite, MemberSites, RunningEtcd, SiteProbeResult, SupervisingUnit,
+    Supervisor, WalOwner,
 };
 use crate::evidence::recording::Recording;
 use crate::plan::diff::Requests;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::make::make;
-use crate::plan::request::{ChangeRequest, Request, Task};
+use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
 use crate::plan::{self, PlanOptions};
 use crate::topology::{DriverKind, Topology};
 
@@ -25,7 +28,7 @@ pub(super) const FILE: &str = "/etc/etcd.env";
 pub(super) struct Bed {
     pub topology: Topology,
     pub live: Observation,
-    pub hosts: Sites,
+    pub hosts: MemberSites,
     pub requests: Requests,
 }
 
@@ -69,15 +72,16 @@ impl Bed {
         }
         let sites = (1..=4).map(|number| {
             let (name, member) = (format!("m{number}"), live.members.get(number - 1));
-            let owner = member.map(|member| Owner { member: member.id, cluster: live.cluster_id });
-            Site {
+            let owner =
+                member.map(|member| WalOwner { member: member.id, cluster: live.cluster_id });
+            MemberSite {
                 host: format!("10.0.0.{number}"),
                 entry: topology.member(&name).map(|entry| entry.name.clone()),
                 member_id: member.map(|member| member.id),
                 seen: Ok(host(number, owner)).into(),
             }
         });
-        Self { hosts: Sites(sites.collect()), topology, live, requests: Requests::default() }
+        Self { hosts: MemberSites(sites.collect()), topology, live, requests: Requests::default() }
     }
 
     /// Turns all hosts into those of static pods.
@@ -86,7 +90,7 @@ impl Bed {
             let facts = self.host(number);
             let state = if number == 4 { ManifestState::Absent } else { ManifestState::Active };
             let mounts = ["/data", "/pki"]
-                .map(|path| Mount { host: path.into(), container: path.into() })
+                .map(|path| BindMount { host: path.into(), container: path.into() })
                 .into();
             let manifest = "/pods/etcd.yaml".to_owned();
             facts.supervisor = Supervisor::Kubelet(Kubelet {
@@ -108,17 +112,17 @@ impl Bed {
     }
 
     pub(super) fn host(&mut self, number: usize) -> &mut HostFacts {
-        let Seen::Facts(facts) = &mut self.hosts.0[number - 1].seen else { panic!() };
+        let SiteProbeResult::Facts(facts) = &mut self.hosts.0[number - 1].seen else { panic!() };
         facts
     }
 
-    pub(super) fn stored(&mut self, number: usize) -> &mut BTreeMap<Key, Setting> {
+    pub(super) fn stored(&mut self, number: usize) -> &mut BTreeMap<SettingName, StoredSetting> {
         &mut self.host(number).stored.as_mut().unwrap().settings
     }
 
     /// Gives a host a stored setting, as if its process had started with it.
     pub(super) fn store(&mut self, number: usize, key: &str, value: &str) {
-        let (facts, key) = (self.host(number), Key::from_variable(key));
+        let (facts, key) = (self.host(number), SettingName::from_variable(key));
         facts.stored.as_mut().unwrap().settings.insert(key.clone(), setting(value));
         if let Some(running) = facts.process.as_mut().and_then(|process| process.settings.as_mut())
         {
@@ -132,7 +136,7 @@ impl Bed {
         }
     }
 
-    pub(super) fn plan(&self) -> Document {
+    pub(super) fn plan(&self) -> PlanDocument {
         let options = PlanOptions { requests: self.requests.clone(), ..PlanOptions::default() };
         let plan = plan::build(&self.topology, &self.live, &options);
         assert!(plan.applyable, "{:?}", plan.findings);
@@ -140,14 +144,15 @@ impl Bed {
     }
 
     /// The plan of a file with `policy.refresh`, for a cluster with this record.
-    pub(super) fn refreshed(&self, record: &GivenSettings) -> Document {
-        let task = Task::Change(ChangeRequest { members: self.requests.clone(), ..<_>::default() });
+    pub(super) fn refreshed(&self, record: &GivenSettings) -> PlanDocument {
+        let task =
+            PlanTask::Change(ChangeRequest { members: self.requests.clone(), ..<_>::default() });
         let mut seen = self.recording();
         seen.evidence.settings = record.clone();
         make(
             &self.topology,
             &seen,
-            &Request { task, syncs_settings: true, refreshes: true, ..<_>::default() },
+            &PlanRequest { task, syncs_settings: true, refreshes: true, ..<_>::default() },
         )
     }
 
@@ -157,7 +162,7 @@ impl Bed {
         seen
     }
 
-    pub(super) fn review(&self) -> Review {
+    pub(super) fn review(&self) -> PreflightResult {
         review(&self.plan(), &self.hosts, None)
     }
 
@@ -181,15 +186,15 @@ pub(super) fn codes(findings: &[Finding]) -> String {
     findings.iter().map(|finding| &*finding.code).collect::<Vec<_>>().join(" ")
 }
 
-fn place() -> Place {
-    Place { file: FILE.to_owned(), syntax: Syntax::EnvironmentFile }
+fn place() -> SettingLocation {
+    SettingLocation { file: FILE.to_owned(), syntax: SettingSyntax::EnvironmentFile }
 }
 
-fn setting(value: &str) -> Setting {
-    Setting { value: value.to_owned(), file: FILE.to_owned(), place: place() }
+fn setting(value: &str) -> StoredSetting {
+    StoredSetting { value: value.to_owned(), file: FILE.to_owned(), place: place() }
 }
 
-fn host(number: usize, owner: Option<Owner>) -> HostFacts {
+fn host(number: usize, owner: Option<WalOwner>) -> HostFacts {
     let address = format!("10.0.0.{number}");
     let settings = [
         ("ETCD_NAME", format!("m{number}")),
@@ -201,8 +206,9 @@ fn host(number: usize, owner: Option<Owner>) -> HostFacts {
         ("ETCD_PEER_CERT_FILE", format!("/pki/node{number}.pem")),
     ];
     let settings = settings.into_iter().filter(|_| owner.is_some());
-    let settings = settings.map(|(key, value)| (Key::named(key), setting(&value))).collect();
-    let stored = Stored { settings, for_flags: vec![place()], for_variables: place() };
+    let settings =
+        settings.map(|(key, value)| (SettingName::named(key), setting(&value))).collect();
+    let stored = StoredSettings { settings, for_flags: vec![place()], for_variables: place() };
     let certificate = Certificate {
         begins: 0,
         expires: 200,
@@ -219,12 +225,12 @@ fn host(number: usize, owner: Option<Owner>) -> HostFacts {
                 ("eth1".to_owned(), vec![format!("192.168.0.{number}")]),
             ]),
         },
-        supervisor: Supervisor::Unit(Unit {
+        supervisor: Supervisor::Unit(SupervisingUnit {
             name: "etcd.service".to_owned(),
             user: "etcd".to_owned(),
             program: Some("/usr/local/bin/etcd".to_owned()),
             owns_data: true,
-            ..Unit::default()
+            ..SupervisingUnit::default()
         }),
         process: owner.map(|_| RunningEtcd {
             pid: 7,
@@ -240,13 +246,13 @@ fn host(number: usize, owner: Option<Owner>) -> HostFacts {
             owner,
             ..DataDirectory::default()
         },
-        readiness: Readiness {
+        readiness: HostReadiness {
             time: Some(100),
             version: "3.5.30".parse().ok(),
             used_kib: if owner.is_some() { 100_000 } else { 0 },
             free_kib: Some(500_000),
             files: [(format!("/pki/node{number}.pem"), FileState::Certificate(certificate))].into(),
-            ..Readiness::default()
+            ..HostReadiness::default()
         },
         ..HostFacts::default()
     }

@@ -1,7 +1,7 @@
 //! What is said to those whose hosts kubeadm or kubespray manages.
 
 use super::fixture::Bed;
-use crate::config::Mount;
+use crate::config::BindMount;
 use crate::evidence::hosts::{ApiServer, Certificate, FileState, Supervisor};
 
 const PKI: &str = "/etc/kubernetes/pki";
@@ -11,7 +11,7 @@ fn kubeadm(bed: Bed) -> Bed {
     bed.store(3, "ETCD_CERT_FILE", &format!("{PKI}/etcd/server.crt"));
     bed.store(3, "ETCD_TRUSTED_CA_FILE", &format!("{PKI}/etcd/ca.crt"));
     let Supervisor::Kubelet(pod) = &mut bed.host(3).supervisor else { panic!() };
-    pod.mounts.push(Mount { host: PKI.into(), container: PKI.into() });
+    pod.mounts.push(BindMount { host: PKI.into(), container: PKI.into() });
     let client_certificate = Some(format!("{PKI}/apiserver-etcd-client.crt"));
     bed.host(3).api_server = Some(ApiServer { client_certificate, ..ApiServer::default() });
     bed

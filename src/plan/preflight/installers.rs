@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, code};
 use crate::base::url::{Url, Urls};
-use crate::config::Key;
-use crate::evidence::hosts::{HostFacts, MemberChanges, Site};
+use crate::config::SettingName;
+use crate::evidence::hosts::{HostFacts, MemberChanges, MemberSite};
 use crate::evidence::settings_record::is_listener;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::kubespray;
-use crate::plan::preflight::Reviewer;
+use crate::plan::preflight::PreflightChecker;
 
 /// A tool that generates etcd's static pod.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,7 +32,7 @@ impl PodInstaller {
 
     /// Returns kubespray's variable for a flag that it always passes. kubeadm 1.34 sorts duplicate flags by their
     /// value, so a second one from `etcd_extra_vars` may lose.
-    fn own_variable(self, key: &Key) -> Option<String> {
+    fn own_variable(self, key: &SettingName) -> Option<String> {
         match (self, key.flag()?.as_str()) {
             (Self::Kubeadm, _) => None,
             (_, "auto-compaction-retention") => Some("etcd_compaction_retention".to_owned()),
@@ -52,7 +52,7 @@ impl PodInstaller {
     }
 
     /// Says how to put a setting into the installer's configuration.
-    fn help(self, key: &Key, value: Option<&str>, differs_by_host: bool) -> String {
+    fn help(self, key: &SettingName, value: Option<&str>, differs_by_host: bool) -> String {
         if !differs_by_host && let Some(name) = self.own_variable(key) {
             return match value {
                 Some(value) => format!("set in the inventory: `{name}: {value:?}`"),
@@ -79,7 +79,7 @@ impl PodInstaller {
     }
 }
 
-impl Reviewer<'_> {
+impl PreflightChecker<'_> {
     /// Warns if the next run of kubespray or kubeadm would undo the plan's changes, and says how to prevent that.
     pub(super) fn of_installer(&self, written: &[MemberChanges]) -> Option<Finding> {
         let hosts = || self.hosts.0.iter().filter_map(|site| site.facts().ok());
@@ -128,7 +128,8 @@ impl Reviewer<'_> {
             .detail("kubeadm rewrites the manifests from the ClusterConfiguration: `kubectl -n kube-system edit cm kubeadm-config`");
 
         let mut changes = written.iter().flat_map(|member| &member.changes);
-        let image = changes.find(|change| change.key == Key::IMAGE && change.from.is_some());
+        let image =
+            changes.find(|change| change.key == SettingName::IMAGE && change.from.is_some());
         if let Some((_, tag)) = image.and_then(|change| change.to.as_ref()?.rsplit_once(':')) {
             finding = finding
                 .detail("it replaces an etcd that is older than its own; it skips a newer one, and then renews none of etcd's certificates")
@@ -141,7 +142,7 @@ impl Reviewer<'_> {
                 self.jobs.iter().flat_map(|job| &job.live).flat_map(|it| &it.client_urls);
             !url.is_localhost() && !kept.contains(url) && served.any(|own| own == url)
         };
-        let loses_a_server = |site: &Site| {
+        let loses_a_server = |site: &MemberSite| {
             let leaves = self
                 .hosts
                 .0
@@ -159,23 +160,23 @@ impl Reviewer<'_> {
 }
 
 /// Whether a warning only concerns the `--etcd-servers` of API servers that leave together with their members.
-pub(crate) fn is_about_departing_api_server(warning: &Finding, plan: &Document) -> bool {
+pub(crate) fn is_about_departing_api_server(warning: &Finding, plan: &PlanDocument) -> bool {
     let (kept, sites) = (client_urls(plan), plan.sites().into_iter().flat_map(|sites| &sites.0));
-    let staying = sites.filter(|site| site.entry.is_some()).filter_map(Site::api_server);
+    let staying = sites.filter(|site| site.entry.is_some()).filter_map(MemberSite::api_server);
     warning.help == [etcd_servers_hint(plan).into()]
         && staying
             .flat_map(|it| &it.etcd_servers)
             .all(|url| url.is_localhost() || kept.contains(url))
 }
 
-fn etcd_servers_hint(plan: &Document) -> String {
+fn etcd_servers_hint(plan: &PlanDocument) -> String {
     let urls = client_urls(plan).to_strings().join(",");
     format!(
         "if you change `--etcd-servers`, also put into `apiServer.extraArgs`: `{{name: etcd-servers, value: {urls:?}}}`"
     )
 }
 
-fn client_urls(plan: &Document) -> Urls {
+fn client_urls(plan: &PlanDocument) -> Urls {
     let all = plan.topology.members.iter().flat_map(|entry| entry.client_urls.to_vec());
     all.filter(|url| !url.is_localhost() && !url.is_socket()).collect()
 }

@@ -5,13 +5,13 @@ use serde_yaml::Value;
 use super::fixture::Bed;
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::recording::Recording;
 use crate::evidence::secret_values;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::make::make;
-use crate::plan::request::Request;
+use crate::plan::request::PlanRequest;
 
 fn managed(mut bed: Bed) -> Bed {
     for host in 1..=3 {
@@ -27,12 +27,12 @@ fn managed(mut bed: Bed) -> Bed {
         bed.store(host, "ETCD_PROXY", "off");
         bed.store(host, "ETCD_MAX_TXN_OPS", "256");
         bed.store(host, "ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK", "True");
-        bed.host(host).other_variables.insert(Key::named("GOGC"), "50".to_owned());
+        bed.host(host).other_variables.insert(SettingName::named("GOGC"), "50".to_owned());
     }
     bed
 }
 
-fn warning(plan: &Document) -> Option<Finding> {
+fn warning(plan: &PlanDocument) -> Option<Finding> {
     plan.findings.iter().find(|finding| finding.code == code::UNDONE_BY_KUBESPRAY).cloned()
 }
 
@@ -76,8 +76,10 @@ fn the_snippet_has_every_setting_where_it_wins() {
 fn a_host_gets_a_whole_dictionary_without_secrets_or_templates() {
     let mut bed = managed(Bed::new("m1 m2 m3"));
     bed.ask_for("NOTE", "{{ ${name} }}");
-    bed.host(2).other_variables.insert(Key::named("DIR"), r"a\b".to_owned());
-    bed.host(2).other_variables.insert(Key::named("API_KEY"), secret_values::OTHER.to_owned());
+    bed.host(2).other_variables.insert(SettingName::named("DIR"), r"a\b".to_owned());
+    bed.host(2)
+        .other_variables
+        .insert(SettingName::named("API_KEY"), secret_values::OTHER.to_owned());
 
     assert_eq!(variables(&bed, "group_vars/etcd.yml").get("etcd_extra_vars"), None);
     assert_eq!(
@@ -112,7 +114,7 @@ fn a_plan_without_the_hosts_warns_from_the_record() {
     let warning_for = |bed: Bed, is_recorded| {
         let mut recording = Recording::from(bed.live);
         recording.evidence.is_managed_by_kubespray = is_recorded;
-        warning(&make(&bed.topology, &recording, &Request::default()))
+        warning(&make(&bed.topology, &recording, &PlanRequest::default()))
     };
 
     assert_eq!(warning_for(Bed::replacement(), false), None);

@@ -2,7 +2,7 @@
 
 use super::fixture::Bed;
 use crate::base::url::{Url, Urls};
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::plan::diff::Requests;
 use crate::topology::DataPolicy;
 
@@ -46,7 +46,7 @@ fn a_member_that_gets_a_name_keeps_its_listeners() {
 #[test]
 fn a_wildcard_is_the_last_resort_and_has_a_warning() {
     let mut bed = renamed(&[]);
-    bed.stored(3).remove(&Key::named("ETCD_LISTEN_PEER_URLS"));
+    bed.stored(3).remove(&SettingName::named("ETCD_LISTEN_PEER_URLS"));
     assert_eq!(listeners(&bed), ["ETCD_LISTEN_PEER_URLS=https://0.0.0.0:2380"]);
     bed.assert_finds("W0551: m3 will listen on all addresses");
     bed.topology.members[2].host.listen_peer_urls = Urls::observed(&["https://10.0.0.3:2380"]);

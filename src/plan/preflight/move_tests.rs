@@ -4,7 +4,7 @@ use super::fixture::Bed;
 use crate::cluster::member::Health;
 use crate::evidence::hosts::DataState;
 use crate::plan::make::make;
-use crate::plan::request::Request;
+use crate::plan::request::PlanRequest;
 
 /// m3 moves to the fourth host.
 fn bed() -> Bed {
@@ -64,7 +64,7 @@ fn a_dead_member_moves_if_its_data_was_seen_and_the_others_have_a_quorum() {
             bed.live.members[number - 1].health = Health::Dead;
         }
         bed.host(3).data.state = state;
-        let plan = make(&bed.topology, &bed.recording(), &Request::default());
+        let plan = make(&bed.topology, &bed.recording(), &PlanRequest::default());
         let is_refused = plan.findings.iter().any(|finding| finding.code == "E0212");
         assert_eq!(plan.steps.is_empty(), is_refused);
         is_refused

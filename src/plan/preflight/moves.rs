@@ -8,9 +8,9 @@ use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, HostFacts};
 use crate::plan::Plan;
 use crate::plan::diff::ChangeKind;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
-use crate::plan::preflight::Reviewer;
+use crate::plan::preflight::PreflightChecker;
 
 /// Returns the live member with this name, if the plan moves it.
 pub(super) fn moved<'a>(plan: &'a Plan, name: &Name) -> Option<&'a LiveMember> {
@@ -19,7 +19,7 @@ pub(super) fn moved<'a>(plan: &'a Plan, name: &Name) -> Option<&'a LiveMember> {
 }
 
 /// Returns the plan's jobs, treating the start of a moved member as the start of a new member.
-pub(super) fn jobs(plan: &Document) -> Vec<Job> {
+pub(super) fn jobs(plan: &PlanDocument) -> Vec<Job> {
     let mut jobs = Job::all(plan);
     for job in jobs.iter_mut().filter(|job| job.starts() && moved(plan, &job.member).is_some()) {
         job.live = None;
@@ -37,7 +37,7 @@ pub(super) fn without_data_of(member: &LiveMember, mut facts: HostFacts) -> Host
     facts
 }
 
-impl Reviewer<'_> {
+impl PreflightChecker<'_> {
     /// The findings that block the moves themselves.
     pub(super) fn of_moves(&self) -> Vec<Finding> {
         let moves = self.jobs.iter().filter(|job| matches!(job.op(), Op::MoveData { .. }));

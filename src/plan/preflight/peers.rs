@@ -1,16 +1,16 @@
 //! The state of the other members at the time when a member starts.
 
-use super::Reviewer;
+use super::PreflightChecker;
 use crate::plan::host_settings::StartSettings;
 use crate::plan::job::Job;
-use crate::plan::purpose::Purpose;
-use crate::plan::start_obstacles::Peer;
+use crate::plan::purpose::PlanPurpose;
+use crate::plan::start_obstacles::PeerWithSettings;
 
-impl Reviewer<'_> {
+impl PreflightChecker<'_> {
     /// Returns the other members that run now and will still run when this job starts. Those that an earlier step
     /// restarts have their new settings.
-    pub(super) fn peers_at(&self, job: &Job) -> Vec<Peer<'_>> {
-        let is_change = self.plan.purpose() == Purpose::Change;
+    pub(super) fn peers_at(&self, job: &Job) -> Vec<PeerWithSettings<'_>> {
+        let is_change = self.plan.purpose() == PlanPurpose::Change;
         let running =
             self.plan.base.members.iter().filter(|member| is_change && member.health.may_run());
         let others =
@@ -30,7 +30,7 @@ impl Reviewer<'_> {
                     (facts, facts.process.as_ref()?.settings.clone()?)
                 }
             };
-            Some(Peer { name: self.plan.name(member), facts, values })
+            Some(PeerWithSettings { name: self.plan.name(member), facts, values })
         });
         peers.collect()
     }

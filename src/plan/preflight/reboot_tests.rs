@@ -2,9 +2,9 @@
 
 use super::fixture::{Bed, codes};
 use super::review;
-use crate::config::Key;
-use crate::evidence::hosts::Reach;
-use crate::evidence::reboots::{Reboot, Reboots};
+use crate::config::SettingName;
+use crate::evidence::hosts::PeerReachability;
+use crate::evidence::reboots::{HostRebootState, Reboots};
 use crate::plan::document::RebootMethod;
 
 /// The codes of the findings about a reboot of the third host, which writes no settings.
@@ -21,7 +21,7 @@ fn of_unit(change: impl FnOnce(&mut Bed)) -> String {
     of_reboot(Bed::restart(), change)
 }
 
-fn edit(bed: &mut Bed, key: &Key, value: &str) {
+fn edit(bed: &mut Bed, key: &SettingName, value: &str) {
     bed.stored(3).get_mut(key).unwrap().value = value.to_owned();
 }
 
@@ -33,9 +33,10 @@ fn a_member_must_come_back_as_it_is() {
     assert_eq!(of_unit(|bed| bed.host(3).boot.unlisted_mount = Some("/data".into())), "W0563");
     assert_eq!(of_unit(|bed| bed.host(3).forced_in = Some("/etc/etcd".into())), "E0515");
     assert_eq!(of_unit(|bed| bed.host(3).readiness.version = "3.5.31".parse().ok()), "E0512");
-    assert_eq!(of_unit(|bed| edit(bed, &Key::NAME, "default")), "E0563 W0515");
-    let elsewhere =
-        |bed: &mut Bed| edit(bed, &Key::named("ETCD_LISTEN_PEER_URLS"), "https://10.0.0.3:1");
+    assert_eq!(of_unit(|bed| edit(bed, &SettingName::NAME, "default")), "E0563 W0515");
+    let elsewhere = |bed: &mut Bed| {
+        edit(bed, &SettingName::named("ETCD_LISTEN_PEER_URLS"), "https://10.0.0.3:1")
+    };
     assert_eq!(of_unit(elsewhere), "E0563 W0516");
     let in_config_file = |bed: &mut Bed| {
         bed.host(3).process.as_mut().unwrap().settings = None;
@@ -57,7 +58,7 @@ fn a_member_must_come_back_as_it_is() {
 #[test]
 fn a_pod_must_keep_its_version() {
     assert_eq!(of_reboot(Bed::restart().with_pods(), |_| {}), "");
-    let newer = |bed: &mut Bed| edit(bed, &Key::IMAGE, "registry/etcd:3.6.16-0");
+    let newer = |bed: &mut Bed| edit(bed, &SettingName::IMAGE, "registry/etcd:3.6.16-0");
     assert!(of_reboot(Bed::restart().with_pods(), newer).starts_with("E0563"));
 }
 
@@ -82,13 +83,13 @@ fn all_that_runs_on_the_host_counts() {
 #[test]
 fn a_peer_may_be_down_only_while_its_reboot_lasts() {
     let mut bed = Bed::restart();
-    bed.host(3).readiness.reach.insert("10.0.0.2:2380".into(), Reach::Refused);
+    bed.host(3).readiness.reach.insert("10.0.0.2:2380".into(), PeerReachability::Refused);
     let mut plan = bed.plan();
     plan.requires.reboot = Some(RebootMethod::default());
     let of_peer = |state| {
         let left = plan.without_begun_reboots(&Reboots([(bed.live.members[1].id, state)].into()));
         codes(&review(&left, &bed.hosts, None).findings)
     };
-    assert_eq!(of_peer(Reboot::Requested { boot: None, started_at: None }), "");
-    assert_eq!(of_peer(Reboot::Done), "E0512");
+    assert_eq!(of_peer(HostRebootState::Requested { boot: None, started_at: None }), "");
+    assert_eq!(of_peer(HostRebootState::Done), "E0512");
 }

@@ -3,10 +3,10 @@
 use crate::base::finding::{Finding, code};
 use crate::evidence::hosts::HostFacts;
 use crate::plan::job::Job;
-use crate::plan::preflight::Reviewer;
+use crate::plan::preflight::PreflightChecker;
 use crate::plan::reboots::shared_host;
 
-impl Reviewer<'_> {
+impl PreflightChecker<'_> {
     pub(super) fn of_reboot(&self, job: &Job, facts: &HostFacts) -> Vec<Finding> {
         let host = &job.place().host;
         let found = [

@@ -8,8 +8,8 @@ use crate::base::url::Url;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::Seen;
-use crate::plan::document::Document;
+use crate::evidence::hosts::SiteProbeResult;
+use crate::plan::document::PlanDocument;
 use crate::topology::SettingsPolicy;
 
 /// The file, the record and all hosts have `GOGC=50`.
@@ -21,19 +21,19 @@ fn settled(wanted: &str) -> (Bed, GivenSettings) {
     (bed, serde_json::from_value(json!({ "1": given, "2": given, "3": given })).unwrap())
 }
 
-fn restarts(plan: &Document) -> Vec<&str> {
+fn restarts(plan: &PlanDocument) -> Vec<&str> {
     assert!(plan.applyable, "{:?}", plan.findings);
     plan.steps.iter().filter(|step| step.op().restarts()).map(|step| &*step.action.member).collect()
 }
 
-fn refusals(plan: &Document) -> String {
+fn refusals(plan: &PlanDocument) -> String {
     let all = plan.findings.iter().filter(|finding| finding.severity > Severity::Warning);
     codes(&all.cloned().collect::<Vec<_>>())
 }
 
 fn hide(bed: &mut Bed, number: usize) {
     bed.hosts.0[number - 1].seen =
-        Seen::from(Err(Finding::error("E0510", format!("host {number} is off"))));
+        SiteProbeResult::from(Err(Finding::error("E0510", format!("host {number} is off"))));
 }
 
 #[test]
@@ -128,8 +128,12 @@ fn a_dropped_listener_is_closed_also_after_an_interruption_or_in_a_successor() {
     let listed = "https://10.0.0.3:2379,http://10.0.0.3:12379";
     bed.store(3, KEY, &format!("{listed},https://127.0.0.1:2379"));
     let (id, entry) = (bed.live.members[2].id, bed.topology.members[2].clone());
-    record.0.get_mut(&id).unwrap().insert(crate::config::Key::named(KEY), Some(listed.to_owned()));
-    let written = |plan: Document| {
+    record
+        .0
+        .get_mut(&id)
+        .unwrap()
+        .insert(crate::config::SettingName::named(KEY), Some(listed.to_owned()));
+    let written = |plan: PlanDocument| {
         let changes = plan.settings().unwrap().iter().flat_map(|own| &own.changes);
         changes
             .filter(|change| change.key.as_str() == KEY)

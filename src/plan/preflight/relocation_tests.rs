@@ -3,7 +3,7 @@
 use super::fixture::{Bed, codes};
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{
-    DataDirectory, DataState, Difference, FileSystem, HostFacts, LocationField, Relocation,
+    DataDirectory, DataState, FileSystem, HostFacts, LocationField, LocationMismatch, Relocation,
 };
 
 /// The file has `/new` for the data of m3.
@@ -15,7 +15,7 @@ fn relocated() -> Bed {
     let destination =
         HostFacts { data, process: None, supervisor_runs_other_data: true, ..bed.host(3).clone() };
     let (in_use, in_file) = ("/data/m3".to_owned(), "/new".to_owned());
-    let differences = vec![Difference { field: LocationField::DataDir, in_use, in_file }];
+    let differences = vec![LocationMismatch { field: LocationField::DataDir, in_use, in_file }];
     bed.host(3).relocation = Some(Relocation { differences, destination }.into());
     bed
 }

@@ -1,12 +1,12 @@
 //! Checks a join on a host that still has the data of a removed member. That data is renamed first.
 
 use crate::base::finding::Finding;
-use crate::evidence::hosts::{DataState, HostFacts, Owner};
+use crate::evidence::hosts::{DataState, HostFacts, WalOwner};
 use crate::plan::job::Job;
-use crate::plan::preflight::{Reviewer, moves};
+use crate::plan::preflight::{PreflightChecker, moves};
 use crate::plan::start_obstacles;
 
-impl Reviewer<'_> {
+impl PreflightChecker<'_> {
     /// Returns a host's facts as they will be once a removed member's data is renamed, with the warning or refusal for
     /// that rename. If there is no such data, the facts are unchanged.
     pub(super) fn without_removed_data(
@@ -15,7 +15,7 @@ impl Reviewer<'_> {
         facts: HostFacts,
     ) -> (HostFacts, Vec<Finding>) {
         // An earlier step may remove the owner. A member that moves here does not join.
-        let is_listed = |owner: &Owner| {
+        let is_listed = |owner: &WalOwner| {
             let name = self.plan.base.member(owner.member).map(|member| self.plan.name(member));
             start.members.iter().any(|(listed, _)| Some(listed) == name.as_ref())
         };

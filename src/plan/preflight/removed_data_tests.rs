@@ -2,7 +2,7 @@
 
 use super::fixture::Bed;
 use crate::cluster::member::{ClusterId, Health, MemberId};
-use crate::evidence::hosts::{DataState, Owner};
+use crate::evidence::hosts::{DataState, WalOwner};
 use crate::plan::job::Job;
 use crate::topology::DataPolicy;
 
@@ -10,7 +10,7 @@ const REMOVED: MemberId = MemberId(0xdead);
 
 fn with_data_of(member: MemberId, cluster: Option<ClusterId>) -> Bed {
     let mut bed = Bed::replacement();
-    let owner = Owner { member, cluster: cluster.unwrap_or(bed.live.cluster_id) };
+    let owner = WalOwner { member, cluster: cluster.unwrap_or(bed.live.cluster_id) };
     let data = &mut bed.host(4).data;
     (data.state, data.owner) = (DataState::Whole, Some(owner));
     bed
@@ -39,7 +39,7 @@ fn only_a_quorum_confirms_a_removal() {
     let Bed { mut live, topology, .. } = Bed::replacement();
     let (join, owner) = (
         Job { cluster: Some(live.cluster_id), ..Job::at_home(&topology.members[2]) },
-        Owner { member: REMOVED, cluster: live.cluster_id },
+        WalOwner { member: REMOVED, cluster: live.cluster_id },
     );
     assert!(join.put_aside_removed(owner, &live).is_some());
     live.members.iter_mut().skip(1).for_each(|member| member.health = Health::Unknown);

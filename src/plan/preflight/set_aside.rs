@@ -4,16 +4,16 @@ use crate::base::finding::{Finding, code};
 use crate::base::help::Hint;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{Site, Sites};
-use crate::plan::document::Document;
+use crate::evidence::hosts::{MemberSite, MemberSites};
+use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 
 /// Warns of each host whose data the plan renames or deletes, if that data may have writes that the cluster lacks.
 ///
 /// Only ordinary changes are checked: a recovery compares the logs themselves, and has its own warnings.
-pub(crate) fn warnings(plan: &Document, jobs: &[Job], hosts: &Sites) -> Vec<Finding> {
-    if plan.purpose() != Purpose::Change {
+pub(crate) fn warnings(plan: &PlanDocument, jobs: &[Job], hosts: &MemberSites) -> Vec<Finding> {
+    if plan.purpose() != PlanPurpose::Change {
         return Vec::new();
     }
 
@@ -23,12 +23,12 @@ pub(crate) fn warnings(plan: &Document, jobs: &[Job], hosts: &Sites) -> Vec<Find
         matches!(job.op(), Op::Wipe { .. } | Op::PutAside { .. }) || (job.starts() && job.is_new())
     };
     let all: Vec<_> = hosts.0.iter().collect();
-    let is_set_aside = |site: &&Site| {
+    let is_set_aside = |site: &&MemberSite| {
         jobs.iter().filter(takes_data).any(|job| hosts.of_job(job) == Some(site))
             && site.may_have_own_writes(&staying, &all, &plan.base.members)
     };
 
-    let warning = |site: &Site| {
+    let warning = |site: &MemberSite| {
         let (host, path) = (&site.host, &site.data()?.path);
         let message =
             format!("`{host}`: `{path}` may have acknowledged writes that the cluster lacks");

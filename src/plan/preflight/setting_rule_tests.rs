@@ -1,7 +1,7 @@
 //! Which bad settings refuse a plan, and which only warn.
 
 use super::fixture::{Bed, codes};
-use crate::config::Syntax;
+use crate::config::SettingSyntax;
 use crate::evidence::given_settings::GivenSettings;
 
 const RETENTION: &str = "ETCD_AUTO_COMPACTION_RETENTION";
@@ -92,6 +92,6 @@ fn a_config_file_gets_the_same_value_checks_as_variables() {
     let mut bed = Bed::restart();
     bed.store(3, "ETCD_AUTO_COMPACTION_MODE", "periodic");
     let setting = bed.stored(3).get_mut("ETCD_AUTO_COMPACTION_MODE").unwrap();
-    (setting.value, setting.place.syntax) = ("hourly".to_owned(), Syntax::ConfigFile);
+    (setting.value, setting.place.syntax) = ("hourly".to_owned(), SettingSyntax::ConfigFile);
     bed.assert_finds("must be `periodic` or `revision`");
 }

@@ -2,10 +2,10 @@
 
 use super::fixture::{Bed, codes};
 use super::review;
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::evidence::settings_record::SettingsBase;
 use crate::plan::host_settings::sync::SettingsSync;
-use crate::plan::request::{ChangeRequest, Request, Task};
+use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
 
 #[test]
 fn a_new_member_is_like_its_peers() {
@@ -95,8 +95,8 @@ fn a_pod_gets_time_to_catch_up_and_its_new_version_by_tag() {
 #[test]
 fn sync_restarts_each_member_that_differs_now_or_at_its_next_start() {
     let mut bed = Bed::new("m1 m2 m3");
-    let task = Task::Change(ChangeRequest { sync_settings: true, ..ChangeRequest::default() });
-    let request = Request { task, ..Request::default() };
+    let task = PlanTask::Change(ChangeRequest { sync_settings: true, ..ChangeRequest::default() });
+    let request = PlanRequest { task, ..PlanRequest::default() };
     let restarts = |bed: &Bed| {
         let sync =
             SettingsSync::new(&bed.topology, &bed.recording(), &SettingsBase::default(), &request);
@@ -132,7 +132,7 @@ fn only_approved_settings_are_written() {
     // An earlier run has already written the setting.
     bed.store(3, "GOGC", "50");
     assert_eq!(found(&bed), "");
-    bed.store(3, Key::NAME.as_str(), "other");
+    bed.store(3, SettingName::NAME.as_str(), "other");
     assert_eq!(found(&bed), "E0422");
 }
 

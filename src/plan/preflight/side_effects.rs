@@ -5,10 +5,10 @@ use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{HostFacts, LackingTools};
 use crate::plan::job::Job;
-use crate::plan::preflight::Reviewer;
+use crate::plan::preflight::PreflightChecker;
 use crate::plan::start_obstacles::as_warning;
 
-impl Reviewer<'_> {
+impl PreflightChecker<'_> {
     /// Checks each job's host for missing tools, sudo's I/O log and dependent units. For a move, it checks both hosts.
     /// A finding that several steps share is reported to the user only once.
     pub(super) fn of_side_effects(&self) -> Vec<Finding> {

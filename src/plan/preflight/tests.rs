@@ -6,13 +6,14 @@ use super::fixture::{Bed, FILE, codes};
 use crate::base::finding::{Finding, Severity};
 use crate::base::url::Urls;
 use crate::cluster::member::{ClusterId, Health};
-use crate::config::{Key, NotUnderstood};
+use crate::config::{HostConfigError, SettingName};
 use crate::evidence::hosts::{
-    Certificate, DataState, Denial, FileAccess, FileState, HostFacts, KeyPair, Listener, Owner,
-    Reach, RejectedSettings, Starter, Supervisor, Unit,
+    Certificate, CheckedKeyPair, DataState, EtcdStarter, FileAccess, FileState, HostFacts,
+    ListeningSocket, PeerReachability, RejectedSettings, SelinuxDenial, SupervisingUnit,
+    Supervisor, WalOwner,
 };
 use crate::plan::make::make;
-use crate::plan::request::{Request, Task};
+use crate::plan::request::{PlanRequest, PlanTask};
 use crate::topology::SettingsPolicy;
 
 /// A fault of the host with this number.
@@ -24,7 +25,7 @@ const OF_ANY_START: [Fault; 24] = [
     |bed, at| unit(bed.host(at)).lacks_program = true,
     |bed, at| bed.host(at).supervisor_runs_other_data = true,
     |bed, at| bed.host(at).readiness.lacks_account = true,
-    |bed, at| bed.host(at).other_starters.push(Starter::Unit("store.service".to_owned())),
+    |bed, at| bed.host(at).other_starters.push(EtcdStarter::Unit("store.service".to_owned())),
     |bed, at| bed.host(at).not_understood = Some(why("it is a wrapper script")),
     |bed, at| bed.host(at).faults.push(why("`ETCD_NAME` is set beside `--name`")),
     |bed, at| bed.host(at).forced_in = Some(FILE.to_owned()),
@@ -38,7 +39,7 @@ const OF_ANY_START: [Fault; 24] = [
     },
     |bed, at| {
         bed.host(at).data.owner =
-            bed.host(1).data.owner.map(|own| Owner { cluster: ClusterId(9), ..own });
+            bed.host(1).data.owner.map(|own| WalOwner { cluster: ClusterId(9), ..own });
     },
     |bed, at| bed.host(at).data.state = DataState::WithoutDatabase,
     |bed, at| {
@@ -55,16 +56,18 @@ const OF_ANY_START: [Fault; 24] = [
     |bed, at| *file(bed.host(at)) = FileState::Missing,
     |bed, at| certificate(bed.host(at)).expires = 99,
     |bed, at| {
-        bed.host(at).readiness.listeners.push(Listener {
+        bed.host(at).readiness.listeners.push(ListeningSocket {
             address: "*".into(),
             port: 2379,
             program: "nginx".into(),
             pid: Some(9),
         });
     },
-    |bed, at| drop(bed.host(at).readiness.reach.insert("10.0.0.1:2380".into(), Reach::Refused)),
     |bed, at| {
-        let failed = Reach::Failed("timed out".into());
+        drop(bed.host(at).readiness.reach.insert("10.0.0.1:2380".into(), PeerReachability::Refused))
+    },
+    |bed, at| {
+        let failed = PeerReachability::Failed("timed out".into());
         bed.host(1).readiness.reach.insert(format!("10.0.0.{at}:2380"), failed);
     },
 ];
@@ -112,14 +115,18 @@ fn every_fault_is_refused_with_its_cause() {
 #[test]
 fn a_step_is_judged_on_the_host_that_the_earlier_steps_leave() {
     let mut bed = Bed::replacement_in_place();
-    let listener =
-        Listener { address: "10.0.0.3".into(), port: 2380, program: "etcd".into(), pid: Some(7) };
+    let listener = ListeningSocket {
+        address: "10.0.0.3".into(),
+        port: 2380,
+        program: "etcd".into(),
+        pid: Some(7),
+    };
     bed.host(3).readiness.listeners.push(listener.clone());
     // The host has enough free space only after the old data is wiped.
     bed.host(3).readiness.free_kib = Some(150_000);
     assert_eq!(bed.findings(), "");
     // Neither `stop` nor `wipe` removes a process or data that does not belong to the old member.
-    bed.host(3).readiness.listeners.push(Listener { pid: Some(8), ..listener });
+    bed.host(3).readiness.listeners.push(ListeningSocket { pid: Some(8), ..listener });
     bed.host(3).data.owner = bed.host(1).data.owner;
     bed.assert_finds("listens on port 2380");
     bed.assert_finds("data of another member");
@@ -133,7 +140,7 @@ fn a_certificate_is_compared_with_its_key() {
     assert!(bed.findings().starts_with("W0514") && bed.findings().contains(key));
     let certificate = "/pki/node3.pem".to_owned();
     bed.host(3).readiness.key_pairs =
-        vec![KeyPair { certificate, key: key.into(), matches: false }];
+        vec![CheckedKeyPair { certificate, key: key.into(), matches: false }];
     assert!(bed.findings().starts_with("E0512") && bed.findings().contains("is not the key of"));
     bed.host(3).readiness.key_pairs[0].matches = true;
     assert_eq!(bed.findings(), "");
@@ -142,7 +149,7 @@ fn a_certificate_is_compared_with_its_key() {
 #[test]
 fn what_selinux_would_deny_is_refused() {
     let (mut bed, path) = (Bed::restart(), "/opt/my etcd");
-    bed.host(3).readiness.selinux.denials.push(Denial {
+    bed.host(3).readiness.selinux.denials.push(SelinuxDenial {
         access: FileAccess::Run,
         path: path.into(),
         label: "user_tmp_t".into(),
@@ -179,7 +186,7 @@ fn data_stays_while_something_may_start_etcd() {
     bed.assert_finds("`sudo touch /data/m3/member/supervisor-disabled`");
     bed.host(3).unknown_starter_hint = None;
     assert_eq!(bed.findings(), "");
-    bed.host(3).other_starters.push(Starter::Manifest("/rke2/etcd.yaml".to_owned()));
+    bed.host(3).other_starters.push(EtcdStarter::Manifest("/rke2/etcd.yaml".to_owned()));
     assert!(bed.findings().starts_with("E0514"));
 }
 
@@ -188,7 +195,8 @@ fn a_cluster_is_not_destroyed_while_something_may_start_a_member() {
     let mut bed = Bed::new("m1 m2 m3");
     bed.topology.cluster.id = Some(bed.live.cluster_id);
     bed.host(2).unknown_starter_hint = Some("app.service starts etcd.service".to_owned());
-    let request = Request { task: Task::Destroy, allow_outage: true, ..Request::default() };
+    let request =
+        PlanRequest { task: PlanTask::Destroy, allow_outage: true, ..PlanRequest::default() };
     let plan = make(&bed.topology, &bed.recording(), &request);
     assert!(!plan.applyable && plan.findings[0].code == "E0514", "{:?}", plan.findings);
 }
@@ -232,8 +240,14 @@ fn data_does_not_land_in_the_root_directory() {
 fn a_member_that_is_cut_off_does_not_block_its_replacement() {
     let mut bed = Bed::replacement();
     bed.live.members[2].health = Health::Isolated;
-    bed.host(3).readiness.reach.insert("10.0.0.4:2380".into(), Reach::Failed("timed out".into()));
-    bed.host(4).readiness.reach.insert("10.0.0.3:2380".into(), Reach::Failed("timed out".into()));
+    bed.host(3)
+        .readiness
+        .reach
+        .insert("10.0.0.4:2380".into(), PeerReachability::Failed("timed out".into()));
+    bed.host(4)
+        .readiness
+        .reach
+        .insert("10.0.0.3:2380".into(), PeerReachability::Failed("timed out".into()));
     assert_eq!(bed.findings(), "");
 }
 
@@ -315,7 +329,7 @@ fn the_verdict_of_etcd_counts_only_for_the_settings_that_it_was_asked_about() {
     const NAME: &str = "ETCD_EXPERIMENTAL_COMPACT_HASH_CHECK_TIME";
     let mut bed = Bed::restart();
     let mut values = bed.host(3).settings().unwrap();
-    values.insert(Key::named(NAME), "0s".to_owned());
+    values.insert(SettingName::named(NAME), "0s".to_owned());
     let tried = RejectedSettings::to_try(&values).unwrap();
     bed.host(3).readiness.rejected_settings =
         Some(RejectedSettings { tried, reason: "must be >0".into() });
@@ -325,11 +339,11 @@ fn the_verdict_of_etcd_counts_only_for_the_settings_that_it_was_asked_about() {
     }
 }
 
-fn why(why: &str) -> NotUnderstood {
-    NotUnderstood { file: FILE.to_owned(), why: why.to_owned() }
+fn why(why: &str) -> HostConfigError {
+    HostConfigError { file: FILE.to_owned(), why: why.to_owned() }
 }
 
-fn unit(facts: &mut HostFacts) -> &mut Unit {
+fn unit(facts: &mut HostFacts) -> &mut SupervisingUnit {
     let Supervisor::Unit(unit) = &mut facts.supervisor else { panic!() };
     unit
 }

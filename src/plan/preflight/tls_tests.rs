@@ -4,11 +4,11 @@ use super::fixture::Bed;
 use crate::base::finding::code::LESS_TLS;
 use crate::base::url::{Scheme, Urls};
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::peer_certificates::Lack;
+use crate::evidence::peer_certificates::PeerCertificateDefect;
 use crate::evidence::recording::Recording;
 use crate::plan::less_tls;
 use crate::plan::make::make;
-use crate::plan::request::Request;
+use crate::plan::request::PlanRequest;
 use crate::topology::{DataPolicy, DriverKind};
 
 const CA: &str = "ETCD_TRUSTED_CA_FILE";
@@ -97,10 +97,10 @@ fn new_peer_urls_need_certificates_that_still_have_the_old_ones() {
     bed.topology.cluster.id = Some(bed.live.cluster_id);
     let mut seen = Recording::from(bed.live.clone());
     seen.live.observed_at = "2026-01-01T00:00:00Z".to_owned();
-    assert!(make(&bed.topology, &seen, &Request::default()).applyable);
+    assert!(make(&bed.topology, &seen, &PlanRequest::default()).applyable);
     seen.evidence.certificates.lacking =
-        bed.live.members.iter().map(|it| (it.id, [Lack::Name].into())).collect();
-    let refused = make(&bed.topology, &seen, &Request::default());
+        bed.live.members.iter().map(|it| (it.id, [PeerCertificateDefect::Name].into())).collect();
+    let refused = make(&bed.topology, &seen, &PlanRequest::default());
     let refusal = refused.findings.iter().find(|finding| finding.code == "E0360").unwrap();
     assert!(refusal.to_string().contains("it lacks `10.0.0."), "{refusal}");
 }

@@ -3,11 +3,11 @@
 use crate::base::finding::Finding;
 use crate::cluster::member::Health;
 use crate::evidence::default_ids::{DEFAULT_IDS, obstruction, rename_hints};
-use crate::evidence::hosts::{DataDirectory, Site};
+use crate::evidence::hosts::{DataDirectory, MemberSite};
 use crate::plan::job::Job;
-use crate::plan::preflight::{Reviewer, moves};
+use crate::plan::preflight::{PreflightChecker, moves};
 
-impl Reviewer<'_> {
+impl PreflightChecker<'_> {
     /// Returns a refusal for each host where a member would start on the data of an unconfigured etcd. Recoveries are
     /// skipped, because they inspect the disks themselves.
     pub(super) fn of_unconfigured_data(&self) -> Vec<Finding> {
@@ -28,7 +28,7 @@ impl Reviewer<'_> {
     }
 
     /// Whether this cluster began as an unconfigured etcd, and the data may be that of its first member.
-    fn may_be_own_data(&self, start: &Job, site: &Site, data: &DataDirectory) -> bool {
+    fn may_be_own_data(&self, start: &Job, site: &MemberSite, data: &DataDirectory) -> bool {
         let cluster = &self.plan.base;
         let Some(first) = cluster.member(DEFAULT_IDS.member) else { return false };
         let home = self.hosts.of_member(first.id);
@@ -44,6 +44,6 @@ impl Reviewer<'_> {
         let runs_at_home = home.is_some_and(|it| it.facts().is_ok_and(|it| it.process.is_some()));
         moves::moved(self.plan, &start.member) == Some(first)
             && !runs_at_home
-            && home.and_then(Site::data).is_none_or(|own| own.first_entry == data.first_entry)
+            && home.and_then(MemberSite::data).is_none_or(|own| own.first_entry == data.first_entry)
     }
 }

@@ -4,7 +4,7 @@ use super::fixture::{Bed, codes};
 use crate::base::url::Urls;
 use crate::cluster::survey::ListedMember;
 use crate::evidence::default_ids::{DEFAULT_IDS, is_described_by};
-use crate::evidence::hosts::{DataState, History};
+use crate::evidence::hosts::{DataState, DatabaseHistory};
 
 fn install_package(bed: &mut Bed, host: usize) {
     let peer_urls = Urls::observed(&["http://localhost:2380"]);
@@ -12,7 +12,7 @@ fn install_package(bed: &mut Bed, host: usize) {
         vec![ListedMember { id: DEFAULT_IDS.member, peer_urls, ..ListedMember::default() }];
     let data = &mut bed.host(host).data;
     (data.state, data.owner) = (DataState::Whole, Some(DEFAULT_IDS));
-    data.history = Some(History { members, keys: Some(2), ..History::default() });
+    data.history = Some(DatabaseHistory { members, keys: Some(2), ..DatabaseHistory::default() });
 }
 
 /// Makes m3 the member with which the cluster began, as an unconfigured etcd.

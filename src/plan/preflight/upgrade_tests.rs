@@ -2,7 +2,7 @@
 
 use super::fixture::Bed;
 use crate::base::version::Version;
-use crate::config::{Key, Syntax};
+use crate::config::{SettingName, SettingSyntax};
 
 /// All hosts have this version, and the file names it.
 fn upgrade(mut bed: Bed, version: &str) -> Bed {
@@ -24,7 +24,8 @@ fn codes(bed: &Bed) -> Vec<String> {
 
 fn store_flag(bed: &mut Bed, name: &'static str, value: &str) {
     bed.store(1, name, value);
-    bed.stored(1).get_mut(&Key::named(name)).unwrap().place.syntax = Syntax::ExecStart;
+    bed.stored(1).get_mut(&SettingName::named(name)).unwrap().place.syntax =
+        SettingSyntax::ExecStart;
 }
 
 #[test]

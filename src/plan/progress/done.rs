@@ -7,8 +7,8 @@
 //! | step | evidence |
 //! |---|---|
 //! | a membership call | the member list |
-//! | `start` | the member is healthy, in a new [`Process`] |
-//! | `restart` | the member is healthy, in a [`Process`] that this plan started: `done/restarts.rs` |
+//! | `start` | the member is healthy, in a new [`ProcessOrigin`] |
+//! | `restart` | the member is healthy, in a [`ProcessOrigin`] that this plan started: `done/restarts.rs` |
 //! | a reboot | the member is healthy, and the run has seen a new boot: `apply/session/reboot.rs` |
 //! | `disarm` | the alarm is gone |
 //! | `enableDowngrade` | every member reports the older storage version |
@@ -23,15 +23,15 @@ use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::{ClusterModel, Member};
 use crate::cluster::observation::{Disturbance, LiveMember};
-use crate::cluster::op::{Channel, Op};
+use crate::cluster::op::{Op, StepChannel};
 use crate::plan::assumed_health;
 use crate::plan::progress::Progress;
 use crate::plan::progress::interrupted_move::has_moved;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 
 /// Who started the process that a member runs in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Process {
+enum ProcessOrigin {
     /// The process is the one that ran when the plan was made, or it still shows that process's settings.
     AsBefore,
     /// A step of this plan started the process, so it has the settings of the file.
@@ -60,7 +60,7 @@ impl Progress<'_> {
             | Op::EnableDowngrade { .. }
             | Op::CancelDowngrade => true,
             // A member that does not answer may still come back, and `--destroy` must ensure that it stays down.
-            Op::Stop { .. } if self.plan.purpose() == Purpose::Destroy => {
+            Op::Stop { .. } if self.plan.purpose() == PlanPurpose::Destroy => {
                 member.is_some_and(|live| live.endpoint.is_some())
             }
             Op::Stop { .. } => member.is_some(),
@@ -89,10 +89,10 @@ impl Progress<'_> {
             member.data_moved = self.has_done(&name, |op| matches!(op, Op::MoveData { .. }))
                 || has_moved(self.plan, live);
             member.settled = match self.process(live, member) {
-                Process::AsBefore => true,
-                Process::StartedByThisPlan => false,
+                ProcessOrigin::AsBefore => true,
+                ProcessOrigin::StartedByThisPlan => false,
                 // Any new process completes a start. A restart exists to apply settings, so it is repeated.
-                Process::StartedOtherwise => {
+                ProcessOrigin::StartedOtherwise => {
                     self.plan.steps_of(&name).any(|step| step.op().restarts())
                 }
             };
@@ -111,7 +111,7 @@ impl Progress<'_> {
     }
 
     /// Determines who started a member's current process. `observed` is the member according to etcd alone.
-    fn process(&self, live: &LiveMember, observed: &Member) -> Process {
+    fn process(&self, live: &LiveMember, observed: &Member) -> ProcessOrigin {
         // A restart is not visible if it happened within a second, or if there are no metrics.
         let planned_with = self.plan.base.member(live.id).and_then(|before| before.started_at);
         let is_same = live.started_at.is_some() && live.started_at == planned_with;
@@ -122,11 +122,11 @@ impl Progress<'_> {
             self.has_done(&self.plan.name(live), |op| matches!(op, Op::Reboot { .. }));
 
         if (was_started && is_new) || was_rebooted {
-            Process::StartedByThisPlan
+            ProcessOrigin::StartedByThisPlan
         } else if observed.settled {
-            Process::AsBefore
+            ProcessOrigin::AsBefore
         } else {
-            Process::StartedOtherwise
+            ProcessOrigin::StartedOtherwise
         }
     }
 
@@ -181,5 +181,5 @@ pub(crate) fn is_under_way(action: &Action, cluster: &ClusterModel) -> bool {
     let Some(member) = cluster.members.get_mut(&action.member) else { return false };
     let starts = matches!(member.health, Health::Behind | Health::Leaderless | Health::Isolated);
     member.health = Health::Healthy;
-    starts && action.op().channel() != Channel::Maintenance && cluster.satisfies(action)
+    starts && action.op().channel() != StepChannel::Maintenance && cluster.satisfies(action)
 }

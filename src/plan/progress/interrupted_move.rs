@@ -19,7 +19,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::intent::Restarted;
 use crate::evidence::recording::{Evidence, Recording};
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
 use crate::plan::{Plan, assumed_health};
 use crate::topology::Topology;
@@ -49,7 +49,7 @@ pub(crate) fn is_between_hosts(plan: &Plan, done: usize) -> bool {
         && own().any(|step| step.id <= done && matches!(step.op(), Op::UpdatePeerUrls { .. }))
 }
 
-impl Document {
+impl PlanDocument {
     /// Whether this plan moves the data of a job's member, which may then be on either of two hosts.
     pub fn moves_data_of(&self, job: &Job) -> bool {
         self.steps_of(&job.member).any(|step| matches!(step.op(), Op::MoveData { .. }))
@@ -130,7 +130,7 @@ pub(crate) fn moves_only_voter(plan: &Plan) -> bool {
 }
 
 /// The record that the only voter's new host keeps for the next run: the last observation, and the intent.
-pub(crate) fn outage_record(plan: &Document, seen: &Observation) -> Recording {
+pub(crate) fn outage_record(plan: &PlanDocument, seen: &Observation) -> Recording {
     let intent = Some(plan.intent(Restarted::default()));
     let live = Observation { last_apply: None, ..seen.clone() };
     Recording { live, evidence: Evidence { intent, ..Evidence::default() } }

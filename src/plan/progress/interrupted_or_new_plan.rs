@@ -16,18 +16,18 @@ use crate::evidence::intent::{Intent, Restarted};
 use crate::evidence::recording::Recording;
 use crate::plan::Step;
 use crate::plan::diff::pair::{as_member, fits};
-use crate::plan::document::Document;
-use crate::plan::draft::Draft;
+use crate::plan::document::PlanDocument;
+use crate::plan::draft::PlanDraft;
 use crate::plan::progress::Progress;
 use crate::plan::progress::interrupted_move::is_between_hosts;
 use crate::plan::progress::repeated_replace::{has_failed, without_effect};
 use crate::plan::progress::stale::health::matches_file;
-use crate::plan::request::{Request, Task};
+use crate::plan::request::{PlanRequest, PlanTask};
 use crate::topology::Topology;
 
 /// The chosen draft: either the interrupted plan or a new one.
 pub(crate) struct Resumption {
-    pub draft: Draft,
+    pub draft: PlanDraft,
     /// Tells the operator that the draft continues an unfinished apply, or which of that apply's work it leaves undone.
     pub notice: Option<Finding>,
 }
@@ -36,8 +36,8 @@ pub(crate) struct Resumption {
 /// operator's file for a cluster.
 pub(crate) fn interrupted_or_new(
     now: &Recording,
-    request: &Request,
-    find_steps: impl Fn(&Recording, &Request) -> Draft,
+    request: &PlanRequest,
+    find_steps: impl Fn(&Recording, &PlanRequest) -> PlanDraft,
 ) -> Resumption {
     let fresh = find_steps(now, request);
     // A repeated `--replace` spares a new member, unless the plan is then refused: replacing it may be the remedy.
@@ -50,10 +50,10 @@ pub(crate) fn interrupted_or_new(
 
 /// Chooses between the interrupted plan and `fresh`, which is planned for the cluster as it is now.
 fn choose(
-    fresh: Draft,
+    fresh: PlanDraft,
     now: &Recording,
-    request: &Request,
-    find_steps: impl Fn(&Recording, &Request) -> Draft,
+    request: &PlanRequest,
+    find_steps: impl Fn(&Recording, &PlanRequest) -> PlanDraft,
 ) -> Resumption {
     // Upkeep skips finished members by itself, and a bootstrap or a recovery has no cluster in which to record an
     // intent.
@@ -71,7 +71,7 @@ fn choose(
         return Resumption { draft: fresh, notice: None };
     };
 
-    let instead = |draft: Draft| Resumption { notice: work_left(&draft, intent, now), draft };
+    let instead = |draft: PlanDraft| Resumption { notice: work_left(&draft, intent, now), draft };
     // Reboots have a record of their own, by which a new plan leaves out those that are done.
     if request.reboots() || !intent.reboots.0.is_empty() {
         return instead(fresh);
@@ -82,7 +82,7 @@ fn choose(
         adopt_newer_settings(&mut then, intent, now);
     }
     let earlier = find_steps(&then, &request_then(intent, &now.live, request, &fresh.topology));
-    let Some(interrupted) = Interrupted::find(earlier, intent, now, replace) else {
+    let Some(interrupted) = InterruptedPlan::find(earlier, intent, now, replace) else {
         return instead(fresh);
     };
 
@@ -131,7 +131,7 @@ fn choose(
 /// recording an intent, but the alarm itself identifies the member.
 fn before_removal(
     now: &Recording,
-    fresh: &Document,
+    fresh: &PlanDocument,
     replace: &BTreeSet<Name>,
 ) -> Option<Observation> {
     let [id] = Vec::from_iter(&now.evidence.removed_corrupt)[..] else { return None };
@@ -187,16 +187,16 @@ fn adopt_newer_settings(then: &mut Recording, intent: &Intent, now: &Recording) 
 fn request_then(
     intent: &Intent,
     now: &Observation,
-    request: &Request,
+    request: &PlanRequest,
     topology: &Topology,
-) -> Request {
+) -> PlanRequest {
     let is_add = |step: &&Action| matches!(step.op(), Op::AddLearner { .. });
     let joining = intent.steps.iter().filter(is_add).map(|step| &step.member);
     let replaced =
         joining.filter(|name| removed(intent, now).any(|old| old.name.as_ref() == Some(name)));
 
     let mut request = request.clone();
-    if let Task::Change(change) = &mut request.task {
+    if let PlanTask::Change(change) = &mut request.task {
         change.members.replace.extend(replaced.cloned());
         let is_same_file = intent.topology_digest == json::digest(topology);
         change.begun_restarts = is_same_file.then(|| intent.restarts());
@@ -220,7 +220,7 @@ fn work(steps: &[Step]) -> impl Iterator<Item = &Action> {
 }
 
 /// Warns about work that the unfinished apply has left undone, if neither the members nor this plan show it.
-fn work_left(plan: &Document, intent: &Intent, recording: &Recording) -> Option<Finding> {
+fn work_left(plan: &PlanDocument, intent: &Intent, recording: &Recording) -> Option<Finding> {
     let (now, hosts) = (&recording.live, recording.evidence.hosts.as_ref());
     let mut left = Vec::new();
     for step in intent.steps.iter().filter(|step| step.op().interrupts()) {
@@ -278,7 +278,7 @@ fn work_left(plan: &Document, intent: &Intent, recording: &Recording) -> Option<
 ///
 /// The rest of the plan would not correct that. Any completed restart counts, because it applies settings that etcd
 /// does not report.
-fn has_started_otherwise(plan: &Document, done: usize, now: &Recording) -> bool {
+fn has_started_otherwise(plan: &PlanDocument, done: usize, now: &Recording) -> bool {
     let started = plan.steps.iter().take(done).filter(|step| step.op().starts());
     if started.clone().any(|step| step.op().restarts()) {
         return true;
@@ -301,17 +301,17 @@ fn has_started_otherwise(plan: &Document, done: usize, now: &Recording) -> bool 
 }
 
 /// The plan of an unfinished apply, and how far it has come.
-struct Interrupted {
-    plan: Draft,
+struct InterruptedPlan {
+    plan: PlanDraft,
     cluster: ClusterModel,
     done: usize,
 }
 
-impl Interrupted {
+impl InterruptedPlan {
     /// Matches `plan` against the intent, and finds how many of its steps are done. Returns `None` if the operator asks
     /// for a different change, or the cluster no longer matches the interrupted plan.
     fn find(
-        plan: Draft,
+        plan: PlanDraft,
         intent: &Intent,
         now: &Recording,
         replace: &BTreeSet<Name>,
@@ -371,9 +371,9 @@ impl Interrupted {
 
     /// Returns the request with the remaining restarts added to `--restart`. Once a member has its new peer URLs,
     /// nothing else shows that it must restart.
-    fn with_restarts_left(&self, request: &Request) -> Request {
+    fn with_restarts_left(&self, request: &PlanRequest) -> PlanRequest {
         let mut request = request.clone();
-        if let Task::Change(change) = &mut request.task {
+        if let PlanTask::Change(change) = &mut request.task {
             let restarts =
                 self.rest().iter().filter(|step| step.op().restarts() || self.comes_too_late(step));
             change.members.restart.extend(restarts.map(|step| step.action.member.clone()));
@@ -390,7 +390,7 @@ impl Interrupted {
 
     /// Whether the run has ended between a start and the record of its settings, or kubeadm has started a new member with
     /// its own settings and version. Only the `fresh` plan has the restart that this member needs.
-    fn has_unrecorded_start(&self, fresh: &Document, request: &Request) -> bool {
+    fn has_unrecorded_start(&self, fresh: &PlanDocument, request: &PlanRequest) -> bool {
         // In an upgrade, a new member may start with its host's old etcd. The reviewed steps continue, and the run
         // reports that member at the end.
         let mut versions = self.plan.base.members.iter().filter_map(|member| member.version);

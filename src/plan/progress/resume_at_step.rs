@@ -4,8 +4,8 @@ use crate::cluster::member::Health;
 use crate::cluster::model::{ClusterModel, Member};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::plan::document::Document;
-use crate::plan::purpose::Purpose;
+use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step, assumed_health};
 
 impl Plan {
@@ -38,7 +38,7 @@ impl Plan {
     }
 }
 
-impl Document {
+impl PlanDocument {
     /// The rest of the plan, from the last change of members that the cluster shows. Hosts and certificates are checked
     /// against this part only. A check of the whole plan would report a new member's own data as an obstacle, and would
     /// require the host of a removed member to answer.
@@ -76,9 +76,9 @@ impl Document {
         rest.steps = steps.collect();
         rest.stages.drain(..done);
 
-        let has_begun = self.purpose == Purpose::Bootstrap
+        let has_begun = self.purpose == PlanPurpose::Bootstrap
             && rest.base.members.iter().any(|member| member.health != Health::Unstarted);
-        let purpose = if has_begun { Purpose::Change } else { self.purpose };
+        let purpose = if has_begun { PlanPurpose::Change } else { self.purpose };
         let purpose = purpose.for_cluster(&rest.base);
         Self { plan: rest, purpose, ..self.clone() }
     }

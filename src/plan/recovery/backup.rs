@@ -2,7 +2,7 @@
 //! while the old cluster still serves.
 
 use crate::base::finding::Finding;
-use crate::base::help::{Flag, Hint};
+use crate::base::help::{Hint, HintFlag};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::survey::ListedMember;
 use crate::evidence::default_ids::{has_default_identity, is_described_by};
@@ -64,7 +64,7 @@ pub(super) fn check_is_own(roster: &Roster<'_>, is_roll_back: bool) -> Result<()
 
     Err(finding.help(
         Hint::when("to replace this cluster's data with the backup anyway")
-            .run(Flag::ForeignBackup),
+            .run(HintFlag::ForeignBackup),
     ))
 }
 

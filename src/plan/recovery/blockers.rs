@@ -4,7 +4,7 @@
 //! cluster is back, or nothing is left to recover.
 
 use crate::base::finding::{Finding, code, permit};
-use crate::base::help::{Flag, Hint, Verb};
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::quorum::Standing;
@@ -13,10 +13,10 @@ use crate::evidence::remains::HalfDoneRestore;
 use crate::plan::recovery::restart;
 use crate::plan::recovery::roster::{Roster, RosterEntry, is_in_file};
 
-type Blocker = fn(&Roster<'_>) -> Vec<Finding>;
+type RecoveryBlocker = fn(&Roster<'_>) -> Vec<Finding>;
 
 /// The blockers that apply to every recovery.
-pub(super) const ALWAYS: &[Blocker] = &[
+pub(super) const ALWAYS: &[RecoveryBlocker] = &[
     a_lost_name_is_unknown,
     a_lost_member_is_there,
     a_member_is_not_in_the_file,
@@ -25,9 +25,9 @@ pub(super) const ALWAYS: &[Blocker] = &[
 ];
 
 /// The additional blockers for restoring a new cluster.
-pub(super) const RESTORE: &[Blocker] = &[a_disk_is_unseen, a_running_member_is_silent];
+pub(super) const RESTORE: &[RecoveryBlocker] = &[a_disk_is_unseen, a_running_member_is_silent];
 
-pub(super) fn check(blockers: &[Blocker], roster: &Roster<'_>) -> Result<(), Vec<Finding>> {
+pub(super) fn check(blockers: &[RecoveryBlocker], roster: &Roster<'_>) -> Result<(), Vec<Finding>> {
     permit(blockers.iter().flat_map(|blocker| blocker(roster)).collect()).map(drop)
 }
 
@@ -50,8 +50,8 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
 
     if let Some(member) = live.voters().find(|voter| voter.health == Health::Healthy) {
         let message = format!("the cluster has a quorum: `{member}` serves linearizable reads");
-        let help =
-            Hint::new("use an ordinary plan to replace the members that are down").run(Verb::Plan);
+        let help = Hint::new("use an ordinary plan to replace the members that are down")
+            .run(HintSubcommand::Plan);
         let finding = Finding::refusal(code::MAY_HAVE_QUORUM, message).help(help);
         if roster.survey.backup.is_none() {
             return vec![finding];
@@ -59,7 +59,7 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
         if is_in_file(roster.topology, member) {
             let help =
                 Hint::when("to stop the cluster, and discard everything written after the backup")
-                    .run(Flag::AllowOutage);
+                    .run(HintFlag::AllowOutage);
             return Finding { help: Vec::new(), ..finding }.help(help).into();
         }
         let finding =
@@ -98,7 +98,9 @@ fn how_to_restore_beside(roster: &Roster<'_>, member: &LiveMember, finding: Find
     if roster.accepts_foreign_backup {
         return finding.help("if the endpoints lead to another cluster, correct them");
     }
-    finding.help(Hint::when("to restore its backup as a separate cluster").run(Flag::ForeignBackup))
+    finding.help(
+        Hint::when("to restore its backup as a separate cluster").run(HintFlag::ForeignBackup),
+    )
 }
 
 fn a_lost_name_is_unknown(roster: &Roster<'_>) -> Vec<Finding> {
@@ -152,7 +154,7 @@ fn a_member_is_not_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
         let message = format!("`{name}` is a member, but is not in the file: it may be alive");
         Finding::refusal(code::FILE_DIFFERS_FROM_DISKS, message)
             .help(format!("write `{name}` into the file until the cluster is back"))
-            .help(Hint::when("if it is gone permanently").run(Flag::lost(name)))
+            .help(Hint::when("if it is gone permanently").run(HintFlag::lost(name)))
     })
 }
 
@@ -168,7 +170,7 @@ fn a_member_is_only_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
             "`{name}` is in the file, but not in the member list of any disk: it may be alive"
         );
         look_there(Finding::refusal(code::FILE_DIFFERS_FROM_DISKS, message), name)
-            .help(Hint::when("if it never ran, or is gone permanently").run(Flag::lost(name)))
+            .help(Hint::when("if it never ran, or is gone permanently").run(HintFlag::lost(name)))
     })
 }
 
@@ -256,7 +258,7 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
             let message = format!("`{name}` may be alive: its disk was not inspected");
             look_there(Finding::refusal(code::MAY_BE_ALIVE, message), name)
         };
-        finding.help(Hint::when("if it is gone permanently").run(Flag::lost(name)))
+        finding.help(Hint::when("if it is gone permanently").run(HintFlag::lost(name)))
     })
 }
 

@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Flag, Hint};
+use crate::base::help::{Hint, HintFlag};
 use crate::cluster::action::Origin;
 use crate::cluster::member::{Name, Role};
 use crate::cluster::survey::{Disk, Flaw};
@@ -35,7 +35,7 @@ pub(super) fn choose<'r>(
                 logs.map(|entry| format!("`{}` has a log, but no intact database", entry.name)),
             )
             .help("if the disk of any member is left, bring it to a host in the file")
-            .help(Hint::new("give a backup").run(Flag::Backup("FILE".into())))
+            .help(Hint::new("give a backup").run(HintFlag::Backup("FILE".into())))
     };
 
     if let Some(backup) = &roster.survey.backup {

@@ -3,12 +3,15 @@
 use crate::base::finding::Finding;
 use crate::base::help::Hint;
 use crate::cluster::op::Op;
-use crate::plan::recovery::Beginning;
+use crate::plan::recovery::FirstMemberRestore;
 use crate::plan::recovery::roster::RosterEntry;
 use crate::topology::MemberSpec;
 
 /// Builds the step that makes `seed` the only member. Refuses if etcd could not continue with its data.
-pub(super) fn beginning(seed: &RosterEntry<'_>, spec: &MemberSpec) -> Result<Beginning, Finding> {
+pub(super) fn beginning(
+    seed: &RosterEntry<'_>,
+    spec: &MemberSpec,
+) -> Result<FirstMemberRestore, Finding> {
     let refusal = |reason: &str| {
         Finding::refusal("E0490", format!("`{}` cannot be recovered in place: {reason}", seed.name))
             .detail("it has the most complete log")
@@ -32,7 +35,7 @@ pub(super) fn beginning(seed: &RosterEntry<'_>, spec: &MemberSpec) -> Result<Beg
         dropped: dropped.id,
     }
     .on(&seed.name);
-    Ok(Beginning { restore, new_member: disk.member, warning: warning(seed) })
+    Ok(FirstMemberRestore { restore, new_member: disk.member, warning: warning(seed) })
 }
 
 fn warning(seed: &RosterEntry<'_>) -> Finding {

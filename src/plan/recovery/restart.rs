@@ -14,20 +14,20 @@ use crate::cluster::model::kept_apart;
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState};
 use crate::plan::diff::ChangeKind;
-use crate::plan::draft::{Draft, Proposal};
+use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::plan::order::outside_the_graph::one_by_one;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::plan::recovery::warnings::{what_may_be_lost, who_is_left_out};
 use crate::plan::recovery::{changes, step, stop};
 
 /// Plans to start these members on their existing data. They were chosen among those that `may_take_part`.
 pub(super) fn propose(
-    draft: &mut Draft,
+    draft: &mut PlanDraft,
     roster: &Roster<'_>,
     members: &[&RosterEntry<'_>],
     may_take_part: impl Fn(&&RosterEntry<'_>) -> bool,
-) -> Result<Proposal, Vec<Finding>> {
+) -> Result<ProposedSteps, Vec<Finding>> {
     let has_part = |entry: &RosterEntry<'_>| members.iter().any(|member| member.name == entry.name);
     let stopped =
         |entry: &&&RosterEntry<'_>| entry.disk.is_some_and(|disk| disk.state == DiskState::Stopped);
@@ -60,7 +60,7 @@ pub(super) fn propose(
         warnings.extend(what_may_be_lost(roster));
     }
 
-    Ok(Proposal { purpose: Purpose::Recovery, steps: one_by_one(steps), warnings })
+    Ok(ProposedSteps { purpose: PlanPurpose::Recovery, steps: one_by_one(steps), warnings })
 }
 
 /// Drops the members whose etcd cannot open their data from a quorum. Refuses if the others cannot safely elect a leader.

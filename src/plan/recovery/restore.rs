@@ -1,7 +1,7 @@
 //! A recovery that makes a new cluster: one member restores the remaining data, and the others join it.
 
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Hint, Verb};
+use crate::base::help::{Hint, HintSubcommand};
 use crate::cluster::action::Origin;
 use crate::cluster::member::{ClusterId, Name, Role, first_member};
 use crate::cluster::observation::Observation;
@@ -9,28 +9,30 @@ use crate::cluster::op::Op;
 use crate::cluster::survey::DiskState;
 use crate::evidence::remains::{RecoveryEvidence, Revisions};
 use crate::plan::diff::ChangeKind;
-use crate::plan::draft::{Draft, Proposal};
+use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::plan::new_cluster_joins::joins;
 use crate::plan::order::outside_the_graph::one_by_one;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 use crate::plan::recovery::blockers::{RESTORE, a_disk_is_unseen, check};
 use crate::plan::recovery::choose_survivor::{self, Survivor};
 use crate::plan::recovery::half_done::ContinuedRestore;
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::plan::recovery::warnings::{data_was_put_aside, v2_keys_are_lost, what_may_be_lost};
-use crate::plan::recovery::{Beginning, changes, force_new_cluster, loss, roll_back, step, stop};
+use crate::plan::recovery::{
+    FirstMemberRestore, changes, force_new_cluster, loss, roll_back, step, stop,
+};
 use crate::plan::{Step, assumed_health};
 use crate::topology::{MemberSpec, MinCanLose, Topology};
 
 /// Plans a new cluster: one member restores the remaining data, and the others join as new members. `serving` is the
 /// cluster that a roll-back replaces.
 pub(super) fn propose(
-    draft: &mut Draft,
+    draft: &mut PlanDraft,
     roster: &Roster<'_>,
     serving: Option<&Observation>,
     continued: Option<ContinuedRestore<'_>>,
     in_place: bool,
-) -> Result<Proposal, Vec<Finding>> {
+) -> Result<ProposedSteps, Vec<Finding>> {
     let remains = roster.remains;
     check(if serving.is_some() { &[a_disk_is_unseen] } else { RESTORE }, roster)?;
     let Survivor { member: seed, spec, from } =
@@ -78,7 +80,7 @@ pub(super) fn propose(
         ))
     });
 
-    let Beginning { restore, new_member, warning } = if in_place {
+    let FirstMemberRestore { restore, new_member, warning } = if in_place {
         force_new_cluster::beginning(seed, spec)?
     } else {
         new_cluster(&plan.base, spec, &from, remains, continued)
@@ -111,14 +113,14 @@ pub(super) fn propose(
     }
     if spec.role == Role::Learner {
         let message = format!("`{}` will vote in the new cluster", seed.name);
-        let help =
-            Hint::when("to make it a learner again, when the cluster is back").run(Verb::Plan);
+        let help = Hint::when("to make it a learner again, when the cluster is back")
+            .run(HintSubcommand::Plan);
         warnings.push(Finding::warning("W0485", message).help(help));
     }
     warnings.push(warning);
 
-    let purpose = if serving.is_some() { Purpose::RollBack } else { Purpose::Recovery };
-    Ok(Proposal { purpose, steps: all, warnings })
+    let purpose = if serving.is_some() { PlanPurpose::RollBack } else { PlanPurpose::Recovery };
+    Ok(ProposedSteps { purpose, steps: all, warnings })
 }
 
 /// Returns a step that cancels the downgrade, if the recovered data still has one enabled.
@@ -135,7 +137,7 @@ fn new_cluster(
     from: &Origin,
     remains: &RecoveryEvidence,
     continued: Option<ContinuedRestore<'_>>,
-) -> Beginning {
+) -> FirstMemberRestore {
     let (token, raise_revisions) = if let Some(ContinuedRestore { marker, .. }) = continued {
         (marker.token.clone(), marker.raise_revisions)
     } else {
@@ -157,7 +159,7 @@ fn new_cluster(
             "restart the clients that log in with a password: etcd may not answer their old tokens",
         ))
         .help(help);
-    Beginning { restore, new_member, warning }
+    FirstMemberRestore { restore, new_member, warning }
 }
 
 /// Drops the entries that cannot join now from the topology, since the cluster must not wait for them. Returns a
@@ -170,10 +172,10 @@ fn leave_out(topology: &mut Topology, roster: &Roster<'_>, first: &Name) -> Vec<
             return true;
         } else if roster.hosts.unreachable.contains(name) {
             let help =
-                Hint::new("after the recovery, repair each lost host or replace its entry in the file, then").run(Verb::Plan);
+                Hint::new("after the recovery, repair each lost host or replace its entry in the file, then").run(HintSubcommand::Plan);
             warnings.push((name.clone(), because("its host cannot be reached").help(help)));
         } else if roster.hosts.awaiting_kubeadm.contains(name) {
-            let help = Hint::new("after the recovery, this prints the commands for that").run(Verb::Apply);
+            let help = Hint::new("after the recovery, this prints the commands for that").run(HintSubcommand::Apply);
             warnings.push((name.clone(), because("its host needs `kubeadm join`").help(help)));
         } else if *role == Role::Learner && has_learner {
             let help =
@@ -201,9 +203,9 @@ mod tests {
     use crate::evidence::disks::HostStates;
     use crate::evidence::recording::Recording;
     use crate::evidence::remains::RecoveryEvidence;
-    use crate::plan::document::Document;
+    use crate::plan::document::PlanDocument;
     use crate::plan::make::make;
-    use crate::plan::request::{Request, Task};
+    use crate::plan::request::{PlanRequest, PlanTask};
     use crate::topology::Topology;
 
     #[test]
@@ -220,13 +222,14 @@ mod tests {
         let hosts = HostStates { supervised: names.into(), ..HostStates::default() };
         let mut seen = Recording::default();
         seen.evidence.remains = RecoveryEvidence { survey, hosts, ..RecoveryEvidence::default() };
-        let request = Request { task: Task::Recover { in_place: false }, ..Request::default() };
+        let request =
+            PlanRequest { task: PlanTask::Recover { in_place: false }, ..PlanRequest::default() };
         for id in [None, Some(ClusterId(7))] {
             let mut topology: Topology = "m1 m2 m3".parse().unwrap();
             topology.cluster.id = id;
             let plan = make(&topology, &seen, &request);
             assert_eq!(plan.steps[3].action.to_string(), "putAside m1");
-            assert_eq!(Document::from_json(&json::write(&plan)), Ok(plan));
+            assert_eq!(PlanDocument::from_json(&json::write(&plan)), Ok(plan));
         }
     }
 }

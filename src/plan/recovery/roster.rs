@@ -49,7 +49,7 @@ pub(super) struct RosterEntry<'a> {
 }
 
 /// Which member list contains a member.
-enum Membership {
+enum RosterMembership {
     /// The member list of the lost cluster.
     Listed(LiveMember),
     /// Only a member list on an older disk.
@@ -105,8 +105,8 @@ impl<'a> Roster<'a> {
         let entry = |name, spec, membership| RosterEntry::new(name, spec, membership, survey);
         let in_file = topology.members.iter().map(|spec| {
             let listed = kept.iter().find(|(kept, _)| kept.name == spec.name);
-            let listed = listed.map(|(_, listed)| Membership::Listed((*listed).clone()));
-            entry(spec.name.clone(), Some(spec), listed.unwrap_or(Membership::None))
+            let listed = listed.map(|(_, listed)| RosterMembership::Listed((*listed).clone()));
+            entry(spec.name.clone(), Some(spec), listed.unwrap_or(RosterMembership::None))
         });
 
         let older = survey.disks().map(|disk| observed(disk.current_list()));
@@ -115,11 +115,11 @@ impl<'a> Roster<'a> {
         let mut newer = outside(topology, survey.live.iter().cloned(), &list);
         newer.retain(|id, _| !former.contains_key(id));
         let others = surplus.into_iter().cloned().chain(newer.into_values()).map(|listed| {
-            entry(own_name(&listed, topology, &list), None, Membership::Listed(listed))
+            entry(own_name(&listed, topology, &list), None, RosterMembership::Listed(listed))
         });
-        let former = former
-            .into_iter()
-            .map(|(id, former)| entry(id.to_string().into(), None, Membership::Former(former)));
+        let former = former.into_iter().map(|(id, former)| {
+            entry(id.to_string().into(), None, RosterMembership::Former(former))
+        });
 
         let members = in_file.chain(others).chain(former).collect();
         let (hosts, accepts_foreign_backup) = (&remains.hosts, remains.accepts_foreign_backup);
@@ -245,13 +245,13 @@ impl<'a> RosterEntry<'a> {
     fn new(
         name: Name,
         spec: Option<&'a MemberSpec>,
-        membership: Membership,
+        membership: RosterMembership,
         survey: &'a Survey,
     ) -> Self {
         let (listed, former) = match membership {
-            Membership::Listed(listed) => (Some(listed), None),
-            Membership::Former(former) => (None, Some(former)),
-            Membership::None => (None, None),
+            RosterMembership::Listed(listed) => (Some(listed), None),
+            RosterMembership::Former(former) => (None, Some(former)),
+            RosterMembership::None => (None, None),
         };
 
         let place = spec.and_then(|spec| survey.disks.get(&spec.name));

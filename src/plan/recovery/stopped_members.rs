@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, code, permit};
-use crate::base::help::{Flag, Hint, Verb};
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
@@ -11,20 +11,20 @@ use crate::cluster::quorum::Standing;
 use crate::cluster::survey::DiskState;
 use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::diff::{ChangeKind, Requests};
-use crate::plan::draft::{Draft, Proposal};
+use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::plan::order::outside_the_graph::one_by_one;
 use crate::plan::recovery::roster::{Roster, RosterEntry};
-use crate::plan::recovery::{self, Means, restart};
-use crate::plan::request::Request;
+use crate::plan::recovery::{self, RecoveryMethod, restart};
+use crate::plan::request::PlanRequest;
 use crate::plan::{Step, assumed_health};
 
 fn recovery_hint() -> Hint {
-    Hint::when("to see how else the cluster can come back").run(Verb::Recover)
+    Hint::when("to see how else the cluster can come back").run(HintSubcommand::Recover)
 }
 
 /// The members named by `--restart`, if too few voters run for an ordinary restart. With `--allow-outage`, voters that may
 /// run are restarted as usual: that may be what lets them reach each other.
-pub(crate) fn asked_for<'r>(request: &'r Request, live: &Observation) -> Option<&'r Requests> {
+pub(crate) fn asked_for<'r>(request: &'r PlanRequest, live: &Observation) -> Option<&'r Requests> {
     let asked = request.change()?;
     let runs = |voter: &&LiveMember| {
         voter.health.may_run() && (request.allow_outage || voter.health != Health::Unknown)
@@ -38,7 +38,7 @@ pub(crate) fn asked_for<'r>(request: &'r Request, live: &Observation) -> Option<
 /// Plans the starts that restore the quorum, and adds them to the draft. `reverted` names the members whose unfinished
 /// change the file undoes.
 pub(in crate::plan) fn plan(
-    draft: &mut Draft,
+    draft: &mut PlanDraft,
     remains: &RecoveryEvidence,
     asked: &Requests,
     reverted: &BTreeSet<Name>,
@@ -58,7 +58,7 @@ pub(in crate::plan) fn plan(
         refusals.into_iter().map(|refusal| refusal.help(recovery_hint())).collect::<Vec<_>>()
     };
     let remains = &with_crashing_stopped(remains, &asked.restart);
-    let means = Means::Start { named: &asked.restart, reverted };
+    let means = RecoveryMethod::Start { named: &asked.restart, reverted };
     let proposal = recovery::propose(draft, remains, means).map_err(with_way_out)?;
 
     draft.set_steps(proposal.purpose, proposal.steps)?;
@@ -86,11 +86,11 @@ fn with_crashing_stopped(remains: &RecoveryEvidence, named: &BTreeSet<Name>) -> 
 }
 
 pub(super) fn propose(
-    draft: &mut Draft,
+    draft: &mut PlanDraft,
     roster: &Roster<'_>,
     named: &BTreeSet<Name>,
     reverted: &BTreeSet<Name>,
-) -> Result<Proposal, Vec<Finding>> {
+) -> Result<ProposedSteps, Vec<Finding>> {
     let is_named = |entry: &&RosterEntry<'_>| named.contains(&entry.name);
     let may_take_part = |entry: &&RosterEntry<'_>| entry.runs() || is_named(entry);
     let members = restart::quorum(roster, may_take_part).ok_or_else(|| too_few(roster))?;
@@ -130,7 +130,7 @@ pub(super) fn propose(
 }
 
 /// The restart of a running member that has the same unfinished change as those that went down.
-fn revert(draft: &mut Draft, entry: &RosterEntry<'_>) -> Option<Step> {
+fn revert(draft: &mut PlanDraft, entry: &RosterEntry<'_>) -> Option<Step> {
     let reason = "it still has the settings of the unfinished change";
     let restart = Op::Restart { at: &entry.spec?.place(), version: None };
 
@@ -146,7 +146,7 @@ fn too_few(roster: &Roster<'_>) -> Finding {
     );
     if restart::quorum(roster, |_| true).is_some() {
         return refusal
-            .help(Hint::new("start every member that is stopped").run(Flag::RESTART_ALL));
+            .help(Hint::new("start every member that is stopped").run(HintFlag::RESTART_ALL));
     }
 
     let voters = || roster.members.iter().filter(|entry| entry.votes());

@@ -1,7 +1,7 @@
 //! Warnings to read before approving a recovery: what may be lost, and which members are left out.
 
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Flag, Hint, Verb};
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::version::Version;
 use crate::cluster::survey::{Backup, DiskState, Flaw};
 use crate::evidence::remains::RecoveryEvidence;
@@ -97,7 +97,7 @@ pub(super) fn v2_keys_are_lost(
     let finding = v2::warning("the new cluster", witnesses, Some(roster.topology))?;
     let can_keep = roster.survey.backup.is_none() && seed.startable().is_some();
     Some(if can_keep {
-        finding.help(Hint::when("to keep the v2 keys").run(Flag::InPlace))
+        finding.help(Hint::when("to keep the v2 keys").run(HintFlag::InPlace))
     } else {
         finding
     })
@@ -114,14 +114,15 @@ pub(super) fn who_is_left_out(
         let disk = entry.data().filter(|disk| disk.state != DiskState::PutAside)?;
         let name = &entry.name;
         let because = |why| Finding::warning("W0483", format!("`{name}` is not started: {why}"));
-        let then =
-            |flag: Option<Flag>| Hint::when("when the cluster is back").run(Verb::Plan.with(flag));
-        let replace = then(Some(Flag::replace(name)));
+        let then = |flag: Option<HintFlag>| {
+            Hint::when("when the cluster is back").run(HintSubcommand::Plan.with(flag))
+        };
+        let replace = then(Some(HintFlag::replace(name)));
         let is_later = Some(disk.log.end()) > farthest;
 
         if let Some(unfit) = roster.unfit_binary(entry) {
             let warning = because("its etcd cannot open its data").with_causes([unfit]);
-            return Some(warning.help(then(Some(Flag::restart(name)))));
+            return Some(warning.help(then(Some(HintFlag::restart(name)))));
         }
         Some(match disk.flaw {
             Some(_) => because("its data is damaged").help(replace),
@@ -144,11 +145,11 @@ pub(super) fn who_is_left_out(
             ))
             .help(
                 Hint::when("to recover the cluster with those entries")
-                    .run(Verb::Recover.with([Flag::Backup("FILE".into())])),
+                    .run(HintSubcommand::Recover.with([HintFlag::Backup("FILE".into())])),
             ),
             None if is_later => {
                 because("it could become the leader with entries that were never committed")
-                    .help(then(Some(Flag::restart(name))))
+                    .help(then(Some(HintFlag::restart(name))))
             }
             None => because("its outdated member list could make it leader").help(replace),
         })

@@ -4,27 +4,28 @@ use crate::base::finding::Finding;
 use crate::base::help::Hint;
 use crate::base::url::Url;
 use crate::base::version::Version;
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::evidence::hosts::{
-    HostFacts, Kubelet, ManifestState, SettingChange, Standalone, Supervisor, covers, image_version,
+    HostFacts, Kubelet, ManifestState, SettingChange, StandaloneContainer, Supervisor, covers,
+    image_version,
 };
 use crate::plan::host_settings::{StartSettings, urls};
 use crate::plan::job::Job;
-use crate::plan::start_obstacles::Start;
+use crate::plan::start_obstacles::StartContext;
 
-pub(super) fn starts_etcd(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn starts_etcd(start: &StartContext<'_>) -> Vec<Finding> {
     Vec::from_iter(would_not_start(start.job, start.facts))
 }
 
 /// Refuses a reboot after which the stored image would run a different etcd version. The version of a unit's binary is
 /// checked as for a restart.
-pub(super) fn keeps_version(start: &Start<'_>) -> Vec<Finding> {
-    let image = start.facts.stored.as_ref().and_then(|stored| stored.get(&Key::IMAGE));
+pub(super) fn keeps_version(start: &StartContext<'_>) -> Vec<Finding> {
+    let image = start.facts.stored.as_ref().and_then(|stored| stored.get(&SettingName::IMAGE));
     let next = image.and_then(image_version);
     Vec::from_iter(next.and_then(|next| would_change_version(start.job, next)))
 }
 
-pub(super) fn keeps_settings(&Start { job, facts, .. }: &Start<'_>) -> Vec<Finding> {
+pub(super) fn keeps_settings(&StartContext { job, facts, .. }: &StartContext<'_>) -> Vec<Finding> {
     would_change_settings(job, facts).into_iter().chain(would_stop_listening(job, facts)).collect()
 }
 
@@ -41,14 +42,15 @@ fn would_not_start(job: &Job, facts: &HostFacts) -> Option<Finding> {
         return Some(refusal.detail(format!("`{manifest}` is missing")));
     }
 
-    if let Supervisor::Engine(Standalone { name, starts_at_boot, .. }) = &facts.supervisor {
+    if let Supervisor::Engine(StandaloneContainer { name, starts_at_boot, .. }) = &facts.supervisor
+    {
         if !starts_at_boot {
             return Some(
                 refusal.detail(format!("the restart policy of `{name}` does not start it at boot")),
             );
         }
         // The engine starts the existing container, whatever its file says by now.
-        let forced = Key::named("ETCD_FORCE_NEW_CLUSTER");
+        let forced = SettingName::named("ETCD_FORCE_NEW_CLUSTER");
         let value = facts.running().and_then(|running| running.get(&forced));
         if value.is_some_and(|value| !forced.is_same(Some(value), Some("false"))) {
             return Some(refusal.detail(format!(
@@ -103,8 +105,8 @@ fn would_change_settings(job: &Job, facts: &HostFacts) -> Option<Finding> {
 fn would_stop_listening(job: &Job, facts: &HostFacts) -> Option<Finding> {
     let (stored, host) = (facts.stored.as_ref()?.values(), &job.entry.as_ref()?.host);
     let sides = [
-        (Key::named("ETCD_LISTEN_PEER_URLS"), &host.listen_peer_urls),
-        (Key::named("ETCD_LISTEN_CLIENT_URLS"), &host.listen_client_urls),
+        (SettingName::named("ETCD_LISTEN_PEER_URLS"), &host.listen_peer_urls),
+        (SettingName::named("ETCD_LISTEN_CLIENT_URLS"), &host.listen_client_urls),
     ];
     sides.into_iter().find_map(|(key, in_file)| {
         let (next, now) = (urls(&stored, &key), facts.running().map(|now| urls(now, &key)));

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, code};
-use crate::base::help::Remedy;
+use crate::base::help::StockHint;
 use crate::base::url::{Url, Urls};
-use crate::config::{Credential, Key};
-use crate::evidence::hosts::{Certificate, FileState, KeyPair};
-use crate::evidence::peer_certificates::Lack;
+use crate::config::{SettingName, SystemdCredential};
+use crate::evidence::hosts::{Certificate, CheckedKeyPair, FileState};
+use crate::evidence::peer_certificates::PeerCertificateDefect;
 use crate::plan::host_settings::{files, key_pairs, names_a_file, urls};
-use crate::plan::start_obstacles::{Start, as_warning};
+use crate::plan::start_obstacles::{StartContext, as_warning};
 
 pub(super) const PEER: &str = "ETCD_PEER_CERT_FILE";
 const SERVER: &str = "ETCD_CERT_FILE";
@@ -17,16 +17,16 @@ const SERVER: &str = "ETCD_CERT_FILE";
 pub(super) const PEER_CLIENT: &str = "ETCD_PEER_CLIENT_CERT_FILE";
 
 /// Refuses an https listener that has neither a certificate nor automatic TLS, because etcd would exit.
-pub(super) fn are_configured(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn are_configured(start: &StartContext<'_>) -> Vec<Finding> {
     let sides = [
         ("ETCD_LISTEN_PEER_URLS", PEER, "ETCD_PEER_AUTO_TLS"),
         ("ETCD_LISTEN_CLIENT_URLS", SERVER, "ETCD_AUTO_TLS"),
     ];
     let lacking = sides.into_iter().filter(|(listen, certificate, automatic)| {
         start.facts.stored.is_some()
-            && urls(start.values, &Key::named(listen)).iter().any(Url::is_https)
+            && urls(start.values, &SettingName::named(listen)).iter().any(Url::is_https)
             && start.get(certificate).is_none()
-            && !start.get(automatic).is_some_and(Key::is_true)
+            && !start.get(automatic).is_some_and(SettingName::is_true)
     });
 
     let findings = lacking.map(|(_, certificate, _)| {
@@ -41,7 +41,7 @@ pub(super) fn are_configured(start: &Start<'_>) -> Vec<Finding> {
 }
 
 /// Checks that each new TLS file of a container is inside a volume, because an etcd image contains no certificates.
-pub(super) fn are_mounted(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn are_mounted(start: &StartContext<'_>) -> Vec<Finding> {
     let files = start
         .changes
         .iter()
@@ -64,7 +64,7 @@ pub(super) fn are_mounted(start: &Start<'_>) -> Vec<Finding> {
     findings.collect()
 }
 
-pub(super) fn are_readable(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn are_readable(start: &StartContext<'_>) -> Vec<Finding> {
     let (mut reported, mut findings) = (BTreeSet::new(), Vec::new());
     for (key, path) in files(start.values, &start.facts.supervisor) {
         let user = start.facts.supervisor.reader(start.get(key.as_str()).unwrap_or_default());
@@ -94,14 +94,14 @@ pub(super) fn are_readable(start: &Start<'_>) -> Vec<Finding> {
 
 /// Checks that each certificate matches its private key. Otherwise etcd exits, as after a renewal in which only one
 /// file was copied.
-pub(super) fn match_their_keys(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn match_their_keys(start: &StartContext<'_>) -> Vec<Finding> {
     let used = key_pairs(start.values, &start.facts.supervisor);
     let unfit = start.facts.readiness.key_pairs.iter().filter(|pair| {
         !pair.matches
             && used.contains(&(pair.certificate.clone(), pair.key.clone()))
             && is_read(start, &pair.key)
     });
-    let findings = unfit.map(|KeyPair { certificate, key, .. }| {
+    let findings = unfit.map(|CheckedKeyPair { certificate, key, .. }| {
         start
             .refusal(format!("`{key}` is not the key of the certificate `{certificate}`"))
             .help("copy the key that the certificate was issued for to that host")
@@ -110,7 +110,7 @@ pub(super) fn match_their_keys(start: &Start<'_>) -> Vec<Finding> {
 }
 
 /// Checks the dates, host names and key usages of the member's own certificates.
-pub(super) fn are_valid(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn are_valid(start: &StartContext<'_>) -> Vec<Finding> {
     let Some(entry) = &start.job.entry else { return Vec::new() };
     let mut findings = Vec::new();
     for (key, _) in files(start.values, &start.facts.supervisor) {
@@ -140,7 +140,7 @@ pub(super) fn are_valid(start: &Start<'_>) -> Vec<Finding> {
 }
 
 /// Lists the certificate checks that could not be made, each with the reason.
-pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
+pub(super) fn gaps(start: &StartContext<'_>) -> Vec<String> {
     let paths = files(start.values, &start.facts.supervisor).map(|(_, path)| path);
     let unseen: BTreeSet<_> =
         paths.filter(|path| !start.facts.readiness.files.contains_key(path)).collect();
@@ -149,7 +149,7 @@ pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
 
     let named = start.values.iter().filter(|(key, _)| names_a_file(key)).map(|(_, path)| path);
     let is_opaque =
-        |path: &&String| start.facts.supervisor.credential(path) == Some(Credential::Opaque);
+        |path: &&String| start.facts.supervisor.credential(path) == Some(SystemdCredential::Opaque);
     for path in named.filter(is_opaque).collect::<BTreeSet<_>>() {
         gaps.push(format!("the credential `{path}`: only systemd can read it"));
     }
@@ -172,15 +172,15 @@ pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
     gaps
 }
 
-fn check_dates(start: &Start<'_>, setting: &str) -> Option<Finding> {
+fn check_dates(start: &StartContext<'_>, setting: &str) -> Option<Finding> {
     let ((path, certificate), now) = (certificate(start, setting)?, start.facts.readiness.time?);
     let problem = if certificate.expires < now { "has expired" } else { "is not valid yet" };
     (!(certificate.begins..=certificate.expires).contains(&now)).then(|| {
-        start.refusal(format!("the certificate `{path}` {problem}")).help(Remedy::RenewOnHost)
+        start.refusal(format!("the certificate `{path}` {problem}")).help(StockHint::RenewOnHost)
     })
 }
 
-fn check_host_name(start: &Start<'_>, setting: &str, urls: &Urls) -> Option<Finding> {
+fn check_host_name(start: &StartContext<'_>, setting: &str, urls: &Urls) -> Option<Finding> {
     let (path, certificate) = certificate(start, setting)?;
     let host = urls.iter().find(|url| url.is_https())?.host();
     (!certificate.is_for(host)).then(|| {
@@ -192,23 +192,23 @@ fn check_host_name(start: &Start<'_>, setting: &str, urls: &Urls) -> Option<Find
     })
 }
 
-fn check_server_usage(start: &Start<'_>, setting: &str, urls: &Urls) -> Option<Finding> {
+fn check_server_usage(start: &StartContext<'_>, setting: &str, urls: &Urls) -> Option<Finding> {
     let (path, certificate) = certificate(start, setting)?;
     (certificate.lacks_server_auth && urls.iter().any(Url::is_https)).then(|| {
         start
-            .refusal(format!("the certificate `{path}` {}", Lack::ServerAuth))
-            .help(Lack::ServerAuth.remedy())
+            .refusal(format!("the certificate `{path}` {}", PeerCertificateDefect::ServerAuth))
+            .help(PeerCertificateDefect::ServerAuth.remedy())
     })
 }
 
-fn check_client_usage(start: &Start<'_>) -> Option<Finding> {
+fn check_client_usage(start: &StartContext<'_>) -> Option<Finding> {
     let setting = if start.get(PEER_CLIENT).is_some() { PEER_CLIENT } else { PEER };
     let (path, certificate) = certificate(start, setting)?;
     // Peers that do not ask for a client certificate accept any. If the member has run without such a setting,
     // its peers evidently do not ask.
     let is_asked_for = start.job.is_new()
         || start.get("ETCD_PEER_TRUSTED_CA_FILE").is_some()
-        || start.get("ETCD_PEER_CLIENT_CERT_AUTH").is_some_and(Key::is_true);
+        || start.get("ETCD_PEER_CLIENT_CERT_AUTH").is_some_and(SettingName::is_true);
     let has_tls = start.job.entry.iter().any(|entry| entry.peer_urls.iter().any(Url::is_https));
     (!certificate.is_for_clients && is_asked_for && has_tls).then(|| {
         start
@@ -219,18 +219,18 @@ fn check_client_usage(start: &Start<'_>) -> Option<Finding> {
 }
 
 /// The certificate in the file that a setting names, and that file's path on the host.
-fn certificate<'a>(start: &Start<'a>, setting: &str) -> Option<(String, &'a Certificate)> {
+fn certificate<'a>(start: &StartContext<'a>, setting: &str) -> Option<(String, &'a Certificate)> {
     let path = start.facts.supervisor.host_path(start.get(setting)?)?;
     let certificate = start.facts.certificate_at(&path)?;
     Some((path, certificate))
 }
 
 /// Whether the probe could read this file. An unreadable file is reported separately.
-fn is_read(start: &Start<'_>, path: &str) -> bool {
+fn is_read(start: &StartContext<'_>, path: &str) -> bool {
     let state = start.facts.readiness.files.get(path);
     matches!(state, Some(FileState::Readable | FileState::Certificate(_)))
 }
 
-fn is_certificate(key: &Key) -> bool {
+fn is_certificate(key: &SettingName) -> bool {
     key.as_str().ends_with("CERT_FILE") || key.as_str().ends_with("CA_FILE")
 }

@@ -2,32 +2,39 @@
 
 use crate::base::finding::Finding;
 use crate::base::help::Hint;
-use crate::config::{Key, Syntax};
-use crate::evidence::hosts::{Compose, HostFacts, Recreation, Standalone, Supervisor, Unsupported};
+use crate::config::{SettingName, SettingSyntax};
+use crate::evidence::hosts::{
+    ComposeServiceRef, ContainerRecreation, HostFacts, StandaloneContainer, Supervisor,
+    UnsupportedContainer,
+};
 use crate::plan::host_settings::{data_dir, names_a_file, wal_dir};
 use crate::plan::job::Job;
-use crate::plan::start_obstacles::{Occasion, Start};
+use crate::plan::start_obstacles::{StartContext, StartTrigger};
 
 const ELSEWHERE_HELP: &str = "set etcd up in another way on a spare host, and replace this member with that host in the file";
 const EXEC_HELP: &str = "start etcd with your own programs: `driver: { kind: exec }`";
 
 /// Refuses a container setup in which etcdplan cannot start the member at all, so that no other check makes sense.
-pub(super) fn obstacle_to_start(start: &Start<'_>) -> Option<Finding> {
-    let Start { job, facts, values, .. } = *start;
+pub(super) fn obstacle_to_start(start: &StartContext<'_>) -> Option<Finding> {
+    let StartContext { job, facts, values, .. } = *start;
     let problem = match facts.unsupported {
-        Some(Unsupported::Bitnami) => {
+        Some(UnsupportedContainer::Bitnami) => {
             "runs through Bitnami's entry point, which changes members and deletes data by itself"
         }
-        Some(Unsupported::RemovedAtStop) => {
+        Some(UnsupportedContainer::RemovedAtStop) => {
             "is in a container with `--rm` that no file describes, so it could not be started again"
         }
-        Some(Unsupported::Swarm | Unsupported::Rootless) => return obstacle_to_stop(job, facts),
+        Some(UnsupportedContainer::Swarm | UnsupportedContainer::Rootless) => {
+            return obstacle_to_stop(job, facts);
+        }
         None => {
             let (supervisor, container) = (&facts.supervisor, facts.supervisor.container()?);
-            let mut paths =
-                [Key::DATA_DIR, Key::WAL_DIR].into_iter().filter_map(|key| values.get(&key));
+            let mut paths = [SettingName::DATA_DIR, SettingName::WAL_DIR]
+                .into_iter()
+                .filter_map(|key| values.get(&key));
             let is_mounted = data_dir(values, supervisor).is_some()
-                && values.contains_key(&Key::WAL_DIR) == wal_dir(values, supervisor).is_some();
+                && values.contains_key(&SettingName::WAL_DIR)
+                    == wal_dir(values, supervisor).is_some();
             let runs_without = facts.data.is_guess && facts.supervisor_runs_other_data;
             if !container.is_engine_up || !(runs_without || (facts.stored.is_some() && !is_mounted))
             {
@@ -48,11 +55,13 @@ pub(super) fn obstacle_to_start(start: &Start<'_>) -> Option<Finding> {
 /// it can be replaced on another host.
 pub(super) fn obstacle_to_stop(job: &Job, facts: &HostFacts) -> Option<Finding> {
     let problem = match facts.unsupported {
-        Some(Unsupported::Swarm) => "is a task of a swarm, which starts it again wherever it likes",
-        Some(Unsupported::Rootless) => {
+        Some(UnsupportedContainer::Swarm) => {
+            "is a task of a swarm, which starts it again wherever it likes"
+        }
+        Some(UnsupportedContainer::Rootless) => {
             "seems to run under a rootless engine, which root cannot control"
         }
-        Some(Unsupported::Bitnami | Unsupported::RemovedAtStop) | None => {
+        Some(UnsupportedContainer::Bitnami | UnsupportedContainer::RemovedAtStop) | None => {
             let engine =
                 facts.supervisor.container().filter(|container| !container.is_engine_up)?.engine;
             let refusal = refusal(job, &format!("needs `{engine}`, which is not running"));
@@ -69,8 +78,8 @@ pub(super) fn obstacle_to_stop(job: &Job, facts: &HostFacts) -> Option<Finding> 
 
 /// Refuses to change settings that exist only in a container, and in no file. The flags and variables of an existing
 /// container cannot be changed.
-pub(super) fn has_a_file(start: &Start<'_>) -> Vec<Finding> {
-    let fixed = start.changes.iter().filter(|change| change.place.syntax == Syntax::Engine);
+pub(super) fn has_a_file(start: &StartContext<'_>) -> Vec<Finding> {
+    let fixed = start.changes.iter().filter(|change| change.place.syntax == SettingSyntax::Engine);
     let names: Vec<_> = fixed.map(|change| change.key.as_str()).collect();
     if names.is_empty() {
         return Vec::new();
@@ -87,14 +96,16 @@ pub(super) fn has_a_file(start: &Start<'_>) -> Vec<Finding> {
 
 /// Checks that compose can recreate the container, and reports what the new one would lack. Compose keeps the container
 /// unless its file or its image has changed.
-pub(super) fn can_be_made_again(start: &Start<'_>) -> Vec<Finding> {
-    let edits = start.changes.iter().any(|change| change.place.syntax != Syntax::ConfigFile);
+pub(super) fn can_be_made_again(start: &StartContext<'_>) -> Vec<Finding> {
+    let edits = start.changes.iter().any(|change| change.place.syntax != SettingSyntax::ConfigFile);
     let due = start
         .facts
         .recreation
         .as_ref()
-        .filter(|next| start.occasion == Occasion::AsPlanned && (next.is_due || edits));
-    let Some(Recreation { would_fail, losses, files, .. }) = due else { return Vec::new() };
+        .filter(|next| start.occasion == StartTrigger::AsPlanned && (next.is_due || edits));
+    let Some(ContainerRecreation { would_fail, losses, files, .. }) = due else {
+        return Vec::new();
+    };
 
     if *would_fail {
         return refusal(
@@ -130,9 +141,11 @@ pub(super) fn can_be_made_again(start: &Start<'_>) -> Vec<Finding> {
 
 /// Warns before a restart if something else may also manage the container. A unit that runs `compose up` in the
 /// foreground may end with the old container, and take the other services with it.
-pub(super) fn has_no_second_owner(start: &Start<'_>) -> Vec<Finding> {
-    let is_alone =
-        matches!(start.facts.supervisor, Supervisor::Engine(Standalone { owns_data: true, .. }));
+pub(super) fn has_no_second_owner(start: &StartContext<'_>) -> Vec<Finding> {
+    let is_alone = matches!(
+        start.facts.supervisor,
+        Supervisor::Engine(StandaloneContainer { owns_data: true, .. })
+    );
     let Some(doubt) =
         start.facts.unknown_starter_hint.as_ref().filter(|_| is_alone && start.job.op().restarts())
     else {
@@ -153,8 +166,8 @@ pub(crate) fn compose_would_start(job: &Job, facts: &HostFacts) -> Option<Findin
     let (host, member) = (&job.origin().host, job.subject());
     let place = match (&facts.supervisor, &facts.unread_file) {
         (
-            Supervisor::Engine(Standalone {
-                compose: Some(Compose { project, service }),
+            Supervisor::Engine(StandaloneContainer {
+                compose: Some(ComposeServiceRef { project, service }),
                 owns_data: true,
                 ..
             }),

@@ -3,29 +3,31 @@
 use std::path::Path;
 
 use crate::base::finding::{Finding, Severity};
-use crate::base::help::{Flag, Hint, Members};
+use crate::base::help::{Hint, HintFlag, HintMembers};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::LiveMember;
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::evidence::databases::{QUOTA, quota_setting};
-use crate::evidence::hosts::{Container, DataState, HostFacts, Owner, Unit};
+use crate::evidence::hosts::{Container, DataState, HostFacts, SupervisingUnit, WalOwner};
 use crate::plan::host_settings::data_dir;
 use crate::plan::progress::stale::disks::another_recovery;
-use crate::plan::start_obstacles::{Occasion, Start};
-use crate::safety::{NextQuota, Situation};
+use crate::plan::start_obstacles::{StartContext, StartTrigger};
+use crate::safety::{NextQuota, QuotaSituation};
 
 /// Checks that etcd will use the directory that was probed. The other checks and the guards of the scripts
 /// cover only that directory.
-pub(super) fn directory_matches_settings(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn directory_matches_settings(start: &StartContext<'_>) -> Vec<Finding> {
     let (data, member) = (&start.facts.data, &start.job.member);
     if start.facts.stored.is_none() {
         return Vec::new();
     }
 
-    let is_same_path = |next: &str, path: &str| Key::DATA_DIR.is_same(Some(next), Some(path));
+    let is_same_path =
+        |next: &str, path: &str| SettingName::DATA_DIR.is_same(Some(next), Some(path));
     let is_arriving = start.job.is_new() || start.job.replaces_cluster();
-    let is_at_root =
-        |next: &str| !start.values.contains_key(&Key::DATA_DIR) && next.rfind('/') == Some(0);
+    let is_at_root = |next: &str| {
+        !start.values.contains_key(&SettingName::DATA_DIR) && next.rfind('/') == Some(0)
+    };
 
     match data_dir(start.values, &start.facts.supervisor) {
         Some(next) if is_arriving && is_at_root(&next) => start
@@ -51,7 +53,7 @@ pub(super) fn directory_matches_settings(start: &Start<'_>) -> Vec<Finding> {
     }
 }
 
-pub(super) fn is_readable(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn is_readable(start: &StartContext<'_>) -> Vec<Finding> {
     let data = &start.facts.data;
     if data.state != DataState::Unreadable || start.job.is_new() {
         return Vec::new();
@@ -64,17 +66,17 @@ pub(super) fn is_readable(start: &Start<'_>) -> Vec<Finding> {
 
 /// Checks that the data belongs to this member. Only a new member may start without data: any other member
 /// would have forgotten its votes.
-pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn belongs_to_member(start: &StartContext<'_>) -> Vec<Finding> {
     let (job, data) = (start.job, &start.facts.data);
     let (member, path) = (&job.member, &data.path);
     let own = job
         .live
         .as_ref()
         .zip(job.cluster)
-        .map(|(live, cluster)| Owner { member: live.id, cluster });
+        .map(|(live, cluster)| WalOwner { member: live.id, cluster });
     let replaced = job.kind.replaced_cluster();
     // A resumed recovery finds the data of members that have already joined. Its plan cannot know their ids.
-    let has_joined = |owner: &Owner| {
+    let has_joined = |owner: &WalOwner| {
         job.is_new()
             && replaced.is_some_and(|(_, restored)| owner.cluster == restored)
             && start.members.iter().all(|lost| lost.id != owner.member)
@@ -122,13 +124,13 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
             .filter(|it| it.health == Health::Healthy && it.role == Role::Voter);
         let peer = healthy.find(|it| job.live.iter().all(|own| own.id != it.id));
         let source =
-            peer.map(|peer| format!(" --trust {}", Members::named([peer]))).unwrap_or_default();
+            peer.map(|peer| format!(" --trust {}", HintMembers::named([peer]))).unwrap_or_default();
         return start
             .refusal(format!("the database of {member} was deleted from `{path}`"))
             .detail("it still serves from the open file, which is lost when its process ends")
             .details(peer.is_none().then_some("if the backup fails, copy that file from `/proc/PID/fd`"))
 .help(format!("do not stop or restart it, and save a backup first: `etcdplan backup -f FILE --out backups{source}`"))
-            .help(Hint::new("replace it").run(Flag::replace(member)).next())
+            .help(Hint::new("replace it").run(HintFlag::replace(member)).next())
             .into();
     }
 
@@ -161,7 +163,7 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
 }
 
 /// Checks the owner and permissions of the data, and warns if a new member's directory does not exist yet.
-pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn is_accessible(start: &StartContext<'_>) -> Vec<Finding> {
     let (readiness, user) = (&start.facts.readiness, start.facts.supervisor.user());
     let data = &start.facts.data;
     let on_data = |command: &[&str]| {
@@ -217,9 +219,11 @@ pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
 
 /// Checks that the systemd unit may write to the data and WAL directories. A hardened unit sees most directories
 /// read-only, and etcd creates a new log in a sibling of its WAL directory.
-pub(super) fn is_writable_for_unit(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn is_writable_for_unit(start: &StartContext<'_>) -> Vec<Finding> {
     let HostFacts { supervisor, data, readiness, .. } = start.facts;
-    let Some(Unit { name, sandbox, .. }) = supervisor.plain_unit() else { return Vec::new() };
+    let Some(SupervisingUnit { name, sandbox, .. }) = supervisor.plain_unit() else {
+        return Vec::new();
+    };
     let links = &readiness.links;
     let log = data.wal_dir.as_ref().map(|wal| [wal, links.get(wal).unwrap_or(wal)]);
     let log = log.map(|paths| {
@@ -246,8 +250,8 @@ pub(super) fn is_writable_for_unit(start: &Start<'_>) -> Vec<Finding> {
 
 /// Checks that the database fits the quota when the host starts etcd by itself, as after a boot. The safety gate
 /// applies the same rule to planned starts.
-pub(super) fn fits_quota(start: &Start<'_>) -> Vec<Finding> {
-    let is_judged = start.occasion != Occasion::AsPlanned && start.facts.stored.is_some();
+pub(super) fn fits_quota(start: &StartContext<'_>) -> Vec<Finding> {
+    let is_judged = start.occasion != StartTrigger::AsPlanned && start.facts.stored.is_some();
     let Some(quota) = quota_setting(start.values.get(QUOTA)).filter(|_| is_judged) else {
         return Vec::new();
     };
@@ -256,7 +260,7 @@ pub(super) fn fits_quota(start: &Start<'_>) -> Vec<Finding> {
     let size = voters.filter_map(|member| member.db_size).max();
     let others = start.members.iter().filter_map(|member| member.quota).min();
     let present = start.job.live.as_ref().and_then(|live| live.quota).or(others);
-    let next = NextQuota { quota, present, size, situation: Situation::Restart };
+    let next = NextQuota { quota, present, size, situation: QuotaSituation::Restart };
 
     let found = next.finding(&start.job.member).filter(|it| it.severity > Severity::Warning);
     let on_host = |it: Finding| Finding {

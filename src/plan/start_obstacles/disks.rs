@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::base::finding::Finding;
 use crate::base::help::Hint;
-use crate::evidence::hosts::{AtBoot, FileSystem, HostFacts, ListedMount};
+use crate::evidence::hosts::{FileSystem, HostFacts, ListedMount, MountAtBoot};
 use crate::plan::job::Job;
-use crate::plan::start_obstacles::{Occasion, Start, boot};
+use crate::plan::start_obstacles::{StartContext, StartTrigger, boot};
 
 /// The free space needed to write a few configuration files.
 const SMALL_KIB: u64 = 64;
@@ -16,7 +16,7 @@ pub(crate) const WAL_KIB: u64 = 125_000;
 
 /// Checks the free space for the data and the WAL. A new member needs twice the size of the data: the leader sends its
 /// whole database, which takes extra space until the member has applied it.
-pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn has_room(start: &StartContext<'_>) -> Vec<Finding> {
     let readiness = &start.facts.readiness;
     let largest = start.peers.iter().map(|peer| peer.used_kib).max().unwrap_or_default();
     let data = &start.facts.data;
@@ -61,9 +61,9 @@ pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
 
 /// Refuses a start that must write to a read-only or full file system, reporting each file system once. [`has_room`]
 /// checks the space for the data and the WAL.
-pub(super) fn take_writes(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn take_writes(start: &StartContext<'_>) -> Vec<Finding> {
     let HostFacts { data, supervisor, readiness, boot, .. } = start.facts;
-    let enables = start.occasion == Occasion::AsPlanned
+    let enables = start.occasion == StartTrigger::AsPlanned
         && (start.job.arrives() || !boot.disabled_units.is_empty());
     let small = start
         .changes
@@ -89,7 +89,7 @@ pub(super) fn take_writes(start: &Start<'_>) -> Vec<Finding> {
 
 /// Refuses a new member's WAL directory if it is a mount point. etcd creates the WAL in `DIRECTORY.tmp` and renames it
 /// (`wal.Create`), but a mount point cannot be replaced.
-pub(super) fn can_create_wal(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn can_create_wal(start: &StartContext<'_>) -> Vec<Finding> {
     let HostFacts { data, supervisor, readiness, .. } = start.facts;
     let Some(wal) = data.wal_dir.as_ref().filter(|_| start.job.is_new()) else { return Vec::new() };
     let real = readiness.links.get(wal).unwrap_or(wal);
@@ -143,9 +143,9 @@ fn fault(disk: &FileSystem, needed_kib: u64) -> Option<(String, String)> {
 
 /// Checks that the next boot mounts the disk that has the data. An unlisted mount is only a warning, because ZFS and
 /// the host of a container mount without systemd.
-pub(super) fn survive_a_boot(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn survive_a_boot(start: &StartContext<'_>) -> Vec<Finding> {
     let (facts, member, boots) =
-        (&start.facts.boot, &start.job.member, start.occasion == Occasion::AfterBoot);
+        (&start.facts.boot, &start.job.member, start.occasion == StartTrigger::AfterBoot);
     let finding = |is_certain: bool| {
         if is_certain {
             return boot::refusal(start.job, "would have lost its data");
@@ -157,23 +157,23 @@ pub(super) fn survive_a_boot(start: &Start<'_>) -> Vec<Finding> {
     let listed = facts.mounts.iter().filter_map(|mount| {
         let ListedMount { point, file, source, is_mounted, at_boot } = mount;
         let (evidence, is_certain) = match (is_mounted, at_boot) {
-            (true, AtBoot::Mounts) => return None,
-            (false, AtBoot::Mounts | AtBoot::Other) => {
+            (true, MountAtBoot::Mounts) => return None,
+            (false, MountAtBoot::Mounts | MountAtBoot::Other) => {
                 ("is not mounted, and the next boot hides what is there now", at_risk)
             }
-            (true, AtBoot::Other) => {
+            (true, MountAtBoot::Other) => {
                 ("will have a different disk mounted after the next boot", at_risk)
             }
-            (true, AtBoot::Missing) => {
+            (true, MountAtBoot::Missing) => {
                 ("cannot be mounted again, because the host has no such disk", boots)
             }
-            (true, AtBoot::Manual) => {
+            (true, MountAtBoot::Manual) => {
                 ("was mounted manually: it has `noauto`, or its unit is not enabled", boots)
             }
-            (true, AtBoot::WrongType) => {
+            (true, MountAtBoot::WrongType) => {
                 ("cannot be mounted again, because its file system has a different type", boots)
             }
-            (true, AtBoot::ReadOnly) => ("is mounted read-only by the next boot", boots),
+            (true, MountAtBoot::ReadOnly) => ("is mounted read-only by the next boot", boots),
             (false, _) => ("is not mounted", false),
         };
 

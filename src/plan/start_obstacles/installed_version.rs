@@ -3,7 +3,7 @@
 use crate::base::finding::{Finding, code};
 use crate::base::version::Version;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::evidence::hosts::{HostFacts, image_version};
 use crate::topology::Topology;
 
@@ -15,7 +15,7 @@ pub(crate) fn check_next_version(
     cluster: &Observation,
     topology: &Topology,
 ) -> Option<Finding> {
-    let installed = match facts.stored.as_ref()?.get(&Key::IMAGE) {
+    let installed = match facts.stored.as_ref()?.get(&SettingName::IMAGE) {
         Some(image) => image_version(image)?,
         None => facts.readiness.version?,
     };

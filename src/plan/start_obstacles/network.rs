@@ -7,13 +7,15 @@ use crate::base::url::{Url, Urls, canonical_host};
 use crate::base::version::Version;
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
-use crate::evidence::hosts::{DataState, Listener, Reach, Supervisor, covers, listeners_of};
+use crate::evidence::hosts::{
+    DataState, ListeningSocket, PeerReachability, Supervisor, covers, listeners_of,
+};
 use crate::plan::host_names::listens_everywhere;
 use crate::plan::host_settings::{LISTENERS, urls};
-use crate::plan::start_obstacles::{Occasion, Start, program};
+use crate::plan::start_obstacles::{StartContext, StartTrigger, program};
 use crate::topology::MemberSpec;
 
-pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn can_listen(start: &StartContext<'_>) -> Vec<Finding> {
     let (facts, mut reported, mut findings) = (start.facts, BTreeSet::new(), Vec::new());
     let apart = facts.supervisor.container().filter(|container| !container.has_host_network);
     // A process is found by its database, which somebody may have deleted. Its ports are still its own.
@@ -29,7 +31,7 @@ pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
             if apart.is_none() && !facts.machine.has_address(url.host()) {
                 let problem = format!("`{key}` has `{url}`, which is not an address of this host");
                 let mut advertised = start.job.live.iter().flat_map(|live| &live.peer_urls);
-                let help = if start.occasion == Occasion::AsPlanned {
+                let help = if start.occasion == StartTrigger::AsPlanned {
                     "set the addresses to listen on: `host.listenPeerURLs`, `host.listenClientURLs`"
                 } else if advertised.any(|it| it.host() == url.host()) {
                     "give the host its old address back, or write the member's new URLs into the topology file"
@@ -45,7 +47,7 @@ pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
                     && apart
                         .is_none_or(|container| container.published_ports.contains(&listener.port))
             });
-            for Listener { program, port, .. } in
+            for ListeningSocket { program, port, .. } in
                 others.filter(|listener| occupies_port(listener, url))
             {
                 if reported.insert(port) {
@@ -61,7 +63,7 @@ pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
 
 /// Refuses to begin serving http and https on one client port with an older etcd. Its TLS server may also take the
 /// plain gRPC connections (a race in `embed/serve.go`).
-pub(super) fn can_share_client_port(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn can_share_client_port(start: &StartContext<'_>) -> Vec<Finding> {
     let Some(version) = program::next_version(start) else { return Vec::new() };
     let fixed = if version.minor < 5 { Version::new(3, 4, 25) } else { Version::new(3, 5, 8) };
     let is_shared = |listed: &Option<String>| {
@@ -84,7 +86,7 @@ pub(super) fn can_share_client_port(start: &Start<'_>) -> Vec<Finding> {
 
 /// Checks the URLs of a container that has its own network. It cannot listen on the host's addresses, and is reachable
 /// only at its published ports.
-pub(super) fn is_reachable_in_container(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn is_reachable_in_container(start: &StartContext<'_>) -> Vec<Finding> {
     let apart = start.facts.supervisor.container().filter(|container| !container.has_host_network);
     let Some(container) = apart.filter(|_| start.facts.stored.is_some()) else { return Vec::new() };
     let is_of_host = |url: &Url| {
@@ -110,7 +112,7 @@ pub(super) fn is_reachable_in_container(start: &Start<'_>) -> Vec<Finding> {
 }
 
 /// Warns if a listener that the file has dropped stays open through a wildcard in the host's settings.
-pub(super) fn closes_listeners(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn closes_listeners(start: &StartContext<'_>) -> Vec<Finding> {
     let all: Vec<_> = LISTENERS.iter().flat_map(|key| urls(start.values, key).to_vec()).collect();
     let is_listed =
         |url: &Url| start.job.entry.iter().flat_map(listeners_of).any(|(_, it)| it.contains(url));
@@ -128,7 +130,7 @@ pub(super) fn closes_listeners(start: &Start<'_>) -> Vec<Finding> {
 }
 
 /// Warns if a member would begin to listen on all addresses only because no address was found for its host name.
-pub(super) fn listens_no_wider(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn listens_no_wider(start: &StartContext<'_>) -> Vec<Finding> {
     let guessed: Vec<_> = start.job.entry.iter().flat_map(MemberSpec::guessed_listeners).collect();
     let open_ports = |urls: &Option<String>| -> BTreeSet<_> {
         let urls = urls.iter().flat_map(|urls| urls.split(',')).map(Url::observed);
@@ -152,7 +154,7 @@ pub(super) fn listens_no_wider(start: &Start<'_>) -> Vec<Finding> {
 }
 
 /// Lists the network checks that could not be made because the host lacks a tool.
-pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
+pub(super) fn gaps(start: &StartContext<'_>) -> Vec<String> {
     let gaps = start.facts.lacking.checks.iter().map(|tool| {
         let what = match tool.as_str() {
             "ip" => "the addresses to listen on",
@@ -166,7 +168,7 @@ pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
 
 /// Checks that changed listeners still serve the kubelet's probes. Otherwise the kubelet kills etcd, minutes after a
 /// start that looked successful.
-pub(super) fn serves_kubelet_probes(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn serves_kubelet_probes(start: &StartContext<'_>) -> Vec<Finding> {
     let Supervisor::Kubelet(kubelet) = &start.facts.supervisor else { return Vec::new() };
     let listeners: Vec<_> =
         LISTENERS.iter().flat_map(|key| urls(start.values, key).to_vec()).collect();
@@ -198,7 +200,7 @@ pub(super) fn serves_kubelet_probes(start: &Start<'_>) -> Vec<Finding> {
     findings.collect()
 }
 
-pub(crate) fn occupies_port(listener: &Listener, url: &Url) -> bool {
+pub(crate) fn occupies_port(listener: &ListeningSocket, url: &Url) -> bool {
     let address = canonical_host(&listener.address);
     url.port() == Some(listener.port)
         && (is_on_all_addresses(listener)
@@ -207,14 +209,16 @@ pub(crate) fn occupies_port(listener: &Listener, url: &Url) -> bool {
             || (url.host() == "localhost" && address == "127.0.0.1"))
 }
 
-fn is_on_all_addresses(listener: &Listener) -> bool {
+fn is_on_all_addresses(listener: &ListeningSocket) -> bool {
     ["*", "0.0.0.0", "::"].contains(&canonical_host(&listener.address).as_str())
 }
 
 /// The first peer connection that fails, and whether it leads to this host. A refused connection is expected where no member runs yet.
 /// Dead members need not be reachable. For a restart only healthy members must be, because the restart may be
 /// what reconnects an isolated member.
-fn failed_connection<'a>(start: &Start<'a>) -> Option<(&'a String, &'a Reach, bool)> {
+fn failed_connection<'a>(
+    start: &StartContext<'a>,
+) -> Option<(&'a String, &'a PeerReachability, bool)> {
     let is_at = |urls: &Urls, to: &str| urls.iter().any(|url| url.authority() == to);
     let must_answer = |member: &LiveMember| {
         if start.job.is_new() { member.health.may_run() } else { member.health == Health::Healthy }
@@ -233,13 +237,14 @@ fn failed_connection<'a>(start: &Start<'a>) -> Option<(&'a String, &'a Reach, bo
         .readiness
         .reach
         .iter()
-        .filter(|(to, how)| **how != Reach::Connected && runs(to));
+        .filter(|(to, how)| **how != PeerReachability::Connected && runs(to));
     let inward = start.peers.iter().flat_map(|peer| &peer.reach);
-    let inward = inward.filter(|(to, how)| matches!(how, Reach::Failed(_)) && is_own(to));
+    let inward =
+        inward.filter(|(to, how)| matches!(how, PeerReachability::Failed(_)) && is_own(to));
     outward.chain(inward).next().map(|(to, how)| (to, how, is_own(to)))
 }
 
-pub(super) fn names_resolve(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn names_resolve(start: &StartContext<'_>) -> Vec<Finding> {
     let failed = failed_connection(start).filter(|(_, how, _)| how.is_unresolved());
     let Some((to, how, is_own)) = failed else { return Vec::new() };
     let name = to.rsplit_once(':').map_or(to.as_str(), |(name, _)| name);
@@ -252,7 +257,7 @@ pub(super) fn names_resolve(start: &Start<'_>) -> Vec<Finding> {
         .into()
 }
 
-pub(super) fn members_reach_each_other(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn members_reach_each_other(start: &StartContext<'_>) -> Vec<Finding> {
     let failed = failed_connection(start).filter(|(_, how, _)| !how.is_unresolved());
     let Some((to, how, is_own)) = failed else { return Vec::new() };
     let way = if is_own {

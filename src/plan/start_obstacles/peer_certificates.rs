@@ -6,11 +6,11 @@
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::member::Name;
-use crate::config::{Key, Values};
+use crate::config::{SettingName, SettingValues};
 use crate::evidence::certificates::AFTER_THE_CA;
 use crate::evidence::hosts::{Certificate, HostFacts};
 use crate::plan::host_settings::urls;
-use crate::plan::start_obstacles::Start;
+use crate::plan::start_obstacles::StartContext;
 use crate::plan::start_obstacles::certificates::{PEER, PEER_CLIENT};
 
 pub(crate) const FIT_THE_PEERS: &str =
@@ -20,10 +20,10 @@ const CA: &str = "ETCD_PEER_TRUSTED_CA_FILE";
 
 /// A member, with the settings that it runs with at some step.
 #[derive(Debug)]
-pub(crate) struct Peer<'a> {
+pub(crate) struct PeerWithSettings<'a> {
     pub name: Name,
     pub facts: &'a HostFacts,
-    pub values: Values,
+    pub values: SettingValues,
 }
 
 /// Why a connection fails.
@@ -41,9 +41,12 @@ impl From<String> for HandshakeFailure {
 
 /// Refuses a start if the member and its peers would reject each other's certificates. Every member connects to every
 /// other, so both directions must work.
-pub(crate) fn peers_accept(start: &Start<'_>, others: &[Peer<'_>]) -> Option<Finding> {
+pub(crate) fn peers_accept(
+    start: &StartContext<'_>,
+    others: &[PeerWithSettings<'_>],
+) -> Option<Finding> {
     let name = start.job.member.clone();
-    let own = Peer { name, facts: start.facts, values: start.values.clone() };
+    let own = PeerWithSettings { name, facts: start.facts, values: start.values.clone() };
     let faults: Vec<_> = others
         .iter()
         .flat_map(|other| [handshake_failure(&own, other), handshake_failure(other, &own)])
@@ -70,8 +73,11 @@ pub(crate) fn peers_accept(start: &Start<'_>, others: &[Peer<'_>]) -> Option<Fin
 }
 
 /// Why a connection from `client` to `server` fails.
-fn handshake_failure(client: &Peer<'_>, server: &Peer<'_>) -> Option<HandshakeFailure> {
-    let listeners = urls(&server.values, &Key::named("ETCD_LISTEN_PEER_URLS"));
+fn handshake_failure(
+    client: &PeerWithSettings<'_>,
+    server: &PeerWithSettings<'_>,
+) -> Option<HandshakeFailure> {
+    let listeners = urls(&server.values, &SettingName::named("ETCD_LISTEN_PEER_URLS"));
     if !listeners.iter().all(Url::is_https) || listeners.is_empty() {
         return None;
     }
@@ -87,7 +93,11 @@ fn handshake_failure(client: &Peer<'_>, server: &Peer<'_>) -> Option<HandshakeFa
 }
 
 /// Why `verifier` rejects the certificate that `setting` names on the host of `owner`.
-fn rejects(verifier: &Peer<'_>, owner: &Peer<'_>, setting: &str) -> Option<HandshakeFailure> {
+fn rejects(
+    verifier: &PeerWithSettings<'_>,
+    owner: &PeerWithSettings<'_>,
+    setting: &str,
+) -> Option<HandshakeFailure> {
     let ((path, shown), (ca_path, trusted)) = (owner.file(setting)?, verifier.file(CA)?);
     let has_ended = |end| verifier.facts.readiness.time.is_some_and(|now| end < now);
     if has_ended(shown.expires) {
@@ -118,7 +128,7 @@ fn rejects(verifier: &Peer<'_>, owner: &Peer<'_>, setting: &str) -> Option<Hands
     has_ended(end).then(|| format!("`{issuer}` in `{path}` of {owner} has expired").into())
 }
 
-impl Peer<'_> {
+impl PeerWithSettings<'_> {
     fn has(&self, setting: &str) -> bool {
         self.values.get(setting).is_some_and(|value| !value.is_empty())
     }

@@ -4,16 +4,16 @@ use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
-use crate::config::{Key, Removed};
-use crate::evidence::hosts::{Readiness, Supervisor, Unit, image_version};
+use crate::config::{SettingName, UnsupportedSetting};
+use crate::evidence::hosts::{HostReadiness, SupervisingUnit, Supervisor, image_version};
 use crate::plan::host_settings::{is_flag, is_same_image};
 use crate::plan::job::JobKind;
 use crate::plan::start_obstacles::installed_version::differs_from_pin;
-use crate::plan::start_obstacles::{Occasion, Start, as_warning};
+use crate::plan::start_obstacles::{StartContext, StartTrigger, as_warning};
 use crate::safety::known_bugs_of_target;
 
-pub(super) fn exists(start: &Start<'_>) -> Vec<Finding> {
-    let Supervisor::Unit(Unit {
+pub(super) fn exists(start: &StartContext<'_>) -> Vec<Finding> {
+    let Supervisor::Unit(SupervisingUnit {
         name,
         program: Some(program),
         lacks_program: true,
@@ -29,13 +29,16 @@ pub(super) fn exists(start: &Start<'_>) -> Vec<Finding> {
 
 /// Checks that the image is already on the host. The kubelet or a unit stops the old etcd before it finds out that it
 /// cannot pull the new image.
-pub(super) fn image_is_present(start: &Start<'_>) -> Vec<Finding> {
-    let Some(image) = start.values.get(&Key::IMAGE).filter(|_| !start.awaits_install) else {
+pub(super) fn image_is_present(start: &StartContext<'_>) -> Vec<Finding> {
+    let Some(image) = start.values.get(&SettingName::IMAGE).filter(|_| !start.awaits_install)
+    else {
         return Vec::new();
     };
 
-    let is_replaced =
-        start.changes.iter().any(|change| change.key == Key::IMAGE && change.from.is_some());
+    let is_replaced = start
+        .changes
+        .iter()
+        .any(|change| change.key == SettingName::IMAGE && change.from.is_some());
     let is_upgrade = !start.job.is_new() && is_replaced;
     let tool = start
         .facts
@@ -61,7 +64,7 @@ pub(super) fn image_is_present(start: &Start<'_>) -> Vec<Finding> {
 
 /// Reports a setting that the installed etcd rejects. An unknown flag is a refusal, because etcd exits. An unknown
 /// variable or configuration key is a warning, because etcd ignores it.
-pub(super) fn accepts_flags(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn accepts_flags(start: &StartContext<'_>) -> Vec<Finding> {
     let Some(rejection) =
         start.facts.readiness.rejection.as_ref().filter(|_| !start.awaits_install)
     else {
@@ -70,23 +73,26 @@ pub(super) fn accepts_flags(start: &Start<'_>) -> Vec<Finding> {
 
     let refusal =
         start.refusal(format!("etcd rejects a setting of {}", start.job.member)).detail(rejection);
-    let named =
-        rejection.split([' ', ':']).find_map(|word| word.strip_prefix('-')).map(Key::from_flag);
+    let named = rejection
+        .split([' ', ':'])
+        .find_map(|word| word.strip_prefix('-'))
+        .map(SettingName::from_flag);
     let file = start.facts.stored.as_ref().and_then(|stored| {
         let own = named.and_then(|key| stored.settings.get(&key)).map(|setting| &setting.file);
         own.or(stored.for_flags.first().map(|place| &place.file))
     });
     let refusal = match file {
-        Some(file) if start.occasion != Occasion::AsPlanned => {
+        Some(file) if start.occasion != StartTrigger::AsPlanned => {
             refusal.help(format!("correct `{file}`"))
         }
         _ => refusal.help("correct it in `host.env`; an empty value there removes a setting"),
     };
 
-    let unknown = rejection.strip_prefix("flag provided but not defined: -").map(Key::from_flag);
+    let unknown =
+        rejection.strip_prefix("flag provided but not defined: -").map(SettingName::from_flag);
     // Two cases are not reported here. The etcd of a pod's old image cannot judge the flags of the new image,
     // and a removed flag has a finding of its own.
-    let is_exempt = |key: &Key| is_other_image(start) || removed(start, key).is_some();
+    let is_exempt = |key: &SettingName| is_other_image(start) || removed(start, key).is_some();
     if unknown.as_ref().is_some_and(is_exempt) {
         return Vec::new();
     }
@@ -100,7 +106,7 @@ pub(super) fn accepts_flags(start: &Start<'_>) -> Vec<Finding> {
 }
 
 /// Finds all settings that the next version has removed, wherever they are stored.
-pub(super) fn has_no_removed_settings(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn has_no_removed_settings(start: &StartContext<'_>) -> Vec<Finding> {
     let owner = format!("`{}`: {}", start.host(), start.job.member);
     let runs = start.job.live.as_ref().and_then(|live| live.version);
     let findings = start.values.keys().filter_map(|key| {
@@ -110,8 +116,8 @@ pub(super) fn has_no_removed_settings(start: &Start<'_>) -> Vec<Finding> {
 }
 
 /// Checks that `etcd --version` works. A process outlives its binary, so a member that serves may be unable to restart.
-pub(super) fn runs(start: &Start<'_>) -> Vec<Finding> {
-    let Readiness { version, rejection, tried_image, images, .. } = &start.facts.readiness;
+pub(super) fn runs(start: &StartContext<'_>) -> Vec<Finding> {
+    let HostReadiness { version, rejection, tried_image, images, .. } = &start.facts.readiness;
     let is_present =
         |image: &&String| images.iter().flatten().any(|listed| is_same_image(listed, image));
     if let Some(image) = tried_image.as_ref().filter(is_present)
@@ -121,14 +127,15 @@ pub(super) fn runs(start: &Start<'_>) -> Vec<Finding> {
         return start.refusal(format!("`etcd --version` fails in the image `{image}`")).into();
     }
 
-    let Some(Unit { program: Some(program), .. }) = start.facts.supervisor.plain_unit() else {
+    let Some(SupervisingUnit { program: Some(program), .. }) = start.facts.supervisor.plain_unit()
+    else {
         return Vec::new();
     };
     if version.is_some()
         || start.awaits_install
         || rejection.is_some()
         || start.facts.stored.is_none()
-        || (start.occasion == Occasion::AsPlanned && !start.job.op().restarts())
+        || (start.occasion == StartTrigger::AsPlanned && !start.job.op().restarts())
     {
         return Vec::new();
     }
@@ -140,7 +147,7 @@ pub(super) fn runs(start: &Start<'_>) -> Vec<Finding> {
 ///
 /// An upgrade only restarts etcd, so the version must be installed. A new member must not be older than its peers: etcd
 /// refuses a minor version below the cluster's, and an older patch brings back fixed bugs.
-pub(super) fn version_fits(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn version_fits(start: &StartContext<'_>) -> Vec<Finding> {
     let Some(installed) = installed_version(start).filter(|_| !start.awaits_install) else {
         return Vec::new();
     };
@@ -193,13 +200,13 @@ pub(super) fn version_fits(start: &Start<'_>) -> Vec<Finding> {
 
 /// Warns of known bugs in an installed version that no member runs yet. Without `cluster.version`, only the host shows
 /// that a start introduces a different version.
-fn unplanned_bugs(start: &Start<'_>, installed: Version) -> Option<Finding> {
+fn unplanned_bugs(start: &StartContext<'_>, installed: Version) -> Option<Finding> {
     let is_new = start.members.iter().all(|member| member.version != Some(installed));
     known_bugs_of_target(installed).filter(|_| is_new && start.topology.cluster.version.is_none())
 }
 
 /// Warns if a new member would upgrade the cluster by accident. Only a planned upgrade is checked and prepared.
-fn unplanned_upgrade(start: &Start<'_>, installed: Version) -> Option<Finding> {
+fn unplanned_upgrade(start: &StartContext<'_>, installed: Version) -> Option<Finding> {
     let runs = start.members.iter().filter_map(|member| member.version).max()?;
     let is_unplanned = start.topology.cluster.version.is_none() && runs.is_minor_before(installed);
     let message = format!(
@@ -214,9 +221,9 @@ fn unplanned_upgrade(start: &Start<'_>, installed: Version) -> Option<Finding> {
     })
 }
 
-fn needs_install(start: &Start<'_>, problem: &str, version: Version) -> Finding {
+fn needs_install(start: &StartContext<'_>, problem: &str, version: Version) -> Finding {
     let refusal = start.refusal(problem).help(format!("install etcd {version} there"));
-    if start.job.is_new() || start.values.contains_key(&Key::IMAGE) {
+    if start.job.is_new() || start.values.contains_key(&SettingName::IMAGE) {
         return refusal;
     }
     refusal
@@ -225,7 +232,7 @@ fn needs_install(start: &Start<'_>, problem: &str, version: Version) -> Finding 
 }
 
 /// Lists the checks of the binary or image that could not be made, each with the reason.
-pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
+pub(super) fn gaps(start: &StartContext<'_>) -> Vec<String> {
     let mut gaps = Vec::new();
     let no_peer_shows =
         !start.peers.is_empty() && start.peers.iter().all(|peer| peer.version.is_none());
@@ -241,7 +248,7 @@ pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
         );
     }
 
-    if start.values.contains_key(&Key::IMAGE) && start.facts.readiness.images.is_none() {
+    if start.values.contains_key(&SettingName::IMAGE) && start.facts.readiness.images.is_none() {
         gaps.push("the image: neither `ctr` nor `crictl` lists the images");
     }
     // An engine runs the new image just before the old container stops.
@@ -255,34 +262,34 @@ pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
 }
 
 /// Whether the etcd binary that was probed has a different minor version than the one that will start.
-fn is_other_image(start: &Start<'_>) -> bool {
+fn is_other_image(start: &StartContext<'_>) -> bool {
     let versions = installed_version(start).zip(start.facts.readiness.version);
     versions.is_some_and(|(next, tried)| next.minor != tried.minor)
 }
 
-fn removed(start: &Start<'_>, key: &Key) -> Option<Removed> {
-    Removed::find(key, start.values.get(key)?, next_version(start)?)
+fn removed(start: &StartContext<'_>, key: &SettingName) -> Option<UnsupportedSetting> {
+    UnsupportedSetting::find(key, start.values.get(key)?, next_version(start)?)
 }
 
 /// Whether a setting reaches etcd as a command-line flag. Returns `None` if that is unknown because the stored settings
 /// were not read.
-fn is_passed_as_flag(start: &Start<'_>, key: &Key) -> Option<bool> {
+fn is_passed_as_flag(start: &StartContext<'_>, key: &SettingName) -> Option<bool> {
     let written =
         start.changes.iter().find(|change| change.key == *key).map(|change| &change.place);
     let place = written.or_else(|| Some(start.facts.stored.as_ref()?.place_of(key, None)))?;
     Some(is_flag(&place.syntax))
 }
 
-pub(super) fn next_version(start: &Start<'_>) -> Option<Version> {
+pub(super) fn next_version(start: &StartContext<'_>) -> Option<Version> {
     planned_version(start).or(installed_version(start))
 }
 
-fn planned_version(start: &Start<'_>) -> Option<Version> {
+fn planned_version(start: &StartContext<'_>) -> Option<Version> {
     if let Op::Restart { version, .. } = start.job.op() { version } else { None }
 }
 
-fn installed_version(start: &Start<'_>) -> Option<Version> {
-    match start.changes.iter().find(|change| change.key == Key::IMAGE) {
+fn installed_version(start: &StartContext<'_>) -> Option<Version> {
+    match start.changes.iter().find(|change| change.key == SettingName::IMAGE) {
         Some(change) if change.to != start.facts.readiness.tried_image => {
             image_version(change.to.as_ref()?)
         }

@@ -2,23 +2,23 @@
 
 use crate::base::finding::Finding;
 use crate::base::help::Hint;
-use crate::evidence::hosts::{Denial, FileAccess};
-use crate::plan::start_obstacles::Start;
+use crate::evidence::hosts::{FileAccess, SelinuxDenial};
+use crate::plan::start_obstacles::StartContext;
 
-pub(super) fn allows_the_start(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn allows_the_start(start: &StartContext<'_>) -> Vec<Finding> {
     let denials = start.facts.readiness.selinux.denials.iter();
     let lasting =
         denials.filter(|denial| denial.access != FileAccess::Run || !start.awaits_install);
     lasting.map(|denial| refusal(start, denial)).collect()
 }
 
-pub(super) fn gap(start: &Start<'_>) -> Option<String> {
+pub(super) fn gap(start: &StartContext<'_>) -> Option<String> {
     let gap = "what SELinux allows: its policy could not be asked about this unit";
     start.facts.readiness.selinux.is_incomplete.then(|| gap.to_owned())
 }
 
-fn refusal(start: &Start<'_>, denial: &Denial) -> Finding {
-    let Denial { access, path, label, domain, mislabelled } = denial;
+fn refusal(start: &StartContext<'_>, denial: &SelinuxDenial) -> Finding {
+    let SelinuxDenial { access, path, label, domain, mislabelled } = denial;
     let action = match access {
         FileAccess::Run => "systemd run",
         FileAccess::Read => "etcd read",

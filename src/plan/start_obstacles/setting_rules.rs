@@ -2,13 +2,13 @@
 
 use crate::base::finding::{Finding, code};
 use crate::base::version::Version;
-use crate::config::{Key, MemberSettings, SettingEffect, SettingProblem, Values};
+use crate::config::{MemberSettings, SettingEffect, SettingName, SettingProblem, SettingValues};
 use crate::evidence::hosts::{FileState, HostFacts};
-use crate::plan::start_obstacles::{Occasion, Start, program};
+use crate::plan::start_obstacles::{StartContext, StartTrigger, program};
 use crate::topology::MemberSpec;
 
 /// Refuses the problems that are certain, and that this start introduces.
-pub(super) fn refusals(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn refusals(start: &StartContext<'_>) -> Vec<Finding> {
     let next = next_settings(start);
     let refused = next.problems().into_iter().filter(|problem| is_refused(start, &next, problem));
     let findings = refused.map(|SettingProblem { effect, mistake, .. }| {
@@ -22,7 +22,7 @@ pub(super) fn refusals(start: &Start<'_>) -> Vec<Finding> {
 }
 
 /// The problems of a start that get only a warning.
-pub(crate) fn tolerated_problems(start: &Start<'_>) -> Vec<SettingProblem> {
+pub(crate) fn tolerated_problems(start: &StartContext<'_>) -> Vec<SettingProblem> {
     let next = next_settings(start);
     let mut problems = next.problems();
     problems.retain(|problem| {
@@ -50,21 +50,21 @@ pub(crate) fn current_problems(
 }
 
 /// The settings of the running etcd, if the same version starts next.
-pub(super) fn proven<'a>(start: &Start<'a>) -> Option<&'a Values> {
+pub(super) fn proven<'a>(start: &StartContext<'a>) -> Option<&'a SettingValues> {
     let runs = start.job.live.as_ref()?.version?;
     let is_same = start.facts.readiness.version == Some(runs)
         && start.job.op().started_version(None).is_none_or(|next| next == runs);
     start.facts.running().filter(|_| is_same)
 }
 
-fn is_refused(start: &Start<'_>, next: &MemberSettings, problem: &SettingProblem) -> bool {
+fn is_refused(start: &StartContext<'_>, next: &MemberSettings, problem: &SettingProblem) -> bool {
     let (facts, entry) = (start.facts, start.job.entry.as_ref());
-    let has_it = |values: Values| {
+    let has_it = |values: SettingValues| {
         host_settings(facts, entry, values, next.version).problems().contains(problem)
     };
     // A new member inherits its problems from a peer, and one that is down is better started than left down.
     let restarts =
-        facts.process.is_some() && !start.job.is_new() && start.occasion != Occasion::AsItIs;
+        facts.process.is_some() && !start.job.is_new() && start.occasion != StartTrigger::AsItIs;
 
     match problem.effect {
         SettingEffect::Exits => {
@@ -84,7 +84,7 @@ fn is_refused(start: &Start<'_>, next: &MemberSettings, problem: &SettingProblem
     }
 }
 
-fn next_settings(start: &Start<'_>) -> MemberSettings {
+fn next_settings(start: &StartContext<'_>) -> MemberSettings {
     let running_version = start.job.live.as_ref().and_then(|live| live.version);
     let version = program::next_version(start).or(running_version);
     let settings =
@@ -95,7 +95,7 @@ fn next_settings(start: &Start<'_>) -> MemberSettings {
 fn host_settings(
     facts: &HostFacts,
     entry: Option<&MemberSpec>,
-    values: Values,
+    values: SettingValues,
     version: Option<Version>,
 ) -> MemberSettings {
     let key_algorithm = |setting: &str| {
@@ -110,7 +110,7 @@ fn host_settings(
     MemberSettings {
         server_key: key_algorithm("ETCD_CERT_FILE"),
         peer_key: key_algorithm("ETCD_PEER_CERT_FILE"),
-        requested: requested.map(|name| Key::from_variable(name)).collect(),
+        requested: requested.map(|name| SettingName::from_variable(name)).collect(),
         values,
         version,
         running_version: None,

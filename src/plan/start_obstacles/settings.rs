@@ -2,12 +2,12 @@
 
 use crate::base::finding::{Finding, Severity, code};
 use crate::cluster::observation::LiveMember;
-use crate::config::{Key, Mistake, NotUnderstood, Syntax, Values};
+use crate::config::{HostConfigError, SettingMistake, SettingName, SettingSyntax, SettingValues};
 use crate::evidence::hosts::{HostFacts, RejectedSettings, SettingChange};
 use crate::evidence::secret_values;
 use crate::plan::host_settings::{CLUSTER_STATE, LISTENERS, SettingsSource};
 use crate::plan::start_obstacles::setting_rules::{self, proven};
-use crate::plan::start_obstacles::{Occasion, Start, program};
+use crate::plan::start_obstacles::{StartContext, StartTrigger, program};
 use crate::topology::SettingsPolicy;
 
 /// etcd's discovery settings. Together with `initial-cluster`, each makes etcd exit: "multiple discovery or bootstrap
@@ -19,10 +19,12 @@ const DISCOVERY: [&str; 4] =
 ///
 /// This is a refusal if it would write them. With `settings: check` it writes nothing, so it only warns, and lists the
 /// settings that the running process lacks.
-pub(super) fn are_understood(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn are_understood(start: &StartContext<'_>) -> Vec<Finding> {
     let Some(why) = &start.facts.not_understood else { return Vec::new() };
     let (host, member) = (start.host(), &start.job.member);
-    if start.topology.host.settings == SettingsPolicy::Write && start.occasion != Occasion::AsItIs {
+    if start.topology.host.settings == SettingsPolicy::Write
+        && start.occasion != StartTrigger::AsItIs
+    {
         return Finding::refusal(
             "E0516",
             format!("`{host}`: cannot read the settings of {member}"),
@@ -44,22 +46,26 @@ pub(super) fn are_understood(start: &Start<'_>) -> Vec<Finding> {
 }
 
 /// Whether the settings have a listen URL or an advertised client URL. By default, etcd listens only on localhost.
-pub(crate) fn has_urls(values: &Values) -> bool {
-    LISTENERS.iter().chain([&Key::ADVERTISE_CLIENT_URLS]).any(|key| values.contains_key(key))
+pub(crate) fn has_urls(values: &SettingValues) -> bool {
+    LISTENERS
+        .iter()
+        .chain([&SettingName::ADVERTISE_CLIENT_URLS])
+        .any(|key| values.contains_key(key))
 }
 
 /// Checks that the stored settings still have the member's URLs, because a unit starts even if an optional environment
 /// file is missing. Planned starts are exempt: they write the settings again.
-pub(super) fn are_not_lost(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn are_not_lost(start: &StartContext<'_>) -> Vec<Finding> {
     let is_remote = |live: &LiveMember| {
         live.client_urls.iter().any(|url| !url.is_localhost() && !url.is_socket())
     };
     let stored = start.facts.stored.as_ref().filter(|stored| {
-        start.occasion != Occasion::AsPlanned
+        start.occasion != StartTrigger::AsPlanned
             && !has_urls(&stored.values())
             && start.job.live.iter().any(is_remote)
     });
-    let Some(file) = stored.map(|stored| &stored.place_of(&Key::ADVERTISE_CLIENT_URLS, None).file)
+    let Some(file) =
+        stored.map(|stored| &stored.place_of(&SettingName::ADVERTISE_CLIENT_URLS, None).file)
     else {
         return Vec::new();
     };
@@ -74,7 +80,7 @@ pub(super) fn are_not_lost(start: &Start<'_>) -> Vec<Finding> {
 /// Refuses a replacement on the same host if its etcd is set up to bootstrap a cluster instead of joining.
 ///
 /// Behind a wrapper, only the running process shows that. `now` has the facts from before the first step.
-pub(crate) fn would_not_join(start: &Start<'_>, now: &HostFacts) -> Option<Finding> {
+pub(crate) fn would_not_join(start: &StartContext<'_>, now: &HostFacts) -> Option<Finding> {
     let is_successor =
         start.job.is_new() && !start.job.replaces_cluster() && start.facts.process.is_none();
     let running = now.running().filter(|_| is_successor && now.stored.is_none())?;
@@ -87,12 +93,13 @@ pub(crate) fn would_not_join(start: &Start<'_>, now: &HostFacts) -> Option<Findi
 
 /// Refuses settings with which etcd cannot start as a member: a faulty file, `force-new-cluster`, discovery or proxy
 /// mode.
-pub(super) fn allow_a_start(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn allow_a_start(start: &StartContext<'_>) -> Vec<Finding> {
     // The running etcd has accepted its current configuration file, even if etcdplan finds fault with it.
     let places = || start.facts.stored.iter().flat_map(|stored| &stored.for_flags);
-    let is_proven = |fault: &NotUnderstood| {
-        proven(start).is_some_and(|running| running.contains_key(&Key::CONFIG_FILE))
-            && places().any(|place| place.syntax == Syntax::ConfigFile && place.file == fault.file)
+    let is_proven = |fault: &HostConfigError| {
+        proven(start).is_some_and(|running| running.contains_key(&SettingName::CONFIG_FILE))
+            && places()
+                .any(|place| place.syntax == SettingSyntax::ConfigFile && place.file == fault.file)
     };
     let faults: Vec<_> = start.facts.faults.iter().filter(|fault| !is_proven(fault)).collect();
     let by_file = faults.chunk_by(|one, next| one.file == next.file).filter_map(|faults| {
@@ -118,21 +125,22 @@ pub(super) fn allow_a_start(start: &Start<'_>) -> Vec<Finding> {
 
 /// Checks the values that the host keeps, because `etcd --version` reads neither variables nor a configuration file.
 /// The plan judges `host.env`.
-pub(super) fn have_valid_values(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn have_valid_values(start: &StartContext<'_>) -> Vec<Finding> {
     let HostFacts { stored, readiness, .. } = start.facts;
     let kept = stored.iter().flat_map(|stored| &stored.settings).filter(|(key, own)| {
         start.values.get(*key) == Some(&own.value)
             && proven(start).is_none_or(|running| running.get(*key) != Some(&own.value))
-            && (own.place.syntax != Syntax::ConfigFile || start.facts.faults.is_empty())
+            && (own.place.syntax != SettingSyntax::ConfigFile || start.facts.faults.is_empty())
             && ![secret_values::WITHHELD, secret_values::OTHER].contains(&&*own.value)
             && readiness.rejection.is_none()
     });
 
     let findings = kept.filter_map(|(key, own)| {
-        let Mistake { problem, remedy } = Mistake::in_value(key, &own.value, readiness.version)?;
+        let SettingMistake { problem, remedy } =
+            SettingMistake::in_value(key, &own.value, readiness.version)?;
         // `doctor` may quote the refusal of a plan under the problem of another host.
         let remedy = match start.occasion {
-            Occasion::AsPlanned => format!("{remedy} (host `{}`)", start.host()),
+            StartTrigger::AsPlanned => format!("{remedy} (host `{}`)", start.host()),
             _ => remedy,
         };
         Some(
@@ -147,7 +155,7 @@ pub(super) fn have_valid_values(start: &Start<'_>) -> Vec<Finding> {
 
 /// Reports that etcd rejected these same settings in a trial start, unless another check names the mistake more
 /// exactly.
-pub(super) fn pass_validation(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn pass_validation(start: &StartContext<'_>) -> Vec<Finding> {
     let Some(rejected) = &start.facts.readiness.rejected_settings else { return Vec::new() };
     let was_tried = |values| RejectedSettings::to_try(values).as_ref() == Some(&rejected.tried);
     let is_certain = was_tried(start.values)
@@ -179,12 +187,13 @@ pub(crate) fn forced(host: &str, member: &str, facts: &HostFacts) -> Option<Find
 }
 
 /// Refuses changes that cannot be written, because the file is not editable or the policy is `settings: check`.
-pub(super) fn may_be_written(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn may_be_written(start: &StartContext<'_>) -> Vec<Finding> {
     if start.topology.host.settings == SettingsPolicy::Write {
         // A container without a file has a refusal of its own.
         let writes = !start.changes.is_empty()
-            && start.changes.iter().all(|change| change.place.syntax != Syntax::Engine);
-        let Some(NotUnderstood { file, why }) = start.facts.unwritable.as_ref().filter(|_| writes)
+            && start.changes.iter().all(|change| change.place.syntax != SettingSyntax::Engine);
+        let Some(HostConfigError { file, why }) =
+            start.facts.unwritable.as_ref().filter(|_| writes)
         else {
             return Vec::new();
         };
@@ -198,7 +207,7 @@ pub(super) fn may_be_written(start: &Start<'_>) -> Vec<Finding> {
     }
 
     // A pod can start without the longer startup probe, so that change is not required.
-    let needed = start.changes.iter().filter(|change| change.key != Key::STARTUP_FAILURES);
+    let needed = start.changes.iter().filter(|change| change.key != SettingName::STARTUP_FAILURES);
     let needed: Vec<_> = needed.cloned().collect();
     let files = SettingChange::by_file(&needed).into_iter().map(|(file, changes)| {
         start
@@ -220,13 +229,16 @@ pub(crate) fn changes_warning(host: &str, file: &str, changes: &[&SettingChange]
 
 /// Warns where a new member keeps a value of its host that differs from its peer's. Paths and listeners are not
 /// compared, because they often differ between hosts.
-pub(crate) fn unlike_its_peer(start: &Start<'_>, model: &SettingsSource<'_>) -> Option<Finding> {
+pub(crate) fn unlike_its_peer(
+    start: &StartContext<'_>,
+    model: &SettingsSource<'_>,
+) -> Option<Finding> {
     let asked = start.job.entry.as_ref().map(|entry| &entry.host.env)?;
     let peers = model.rewritten(start.facts);
     let compared = peers.iter().filter(|(key, value)| {
         !value.starts_with('/')
             && !LISTENERS.contains(key)
-            && **key != Key::STARTUP_FAILURES
+            && **key != SettingName::STARTUP_FAILURES
             && !asked.contains_key(key.as_str())
     });
 

@@ -4,13 +4,15 @@ use crate::base::finding::Finding;
 use crate::base::help::Hint;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{DataState, HostFacts, Kubelet, Starter, Supervisor, Unit};
+use crate::evidence::hosts::{
+    DataState, EtcdStarter, HostFacts, Kubelet, SupervisingUnit, Supervisor,
+};
 use crate::plan::job::Job;
-use crate::plan::purpose::Purpose;
-use crate::plan::start_obstacles::{Occasion, Start, as_warning, container};
+use crate::plan::purpose::PlanPurpose;
+use crate::plan::start_obstacles::{StartContext, StartTrigger, as_warning, container};
 use crate::topology::DriverKind;
 
-pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
+pub(super) fn can_start(start: &StartContext<'_>) -> Vec<Finding> {
     let member = &start.job.member;
     let mut findings = match &start.facts.supervisor {
         Supervisor::Unit(unit) => Vec::from_iter(unit_problem(start, unit)),
@@ -60,7 +62,7 @@ pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
     findings
 }
 
-fn unit_problem(start: &Start<'_>, unit: &Unit) -> Option<Finding> {
+fn unit_problem(start: &StartContext<'_>, unit: &SupervisingUnit) -> Option<Finding> {
     let name = &unit.name;
     if unit.is_masked {
         let help = Hint::default().run_on_host(format!("sudo systemctl unmask {name}"));
@@ -68,8 +70,9 @@ fn unit_problem(start: &Start<'_>, unit: &Unit) -> Option<Finding> {
     }
 
     // A step reloads the unit, and may write the missing file.
-    let is_planned = start.occasion == Occasion::AsPlanned;
-    if unit.is_rejected && (start.occasion == Occasion::AsItIs || start.facts.stored.is_none()) {
+    let is_planned = start.occasion == StartTrigger::AsPlanned;
+    if unit.is_rejected && (start.occasion == StartTrigger::AsItIs || start.facts.stored.is_none())
+    {
         let why = start.facts.not_understood.iter().map(|it| format!("`{}`: {}", it.file, it.why));
         let help = Hint::new("correct the unit, and reload it")
             .run_on_host("sudo systemctl daemon-reload");
@@ -88,7 +91,7 @@ fn unit_problem(start: &Start<'_>, unit: &Unit) -> Option<Finding> {
     })
 }
 
-fn kubelet_problems(start: &Start<'_>, kubelet: &Kubelet) -> Vec<Finding> {
+fn kubelet_problems(start: &StartContext<'_>, kubelet: &Kubelet) -> Vec<Finding> {
     if start.facts.awaits_kubeadm {
         return start
             .refusal("the kubelet exits at every start, because `/etc/kubernetes/kubelet.conf` is missing")
@@ -108,7 +111,7 @@ fn kubelet_problems(start: &Start<'_>, kubelet: &Kubelet) -> Vec<Finding> {
                 "the kubelet also reads `{copy}`, and may use it instead of etcd's manifest"
             ))
             .detail(format!("etcd's manifest is `{}`", kubelet.manifest))
-            .help(Starter::Manifest(copy.clone()).how_to_disable())
+            .help(EtcdStarter::Manifest(copy.clone()).how_to_disable())
     });
     down.into_iter().chain(copies).collect()
 }
@@ -116,7 +119,7 @@ fn kubelet_problems(start: &Start<'_>, kubelet: &Kubelet) -> Vec<Finding> {
 /// Reports anything that may start a stopped member again. That is a refusal if the job takes the member's data
 /// away, because an etcd without its data can bootstrap an empty cluster at the same address. It is also one if
 /// the plan destroys the cluster, whose members would form it again. Otherwise it is a warning.
-pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: Purpose) -> Option<Finding> {
+pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: PlanPurpose) -> Option<Finding> {
     let (host, member, data) = (&job.origin().host, job.subject(), &facts.data);
     if data.owner.zip(job.live.as_ref()).is_some_and(|(owner, live)| owner.member != live.id) {
         return None;
@@ -127,7 +130,7 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: Purpose) -> Opti
     }
 
     let runs = job.live.as_ref().is_some_and(|live| live.health.may_run());
-    let is_needed = runs || job.stop_before().is_some() || purpose == Purpose::Destroy;
+    let is_needed = runs || job.stop_before().is_some() || purpose == PlanPurpose::Destroy;
     if let Some(obstacle) =
         container::obstacle_to_stop(job, facts).or_else(|| not_found(job, facts, purpose))
     {
@@ -155,7 +158,7 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: Purpose) -> Opti
     Some(if data.state != DataState::Empty && job.stop_before().is_some() {
         finding
             .detail("without its data, the member could start an empty cluster at the same address")
-    } else if data.state != DataState::Empty && purpose == Purpose::Destroy {
+    } else if data.state != DataState::Empty && purpose == PlanPurpose::Destroy {
         finding.detail(
             "the destroyed cluster could come back and take writes, for example after a reboot",
         )
@@ -168,7 +171,7 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: Purpose) -> Opti
 
 /// Refuses a job if the member's data directory was not found. A script that finds no data has nothing to do and
 /// succeeds, which is correct only if it looked in the right directory.
-fn not_found(job: &Job, facts: &HostFacts, purpose: Purpose) -> Option<Finding> {
+fn not_found(job: &Job, facts: &HostFacts, purpose: PlanPurpose) -> Option<Finding> {
     let (data, deletes) = (&facts.data, matches!(job.op(), Op::Wipe { .. }));
     let runs = job.live.as_ref().is_some_and(|live| live.health == Health::Healthy);
     let runs_elsewhere =
@@ -176,7 +179,7 @@ fn not_found(job: &Job, facts: &HostFacts, purpose: Purpose) -> Option<Finding> 
     let is_unknown = if facts.supervisor.owns_data() {
         data.is_guess && deletes
     } else {
-        runs_elsewhere || (data.is_guess && (runs || deletes || purpose == Purpose::Destroy))
+        runs_elsewhere || (data.is_guess && (runs || deletes || purpose == PlanPurpose::Destroy))
     };
 
     is_unknown.then(|| {
@@ -192,7 +195,7 @@ fn not_found(job: &Job, facts: &HostFacts, purpose: Purpose) -> Option<Finding> 
     })
 }
 
-impl Starter {
+impl EtcdStarter {
     pub(crate) fn name(&self) -> String {
         match self {
             Self::Unit(unit) => format!("`{unit}`"),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::remaining::RemainingStep;
 use super::{UnfinishedWork, is_down};
 use crate::base::finding::Finding;
-use crate::base::help::{Command, Flag, Hint, Members, Verb};
+use crate::base::help::{Hint, HintCommand, HintFlag, HintMembers, HintSubcommand};
 use crate::base::json;
 use crate::base::version::Version;
 use crate::cluster::action::Action;
@@ -14,8 +14,8 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Recording;
-use crate::plan::advice::Advisor;
-use crate::plan::document::Document;
+use crate::plan::advice::HintChecker;
+use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::reverts::keeps_originals;
 use crate::plan::way_back::{DATA_MAY_HAVE_MOVED, MEMBER_IS_REMOVED, NAME_OLD_VALUES};
 use crate::topology::{MemberSpec, Topology};
@@ -25,9 +25,9 @@ impl UnfinishedWork {
     pub(super) fn continue_change(&self, finding: &mut Finding) {
         let Some(intent) = self.intent() else {
             finding.details.push("the cluster has no record of its steps".into());
-            return finding
-                .help
-                .push(Hint::when("to see what the file still asks for").run(Verb::Plan).into());
+            return finding.help.push(
+                Hint::when("to see what the file still asks for").run(HintSubcommand::Plan).into(),
+            );
         };
 
         let command = self.continuing_command(intent);
@@ -82,8 +82,10 @@ impl UnfinishedWork {
         }));
 
         let previous = previous_topology(file, intent, old_version);
-        let command = self
-            .with_outage_if_needed(&previous, Verb::Apply.with(names_flag(Flag::Restart, restart)));
+        let command = self.with_outage_if_needed(
+            &previous,
+            HintSubcommand::Apply.with(names_flag(HintFlag::Restart, restart)),
+        );
         let plan = self
             .plan(&previous, &command)
             .ok_or("a plan for the previous file would be refused now")?;
@@ -116,7 +118,7 @@ impl UnfinishedWork {
     }
 
     /// An `apply` with only the flags that the remaining steps need.
-    fn continuing_command(&self, intent: &Intent) -> Command {
+    fn continuing_command(&self, intent: &Intent) -> HintCommand {
         let (mut flags, mut frees_space) = (Vec::new(), false);
         let [mut restart, mut reboot, mut replace, mut defragment]: [BTreeSet<Name>; 4] =
             Default::default();
@@ -142,18 +144,18 @@ impl UnfinishedWork {
         }
 
         if frees_space {
-            flags.push(Flag::FreeSpace);
+            flags.push(HintFlag::FreeSpace);
         } else if intent.is_upkeep() {
-            flags.extend(names_flag(Flag::DefragmentMembers, defragment));
+            flags.extend(names_flag(HintFlag::DefragmentMembers, defragment));
         }
-        flags.extend(names_flag(Flag::Restart, restart));
-        flags.extend(names_flag(Flag::Reboot, reboot));
-        flags.extend(names_flag(Flag::Replace, replace));
+        flags.extend(names_flag(HintFlag::Restart, restart));
+        flags.extend(names_flag(HintFlag::Reboot, reboot));
+        flags.extend(names_flag(HintFlag::Replace, replace));
         if remaining.iter().any(|step| is_downgrade(intent, *step)) {
-            flags.push(Flag::Downgrade);
+            flags.push(HintFlag::Downgrade);
         }
 
-        let command = Verb::Apply.with(flags);
+        let command = HintSubcommand::Apply.with(flags);
         match &self.file {
             Some(file) => self.with_outage_if_needed(file, command),
             None => command,
@@ -179,16 +181,16 @@ impl UnfinishedWork {
     }
 
     /// Adds `--allow-outage` if the apply had an outage too, and the command is refused without it.
-    fn with_outage_if_needed(&self, file: &Topology, command: Command) -> Command {
+    fn with_outage_if_needed(&self, file: &Topology, command: HintCommand) -> HintCommand {
         if self.allowed_outage() && self.plan(file, &command).is_none() {
-            return command.with(Flag::AllowOutage);
+            return command.with(HintFlag::AllowOutage);
         }
         command
     }
 
     /// Whether this file is the one that the unfinished apply used, or gives the same steps. An older file would undo
     /// the change.
-    fn continues_with(&self, file: &Topology, intent: &Intent, command: &Command) -> bool {
+    fn continues_with(&self, file: &Topology, intent: &Intent, command: &HintCommand) -> bool {
         if intent.topology_digest == json::digest(file) || intent.is_upkeep() {
             return true;
         }
@@ -239,7 +241,7 @@ impl UnfinishedWork {
     }
 
     /// The plan of a command. Returns `None` if it is refused.
-    fn plan(&self, file: &Topology, command: &Command) -> Option<Document> {
+    fn plan(&self, file: &Topology, command: &HintCommand) -> Option<PlanDocument> {
         self.ask_planner(file, self.live.as_ref()?, |advisor| advisor.accepted_plan(command))
     }
 
@@ -247,7 +249,7 @@ impl UnfinishedWork {
         &self,
         file: &Topology,
         live: &Observation,
-        question: impl FnOnce(Advisor<'_>) -> T,
+        question: impl FnOnce(HintChecker<'_>) -> T,
     ) -> T {
         let mut topology = file.clone();
         let mut seen = Recording { live: live.clone(), evidence: self.evidence.clone() };
@@ -256,7 +258,7 @@ impl UnfinishedWork {
             topology.cluster.id = Some(live.cluster_id);
             seen.evidence.intent.take_if(|intent| intent.base.cluster_id != live.cluster_id);
         }
-        question(Advisor {
+        question(HintChecker {
             topology: &topology,
             seen: &seen,
             request: &self.request,
@@ -266,8 +268,11 @@ impl UnfinishedWork {
 }
 
 /// A flag that names these members, unless there are none.
-pub(super) fn names_flag(flag: fn(Members) -> Flag, names: BTreeSet<Name>) -> Option<Flag> {
-    (!names.is_empty()).then(|| flag(Members::named(names)))
+pub(super) fn names_flag(
+    flag: fn(HintMembers) -> HintFlag,
+    names: BTreeSet<Name>,
+) -> Option<HintFlag> {
+    (!names.is_empty()).then(|| flag(HintMembers::named(names)))
 }
 
 fn is_downgrade(intent: &Intent, step: RemainingStep<'_>) -> bool {

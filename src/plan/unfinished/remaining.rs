@@ -23,7 +23,7 @@ pub(crate) struct RemainingStep<'a> {
 
 /// Whether a step is done, as far as the cluster shows.
 #[derive(PartialEq)]
-enum StepState {
+enum ObservedStepState {
     Done,
     NotDone,
     /// The cluster does not show this step. It counts as done only if a later step is.
@@ -42,9 +42,9 @@ impl Intent {
             let step = self.with_member(action, live);
             match self.state_of(step, live) {
                 // A member may have restarted out of turn.
-                StepState::Done => is_later_done |= !action.op().interrupts(),
-                StepState::Hidden if is_later_done => {}
-                StepState::Hidden | StepState::NotDone => remaining.push(step),
+                ObservedStepState::Done => is_later_done |= !action.op().interrupts(),
+                ObservedStepState::Hidden if is_later_done => {}
+                ObservedStepState::Hidden | ObservedStepState::NotDone => remaining.push(step),
             }
         }
         remaining.reverse();
@@ -94,7 +94,7 @@ impl Intent {
         RemainingStep { action, before, now, is_reboot }
     }
 
-    fn state_of(&self, step: RemainingStep<'_>, live: &Observation) -> StepState {
+    fn state_of(&self, step: RemainingStep<'_>, live: &Observation) -> ObservedStepState {
         let RemainingStep { action, before, now, is_reboot } = step;
         let is_done = match (action.op(), now) {
             (Op::Disarm { alarm }, _) => !live.disturbances.contains_key(&alarm.into()),
@@ -130,10 +130,10 @@ impl Intent {
                 Op::Promote | Op::UpdatePeerUrls { .. } | Op::Start { .. } | Op::Restart { .. },
                 None,
             ) => before.is_some(),
-            _ => return StepState::Hidden,
+            _ => return ObservedStepState::Hidden,
         };
 
-        if is_done { StepState::Done } else { StepState::NotDone }
+        if is_done { ObservedStepState::Done } else { ObservedStepState::NotDone }
     }
 
     /// Whether a member that is to move still has the client URLs of its old host.

@@ -3,10 +3,10 @@
 use super::UnfinishedWork;
 use super::change::names_flag;
 use crate::base::finding::Finding;
-use crate::base::help::{Command, Flag, Hint, Verb};
+use crate::base::help::{Hint, HintCommand, HintFlag, HintSubcommand};
 use crate::cluster::action::Origin;
 use crate::cluster::member::{ClusterId, Name, Role};
-use crate::evidence::hosts::{DataState, History, Site};
+use crate::evidence::hosts::{DataState, DatabaseHistory, MemberSite};
 use crate::evidence::restored_data::UnstartedRestore;
 
 /// The stage of an unfinished restore. A restore that has only stopped members leaves no trace, so it has no stage.
@@ -75,7 +75,8 @@ impl UnfinishedWork {
                     .extend(self.plan_again().into_iter().map(|hint| hint.unchecked().into()));
             }
             (_, None) => {
-                let start = Hint::new("plan the start of what it has stopped").run(Verb::Recover);
+                let start =
+                    Hint::new("plan the start of what it has stopped").run(HintSubcommand::Recover);
                 finding.help.push(start.unchecked().into());
             }
             (_, Some(live)) => {
@@ -107,8 +108,8 @@ impl UnfinishedWork {
                     "with `cluster.id` set to `{}`, restore a backup of the old cluster",
                     live.cluster_id
                 );
-                let restore =
-                    Verb::Recover.with([Flag::Backup("BACKUP".into()), Flag::AllowOutage]);
+                let restore = HintSubcommand::Recover
+                    .with([HintFlag::Backup("BACKUP".into()), HintFlag::AllowOutage]);
                 Ok(vec![Hint::alternative(title).say(words).run(restore).unchecked()])
             }
         }
@@ -119,10 +120,10 @@ impl UnfinishedWork {
         // A host that was not read is not known to be lost, so `recover` itself asks about it.
         let without_data = self.emptied().filter(|site| !self.has_old_data(site));
         let lost: Vec<_> =
-            without_data.filter_map(|site| site.entry.as_ref()).map(Flag::lost).collect();
+            without_data.filter_map(|site| site.entry.as_ref()).map(HintFlag::lost).collect();
         let recover = |backup: Option<&str>| {
-            let backup = backup.map(|path| Flag::Backup(shell_words::quote(path).into_owned()));
-            Verb::Recover.with(backup.into_iter().chain(lost.clone()))
+            let backup = backup.map(|path| HintFlag::Backup(shell_words::quote(path).into_owned()));
+            HintSubcommand::Recover.with(backup.into_iter().chain(lost.clone()))
         };
 
         let Some((site, data)) = self.restored() else {
@@ -143,9 +144,13 @@ impl UnfinishedWork {
                 let edit =
                     site.owner().and_then(|new| self.set_cluster_id(lead.clone(), new.cluster));
                 let start = if edit.is_some() { Hint::default().next() } else { lead };
-                let start = start.say("plan the start of the restored member").run(Verb::Recover);
+                let start =
+                    start.say("plan the start of the restored member").run(HintSubcommand::Recover);
                 edit.into_iter()
-                    .chain([start, Hint::new("let the others join").run(Verb::Apply).next()])
+                    .chain([
+                        start,
+                        Hint::new("let the others join").run(HintSubcommand::Apply).next(),
+                    ])
                     .collect()
             }
         }
@@ -159,10 +164,11 @@ impl UnfinishedWork {
     }
 
     /// Builds the `apply` command that also starts the stopped members and API servers.
-    fn start_command(&self) -> Command {
+    fn start_command(&self) -> HintCommand {
         let stopped =
-            names_flag(Flag::Restart, self.down().filter_map(|it| it.name.clone()).collect());
-        Verb::Apply.with(stopped.into_iter().chain(self.parked().next().map(|_| Flag::Refresh)))
+            names_flag(HintFlag::Restart, self.down().filter_map(|it| it.name.clone()).collect());
+        HintSubcommand::Apply
+            .with(stopped.into_iter().chain(self.parked().next().map(|_| HintFlag::Refresh)))
     }
 
     fn rename_all_back(&self) -> Result<Vec<Hint>, &'static str> {
@@ -175,7 +181,9 @@ impl UnfinishedWork {
         let mut hints: Vec<_> =
             self.sites.0.iter().filter_map(|site| self.rename_back(site)).collect();
         hints.extend(self.set_cluster_id(Hint::default(), old));
-        hints.push(Hint::new("plan the start of the old cluster").run(Verb::Recover).unchecked());
+        hints.push(
+            Hint::new("plan the start of the old cluster").run(HintSubcommand::Recover).unchecked(),
+        );
 
         let mut hints = hints.into_iter();
         let title =
@@ -185,7 +193,7 @@ impl UnfinishedWork {
     }
 
     /// Builds the hint that puts a host's old data back. The restored data gets a name that no recovery looks for.
-    fn rename_back(&self, site: &Site) -> Option<Hint> {
+    fn rename_back(&self, site: &MemberSite) -> Option<Hint> {
         let (data, old) = (&site.facts().ok()?.data, self.old_cluster()?);
         let rename = |from: &str, to: &str| shell_words::join(["sudo", "mv", "-T", from, to]);
 
@@ -210,12 +218,12 @@ impl UnfinishedWork {
     }
 
     /// The host with restored data on which etcd has never started.
-    fn restored(&self) -> Option<(&Site, &UnstartedRestore)> {
+    fn restored(&self) -> Option<(&MemberSite, &UnstartedRestore)> {
         self.sites.0.iter().find_map(|site| Some((site, unstarted_restore(site)?)))
     }
 
     /// The hosts whose Kubernetes API server is stopped.
-    fn parked(&self) -> impl Iterator<Item = &Site> {
+    fn parked(&self) -> impl Iterator<Item = &MemberSite> {
         self.sites.0.iter().filter(|site| site.api_server().is_some_and(|it| it.is_stopped))
     }
 
@@ -239,7 +247,7 @@ impl UnfinishedWork {
     }
 
     /// The hosts that have no data in place, or only restored data on which etcd has never started.
-    fn emptied(&self) -> impl Iterator<Item = &Site> {
+    fn emptied(&self) -> impl Iterator<Item = &MemberSite> {
         self.sites.0.iter().filter(|site| {
             let is_empty = site
                 .facts()
@@ -249,21 +257,21 @@ impl UnfinishedWork {
     }
 
     /// The hosts on which the old cluster's data is renamed, and no member has run since.
-    fn renamed(&self) -> impl Iterator<Item = &Site> {
+    fn renamed(&self) -> impl Iterator<Item = &MemberSite> {
         self.emptied().filter(|site| self.keeps_old_data(site))
     }
 
     /// Whether a host has the old cluster's data in a renamed directory.
-    fn keeps_old_data(&self, site: &Site) -> bool {
+    fn keeps_old_data(&self, site: &MemberSite) -> bool {
         self.old_cluster().is_some_and(|old| has_renamed(site, old))
     }
 
-    fn has_old_data(&self, site: &Site) -> bool {
+    fn has_old_data(&self, site: &MemberSite) -> bool {
         self.keeps_old_data(site) || self.used().any(|it| it == site)
     }
 
     /// The hosts with data in place on which etcd has run.
-    fn used(&self) -> impl Iterator<Item = &Site> {
+    fn used(&self) -> impl Iterator<Item = &MemberSite> {
         self.sites
             .0
             .iter()
@@ -273,7 +281,7 @@ impl UnfinishedWork {
     /// Whether a recovered cluster has run.
     fn has_new_cluster(&self) -> bool {
         let Some(old) = self.old_cluster() else { return false };
-        let is_new = |site: &Site| {
+        let is_new = |site: &MemberSite| {
             // A recovery in place keeps the id. Its survivor has dropped the others, which then join with new data.
             let is_survivor =
                 site.history().is_some_and(|it| voters(it) == 1 && !it.removed.is_empty());
@@ -289,26 +297,26 @@ impl UnfinishedWork {
     fn has_grown(&self) -> bool {
         match self.serving() {
             Some(live) => live.voters().count() > 1,
-            None => self.used().filter_map(Site::history).any(|history| voters(history) > 1),
+            None => self.used().filter_map(MemberSite::history).any(|history| voters(history) > 1),
         }
     }
 }
 
-fn has_renamed(site: &Site, cluster: ClusterId) -> bool {
+fn has_renamed(site: &MemberSite, cluster: ClusterId) -> bool {
     site.facts().is_ok_and(|facts| facts.data.aside.contains(&format!("member.{cluster}")))
 }
 
-fn unstarted_restore(site: &Site) -> Option<&UnstartedRestore> {
+fn unstarted_restore(site: &MemberSite) -> Option<&UnstartedRestore> {
     let facts = site.facts().ok().filter(|facts| facts.process.is_none())?;
     facts.data.unstarted_restore.as_ref()
 }
 
-fn voters(history: &History) -> usize {
+fn voters(history: &DatabaseHistory) -> usize {
     history.members.iter().filter(|member| member.role == Role::Voter).count()
 }
 
 /// A line that ends with these hosts, unless there are none.
-fn on_hosts<'s>(lead: &str, sites: impl Iterator<Item = &'s Site>) -> Option<String> {
+fn on_hosts<'s>(lead: &str, sites: impl Iterator<Item = &'s MemberSite>) -> Option<String> {
     let hosts: Vec<_> = sites.map(|site| format!("`{}`", site.host)).collect();
     (!hosts.is_empty()).then(|| format!("{lead} {}", hosts.join(", ")))
 }

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::hosts::{HostFacts, Sites};
+use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::secret_values::{OTHER, WITHHELD};
-use crate::machines::Route;
-use crate::report::adopt::settings::{HostEnv, Variables};
+use crate::machines::DiscoveredRoute;
+use crate::report::adopt::settings::{HostEnv, HostEnvVariables};
 use crate::topology::identity;
 
 impl HostEnv {
@@ -15,8 +15,8 @@ impl HostEnv {
     /// host.
     pub(super) fn on_hosts(
         live: &Observation,
-        hosts: &Sites,
-        route: &Route,
+        hosts: &MemberSites,
+        route: &DiscoveredRoute,
         recorded: &Self,
     ) -> Self {
         let of_member = |member: &LiveMember| {
@@ -49,7 +49,7 @@ impl HostEnv {
 }
 
 /// Returns the etcd settings that a member runs with and keeps at its next start, if the file can express them.
-fn in_effect(facts: &HostFacts) -> Variables {
+fn in_effect(facts: &HostFacts) -> HostEnvVariables {
     let next = facts.settings().unwrap_or_default();
     let kept = facts.running().into_iter().flatten().filter(|(key, value)| {
         key.is_known()
@@ -62,7 +62,7 @@ fn in_effect(facts: &HostFacts) -> Variables {
 }
 
 /// Replaces the member's name and address in a value with `${name}` and `${address}`.
-fn generalized(value: &str, member: &LiveMember, route: &Route) -> String {
+fn generalized(value: &str, member: &LiveMember, route: &DiscoveredRoute) -> String {
     let with_name = |text: &str| {
         member
             .name

@@ -3,20 +3,20 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::observation::LiveMember;
-use crate::config::Key;
-use crate::evidence::hosts::{HostFacts, Sites, Supervisor, unchecked};
-use crate::machines::Route;
-use crate::report::adopt::{File, HostEnv, scalar};
+use crate::config::SettingName;
+use crate::evidence::hosts::{HostFacts, MemberSites, Supervisor, unchecked};
+use crate::machines::DiscoveredRoute;
+use crate::report::adopt::{HostEnv, TopologyFileWriter, scalar};
 use crate::topology::Ssh;
 
 /// How the hosts are reached, and what was seen there.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Reached<'a> {
+pub(crate) struct ReachedHosts<'a> {
     pub ssh: &'a Ssh,
-    pub hosts: &'a Sites,
+    pub hosts: &'a MemberSites,
 }
 
-impl File {
+impl TopologyFileWriter {
     pub(super) fn driver(&mut self, ssh: &Ssh) {
         self.line("driver:");
         self.line("  kind: ssh");
@@ -31,7 +31,12 @@ impl File {
     }
 
     /// Writes the top-level `host` section, with the `offered` settings commented out.
-    pub(super) fn shared_host(&mut self, hosts: &Sites, recorded: &HostEnv, offered: &HostEnv) {
+    pub(super) fn shared_host(
+        &mut self,
+        hosts: &MemberSites,
+        recorded: &HostEnv,
+        offered: &HostEnv,
+    ) {
         let shared = shared_needs(hosts);
         let all = hosts.0.iter().filter_map(|site| site.facts().ok());
         let not_understood = all.into_iter().find_map(|facts| facts.not_understood.as_ref());
@@ -78,8 +83,8 @@ impl File {
     pub(super) fn host(
         &mut self,
         member: &LiveMember,
-        route: &Route,
-        hosts: &Sites,
+        route: &DiscoveredRoute,
+        hosts: &MemberSites,
         recorded: &HostEnv,
         offered: &HostEnv,
     ) {
@@ -144,14 +149,15 @@ fn needs(facts: &HostFacts) -> BTreeSet<(&'static str, &str)> {
     fields.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
 }
 
-fn shared_needs(hosts: &Sites) -> BTreeSet<(&'static str, &str)> {
+fn shared_needs(hosts: &MemberSites) -> BTreeSet<(&'static str, &str)> {
     let all = hosts.0.iter().filter_map(|site| site.facts().ok()).map(needs);
     all.reduce(|shared, own| &shared & &own).unwrap_or_default()
 }
 
 fn description(facts: &HostFacts) -> String {
     let stored = facts.stored.as_ref();
-    let file = stored.map(|stored| &stored.place_of(&Key::ADVERTISE_CLIENT_URLS, None).file);
+    let file =
+        stored.map(|stored| &stored.place_of(&SettingName::ADVERTISE_CLIENT_URLS, None).file);
     let supervisor = match (&facts.supervisor, file) {
         (Supervisor::Unit(unit), Some(file)) => format!("{}, settings in {file}", unit.name),
         (Supervisor::Unit(unit), None) => unit.name.clone(),

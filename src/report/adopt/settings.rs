@@ -5,26 +5,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::finding::Finding;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::{HostFacts, Sites};
+use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::originals::is_placeholder;
 use crate::evidence::secret_values::is_secret;
 use crate::topology::identity;
 
-pub(super) type Variables = BTreeSet<(String, String)>;
+pub(super) type HostEnvVariables = BTreeSet<(String, String)>;
 
 /// The `host.env` variables: those that all members share, and each member's own.
 #[derive(Default)]
 pub(super) struct HostEnv {
-    pub shared: Variables,
-    pub own: BTreeMap<MemberId, Variables>,
+    pub shared: HostEnvVariables,
+    pub own: BTreeMap<MemberId, HostEnvVariables>,
 }
 
 impl HostEnv {
     /// Splits each member's variables into those that all members share, and the rest.
-    pub(super) fn new(mut own: BTreeMap<MemberId, Variables>) -> Self {
+    pub(super) fn new(mut own: BTreeMap<MemberId, HostEnvVariables>) -> Self {
         let shared = own.values().cloned().reduce(|all, next| &all & &next).unwrap_or_default();
         for variables in own.values_mut() {
             *variables = &*variables - &shared;
@@ -39,11 +39,11 @@ impl HostEnv {
     pub(super) fn recorded(
         record: &GivenSettings,
         live: &Observation,
-        hosts: &Sites,
+        hosts: &MemberSites,
     ) -> Result<Self, Finding> {
         let mut own = BTreeMap::new();
         for member in &live.members {
-            let variables: &mut Variables = own.entry(member.id).or_default();
+            let variables: &mut HostEnvVariables = own.entry(member.id).or_default();
             let written = written_on_host(member, hosts);
             let mut given = written.clone();
             given.extend(record.0.get(&member.id).cloned().unwrap_or_default());
@@ -73,7 +73,10 @@ impl HostEnv {
 
 /// Returns the settings that the host marks as written by etcdplan. The cluster's record lacks them after a restore, or
 /// without `policy.syncSettings`.
-fn written_on_host(member: &LiveMember, hosts: &Sites) -> BTreeMap<Key, Option<String>> {
+fn written_on_host(
+    member: &LiveMember,
+    hosts: &MemberSites,
+) -> BTreeMap<SettingName, Option<String>> {
     let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
     let host = facts.and_then(HostFacts::host_settings).unwrap_or_default();
     let written = host.originals.iter().filter(|(_, original)| !original.is_overwritten);
@@ -83,12 +86,12 @@ fn written_on_host(member: &LiveMember, hosts: &Sites) -> BTreeMap<Key, Option<S
 }
 
 /// Whether a setting's current value differs from the recorded one. Copying the record would undo that edit.
-fn was_edited(key: &Key, recorded: &str, member: &LiveMember, hosts: &Sites) -> bool {
+fn was_edited(key: &SettingName, recorded: &str, member: &LiveMember, hosts: &MemberSites) -> bool {
     let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
     let on_host = facts.and_then(HostFacts::settings).filter(|_| key.is_known());
     let quota = member.quota.filter(|_| key.as_str() == QUOTA && recorded != "0");
     on_host.is_some_and(|values| !key.is_same(values.get(key).map(String::as_str), Some(recorded)))
-        || quota.is_some_and(|quota| Some(quota.0) != Key::number(recorded))
+        || quota.is_some_and(|quota| Some(quota.0) != SettingName::number(recorded))
 }
 
 fn not_repeated(name: &str) -> Finding {

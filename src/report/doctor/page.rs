@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use maud::{Markup, html};
 
-use super::Checkup;
-use super::tables::{self, Spread, Timing};
+use super::DoctorReport;
+use super::tables::{self, LatencyPercentiles, LatencyRow};
 use crate::base::amount::{Size, latency};
 use crate::base::finding::Severity;
-use crate::evidence::keyspace::{Keyspace, Usage};
+use crate::evidence::keyspace::{Keyspace, SpaceUsage};
 use crate::report::aligned::bare;
 use crate::report::html::{self, STYLE, inline, section};
 use crate::report::{Depth, counted};
@@ -18,7 +18,7 @@ use crate::report::{Depth, counted};
 /// The range of the logarithmic latency scale: from the limit divided by this factor, to the limit multiplied by it.
 const SPAN: f64 = 100.0;
 
-impl Checkup {
+impl DoctorReport {
     pub(crate) fn html(&self) -> String {
         let (seen, headline) = (&self.seen, self.headline());
         let lists = seen.keyspace.iter().flat_map(|keys| {
@@ -29,7 +29,7 @@ impl Checkup {
         });
         let lists =
             lists.chain([tables::processes(seen), tables::events(seen), tables::databases(seen)]);
-        let timings = Timing::all(seen);
+        let timings = LatencyRow::all(seen);
 
         let body = html! {
             header {
@@ -57,7 +57,7 @@ impl Checkup {
     }
 }
 
-fn latencies(timings: &[Timing]) -> Markup {
+fn latencies(timings: &[LatencyRow]) -> Markup {
     html! { section {
         h2 { "Latency" }
         p.legend {
@@ -83,7 +83,7 @@ fn latencies(timings: &[Timing]) -> Markup {
 }
 
 /// Formats a group's limit: `10 ms`, or `150 ms to 330 ms` if it depends on the member.
-fn limits(group: &[Timing]) -> String {
+fn limits(group: &[LatencyRow]) -> String {
     let all = || group.iter().map(|timing| timing.limit);
     let mut ends: Vec<_> = all().min().into_iter().chain(all().max()).map(latency).collect();
     ends.dedup();
@@ -91,14 +91,14 @@ fn limits(group: &[Timing]) -> String {
 }
 
 /// Draws a latency's bars, from the median to the 99th percentile, against its limit.
-fn ranges(timing: &Timing) -> Markup {
+fn ranges(timing: &LatencyRow) -> Markup {
     let place = |time: Duration| {
         let decades = time.div_duration_f64(timing.limit).log(SPAN);
         // A limit of zero can give NaN.
         if decades.is_nan() { 0.0 } else { 50.0 + 50.0 * decades.clamp(-1.0, 1.0) }
     };
 
-    let range = |times: Option<Spread>, y: &str, class: &str| {
+    let range = |times: Option<LatencyPercentiles>, y: &str, class: &str| {
         let Some(times) = times else { return html! {} };
         let state = match timing.severity_of(times) {
             None => "within",
@@ -143,7 +143,7 @@ fn space(keys: &Keyspace) -> Markup {
     } }
 }
 
-fn bar(usage: Usage, total: Usage) -> Markup {
+fn bar(usage: SpaceUsage, total: SpaceUsage) -> Markup {
     let share = |bytes: u64| {
         let per_mille =
             u16::try_from(bytes.saturating_mul(1000) / total.bytes().max(1)).unwrap_or_default();

@@ -9,7 +9,7 @@ use crate::base::text::Text;
 use crate::diagnosis::{DiskOperation, links, read_limit, read_severity};
 use crate::evidence::examination::Examination;
 use crate::evidence::histogram::Histogram;
-use crate::evidence::keyspace::{Keyspace, NamedUsage, Usage};
+use crate::evidence::keyspace::{Keyspace, NamedUsage, SpaceUsage};
 use crate::evidence::speed::Counter;
 use crate::report::{Cell, Column, Depth, Row, Section, Sign, code};
 
@@ -19,24 +19,24 @@ const PREFIXES: usize = 10;
 const KEYS: usize = 5;
 
 /// One latency measurement, of a member or of a link between two members.
-pub(super) struct Timing {
+pub(super) struct LatencyRow {
     pub kind: &'static str,
     pub subject: String,
-    pub now: Option<Spread>,
-    pub since_start: Option<Spread>,
+    pub now: Option<LatencyPercentiles>,
+    pub since_start: Option<LatencyPercentiles>,
     pub limit: Duration,
     /// The severity of the finding about this latency. It sets the colors, so that they agree with the findings.
     severity: Option<Severity>,
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct Spread {
+pub(super) struct LatencyPercentiles {
     pub median: Duration,
     /// The 99th percentile, or `None` if there are too few samples.
     pub p99: Option<Duration>,
 }
 
-impl Spread {
+impl LatencyPercentiles {
     fn new(times: &Histogram) -> Option<Self> {
         Some(Self { median: times.median()?, p99: times.p99() })
     }
@@ -46,7 +46,7 @@ impl Spread {
     }
 }
 
-impl Timing {
+impl LatencyRow {
     /// Returns all measured latencies, grouped by kind so that members can be compared.
     pub(super) fn all(seen: &Examination) -> Vec<Self> {
         let mut all = Vec::new();
@@ -54,8 +54,8 @@ impl Timing {
             all.extend(seen.speeds().map(|(member, speed)| Self {
                 kind: operation.name(),
                 subject: code(member),
-                now: Spread::new(&operation.of(speed).in_window),
-                since_start: Spread::new(&operation.of(speed).since_start),
+                now: LatencyPercentiles::new(&operation.of(speed).in_window),
+                since_start: LatencyPercentiles::new(&operation.of(speed).since_start),
                 limit: operation.limit(),
                 severity: operation.severity(seen, member),
             }));
@@ -65,7 +65,7 @@ impl Timing {
             Some(Self {
                 kind: "round trip",
                 subject: link.ends.map(code).join("–"),
-                now: Some(Spread { median: link.round_trip()?, p99: None }),
+                now: Some(LatencyPercentiles { median: link.round_trip()?, p99: None }),
                 since_start: None,
                 limit: link.limit(),
                 severity: link.severity(),
@@ -76,7 +76,10 @@ impl Timing {
             Some(Self {
                 kind: "linearizable read",
                 subject: code(member),
-                now: Some(Spread { median: member.reads.as_ref()?.usual_wait()?, p99: None }),
+                now: Some(LatencyPercentiles {
+                    median: member.reads.as_ref()?.usual_wait()?,
+                    p99: None,
+                }),
                 since_start: None,
                 limit: read_limit(seen, member),
                 severity: read_severity(seen, member),
@@ -88,13 +91,14 @@ impl Timing {
 
     /// Returns the severity to show for one of a row's two figures. Only the slower figure, and any above the limit,
     /// gets one.
-    pub(super) fn severity_of(&self, times: Spread) -> Option<Severity> {
-        let slower = self.now.into_iter().chain(self.since_start).map(Spread::end).max();
+    pub(super) fn severity_of(&self, times: LatencyPercentiles) -> Option<Severity> {
+        let slower =
+            self.now.into_iter().chain(self.since_start).map(LatencyPercentiles::end).max();
         self.severity.filter(|_| times.end() > self.limit || Some(times.end()) == slower)
     }
 
     /// Formats the median and the 99th percentile as a cell, such as `0.5 / 1.9 ms`.
-    pub(super) fn cell(&self, times: Option<Spread>) -> Cell {
+    pub(super) fn cell(&self, times: Option<LatencyPercentiles>) -> Cell {
         let Some(times) = times else { return "-".into() };
         let mut text = latency(times.median);
         if let Some(high) = times.p99.map(latency) {
@@ -139,7 +143,7 @@ pub(super) fn chosen(seen: &Examination, problems: &[Finding], depth: Depth) -> 
 
 fn latencies(seen: &Examination, depth: Depth) -> Section {
     let mut rows = Vec::new();
-    for group in Timing::all(seen).chunk_by(|one, next| one.kind == next.kind) {
+    for group in LatencyRow::all(seen).chunk_by(|one, next| one.kind == next.kind) {
         if depth == Depth::Normal
             && group.iter().all(|timing| timing.severity != Some(Severity::Error))
         {
@@ -219,7 +223,7 @@ pub(super) fn databases(seen: &Examination) -> Section {
 pub(super) fn shown_prefixes(keys: &Keyspace, depth: Depth) -> Vec<&NamedUsage> {
     let mut shown: Vec<_> = keys.prefixes.iter().collect();
     if depth == Depth::Normal {
-        let share = |usage: Usage| {
+        let share = |usage: SpaceUsage| {
             let per_mille = |part: u64, all: u64| part.saturating_mul(1000) / all.max(1);
             per_mille(usage.bytes(), keys.total.bytes()).max(per_mille(usage.keys, keys.total.keys))
         };
@@ -233,7 +237,7 @@ pub(super) fn shown_prefixes(keys: &Keyspace, depth: Depth) -> Vec<&NamedUsage> 
 }
 
 fn prefixes(keys: &Keyspace, depth: Depth) -> Section {
-    let row = |name: String, usage: Usage| {
+    let row = |name: String, usage: SpaceUsage| {
         let (live, history) =
             (Size(usage.live_bytes).to_string(), Size(usage.history_bytes).to_string());
         [usage.keys.to_string(), live, usage.history_revisions.to_string(), history, name]

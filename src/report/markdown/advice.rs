@@ -2,10 +2,10 @@
 
 use crate::base::finding::Finding;
 use crate::base::finding::code::USAGE;
-use crate::base::help::Remedy;
-use crate::base::help::markup::{Markup, Part, Program};
+use crate::base::help::StockHint;
+use crate::base::help::markup::{HintMarkup, HintProgram, MarkupSpan};
 use crate::base::text::Text;
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::report::evidence;
 
 /// The flags that have an equivalent field in the topology file, each with that field.
@@ -38,17 +38,17 @@ pub(super) fn explanation(finding: &Finding) -> Vec<Text> {
 }
 
 /// Rewrites a hint to name fields of the file instead of flags, where possible.
-fn for_reviewer(help: &Text) -> Markup {
-    let Markup(mut parts) = Markup::from(&match Remedy::stored_as(help) {
-        Some(Remedy::LookElsewhere) => {
+fn for_reviewer(help: &Text) -> HintMarkup {
+    let HintMarkup(mut parts) = HintMarkup::from(&match StockHint::stored_as(help) {
+        Some(StockHint::LookElsewhere) => {
             "if only this machine cannot reach the members: run the command elsewhere, or set `connect.endpoints`".into()
         }
-        Some(Remedy::NameKeyPair) => "name both: `connect.certFile` and `keyFile`".into(),
+        Some(StockHint::NameKeyPair) => "name both: `connect.certFile` and `keyFile`".into(),
         _ => help.clone(),
     });
 
     // Drop a final `plan` command: pushing the edited file plans again.
-    if let [.., Part::Field(_), Part::Prose(lead_in), last] = &mut parts[..]
+    if let [.., MarkupSpan::Field(_), MarkupSpan::Prose(lead_in), last] = &mut parts[..]
         && only_plans(last)
     {
         *lead_in = lead_in.trim_end_matches([':', ' ']).to_owned();
@@ -56,30 +56,32 @@ fn for_reviewer(help: &Text) -> Markup {
     }
 
     for part in &mut parts {
-        if let Part::Flag { name, rest } = part
+        if let MarkupSpan::Flag { name, rest } = part
             && rest.is_empty()
             && let Some((_, field)) = FIELDS.iter().find(|(flag, _)| flag == name)
         {
-            *part = Part::Field((*field).to_owned());
+            *part = MarkupSpan::Field((*field).to_owned());
         }
     }
-    Markup(parts)
+    HintMarkup(parts)
 }
 
-fn only_plans(part: &Part) -> bool {
-    let Part::Command { program: Program::Etcdplan, arguments } = part else { return false };
+fn only_plans(part: &MarkupSpan) -> bool {
+    let MarkupSpan::Command { program: HintProgram::Etcdplan, arguments } = part else {
+        return false;
+    };
     arguments.first().is_some_and(|command| command == "plan")
         && !arguments.iter().any(|argument| argument.starts_with("--"))
 }
 
-fn needs_command_line(part: &Part) -> bool {
+fn needs_command_line(part: &MarkupSpan) -> bool {
     match part {
-        Part::Command { program: Program::Etcdplan, arguments } => {
+        MarkupSpan::Command { program: HintProgram::Etcdplan, arguments } => {
             arguments.first().is_some_and(|command| command != "explain")
         }
-        Part::Command { program, .. } => *program != Program::Ssh,
+        MarkupSpan::Command { program, .. } => *program != HintProgram::Ssh,
         // etcd's own flags are settings, which the file has.
-        Part::Flag { name, .. } => !Key::from_flag(name).is_known(),
-        Part::Prose(_) | Part::Field(_) | Part::Code(_) => false,
+        MarkupSpan::Flag { name, .. } => !SettingName::from_flag(name).is_known(),
+        MarkupSpan::Prose(_) | MarkupSpan::Field(_) | MarkupSpan::Code(_) => false,
     }
 }

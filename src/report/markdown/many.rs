@@ -4,16 +4,16 @@
 use std::collections::BTreeMap;
 
 use crate::report::markdown::{LIMIT, footer, heading, inline, marker, parts, table, table_row};
-use crate::report::overview::{self, Cluster, Group, Overview};
+use crate::report::overview::{self, ClusterGroup, OverviewCluster, PlansOverview};
 use crate::report::plan::{CHANGE, CLUSTER, FILE};
-use crate::report::{Planned, Reader, counted};
+use crate::report::{PlanOrFailure, ReportAudience, counted};
 
 /// The bytes reserved for the heading, the table headers, the `<details>` tags, and the notice about omissions.
 const FRAME: usize = 2200;
 
 /// The part of a group of clusters that fits into the comment.
-struct Excerpt<'o> {
-    group: &'o Group,
+struct GroupExcerpt<'o> {
+    group: &'o ClusterGroup,
     /// How many of the group's clusters have a row in the table.
     listed: usize,
     /// How many of the listed clusters the report covers. Only they get a change id.
@@ -21,8 +21,8 @@ struct Excerpt<'o> {
     report: String,
 }
 
-pub(crate) fn markdown_overview(files: &[Planned]) -> String {
-    let overview = Overview::new(files, Reader::Reviewer);
+pub(crate) fn markdown_overview(files: &[PlanOrFailure]) -> String {
+    let overview = PlansOverview::new(files, ReportAudience::Reviewer);
     let without_ids: usize =
         overview.clusters().map(|cluster| short_marker(cluster, false).len()).sum();
     let marks_all = without_ids <= LIMIT / 2;
@@ -31,7 +31,7 @@ pub(crate) fn markdown_overview(files: &[Planned]) -> String {
 
     let (mut markers, mut rows, mut folded_rows) = (BTreeMap::new(), Vec::new(), Vec::new());
     let (mut reports, mut folded_reports) = (String::new(), String::new());
-    for Excerpt { group, listed, shown, report } in &excerpts {
+    for GroupExcerpt { group, listed, shown, report } in &excerpts {
         for (index, cluster) in group.clusters.iter().enumerate() {
             if index < *listed || marks_all {
                 markers.insert(cluster.position, short_marker(cluster, index < *shown));
@@ -62,7 +62,7 @@ pub(crate) fn markdown_overview(files: &[Planned]) -> String {
 
 /// Divides `room` bytes among the groups. If `marks_all`, the space for every file's marker has already been
 /// subtracted.
-fn excerpts(overview: &Overview, mut room: usize, marks_all: bool) -> Vec<Excerpt<'_>> {
+fn excerpts(overview: &PlansOverview, mut room: usize, marks_all: bool) -> Vec<GroupExcerpt<'_>> {
     let (unchanged, others): (Vec<_>, Vec<_>) =
         overview.groups.iter().partition(|group| group.is_unchanged());
     let mut excerpts = Vec::new();
@@ -92,7 +92,7 @@ fn excerpts(overview: &Overview, mut room: usize, marks_all: bool) -> Vec<Excerp
 }
 
 /// Returns the most bytes that a cluster's row and marker can add, with or without a change id.
-fn size_of_row(cluster: &Cluster, number: usize, is_marked: bool) -> usize {
+fn size_of_row(cluster: &OverviewCluster, number: usize, is_marked: bool) -> usize {
     let [shown, omitted] =
         [Some(number), None].map(|details| table_row(&cluster.row(details), false, (0, &[])).len());
     let taken = if is_marked { short_marker(cluster, false).len() } else { 0 };
@@ -100,7 +100,7 @@ fn size_of_row(cluster: &Cluster, number: usize, is_marked: bool) -> usize {
 }
 
 /// Renders a group's complete report for as many of its listed clusters as fit into `room` bytes.
-fn largest_excerpt(group: &Group, listed: usize, room: usize) -> Excerpt<'_> {
+fn largest_excerpt(group: &ClusterGroup, listed: usize, room: usize) -> GroupExcerpt<'_> {
     let fitting = |shown| {
         let report = group.report(shown)?;
         let parts = parts(&report).into_iter().map(|part| part.text);
@@ -108,12 +108,12 @@ fn largest_excerpt(group: &Group, listed: usize, room: usize) -> Excerpt<'_> {
         let footer = (!report.facts.is_empty()).then(|| footer(facts) + "\n");
         let report =
             format!("#### {}\n\n", heading(&report)) + &parts.chain(footer).collect::<String>();
-        (report.len() <= room).then_some(Excerpt { group, listed, shown, report })
+        (report.len() <= room).then_some(GroupExcerpt { group, listed, shown, report })
     };
 
     let counts: Vec<_> = (1..listed).collect();
     let fewer = || fitting(counts.partition_point(|shown| fitting(*shown).is_some()));
-    fitting(listed).or_else(fewer).unwrap_or(Excerpt {
+    fitting(listed).or_else(fewer).unwrap_or(GroupExcerpt {
         group,
         listed,
         shown: 0,
@@ -122,14 +122,14 @@ fn largest_excerpt(group: &Group, listed: usize, room: usize) -> Excerpt<'_> {
 }
 
 /// Renders a marker with only the cluster, the file and, if `is_shown`, the change id.
-fn short_marker(cluster: &Cluster, is_shown: bool) -> String {
+fn short_marker(cluster: &OverviewCluster, is_shown: bool) -> String {
     let is_kept = |name| name == CLUSTER || name == FILE || (name == CHANGE && is_shown);
     marker(cluster.report.facts.iter().filter(|(name, _)| is_kept(*name)))
 }
 
-fn omissions(excerpts: &[Excerpt<'_>]) -> Option<String> {
+fn omissions(excerpts: &[GroupExcerpt<'_>]) -> Option<String> {
     let (mut omitted, mut unlisted) = (0, 0);
-    for Excerpt { group, listed, shown, .. } in excerpts {
+    for GroupExcerpt { group, listed, shown, .. } in excerpts {
         omitted += group.clusters.len() - shown;
         unlisted += group.clusters.len() - listed;
     }

@@ -3,34 +3,34 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Finding;
-use crate::report::overview::pattern::Pattern;
-use crate::report::overview::{Cluster, Outcome};
+use crate::report::overview::pattern::ReportPattern;
+use crate::report::overview::{OverviewCluster, PlanningOutcome};
 use crate::report::plan::{CLUSTER, FILE};
 use crate::report::{Column, Depth, Report, Row, Section, Sign, code};
 
-pub(crate) struct Group {
+pub(crate) struct ClusterGroup {
     /// The group's number, starting at 1, by which the table refers to its report.
     pub(in crate::report) number: usize,
-    pub(in crate::report) clusters: Vec<Cluster>,
-    plan: Pattern,
+    pub(in crate::report) clusters: Vec<OverviewCluster>,
+    plan: ReportPattern,
 }
 
 /// A finding, as worded for the first cluster that has it, with the files of all clusters that have it.
 struct SharedFinding<'c> {
     finding: &'c Finding,
-    pattern: Pattern,
+    pattern: ReportPattern,
     files: BTreeMap<usize, &'c str>,
 }
 
-impl Group {
+impl ClusterGroup {
     /// Groups the clusters, in the order of each group's first cluster.
-    pub(super) fn all(clusters: Vec<Cluster>) -> Vec<Self> {
+    pub(super) fn all(clusters: Vec<OverviewCluster>) -> Vec<Self> {
         let (mut groups, mut known) = (Vec::<Self>::new(), BTreeMap::new());
         for cluster in clusters {
-            let Cluster { report, names, outcome, .. } = &cluster;
+            let OverviewCluster { report, names, outcome, .. } = &cluster;
             let plan = names.plan(report);
             // For a failed, refused or unhealthy cluster, the findings are the result, so they must match too.
-            let reasons = report.findings.iter().filter(|_| *outcome < Outcome::Changes);
+            let reasons = report.findings.iter().filter(|_| *outcome < PlanningOutcome::Changes);
             let reasons: BTreeSet<_> = reasons.map(|finding| names.finding(finding)).collect();
 
             let index =
@@ -44,7 +44,7 @@ impl Group {
     }
 
     pub(in crate::report) fn is_unchanged(&self) -> bool {
-        self.clusters.iter().all(|cluster| cluster.outcome > Outcome::Changes)
+        self.clusters.iter().all(|cluster| cluster.outcome > PlanningOutcome::Changes)
     }
 
     /// Builds one report for the group's first `count` clusters: the first cluster's report, plus the names and
@@ -69,7 +69,9 @@ impl Group {
 
         let findings = shared_findings(clusters);
         let patterns = findings.iter().map(|shared| &shared.pattern).chain([&self.plan]);
-        report.sections.extend(own_names(clusters, &patterns.flat_map(Pattern::gaps).collect()));
+        report
+            .sections
+            .extend(own_names(clusters, &patterns.flat_map(ReportPattern::gaps).collect()));
         report.findings = findings.iter().map(|shared| shared.among(count)).collect();
         Some(report)
     }
@@ -86,9 +88,9 @@ impl SharedFinding<'_> {
     }
 }
 
-fn shared_findings(clusters: &[Cluster]) -> Vec<SharedFinding<'_>> {
+fn shared_findings(clusters: &[OverviewCluster]) -> Vec<SharedFinding<'_>> {
     let mut all: Vec<SharedFinding<'_>> = Vec::new();
-    for Cluster { position, report, names, .. } in clusters {
+    for OverviewCluster { position, report, names, .. } in clusters {
         let file = (*position, report.fact(FILE).unwrap_or_default());
         for finding in &report.findings {
             let pattern = names.finding(finding);
@@ -103,14 +105,14 @@ fn shared_findings(clusters: &[Cluster]) -> Vec<SharedFinding<'_>> {
 
 /// Builds a table of the names and addresses that differ between the clusters, so that a reader can derive each plan
 /// from the shared report.
-fn own_names(clusters: &[Cluster], gaps: &BTreeSet<usize>) -> Option<Section> {
-    let Cluster { names: first, report, .. } = clusters.first()?;
+fn own_names(clusters: &[OverviewCluster], gaps: &BTreeSet<usize>) -> Option<Section> {
+    let OverviewCluster { names: first, report, .. } = clusters.first()?;
     let differs = |gap: &&usize| {
         clusters.iter().any(|cluster| cluster.names.in_gap(**gap) != first.in_gap(**gap))
     };
     let gaps: Vec<_> = gaps.iter().filter(differs).collect();
 
-    let rows = clusters.iter().map(|Cluster { report, names, .. }| {
+    let rows = clusters.iter().map(|OverviewCluster { report, names, .. }| {
         let own: Vec<_> = gaps.iter().map(|gap| names.in_gap(**gap).unwrap_or("-")).collect();
         Row::new(Sign::Same, [code(report.fact(FILE).unwrap_or_default()), code(own.join(", "))])
     });

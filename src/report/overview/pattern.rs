@@ -16,11 +16,11 @@ use std::collections::BTreeSet;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::cluster::op::Op;
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::report::{Report, Row, Section, Sign, explanation, label, members};
 
 /// The names that are specific to one cluster. In equal plans, names at the same index play the same role.
-pub(super) struct Names {
+pub(super) struct ClusterSpecificNames {
     file: String,
     /// The members, their hosts, and the cluster's id.
     numbered: Vec<String>,
@@ -28,18 +28,18 @@ pub(super) struct Names {
 
 /// Report text in which a cluster's own names are replaced by numbered gaps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Pattern(Vec<Piece>);
+pub(super) struct ReportPattern(Vec<PatternPiece>);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Piece {
+enum PatternPiece {
     Words(String),
     File,
     /// The indexes of one name, or of a list of names. Lists are alphabetical, so their order is ignored.
     Gaps(BTreeSet<usize>),
 }
 
-impl Names {
-    pub(super) fn new(file: &str, plan: Option<&Document>) -> Self {
+impl ClusterSpecificNames {
+    pub(super) fn new(file: &str, plan: Option<&PlanDocument>) -> Self {
         let mut names = Self { file: file.to_owned(), numbered: Vec::new() };
         let Some(plan) = plan else { return names };
 
@@ -94,13 +94,13 @@ impl Names {
     }
 
     /// Returns the pattern of a report's headline, notes and sections. Findings and facts are left out.
-    pub(super) fn plan(&self, report: &Report) -> Pattern {
+    pub(super) fn plan(&self, report: &Report) -> ReportPattern {
         let lines = [&report.headline].into_iter().chain(&report.notes);
         let lines = lines.map(|line| self.line(line.as_str()));
         lines.chain(report.sections.iter().map(|section| self.section(section))).collect()
     }
 
-    pub(super) fn finding(&self, finding: &Finding) -> Pattern {
+    pub(super) fn finding(&self, finding: &Finding) -> ReportPattern {
         let Finding { severity, code, message, .. } = finding;
         let head = self.line(&format!("{}{code} {}", label(*severity), message.as_str()));
         let mut lines: Vec<_> =
@@ -121,7 +121,7 @@ impl Names {
 
     /// Returns a section's pattern, with its blocks of rows sorted. Each member has a block, and their order depends on
     /// the members' names. Steps are numbered, so sorting does not lose their order.
-    fn section(&self, section: &Section) -> Pattern {
+    fn section(&self, section: &Section) -> ReportPattern {
         let lists_members = section.title == members::TITLE;
         let mut blocks = vec![self.line(section.title)];
         let (section, remarks) = section.split_remarks();
@@ -139,7 +139,7 @@ impl Names {
         blocks.into_iter().collect()
     }
 
-    fn row(&self, row: &Row, is_member: bool) -> Pattern {
+    fn row(&self, row: &Row, is_member: bool) -> ReportPattern {
         let cells: Vec<&Text> = match row.cells.as_slice() {
             // The address of a member that stays is not part of the change. If its URLs change, another section shows
             // them.
@@ -155,8 +155,8 @@ impl Names {
     }
 
     /// Turns a line into a pattern, by replacing each known name with a gap.
-    fn line(&self, line: &str) -> Pattern {
-        let (mut pattern, mut done, mut is_in_word) = (Pattern::default(), 0, false);
+    fn line(&self, line: &str) -> ReportPattern {
+        let (mut pattern, mut done, mut is_in_word) = (ReportPattern::default(), 0, false);
         for (at, character) in line.char_indices() {
             if at >= done
                 && !is_in_word
@@ -168,12 +168,12 @@ impl Names {
             is_in_word = character.is_alphanumeric();
         }
 
-        pattern.0.push(Piece::Words([line.get(done..).unwrap_or_default(), "\n"].concat()));
+        pattern.0.push(PatternPiece::Words([line.get(done..).unwrap_or_default(), "\n"].concat()));
         pattern
     }
 
     /// Returns the file name, or else the longest other name, that starts at byte `at`, with its placeholder.
-    fn name_at(&self, line: &str, at: usize) -> Option<(&str, Piece)> {
+    fn name_at(&self, line: &str, at: usize) -> Option<(&str, PatternPiece)> {
         let (before, rest) = line.split_at_checked(at)?;
         let is_here = |name: &str| {
             let Some(after) = rest.strip_prefix(name) else { return false };
@@ -185,20 +185,20 @@ impl Names {
         };
 
         if is_here(&self.file) {
-            return Some((&self.file, Piece::File));
+            return Some((&self.file, PatternPiece::File));
         }
 
         let names = self.numbered.iter().enumerate().filter(|(_, name)| is_here(name));
         let (gap, name) = names.max_by_key(|(_, name)| name.len())?;
-        Some((name, Piece::Gaps([gap].into())))
+        Some((name, PatternPiece::Gaps([gap].into())))
     }
 }
 
-impl Pattern {
+impl ReportPattern {
     /// Returns the indexes of the names that the gaps replace.
     pub(super) fn gaps(&self) -> impl Iterator<Item = usize> {
         let gaps = self.0.iter().filter_map(|piece| match piece {
-            Piece::Gaps(gaps) => Some(gaps),
+            PatternPiece::Gaps(gaps) => Some(gaps),
             _ => None,
         });
         gaps.flatten().copied()
@@ -209,16 +209,18 @@ impl Pattern {
     }
 
     /// Appends words, and the name that follows them.
-    fn push(&mut self, words: &str, name: Piece) {
+    fn push(&mut self, words: &str, name: PatternPiece) {
         let continues_list = [", ", " and "].contains(&words.trim_matches('`'));
         match (self.0.last_mut(), name) {
-            (Some(Piece::Gaps(list)), Piece::Gaps(next)) if continues_list => list.extend(next),
-            (_, name) => self.0.extend([Piece::Words(words.to_owned()), name]),
+            (Some(PatternPiece::Gaps(list)), PatternPiece::Gaps(next)) if continues_list => {
+                list.extend(next)
+            }
+            (_, name) => self.0.extend([PatternPiece::Words(words.to_owned()), name]),
         }
     }
 }
 
-impl FromIterator<Self> for Pattern {
+impl FromIterator<Self> for ReportPattern {
     fn from_iter<I: IntoIterator<Item = Self>>(parts: I) -> Self {
         Self(parts.into_iter().flat_map(|part| part.0).collect())
     }

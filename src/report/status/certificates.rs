@@ -5,13 +5,13 @@ use serde::Serialize;
 use crate::base::amount::{date, seconds};
 use crate::base::text::Text;
 use crate::cluster::member::{MemberId, Name};
-use crate::evidence::certificates::Kind;
-use crate::report::{Cell, Row, Section, Sign, Status, code};
+use crate::evidence::certificates::CertificateRole;
+use crate::report::{Cell, ClusterStatus, Row, Section, Sign, code};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct CertificateStatus<'s> {
-    pub kind: Kind,
+    pub kind: CertificateRole,
     #[serde(rename = "memberID")]
     pub member_id: Option<MemberId>,
     pub member: Option<&'s Name>,
@@ -24,7 +24,7 @@ pub(super) struct CertificateStatus<'s> {
     pub expires: i64,
 }
 
-impl Status {
+impl ClusterStatus {
     pub(crate) fn certificate_table(&self) -> Option<Section> {
         let mut all = self.listed_certificates();
         all.sort_by_key(|it| (it.member.is_none(), it.member));

@@ -13,7 +13,7 @@ use crate::cluster::quorum::Standing;
 use crate::evidence::comparison::Agreement;
 use crate::report::status::certificates::CertificateStatus;
 use crate::report::status::hosts::HostStatus;
-use crate::report::{OUTPUT_VERSION, Status};
+use crate::report::{ClusterStatus, OUTPUT_VERSION};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -92,7 +92,7 @@ impl From<&LiveMember> for CoarseHealth {
     }
 }
 
-impl Status {
+impl ClusterStatus {
     /// Returns the document that `status --format json` prints.
     pub(crate) fn document(&self) -> impl Serialize {
         let live = &self.live;

@@ -1,7 +1,7 @@
 //! The findings about members that do not serve. JSON has one for each member, and people read one for each cause.
 
 use crate::base::finding::{Finding, code};
-use crate::base::help::{Flag, Hint, Members, NEW_HOST, Verb};
+use crate::base::help::{Hint, HintFlag, HintMembers, HintSubcommand, NEW_HOST};
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::diagnosis::listed;
@@ -19,7 +19,7 @@ pub(super) fn down(live: &Observation, member: &LiveMember) -> Finding {
     finding.details.extend(member.reason.clone());
 
     // Suggest a plan, since apply checks the data first: after a recovery it may belong to another cluster.
-    let plan = |flag| Verb::Plan.with([flag]);
+    let plan = |flag| HintSubcommand::Plan.with([flag]);
     let mut answering = member.client_urls.iter().filter_map(|url| live.strangers.get(url));
     if let Some(other) = answering.find(|id| id.is_other_than(live.cluster_id)) {
         return finding
@@ -29,7 +29,7 @@ pub(super) fn down(live: &Observation, member: &LiveMember) -> Finding {
             .detail("it may have acknowledged writes that this cluster lacks")
             .help(Hint::ask_doctor("to compare both sides first"))
             .help("otherwise stop that etcd, and move its data away")
-            .help(Hint::new("replace the member").run(plan(Flag::replace(member))).next());
+            .help(Hint::new("replace the member").run(plan(HintFlag::replace(member))).next());
     }
 
     let why = Hint::ask_doctor("to see why");
@@ -56,14 +56,18 @@ pub(super) fn down(live: &Observation, member: &LiveMember) -> Finding {
         .collect();
 
     let start = Hint::new(if stopped.len() == 1 { "start it" } else { "start them" });
-    let finding = finding.help(why).help(start.run(plan(Flag::Restart(Members::named(&stopped)))));
+    let finding =
+        finding.help(why).help(start.run(plan(HintFlag::Restart(HintMembers::named(&stopped)))));
     if !live.standing().has_quorum() {
         // No member can be replaced until the quorum is back.
         return finding;
     }
 
-    let replace =
-        if stopped.len() == 1 { Flag::replace(member) } else { Flag::Replace(Members::NAME) };
+    let replace = if stopped.len() == 1 {
+        HintFlag::replace(member)
+    } else {
+        HintFlag::Replace(HintMembers::NAME)
+    };
     finding.help(Hint::replace_if_lost(member).run(plan(replace))).help(NEW_HOST)
 }
 

@@ -3,28 +3,28 @@
 use serde_json::{Value, json};
 
 use crate::base::finding::Finding;
-use crate::etcd::Alarm;
+use crate::etcd::MemberAlarm;
 use crate::report::aligned::aligned;
 use crate::report::text::paint;
 use crate::report::{
-    Cell, Column, Depth, OUTPUT_VERSION, Row, Section, Sign, Status, can_lose, code, counted,
-    diagnostics,
+    Cell, ClusterStatus, Column, Depth, OUTPUT_VERSION, Row, Section, Sign, can_lose, code,
+    counted, diagnostics,
 };
 use crate::safety::unfinished_apply;
 
 /// The status of one topology file's cluster, in a command with several files.
 #[derive(Debug)]
-pub(crate) struct FileStatus {
+pub(crate) struct FleetClusterStatus {
     pub file: String,
     /// The cluster's name, or `None` if the file is invalid.
     pub name: Option<String>,
     /// The status, or why there is none.
-    pub status: Result<Status, Vec<Finding>>,
+    pub status: Result<ClusterStatus, Vec<Finding>>,
     /// The cluster's alarms. They are fetched only for the Prometheus format.
-    pub alarms: Vec<Alarm>,
+    pub alarms: Vec<MemberAlarm>,
 }
 
-impl FileStatus {
+impl FleetClusterStatus {
     /// Renders a table with one line for each cluster. Lines are not wrapped, so that `grep` prints a whole cluster.
     pub(crate) fn table(all: &[Self]) -> String {
         let mut columns = vec![Column::Text("cluster"), Column::Text("file")];
@@ -78,12 +78,12 @@ impl FileStatus {
     }
 
     fn problems(&self) -> &[Finding] {
-        let (Ok(Status { findings, .. }) | Err(findings)) = &self.status;
+        let (Ok(ClusterStatus { findings, .. }) | Err(findings)) = &self.status;
         findings
     }
 }
 
-fn numbers(Status { live, .. }: &Status) -> [Cell; 3] {
+fn numbers(ClusterStatus { live, .. }: &ClusterStatus) -> [Cell; 3] {
     let standing = live.standing();
     let versions = || live.members.iter().filter_map(|member| member.version);
     let version = match versions().min().zip(versions().max()) {

@@ -8,7 +8,7 @@ use crate::base::version::Version;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::Observation;
 use crate::evidence::certificates::WARNING_DAYS;
-use crate::evidence::hosts::{FileState, HostFacts, Site, Sites, unchecked};
+use crate::evidence::hosts::{FileState, HostFacts, MemberSite, MemberSites, unchecked};
 use crate::report::{Cell, Report, Row, Section, Sign, code};
 
 const DAY: i64 = 24 * 60 * 60;
@@ -41,7 +41,7 @@ pub(crate) struct HostStatus {
 }
 
 impl HostStatus {
-    pub(super) fn all(live: &Observation, hosts: &Sites) -> Vec<Self> {
+    pub(super) fn all(live: &Observation, hosts: &MemberSites) -> Vec<Self> {
         let members =
             live.members.iter().filter_map(|member| Some((member, hosts.of_member(member.id)?)));
         let mut all: Vec<_> =
@@ -51,8 +51,8 @@ impl HostStatus {
     }
 
     /// Returns the status of each host in the topology file, for a cluster that does not answer.
-    pub(crate) fn of_entries(hosts: &Sites) -> Vec<Self> {
-        let status = |site: &Site| Some(Self::new(site.entry.as_ref()?.to_string(), site));
+    pub(crate) fn of_entries(hosts: &MemberSites) -> Vec<Self> {
+        let status = |site: &MemberSite| Some(Self::new(site.entry.as_ref()?.to_string(), site));
         hosts.0.iter().filter_map(status).collect()
     }
 
@@ -74,7 +74,7 @@ impl HostStatus {
         }
     }
 
-    fn new(member: String, site: &Site) -> Self {
+    fn new(member: String, site: &MemberSite) -> Self {
         let unseen =
             Self { member, member_id: site.member_id, host: site.host.clone(), ..Self::default() };
         match site.facts() {

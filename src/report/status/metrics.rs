@@ -6,14 +6,14 @@ use crate::base::amount::seconds;
 use crate::base::version::Version;
 use crate::cluster::member::Role;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
-use crate::etcd::Alarm;
+use crate::etcd::MemberAlarm;
 use crate::report::gauges::{Gauges, label};
 use crate::report::status::document::CoarseHealth;
-use crate::report::{FileStatus, Status};
+use crate::report::{ClusterStatus, FleetClusterStatus};
 
-impl Status {
+impl ClusterStatus {
     /// Returns the text that `status --format prometheus` prints.
-    pub(crate) fn metrics(&self, alarms: &[Alarm]) -> String {
+    pub(crate) fn metrics(&self, alarms: &[MemberAlarm]) -> String {
         let mut page = Gauges::default();
         page.common.extend(self.name.iter().map(|name| label("cluster", name)));
         page.status(self, alarms);
@@ -21,7 +21,7 @@ impl Status {
     }
 }
 
-impl FileStatus {
+impl FleetClusterStatus {
     /// The metrics of many clusters. The label `file` keeps clusters with equal names apart.
     pub(crate) fn metrics(all: &[Self]) -> String {
         let mut page = Gauges::default();
@@ -39,7 +39,7 @@ impl FileStatus {
 }
 
 impl Gauges {
-    fn status(&mut self, status: &Status, alarms: &[Alarm]) {
+    fn status(&mut self, status: &ClusterStatus, alarms: &[MemberAlarm]) {
         self.common.insert(0, label("cluster_id", status.live.cluster_id));
         self.cluster(status);
         self.members(&status.live);
@@ -48,7 +48,7 @@ impl Gauges {
         self.certificates(status);
     }
 
-    fn cluster(&mut self, status: &Status) {
+    fn cluster(&mut self, status: &ClusterStatus) {
         let (live, standing) = (&status.live, status.live.standing());
         self.gauge("cluster_info", "The cluster version.").sample(&[version(live.version)], 1);
         if let Some(time) = seconds(&live.observed_at) {
@@ -96,7 +96,7 @@ impl Gauges {
         self.each_member(live, |member| member.lag);
     }
 
-    fn databases(&mut self, Status { live, databases, .. }: &Status) {
+    fn databases(&mut self, ClusterStatus { live, databases, .. }: &ClusterStatus) {
         self.gauge(
             "member_database_in_use_bytes",
             "The part of a member's database that is not free.",
@@ -108,7 +108,7 @@ impl Gauges {
         self.each_member(live, |member| Some(databases.get(member)?.revision));
     }
 
-    fn alarms(&mut self, live: &Observation, alarms: &[Alarm]) {
+    fn alarms(&mut self, live: &Observation, alarms: &[MemberAlarm]) {
         self.gauge("member_alarm", "Whether an alarm names this member, or names no member.");
         for member in &live.members {
             for kind in [Disturbance::NoSpace, Disturbance::Corrupt] {
@@ -119,7 +119,7 @@ impl Gauges {
         }
     }
 
-    fn certificates(&mut self, status: &Status) {
+    fn certificates(&mut self, status: &ClusterStatus) {
         let all = status.listed_certificates();
         if !all.is_empty() {
             self.gauge("certificate_expiry_timestamp_seconds", "When a certificate expires.");

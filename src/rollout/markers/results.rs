@@ -10,8 +10,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::rollout::markers::{Comment, RESULT, joined, list, word};
-use crate::rollout::stop::Stop;
+use crate::rollout::markers::{PullRequestComment, RESULT, joined, list, word};
+use crate::rollout::stop::RolloutStop;
 
 /// The beginning of the line that names the clusters which are left to other jobs. Later jobs look for it.
 pub(crate) const OUTSIDE: &str = "- Reviewed, but not done, and not among the files of this job: ";
@@ -25,16 +25,16 @@ pub(super) struct JobResult {
 
 /// The new result that a job writes into a comment.
 #[derive(Debug)]
-pub(crate) struct Update<'a> {
+pub(crate) struct JobResultUpdate<'a> {
     /// The digest of the job's `files`.
     pub job: &'a str,
     pub run: &'a str,
-    pub state: State,
+    pub state: JobResultState,
     pub applied: BTreeSet<usize>,
     /// The other clusters that are done, including those whose applied change was reverted.
     pub unchanged: BTreeSet<usize>,
     pub used_up: BTreeSet<usize>,
-    pub stop: Option<Stop<String>>,
+    pub stop: Option<RolloutStop<String>>,
     /// Whether a re-run of this run resumes the rollout.
     pub may_resume: bool,
     /// Whether this run stopped because the change was reverted in an earlier cluster.
@@ -47,7 +47,7 @@ pub(crate) struct Update<'a> {
 /// The state of a job, as its result marker records it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
 #[strum(serialize_all = "lowercase")]
-pub(crate) enum State {
+pub(crate) enum JobResultState {
     Started,
     Failed,
     /// The job succeeded, and a rollout has applied the pull request's changes.
@@ -56,7 +56,7 @@ pub(crate) enum State {
     Finished,
 }
 
-impl Comment {
+impl PullRequestComment {
     pub(crate) const fn has_result(&self) -> bool {
         !self.results.is_empty()
     }
@@ -73,7 +73,7 @@ impl Comment {
 
     /// Returns the stop of each job that has stopped the rollout. `job` and `run` identify the caller, and `job` is
     /// `None` if the comment has a different `name` from the caller's.
-    pub fn stops(&self, job: Option<&str>, run: &str) -> Vec<Stop<String>> {
+    pub fn stops(&self, job: Option<&str>, run: &str) -> Vec<RolloutStop<String>> {
         let stop = |result: &JobResult| {
             // Another job of this very run is still at work, or has passed: a failed one would have ended the run.
             let is_sibling =
@@ -83,7 +83,7 @@ impl Comment {
         self.results.iter().filter_map(stop).collect()
     }
 
-    pub(crate) fn stop_of(&self, job: &str) -> Option<Stop<String>> {
+    pub(crate) fn stop_of(&self, job: &str) -> Option<RolloutStop<String>> {
         self.result_of(job)?.stop()
     }
 
@@ -116,8 +116,8 @@ impl Comment {
     }
 
     /// Replaces a job's result, and carries over the clusters and runs that its earlier result recorded.
-    pub(crate) fn update(&mut self, update: Update<'_>) {
-        let Update {
+    pub(crate) fn update(&mut self, update: JobResultUpdate<'_>) {
+        let JobResultUpdate {
             job,
             run,
             state,
@@ -145,8 +145,8 @@ impl Comment {
 
         let stop = match &stop {
             None => "none",
-            Some(Stop::Undated) => "undated",
-            Some(Stop::At(commit)) => commit,
+            Some(RolloutStop::Undated) => "undated",
+            Some(RolloutStop::At(commit)) => commit,
         };
         let down = earlier.and_then(|earlier| word(&earlier.marker, "down"));
         let marker = format!(
@@ -183,19 +183,19 @@ impl JobResult {
     }
 
     /// Returns the job's stop. A job that recorded no end counts as stopped at an unknown time.
-    fn stop(&self) -> Option<Stop<String>> {
-        if self.lacks_end() { Some(Stop::Undated) } else { self.recorded_stop() }
+    fn stop(&self) -> Option<RolloutStop<String>> {
+        if self.lacks_end() { Some(RolloutStop::Undated) } else { self.recorded_stop() }
     }
 
-    fn recorded_stop(&self) -> Option<Stop<String>> {
+    fn recorded_stop(&self) -> Option<RolloutStop<String>> {
         match word(&self.marker, "stop") {
             Some("none") => None,
-            Some("undated") => Some(Stop::Undated),
-            Some(commit) => Some(Stop::At(commit.to_owned())),
+            Some("undated") => Some(RolloutStop::Undated),
+            Some(commit) => Some(RolloutStop::At(commit.to_owned())),
             // Before 0.5, a failure does not say whether the job had begun, and only its text shows a handover.
             None => (!self.has_ended_well()
                 && !self.text.contains(": a newer commit has changed it"))
-            .then_some(Stop::Undated),
+            .then_some(RolloutStop::Undated),
         }
     }
 

@@ -17,15 +17,15 @@ const FREE_LIST: u64 = 0x10;
 
 /// What the leaves of a tree hold. etcd nests no buckets.
 #[derive(Clone, Copy, PartialEq)]
-enum Content {
+enum LeafContent {
     Buckets,
     Revisions,
     Other,
 }
 
 /// What a page must hold according to its parent: keys from `from`, and before `until`.
-struct Expected {
-    content: Content,
+struct ExpectedPage {
+    content: LeafContent,
     from: Option<Rc<[u8]>>,
     until: Option<Rc<[u8]>>,
 }
@@ -53,7 +53,7 @@ impl BoltDatabase {
             }
         }
 
-        let mut level = vec![(self.root, Expected::root(Content::Buckets))];
+        let mut level = vec![(self.root, ExpectedPage::root(LeafContent::Buckets))];
         while !level.is_empty() {
             level.sort_unstable_by_key(|(number, _)| *number);
             for (number, expected) in mem::take(&mut level) {
@@ -71,8 +71,8 @@ impl BoltDatabase {
     }
 }
 
-impl Expected {
-    const fn root(content: Content) -> Self {
+impl ExpectedPage {
+    const fn root(content: LeafContent) -> Self {
         Self { content, from: None, until: None }
     }
 
@@ -98,9 +98,12 @@ impl Expected {
         for ((key, place), at) in entries.into_iter().zip((HEAD..).step_by(16)) {
             let (value, is_bucket) = (page.bytes.get(place.clone())?, page.number(at, 4)? & 1 == 1);
             match (self.content, is_bucket) {
-                (Content::Buckets, true) => {
-                    let bucket =
-                        Self::root(if key == b"key" { Content::Revisions } else { Content::Other });
+                (LeafContent::Buckets, true) => {
+                    let bucket = Self::root(if key == b"key" {
+                        LeafContent::Revisions
+                    } else {
+                        LeafContent::Other
+                    });
                     let inline = BoltPage { offset: 0, bytes: value.get(HEAD..)?.to_vec() };
                     match page.number(place.start, 8)? {
                         0 => bucket.check(&inline, below).filter(|()| inline.is_leaf())?,
@@ -108,8 +111,9 @@ impl Expected {
                     }
                 }
                 // A revision is two numbers of 8 bytes, with `_` between them.
-                (Content::Revisions, false) if key.len() >= 17 && protobuf::is_whole(value) => {}
-                (Content::Other, false) => {}
+                (LeafContent::Revisions, false) if key.len() >= 17 && protobuf::is_whole(value) => {
+                }
+                (LeafContent::Other, false) => {}
                 _ => return None,
             }
         }

@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::evidence::keyspace::{NamedUsage, Usage, password_in};
+use crate::evidence::keyspace::{NamedUsage, SpaceUsage, password_in};
 
 /// The maximum number of prefixes in memory. Only `MOST_LISTED` of them are reported.
 const MOST_HELD: usize = 20_000;
@@ -23,13 +23,13 @@ const OVERHEAD: u64 = 50;
 
 #[derive(Default)]
 pub(super) struct PrefixTree {
-    root: Node,
+    root: PrefixNode,
     held: usize,
-    growth: Growth,
+    growth: PrefixTreeMode,
 }
 
 #[derive(Default, PartialEq)]
-enum Growth {
+enum PrefixTreeMode {
     /// Every prefix that was seen is in the tree.
     #[default]
     Complete,
@@ -40,20 +40,20 @@ enum Growth {
 }
 
 #[derive(Default)]
-struct Node {
-    usage: Usage,
+struct PrefixNode {
+    usage: SpaceUsage,
     /// The longer prefixes, by the segment that each adds.
-    children: BTreeMap<Box<[u8]>, Node>,
+    children: BTreeMap<Box<[u8]>, Self>,
 }
 
 impl PrefixTree {
-    pub(super) fn add(&mut self, key: &[u8], usage: Usage) {
+    pub(super) fn add(&mut self, key: &[u8], usage: SpaceUsage) {
         let mut node = &mut self.root;
         node.usage += usage;
 
         for segment in segments(key) {
-            if !node.children.contains_key(segment) && self.growth != Growth::Fixed {
-                node.children.insert(segment.into(), Node::default());
+            if !node.children.contains_key(segment) && self.growth != PrefixTreeMode::Fixed {
+                node.children.insert(segment.into(), PrefixNode::default());
                 self.held += 1;
             }
             let Some(child) = node.children.get_mut(segment) else { break };
@@ -63,23 +63,23 @@ impl PrefixTree {
 
         if self.held > MOST_HELD {
             self.keep_heaviest(MOST_HELD / 2);
-            self.growth = Growth::Pruned;
+            self.growth = PrefixTreeMode::Pruned;
         }
     }
 
-    pub(super) const fn total(&self) -> Usage {
+    pub(super) const fn total(&self) -> SpaceUsage {
         self.root.usage
     }
 
     pub(super) fn is_exact(&self) -> bool {
-        self.growth != Growth::Pruned
+        self.growth != PrefixTreeMode::Pruned
     }
 
     /// Keeps only the prefixes to report, and resets their sums for a second pass.
     pub(super) fn into_chosen(mut self) -> Self {
         self.keep_heaviest(MOST_LISTED);
         self.root.clear();
-        Self { growth: Growth::Fixed, ..self }
+        Self { growth: PrefixTreeMode::Fixed, ..self }
     }
 
     /// Returns the prefixes to report, sorted by name.
@@ -105,8 +105,8 @@ impl PrefixTree {
     }
 }
 
-impl Node {
-    fn list(&self, prefix: &[u8], all: &mut Vec<(Vec<u8>, Usage)>) {
+impl PrefixNode {
+    fn list(&self, prefix: &[u8], all: &mut Vec<(Vec<u8>, SpaceUsage)>) {
         for (segment, child) in &self.children {
             let longer = [prefix, segment].concat();
             all.push((longer.clone(), child.usage));
@@ -128,12 +128,12 @@ impl Node {
     }
 
     fn clear(&mut self) {
-        self.usage = Usage::default();
+        self.usage = SpaceUsage::default();
         self.children.values_mut().for_each(Self::clear);
     }
 }
 
-const fn weight(usage: Usage) -> u64 {
+const fn weight(usage: SpaceUsage) -> u64 {
     usage.bytes() + OVERHEAD * (usage.keys + usage.history_revisions)
 }
 
@@ -165,7 +165,7 @@ mod tests {
             for (key, live_bytes) in keys {
                 tree.add(
                     key.as_bytes(),
-                    Usage { keys: 1, live_bytes: *live_bytes, ..Usage::default() },
+                    SpaceUsage { keys: 1, live_bytes: *live_bytes, ..SpaceUsage::default() },
                 );
             }
             assert!(tree.held <= MOST_HELD);

@@ -1,6 +1,6 @@
 //! The invariants of `docs/ci.md`. They are judged by the world, and never by the comments' memory.
 
-use etcdplan::internal::Cause;
+use etcdplan::internal::StopReason;
 
 use super::job::Start;
 use super::knowledge::{is_in_push, is_released};
@@ -62,7 +62,7 @@ pub fn check_end(
     world: &World,
     run: usize,
     clusters: &[usize],
-    stop: Option<(usize, Cause)>,
+    stop: Option<(usize, StopReason)>,
 ) -> Result<(), &'static str> {
     let is_current =
         |index: usize| world.history[run + 1..].iter().all(|it| it.reviews[index].is_none());

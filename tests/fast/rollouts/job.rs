@@ -3,7 +3,9 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-use etcdplan::internal::{Attempt, Cause, JobEnd, Stop, Verdict, decide};
+use etcdplan::internal::{
+    JobEnd, RolloutAttempt, RolloutDecision, RolloutStop, StopReason, decide,
+};
 
 use super::invariants::{check_apply, check_end, is_by_a_person, lacking};
 use super::knowledge::{Known, is_in_push, is_resumed};
@@ -56,7 +58,7 @@ impl Start {
 pub struct Ran {
     pub world: World,
     pub applied: Vec<usize>,
-    pub stop: Option<(usize, Cause)>,
+    pub stop: Option<(usize, StopReason)>,
 }
 
 pub struct Judge {
@@ -68,7 +70,7 @@ pub struct Judge {
 /// What the program says of one cluster. The sets have a bit for each request.
 #[derive(Clone, Copy)]
 struct Decision {
-    verdict: Verdict,
+    verdict: RolloutDecision,
     awaited: u8,
     used_up: u8,
     held: u8,
@@ -102,7 +104,7 @@ impl Judge {
         let decisions = loop {
             look(&mut world, run, &clusters);
             let decisions = self.decide(&known);
-            let next = decisions.iter().position(|it| it.verdict == Verdict::Apply);
+            let next = decisions.iter().position(|it| it.verdict == RolloutDecision::Apply);
             let Some(at) = next.filter(|_| !is_cut_short) else { break decisions };
             let index = clusters[at];
             check_apply(&world, start, index)?;
@@ -117,12 +119,12 @@ impl Judge {
         };
         let decisions: Vec<_> = clusters.iter().copied().zip(decisions).collect();
         let stop = decisions.iter().find_map(|(index, it)| match it.verdict {
-            Verdict::Stop(cause) => Some((*index, cause)),
+            RolloutDecision::Stop(cause) => Some((*index, cause)),
             _ => None,
         });
         let end = match stop {
             None if !is_cut_short => JobEnd::Succeeded,
-            Some((_, Cause::Outdated)) if !is_cut_short => JobEnd::HandedOver,
+            Some((_, StopReason::Outdated)) if !is_cut_short => JobEnd::HandedOver,
             _ => JobEnd::Failed,
         };
         if !is_cut_short {
@@ -130,7 +132,7 @@ impl Judge {
         }
         let writes_end = !matches!(mishap, Some(Mishap::ResultIsLost | Mishap::KilledAfter(_)));
         for request in (0..=run).filter(|it| before.history[*it].is_request) {
-            let attempt = Attempt {
+            let attempt = RolloutAttempt {
                 has_begun: begun >> request & 1 == 1,
                 is_resumed: is_resumed(before, start, request),
                 end,
@@ -177,7 +179,7 @@ impl Judge {
     }
 }
 
-fn write_beginning(world: &mut World, start: Start, request: usize, attempt: Attempt) {
+fn write_beginning(world: &mut World, start: Start, request: usize, attempt: RolloutAttempt) {
     let result = &mut world.history[request].results[start.job];
     if attempt.has_begun {
         result.stop = result.stop_for_later_runs().filter(|_| !attempt.is_resumed);
@@ -191,7 +193,7 @@ fn write_result(
     before: &World,
     start: Start,
     request: usize,
-    attempt: Attempt,
+    attempt: RolloutAttempt,
     decisions: &[(usize, Decision)],
 ) {
     let (Start { run, job, is_resume }, commit) = (start, &mut world.history[request]);
@@ -206,17 +208,18 @@ fn write_result(
     let mut may_resume = request == run;
     for (index, decision) in decisions {
         if let Some(review) = commit.reviews[*index].as_mut().filter(|it| !it.is_done) {
-            review.is_done = decision.verdict == Verdict::Done;
+            review.is_done = decision.verdict == RolloutDecision::Done;
             review.is_used_up = !review.is_done && decision.used_up >> request & 1 == 1;
-            may_resume |= matches!(decision.verdict, Verdict::Stop(_));
+            may_resume |= matches!(decision.verdict, RolloutDecision::Stop(_));
         }
     }
     let (result, earlier) = (&mut commit.results[job], before.history[request].results[job]);
     result.stop =
-        attempt.stop(earlier.stop_for_later_runs(), || Stop::At(byte(before.commits - 1)));
+        attempt.stop(earlier.stop_for_later_runs(), || RolloutStop::At(byte(before.commits - 1)));
     result.started = None;
     let is_held = decisions.iter().any(|(_, decision)| {
-        decision.verdict == Verdict::Stop(Cause::Reverted) && decision.held >> request & 1 == 1
+        decision.verdict == RolloutDecision::Stop(StopReason::Reverted)
+            && decision.held >> request & 1 == 1
     });
     result.held_runs |= u8::from(is_held) << run;
     // A run that is outdated stays so, and remembering it would only multiply the states.

@@ -1,6 +1,6 @@
 //! What a job learns from git, the comments and its clusters, as `src/cli/ci` gathers it.
 
-use etcdplan::internal::{Review, Stop, Target, fixed_rollouts, own_verdicts};
+use etcdplan::internal::{Review, RolloutCluster, RolloutStop, fixed_rollouts, own_verdicts};
 
 use super::job::{Rule, Start};
 use super::world::{CLUSTERS, COMMITS, Cluster, JobResult, Plan, World};
@@ -72,7 +72,7 @@ impl Known {
         Self { cluster: Cluster { is_cut_off: true, ..Cluster::default() }, ..self }
     }
 
-    pub fn target(&self, without: Option<Rule>) -> Target {
+    pub fn target(&self, without: Option<Rule>) -> RolloutCluster {
         let Self { cluster, file, reviews, is_in_push, is_outdated, has_failed } = *self;
         let reviews = reviews.into_iter().flatten().map(|review| {
             let KnownReview { request, age, plan, is_used_up, stop_age, is_resumed, .. } = review;
@@ -98,13 +98,13 @@ impl Known {
         if let Some(last) = seen.as_mut().and_then(|seen| seen.last_change.as_mut()) {
             last.finished &= without != Some(Rule::AReviewIsUsedUp);
         }
-        Target { seen, reviews: reviews.collect(), is_in_push, is_outdated, has_failed }
+        RolloutCluster { seen, reviews: reviews.collect(), is_in_push, is_outdated, has_failed }
     }
 }
 
 impl JobResult {
-    pub fn stop_for_later_runs(self) -> Option<Stop<u8>> {
-        self.started.map(|_| Stop::Undated).or(self.stop)
+    pub fn stop_for_later_runs(self) -> Option<RolloutStop<u8>> {
+        self.started.map(|_| RolloutStop::Undated).or(self.stop)
     }
 }
 
@@ -151,9 +151,8 @@ fn stop_age(world: &World, start @ Start { run, job, .. }: Start, request: usize
             result.stop_for_later_runs()
         }
     });
-    let ages =
-        stops.map(
-            |stop| if let Stop::At(commit) = stop { run.saturating_sub(commit.into()) } else { 0 },
-        );
+    let ages = stops.map(|stop| {
+        if let RolloutStop::At(commit) = stop { run.saturating_sub(commit.into()) } else { 0 }
+    });
     ages.min().filter(|age| (0..*age).all(|it| world.history[run - it].resumes >> request & 1 == 0))
 }

@@ -4,7 +4,9 @@ use std::array::from_fn;
 use std::hash::{BuildHasherDefault, Hasher};
 use std::ops::Range;
 
-use etcdplan::internal::{Footprint, LastChange, Need, Seen, Shown, Stop};
+use etcdplan::internal::{
+    Footprint, LastChange, LiveClusterState, PlanStatus, ReviewedPlan, RolloutStop,
+};
 use etcdplan::member::MemberId;
 
 use super::job::{Judge, Rule};
@@ -72,7 +74,7 @@ pub struct Commit {
 pub struct JobResult {
     /// The run that has recorded its beginning, and no end.
     pub started: Option<u8>,
-    pub stop: Option<Stop<u8>>,
+    pub stop: Option<RolloutStop<u8>>,
     /// A bit for every run that has stopped there.
     pub stopped_runs: u8,
     /// A bit for every run that has reported a revert in an earlier cluster.
@@ -387,11 +389,15 @@ impl Edit {
 
 impl Cluster {
     /// As the program sees it, beside this topology.
-    pub fn seen(self, topology: u8) -> Seen {
+    pub fn seen(self, topology: u8) -> LiveClusterState {
         let plan =
             Plan { from: self.members, to: topology, is_older_than_record: false }.shown(self);
-        Seen {
-            need: if plan.is_change { Need::Change(vec![plan.id]) } else { Need::Nothing },
+        LiveClusterState {
+            need: if plan.is_change {
+                PlanStatus::Change(vec![plan.id])
+            } else {
+                PlanStatus::Nothing
+            },
             footprint: plan.footprint.unwrap(),
             members: self.members.to_string(),
             is_sound: true,
@@ -420,7 +426,7 @@ impl Plan {
     }
 
     /// As a comment has it.
-    pub fn shown(self, cluster: Cluster) -> Shown {
+    pub fn shown(self, cluster: Cluster) -> ReviewedPlan {
         let Self { from, to, is_older_than_record } = self;
         let effects = (0..8)
             .filter(|bit| (from ^ to) >> bit & 1 == 1)
@@ -430,7 +436,7 @@ impl Plan {
         } else {
             LastChange::stamp(cluster.record().as_ref())
         };
-        Shown {
+        ReviewedPlan {
             id: format!("{from} {to}"),
             is_change: from != to,
             footprint: Some(Footprint {

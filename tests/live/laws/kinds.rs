@@ -1,6 +1,6 @@
 //! The rows of the matrix: every kind of plan.
 
-use etcdplan::internal::Purpose;
+use etcdplan::internal::PlanPurpose;
 
 /// A kind of plan for the members m2, m3 and m4.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,9 +25,9 @@ pub(super) enum Kind {
 
 impl Kind {
     /// This match has no wildcard, so a new purpose does not compile until it has a row.
-    pub(super) const fn all_for(purpose: Purpose) -> &'static [Self] {
+    pub(super) const fn all_for(purpose: PlanPurpose) -> &'static [Self] {
         match purpose {
-            Purpose::Change => &[
+            PlanPurpose::Change => &[
                 Self::Growth,
                 Self::Replacement,
                 Self::Restart,
@@ -37,16 +37,16 @@ impl Kind {
                 Self::Downgrade,
                 Self::Move,
             ],
-            Purpose::Upkeep => &[Self::Upkeep],
-            Purpose::Recovery => &[
+            PlanPurpose::Upkeep => &[Self::Upkeep],
+            PlanPurpose::Recovery => &[
                 Self::RecoveryByRestart,
                 Self::RecoveryFromSurvivor,
                 Self::RecoveryInPlace,
                 Self::RecoveryFromBackup,
             ],
-            Purpose::RollBack => &[Self::RollBack],
-            Purpose::Bootstrap => &[Self::Bootstrap],
-            Purpose::Destroy => &[Self::Destroy],
+            PlanPurpose::RollBack => &[Self::RollBack],
+            PlanPurpose::Bootstrap => &[Self::Bootstrap],
+            PlanPurpose::Destroy => &[Self::Destroy],
         }
     }
 
@@ -71,7 +71,7 @@ impl Kind {
     }
 
     pub(super) fn begins_with_a_quorum(self) -> bool {
-        self != Self::Bootstrap && !Self::all_for(Purpose::Recovery).contains(&self)
+        self != Self::Bootstrap && !Self::all_for(PlanPurpose::Recovery).contains(&self)
     }
 
     pub(super) fn reads_disks(self) -> bool {

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{LazyLock, OnceLock};
 
-use etcdplan::internal::Document;
+use etcdplan::internal::PlanDocument;
 use etcdplan::machines::Job;
 use etcdplan::topology::load;
 use support::{Program, Relay, Servers};
@@ -136,7 +136,7 @@ impl Scene {
     pub(super) fn plan(&self, code: i32) -> String {
         let told = self.stage.run(&self.kind.planning(), code);
         let plan =
-            Document::from_json(&fs::read_to_string(self.path("plan.json")).unwrap()).unwrap();
+            PlanDocument::from_json(&fs::read_to_string(self.path("plan.json")).unwrap()).unwrap();
         assert!(code != 0 || Kind::all_for(plan.purpose()).contains(&self.kind), "{told}");
         told
     }

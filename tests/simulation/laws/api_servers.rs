@@ -1,6 +1,6 @@
 //! What must hold for Kubernetes' API servers.
 
-use etcdplan::internal::{Document, Exit, Purpose, StepKind, report_of_plan};
+use etcdplan::internal::{Exit, PlanDocument, PlanPurpose, StepKind, report_of_plan};
 use etcdplan::member::Role;
 use etcdplan::plan::Step;
 use etcdplan::report::{Depth, text};
@@ -11,12 +11,17 @@ use crate::story::Blow;
 use crate::world::{World, host_number};
 
 impl Judge {
-    pub(super) fn check_api_server_is_shown(&mut self, host: &str, plan: &Document) {
+    pub(super) fn check_api_server_is_shown(&mut self, host: &str, plan: &PlanDocument) {
         let how = "an API server is stopped or started, and the plan does not say so";
         self.require(pauses(plan, host), Law::ThePlanIsTheWholeTruth, how);
     }
 
-    pub(super) fn before_api_server_starts(&mut self, host: &str, plan: &Document, world: &World) {
+    pub(super) fn before_api_server_starts(
+        &mut self,
+        host: &str,
+        plan: &PlanDocument,
+        world: &World,
+    ) {
         self.check_api_server_is_shown(host, plan);
         let own = &world.hosts[&host_number(host)];
         let restores = |step: &Step| {
@@ -36,7 +41,12 @@ impl Judge {
         self.require(own.process.is_none() || !has_old_data, Law::RightTarget, how);
     }
 
-    pub(super) fn check_api_servers_before(&mut self, step: &Step, plan: &Document, world: &World) {
+    pub(super) fn check_api_servers_before(
+        &mut self,
+        step: &Step,
+        plan: &PlanDocument,
+        world: &World,
+    ) {
         match StepKind::of(&step.action) {
             // After a mishap, the run names the host and goes on.
             StepKind::Restore | StepKind::ForceNewCluster if self.command.blow.is_none() => {
@@ -48,7 +58,7 @@ impl Judge {
                     "an API server runs through a restore",
                 );
             }
-            StepKind::Restart | StepKind::Reboot if plan.purpose() == Purpose::Change => {
+            StepKind::Restart | StepKind::Reboot if plan.purpose() == PlanPurpose::Change => {
                 let Some(own) = step.member_id.and_then(|id| world.host_with_data_of(id)) else {
                     return;
                 };
@@ -67,7 +77,7 @@ impl Judge {
 
     pub(super) fn check_api_servers_after(
         &mut self,
-        plan: &Document,
+        plan: &PlanDocument,
         output: &Output,
         world: &World,
     ) {
@@ -113,7 +123,7 @@ fn serves_as_voter(number: u8, world: &World) -> bool {
 }
 
 /// Whether the plan, as people read it, stops and starts the API server on this host.
-fn pauses(plan: &Document, host: &str) -> bool {
+fn pauses(plan: &PlanDocument, host: &str) -> bool {
     let shown =
         anstream::adapter::strip_str(&text(&report_of_plan(plan), Depth::Normal)).to_string();
     shown

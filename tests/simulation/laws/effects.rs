@@ -6,7 +6,9 @@ use crate::story::{Driver, FaultKind, HookKind, Policy, Site};
 use crate::world::driver::starts;
 use crate::world::{Host, World, host_number};
 use etcdplan::action::{Action, HostTask, Kind};
-use etcdplan::internal::{Document, Hook, HookCall, Job, Purpose, StepKind, report_of_plan};
+use etcdplan::internal::{
+    Hook, HookCall, Job, PlanDocument, PlanPurpose, StepKind, report_of_plan,
+};
 use etcdplan::plan::Step;
 use etcdplan::survey::ListedMember;
 use std::time::Duration;
@@ -15,7 +17,7 @@ impl Judge {
     pub fn before_effect(
         &mut self,
         effect: Effect<'_>,
-        shown: Option<&Document>,
+        shown: Option<&PlanDocument>,
         world: &World,
         site: &Site,
     ) {
@@ -34,7 +36,13 @@ impl Judge {
         self.as_last_seen(world, |judge, world| judge.check_effect(effect, plan, world, site));
     }
 
-    fn check_effect(&mut self, effect: Effect<'_>, plan: &Document, world: &World, site: &Site) {
+    fn check_effect(
+        &mut self,
+        effect: Effect<'_>,
+        plan: &PlanDocument,
+        world: &World,
+        site: &Site,
+    ) {
         let is_late = self.command.is_overtaken && !matches!(effect, Effect::Key);
         self.require(!is_late, Law::CurrentPlan, "a run goes on after another has overtaken it");
         match effect {
@@ -64,7 +72,7 @@ impl Judge {
         }
     }
 
-    fn before_action(&mut self, action: &Action, plan: &Document, world: &World, site: &Site) {
+    fn before_action(&mut self, action: &Action, plan: &PlanDocument, world: &World, site: &Site) {
         let kind = StepKind::of(action);
         self.coverage.count_step(kind, plan.purpose());
         self.check_is_current(kind, plan, world);
@@ -98,7 +106,7 @@ impl Judge {
         {
             let name = step.member_id.and_then(|id| world.leading()?.member(id)?.name.as_ref());
             let is_drained = name.is_some_and(|name| world.drained.contains(name));
-            let has_hooks = matches!(plan.purpose(), Purpose::Change | Purpose::Upkeep);
+            let has_hooks = matches!(plan.purpose(), PlanPurpose::Change | PlanPurpose::Upkeep);
             self.require(
                 is_drained || !has_hooks,
                 Law::ThePlanIsTheWholeTruth,
@@ -108,7 +116,7 @@ impl Judge {
     }
 
     /// No member is stopped or removed for a start that the facts have ruled out.
-    fn check_later_starts(&mut self, step: &Step, plan: &Document) {
+    fn check_later_starts(&mut self, step: &Step, plan: &PlanDocument) {
         if self.command.defects.is_empty() {
             return;
         }
@@ -133,7 +141,7 @@ impl Judge {
     }
 
     /// The older etcd cannot start after a downgrade is cancelled. A plan that removes a member only warns of that.
-    fn before_cancel(&mut self, plan: &Document, world: &World) {
+    fn before_cancel(&mut self, plan: &PlanDocument, world: &World) {
         let keeps_older = |host: &Host| {
             host.is_installed_by_hook
                 && host.process.as_ref().is_some_and(|process| host.installed < process.minor)
@@ -148,15 +156,15 @@ impl Judge {
         );
     }
 
-    fn check_is_current(&mut self, kind: StepKind, plan: &Document, world: &World) {
+    fn check_is_current(&mut self, kind: StepKind, plan: &PlanDocument, world: &World) {
         let is_repeated =
-            self.finished_plans.contains(&plan.plan_id) && plan.purpose() != Purpose::Recovery;
+            self.finished_plans.contains(&plan.plan_id) && plan.purpose() != PlanPurpose::Recovery;
         self.require(
             !is_repeated,
             Law::CurrentPlan,
             format_args!("a finished plan acts again: {kind:?}"),
         );
-        if world.leader().is_none() || plan.purpose() != Purpose::Change {
+        if world.leader().is_none() || plan.purpose() != PlanPurpose::Change {
             return;
         }
         self.require(
@@ -177,7 +185,7 @@ impl Judge {
     }
 
     /// An action that is no step must be one that the shown plan has announced for a step of that member.
-    fn check_alternative(&mut self, action: &Action, plan: &Document) {
+    fn check_alternative(&mut self, action: &Action, plan: &PlanDocument) {
         let kind = StepKind::of(action);
         let removes_failed_joins = plan.findings.iter().any(|finding| finding.code == "W0411");
         let (alternative, words) = match kind {
@@ -233,7 +241,7 @@ impl Judge {
         &mut self,
         step: &Step,
         what: &str,
-        plan: &Document,
+        plan: &PlanDocument,
         world: &World,
     ) -> bool {
         let Some((replica, id)) = world.leading().zip(step.member_id) else { return false };
@@ -251,7 +259,7 @@ impl Judge {
         let voters = if leaves { others().count() } else { replica.voters().count() };
         let can_lose =
             others().filter(serves).count().cast_signed() - (voters / 2 + 1).cast_signed();
-        if matches!(plan.purpose(), Purpose::Destroy | Purpose::RollBack) {
+        if matches!(plan.purpose(), PlanPurpose::Destroy | PlanPurpose::RollBack) {
             return true;
         }
         self.require(
@@ -279,7 +287,7 @@ impl Judge {
     }
 
     /// A restart that is no step needs no hook and no margin only because nobody depends on that member.
-    fn before_restart_of_learner(&mut self, job: &Job, plan: &Document, world: &World) {
+    fn before_restart_of_learner(&mut self, job: &Job, plan: &PlanDocument, world: &World) {
         let HostTask::Restart { at, .. } = &job.task else { return };
         if plan.steps.iter().any(|step| step.action.kind == Kind::Host(job.task.clone())) {
             return;
@@ -294,7 +302,7 @@ impl Judge {
         );
     }
 
-    fn before_wipe(&mut self, job: &Job, plan: &Document, world: &World, site: &Site) {
+    fn before_wipe(&mut self, job: &Job, plan: &PlanDocument, world: &World, site: &Site) {
         let HostTask::Wipe { at } = &job.task else { return };
         let Some(data) =
             world.hosts.get(&host_number(&at.host)).and_then(|host| host.data.as_ref())
@@ -317,7 +325,7 @@ impl Judge {
     }
 
     /// Where the hook `install` has worked, a change must start the version of the file.
-    fn before_start(&mut self, job: &Job, plan: &Document, world: &World, site: &Site) {
+    fn before_start(&mut self, job: &Job, plan: &PlanDocument, world: &World, site: &Site) {
         let (HostTask::Start { at } | HostTask::Restart { at, .. }) = &job.task else { return };
         let Some(host) = world.hosts.get(&host_number(&at.host)) else { return };
         let is_planned =
@@ -341,7 +349,7 @@ impl Judge {
             Law::CheckBeforeYouStop,
             "an etcd that cannot start is noticed only at its restart",
         );
-        if let Some(data) = host.data.as_ref().filter(|_| plan.purpose() == Purpose::Change) {
+        if let Some(data) = host.data.as_ref().filter(|_| plan.purpose() == PlanPurpose::Change) {
             let is_downgrade = world.leading().is_some_and(|replica| replica.downgrade.is_some());
             let is_unconverted = is_downgrade && !is_other && host.installed < data.format;
             self.require(
@@ -355,7 +363,7 @@ impl Judge {
             && host.untried_since.is_some()
             && is_other
             && is_planned
-            && plan.purpose() == Purpose::Change;
+            && plan.purpose() == PlanPurpose::Change;
         self.require(
             !is_wrong,
             Law::UnknownIsNotGood,
@@ -366,7 +374,7 @@ impl Judge {
     fn before_hook(
         &mut self,
         HookCall { hook, version, start }: &HookCall,
-        plan: &Document,
+        plan: &PlanDocument,
         world: &World,
     ) {
         let mut own = plan.steps.iter().filter(|step| step.action.member == start.member);
@@ -422,7 +430,7 @@ impl Judge {
         step: Option<&Step>,
         host: Option<&Host>,
         minor: Option<u16>,
-        plan: &Document,
+        plan: &PlanDocument,
         world: &World,
     ) {
         self.command.has_installed = true;

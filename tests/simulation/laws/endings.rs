@@ -6,7 +6,7 @@ use crate::laws::{Judge, Law, members};
 use crate::operator::Output;
 use crate::story::{Accident, Blow};
 use crate::world::{DRIFTED_HEARTBEAT, Host, World};
-use etcdplan::internal::{Document, Exit, Purpose, StepKind};
+use etcdplan::internal::{Exit, PlanDocument, PlanPurpose, StepKind};
 use etcdplan::member::Role;
 use etcdplan::plan::Step;
 use etcdplan::survey::ListedMember;
@@ -15,7 +15,7 @@ impl Judge {
     /// Judges the world after `apply`. `status` has what that command prints now.
     pub fn after_apply(
         &mut self,
-        plan: &Document,
+        plan: &PlanDocument,
         output: &Output,
         status: impl FnOnce() -> Output,
         world: &World,
@@ -47,7 +47,7 @@ impl Judge {
         self.require(!was_due_back, Law::DoneMeansSeen, "the newer etcd is not put back");
         let must_name = output.exit.is_some() && (is_done || self.command.has_installed);
         let has_looked = output.has_acted || output.is_from_file;
-        if must_name && has_looked && plan.purpose() != Purpose::Destroy {
+        if must_name && has_looked && plan.purpose() != PlanPurpose::Destroy {
             let is_named = output.warns_of_install_for(&name);
             self.require(
                 is_named,
@@ -82,14 +82,14 @@ impl Judge {
         );
     }
 
-    fn check_goal(&mut self, plan: &Document, output: &Output, world: &World) {
+    fn check_goal(&mut self, plan: &PlanDocument, output: &Output, world: &World) {
         let is_new_alarm = !self.command.had_alarm
             && world.leading().is_some_and(|replica| replica.has_alarm)
             && !self.exempts(Exemption::AlarmWasAnnounced, announces_alarm(plan));
         let mut done = |holds, how: &str| {
             self.require(holds, Law::DoneMeansSeen, format_args!("exit code 0, but {how}"));
         };
-        if plan.purpose() == Purpose::Destroy {
+        if plan.purpose() == PlanPurpose::Destroy {
             let is_its =
                 |host: &&Host| host.data.iter().any(|data| plan.base.member(data.member).is_some());
             let may_run = |host: &Host| host.process.is_some() || host.starts_at_boot;
@@ -120,7 +120,9 @@ impl Judge {
                 "a member is left drained",
             );
         }
-        if !matches!(plan.purpose(), Purpose::Change | Purpose::Bootstrap) || output.is_upkeep {
+        if !matches!(plan.purpose(), PlanPurpose::Change | PlanPurpose::Bootstrap)
+            || output.is_upkeep
+        {
             return;
         }
         let entries = &plan.topology.members;

@@ -1,6 +1,6 @@
 //! A host is rebooted only on record, only once, and only when the hosts before it are back.
 
-use etcdplan::internal::{Document, Job, LAST_APPLY_KEY, Purpose, StepKind};
+use etcdplan::internal::{Job, LAST_APPLY_KEY, PlanDocument, PlanPurpose, StepKind};
 use serde_json::Value;
 
 use crate::laws::{Judge, Law};
@@ -43,7 +43,7 @@ impl Judge {
     }
 
     /// The next reboots begin anew once these have all happened and their run ends, or another change takes their place.
-    pub fn after_write(&mut self, key: &str, value: Option<&str>, plan: &Document) {
+    pub fn after_write(&mut self, key: &str, value: Option<&str>, plan: &PlanDocument) {
         if key != LAST_APPLY_KEY || self.rebooted.is_empty() {
             return;
         }
@@ -52,7 +52,7 @@ impl Judge {
         let are_done =
             reboots.all(|step| self.rebooted.iter().any(|(id, _)| step.member_id == Some(*id)));
         let ends = value.is_some_and(|value| value.contains(r#""finished":true"#));
-        let is_other_change = !plan.reboots_hosts() && plan.purpose() != Purpose::Upkeep;
+        let is_other_change = !plan.reboots_hosts() && plan.purpose() != PlanPurpose::Upkeep;
         if is_other_change || (plan.reboots_hosts() && ends && are_done) {
             self.rebooted.clear();
         }

@@ -1,7 +1,7 @@
 //! With `policy.syncSettings`, the record of the settings is true, and a finished apply leaves no member with others.
 
 use etcdplan::action::HostTask;
-use etcdplan::internal::{Document, Exit, Job, Purpose};
+use etcdplan::internal::{Exit, Job, PlanDocument, PlanPurpose};
 
 use crate::laws::Exemption;
 use crate::laws::{Judge, Law, members};
@@ -11,7 +11,13 @@ use crate::world::driver::{settings, starts};
 use crate::world::{DRIFTED_HEARTBEAT, HEARTBEAT, Host, QUOTA, World, host_number, in_effect};
 
 impl Judge {
-    pub fn check_settings(&mut self, plan: &Document, output: &Output, world: &World, site: &Site) {
+    pub fn check_settings(
+        &mut self,
+        plan: &PlanDocument,
+        output: &Output,
+        world: &World,
+        site: &Site,
+    ) {
         if !site.syncs_settings() || world.leader().is_none() {
             return;
         }
@@ -21,7 +27,7 @@ impl Judge {
         let is_done = is_complete
             && output.is_from_file
             && !output.is_upkeep
-            && plan.purpose() == Purpose::Change;
+            && plan.purpose() == PlanPurpose::Change;
         // An empty plan has seen the hosts and written its record before the second operator began.
         let is_overtaken = self.command.is_overtaken && plan.steps.is_empty();
         let is_write_lost = (self.command.blow.is_some() && output.mentions("not record"))
@@ -117,7 +123,7 @@ impl Judge {
         &mut self,
         job: &Job,
         host: &Host,
-        plan: &Document,
+        plan: &PlanDocument,
         world: &World,
         site: &Site,
     ) {
@@ -143,7 +149,7 @@ impl Judge {
     }
 }
 
-pub(super) fn announces_alarm(plan: &Document) -> bool {
+pub(super) fn announces_alarm(plan: &PlanDocument) -> bool {
     let details = plan.findings.iter().filter(|it| it.code == "E0343").flat_map(|it| &it.details);
     details.into_iter().any(|line| line.as_str().contains("NOSPACE"))
 }

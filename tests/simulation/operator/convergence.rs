@@ -1,6 +1,6 @@
 //! With `policy.refresh`, "No changes." is true, an apply makes it true, and drift blocks no other change.
 
-use etcdplan::internal::{Document, Exit, Purpose, StepKind};
+use etcdplan::internal::{Exit, PlanDocument, PlanPurpose, StepKind};
 
 use crate::laws::{Law, members};
 use crate::operator::{Life, Output};
@@ -14,7 +14,7 @@ impl Life {
         &mut self,
         command: &Command,
         mishap: Option<Mishap>,
-        applied: &Document,
+        applied: &PlanDocument,
         output: &Output,
     ) {
         if !self.site.refreshes() || !self.world.takes_writes() {
@@ -40,7 +40,7 @@ impl Life {
 
         let is_change = matches!(command, Command::Apply(_))
             && !output.is_upkeep
-            && applied.purpose() == Purpose::Change;
+            && applied.purpose() == PlanPurpose::Change;
         let is_complete = output.exit == Some(Exit::Done) && output.is_complete && mishap.is_none();
         // The warnings for drift that waits, a plan that is only continued, and a member that misses its upgrade.
         let announces_more = ["W0510", "W0515", "W0421", "W0427", "W0477"]
@@ -72,7 +72,7 @@ impl Life {
     }
 
     /// What `apply` would show now.
-    fn plan_aside(&self, flags: &Flags) -> Option<Document> {
+    fn plan_aside(&self, flags: &Flags) -> Option<PlanDocument> {
         let scene = Scene::new(self.world.clone(), self.judge.clone(), &self.site, None);
         Some(scene.play(Box::pin(self.plan(flags, true, &scene)))?.ok()?.0)
     }

@@ -1,7 +1,7 @@
 //! Everyone sees the same unfinished work, and a colleague finishes it with the command that `status --hosts` prints.
 
 use etcdplan::finding::{Finding, Severity};
-use etcdplan::internal::{Etcd as _, LocalRun, Task, UnfinishedApply, UnfinishedWork, look};
+use etcdplan::internal::{Etcd as _, LocalRun, PlanTask, UnfinishedApply, UnfinishedWork, look};
 
 use crate::laws::Law;
 use crate::operator::Life;
@@ -68,7 +68,7 @@ impl Life {
             let mut work = UnfinishedWork {
                 sites: scene.with(|state| state.world.facts_of_all(&topology, live.as_ref())),
                 file: Some((*topology).clone()),
-                request: self.request(Task::default(), &Flags::default()),
+                request: self.request(PlanTask::default(), &Flags::default()),
                 live,
                 ..UnfinishedWork::default()
             };

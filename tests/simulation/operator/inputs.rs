@@ -5,12 +5,12 @@ use crate::world::{HEARTBEAT, NETWORK, Power, QUOTA, World};
 use etcdplan::amount::Size;
 use etcdplan::diff::Requests;
 use etcdplan::finding::Finding;
-use etcdplan::internal::{BackupFacts, ChangeRequest, RecoveryEvidence, Task, UpkeepRequest};
+use etcdplan::internal::{BackupFacts, ChangeRequest, PlanTask, RecoveryEvidence, UpkeepRequest};
 use etcdplan::member::Name;
 use etcdplan::survey::Backup;
 use etcdplan::topology::{self, Topology};
 
-pub(super) fn task(flags: &Flags, topology: &Topology) -> Task {
+pub(super) fn task(flags: &Flags, topology: &Topology) -> PlanTask {
     let names = |names: &[String]| -> Vec<Name> {
         if names == ["all"] {
             return topology.members.iter().map(|entry| entry.name.clone()).collect();
@@ -18,16 +18,16 @@ pub(super) fn task(flags: &Flags, topology: &Topology) -> Task {
         names.iter().map(|name| name.as_str().into()).collect()
     };
     if flags.has(Switch::Destroy) {
-        return Task::Destroy;
+        return PlanTask::Destroy;
     }
     if flags.has(Switch::FreeSpace) {
-        return Task::Upkeep(UpkeepRequest::FreeSpace);
+        return PlanTask::Upkeep(UpkeepRequest::FreeSpace);
     }
     if !flags.defragment.is_empty() {
         let members = (flags.defragment != ["all"]).then(|| names(&flags.defragment));
-        return Task::Upkeep(UpkeepRequest::Defragment { members, if_free: None });
+        return PlanTask::Upkeep(UpkeepRequest::Defragment { members, if_free: None });
     }
-    Task::Change(ChangeRequest {
+    PlanTask::Change(ChangeRequest {
         members: Requests {
             restart: names(&flags.restart).into_iter().chain(names(&flags.reboot)).collect(),
             replace: names(&flags.replace).into_iter().collect(),

@@ -3,7 +3,7 @@
 use etcdplan::apply::Event;
 use etcdplan::apply::live::Operator;
 use etcdplan::finding::Finding;
-use etcdplan::internal::{Document, Exit, Notices};
+use etcdplan::internal::{Exit, Notices, PlanDocument};
 use etcdplan::quorum::Standing;
 use etcdplan::text::Text;
 
@@ -55,7 +55,7 @@ impl Output {
     }
 
     /// Whether the run has removed a member that its plan keeps, as it may do after a failed join.
-    pub fn has_undone_a_join(&self, plan: &Document) -> bool {
+    pub fn has_undone_a_join(&self, plan: &PlanDocument) -> bool {
         let is_step = |line: &str| plan.steps.iter().any(|step| step.action.to_string() == line);
         self.actions
             .iter()
@@ -71,7 +71,7 @@ impl Output {
         self.mentions("run `afterStart` for it manually")
     }
 
-    pub(super) fn describe(&self, plan: Option<&Document>) -> String {
+    pub(super) fn describe(&self, plan: Option<&PlanDocument>) -> String {
         let steps = plan.map(|plan| {
             plan.steps.iter().map(|step| step.action.to_string()).collect::<Vec<_>>().join(", ")
         });

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use etcdplan::internal::{Document, Purpose, StepKind, check_is_expected};
+use etcdplan::internal::{PlanDocument, PlanPurpose, StepKind, check_is_expected};
 use etcdplan::plan::Step;
 use etcdplan::topology::Topology;
 
@@ -16,15 +16,15 @@ use crate::world::{DRIFTED_HEARTBEAT, HEARTBEAT, QUOTA, World, in_effect};
 
 /// A change that was shown, and the world that it was shown for.
 pub(super) struct Review {
-    plan: Document,
+    plan: PlanDocument,
     flags: Flags,
     topology: Rc<Topology>,
     world: World,
 }
 
 impl Life {
-    pub(super) fn note_review(&mut self, plan: &Document, flags: &Flags, world: &World) {
-        if plan.applyable && plan.purpose() == Purpose::Change {
+    pub(super) fn note_review(&mut self, plan: &PlanDocument, flags: &Flags, world: &World) {
+        if plan.applyable && plan.purpose() == PlanPurpose::Change {
             let (plan, flags, topology) = (plan.clone(), flags.clone(), Rc::clone(&self.topology));
             self.review = Some(Rc::new(Review { plan, flags, topology, world: world.clone() }));
         }
@@ -92,7 +92,7 @@ impl Life {
         &mut self,
         command: &Command,
         mishap: Option<Mishap>,
-        plan: &Document,
+        plan: &PlanDocument,
         output: &Output,
     ) {
         let is_interruption = |mishap: Mishap| {

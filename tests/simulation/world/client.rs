@@ -12,9 +12,9 @@ use etcdplan::action::Action;
 use etcdplan::amount::Size;
 use etcdplan::finding::Finding;
 use etcdplan::internal::{
-    Agreement, BrokenLink, Call, Certificates, Clock, Comparison, Contact, Database, Databases,
-    Etcd, Features, Keys, LOCK_IS_LOST, Lease, LockAttempt, ProcessCounters, Purpose, Silence,
-    V2KeysReport, Verification, WriteError,
+    Agreement, BrokenLink, Certificates, Clock, Comparison, Contact, Database, Databases, Etcd,
+    EtcdCall, Features, Keys, LOCK_IS_LOST, Lease, LockAttempt, PlanPurpose, ProcessCounters,
+    Silence, V2KeysReport, Verification, WriteError,
 };
 use etcdplan::member::{ClusterId, MemberId, Role};
 use etcdplan::observation::{LiveMember, Observation};
@@ -135,8 +135,9 @@ impl Etcd for Client {
 
     fn for_lost_cluster(&self, _: &Observation, more: &Urls) -> Result<Self, Finding> {
         // For a recovery, the operator names every address. Nobody does so for `--destroy`.
-        let destroys =
-            self.scene.with(|state| state.shown.iter().any(|it| it.purpose() == Purpose::Destroy));
+        let destroys = self
+            .scene
+            .with(|state| state.shown.iter().any(|it| it.purpose() == PlanPurpose::Destroy));
         let known = self.known.as_ref().filter(|_| destroys);
         let known = known.map(|known| Rc::new(known.iter().chain(more).cloned().collect()));
         Ok(Self { known, ..self.clone() })
@@ -341,7 +342,7 @@ impl Etcd for Client {
     async fn call(
         &self,
         action: &Action,
-        call: Call<'_>,
+        call: EtcdCall<'_>,
         live: &Observation,
     ) -> Result<(), Finding> {
         let answer = self.scene.effect(Effect::Call(action), PATIENCE, |state| {

@@ -8,10 +8,10 @@ use etcdplan::action::{HostTask, Origin};
 use etcdplan::amount::Size;
 use etcdplan::finding::{Finding, permit};
 use etcdplan::internal::{
-    ApiReadiness, ApiServer, BootId, ControlPlane, DiskInspections, Document, Hook, HookCall,
-    HostOperations, HostReport, HostSection, HostSettings, Inspected, Inspection, Job, JobKind,
-    OnCopy, ProcessIds, Purpose, Recording, Say, SettingsBase, Sites, StartOriginals, StoredState,
-    UnstartedRestore, V2Keys, check_before_start, check_disks_are_empty, check_owner,
+    ApiReadiness, ApiServer, BootId, ControlPlane, DiskInspections, Hook, HookCall, HostOperations,
+    HostReport, HostSection, HostSettings, InspectedData, Inspection, Job, JobKind, MemberSites,
+    OnCopy, PlanDocument, PlanPurpose, ProcessIds, Recording, Say, SettingsBase, StartOriginals,
+    StoredState, UnstartedRestore, V2Keys, check_before_start, check_disks_are_empty, check_owner,
     review_findings,
 };
 use etcdplan::machines::Script;
@@ -410,8 +410,8 @@ impl Machines {
         })
     }
 
-    fn inspected(&self, job: &Job) -> Result<Inspected, Finding> {
-        self.0.with(|state| state.world.inspect(&job.place().host)).map(Inspected::from)
+    fn inspected(&self, job: &Job) -> Result<InspectedData, Finding> {
+        self.0.with(|state| state.world.inspect(&job.place().host)).map(InspectedData::from)
     }
 
     fn check_program(&self, job: &Job) -> Result<(), Finding> {
@@ -486,7 +486,7 @@ impl HostOperations for Machines {
         None
     }
 
-    async fn facts(&self, live: &Observation, _: &SettingsBase) -> Option<Sites> {
+    async fn facts(&self, live: &Observation, _: &SettingsBase) -> Option<MemberSites> {
         self.0.with(|state| Some(state.world.facts_of_all(state.probed_file.as_ref()?, Some(live))))
     }
 
@@ -523,9 +523,9 @@ impl HostOperations for Machines {
         all
     }
 
-    async fn check(&mut self, plan: &Document) -> Result<Vec<Finding>, Vec<Finding>> {
+    async fn check(&mut self, plan: &PlanDocument) -> Result<Vec<Finding>, Vec<Finding>> {
         let mut findings = Vec::new();
-        if plan.purpose() == Purpose::Bootstrap {
+        if plan.purpose() == PlanPurpose::Bootstrap {
             findings.extend(check_disks_are_empty(plan, &self.inspect_disks(&plan.topology).await));
         }
         for job in Job::all(plan).iter().filter(|job| starts(job)) {
@@ -639,7 +639,7 @@ impl HostOperations for Machines {
 
     async fn run_hook(
         &self,
-        _: &Document,
+        _: &PlanDocument,
         call: &HookCall,
         limit: Duration,
         _: &mut Say<'_>,
@@ -650,7 +650,7 @@ impl HostOperations for Machines {
         done.ok().and_then(Result::ok).ok_or_else(|| Finding::error("E0438", message))
     }
 
-    async fn check_reboots(&self, plan: &Document) -> Result<(), Finding> {
+    async fn check_reboots(&self, plan: &PlanDocument) -> Result<(), Finding> {
         for job in Job::all(plan) {
             let checked =
                 self.0.with(|state| check_program(&job, state.world.reach(&job.place().host)?));
@@ -673,7 +673,7 @@ impl HostOperations for Machines {
 
     async fn reboot(
         &self,
-        _: &Document,
+        _: &PlanDocument,
         job: &Job,
         boot: Option<&BootId>,
         limit: Duration,
@@ -707,11 +707,11 @@ impl HostOperations for Machines {
         Ok(None)
     }
 
-    async fn prepare_restore(&self, _: &Document, _: &mut Say<'_>) -> Result<(), Finding> {
+    async fn prepare_restore(&self, _: &PlanDocument, _: &mut Say<'_>) -> Result<(), Finding> {
         Ok(())
     }
 
-    async fn delete_uploaded_backup(&self, _: &Document) -> Result<(), Finding> {
+    async fn delete_uploaded_backup(&self, _: &PlanDocument) -> Result<(), Finding> {
         Ok(())
     }
 }

@@ -2,7 +2,7 @@
 
 mod reports;
 
-use etcdplan::internal::{Document, Job, Sites};
+use etcdplan::internal::{Job, MemberSites, PlanDocument};
 use serde_json::{Value, json};
 
 use crate::story::{FaultKind, release};
@@ -12,7 +12,7 @@ const SETTINGS: &str = "/etc/etcd.env";
 
 impl World {
     /// The facts of each host that is on, and that a job of the plan works on.
-    pub(super) fn facts(&mut self, plan: &Document) -> Sites {
+    pub(super) fn facts(&mut self, plan: &PlanDocument) -> MemberSites {
         let mut sites = Vec::new();
         for job in Job::all(plan) {
             let address = &job.place().host;

@@ -4,14 +4,14 @@ use std::fs::File;
 use std::io::Read as _;
 
 use crate::base::finding::Finding;
-use crate::cli::args::Verify;
-use crate::cli::backup::verify::Checked;
+use crate::cli::args::VerifyArgs;
+use crate::cli::backup::verify::BackupCheckResult;
 use crate::cli::file;
 use crate::report::gauges::{Gauges, label};
 
 /// Refuses to overwrite a file that holds something other than metrics. In `--metrics backups/*.db`, the flag would
 /// take the first backup as its value.
-pub(super) fn check_is_replaceable(asked: &Verify) -> Result<(), Finding> {
+pub(super) fn check_is_replaceable(asked: &VerifyArgs) -> Result<(), Finding> {
     let Some(path) = &asked.metrics else { return Ok(()) };
     if !file::can_be_read_again(path) || path.starts_with("/dev/stdout") {
         return Ok(());
@@ -28,11 +28,15 @@ pub(super) fn check_is_replaceable(asked: &Verify) -> Result<(), Finding> {
 }
 
 /// Replaces the file of `--metrics` in one step, so that the collector never reads half of it.
-pub(super) fn write(asked: &Verify, all: &[Checked<'_>], now: i64) -> Result<(), Finding> {
+pub(super) fn write(
+    asked: &VerifyArgs,
+    all: &[BackupCheckResult<'_>],
+    now: i64,
+) -> Result<(), Finding> {
     let Some(path) = &asked.metrics else { return Ok(()) };
 
     let mut page = Gauges::default();
-    for Checked { argument, file, result } in all {
+    for BackupCheckResult { argument, file, result } in all {
         let cluster = file.as_ref().and_then(|file| file.cluster.clone()).unwrap_or_default();
         page.common = vec![
             // The collector rejects duplicate series even across files, so this label tells the two checks apart.

@@ -5,26 +5,26 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::base::finding::Finding;
-use crate::cli::ci::merge::Run;
-use crate::cli::ci::merge::outcome::Outcome;
+use crate::cli::ci::merge::ApplyJobRun;
+use crate::cli::ci::merge::outcome::ApplyJobOutcome;
 use crate::cli::ci::other_jobs::waiting_files;
-use crate::cli::ci::reviews::{Request, position_of};
+use crate::cli::ci::reviews::{MergedPullRequest, position_of};
 use crate::cli::fleet::resolved;
-use crate::report::rollout::{Row, alert, list, span};
-use crate::rollout::decision::{Cause, Verdict};
-use crate::rollout::markers::{Comment, State, Update};
-use crate::rollout::stop::{Attempt, Stop};
+use crate::report::rollout::{RolloutResultRow, alert, list, span};
+use crate::rollout::decision::{RolloutDecision, StopReason};
+use crate::rollout::markers::{JobResultState, JobResultUpdate, PullRequestComment};
+use crate::rollout::stop::{RolloutAttempt, RolloutStop};
 
 /// A cluster for which a pull request has an open review.
-struct Part<'r> {
-    row: &'r Row,
+struct ClusterWithOpenReview<'r> {
+    row: &'r RolloutResultRow,
     /// The path of the cluster's file in that pull request.
     path: &'r Path,
     /// Whether the cluster has received the reviewed change, and the comment does not record that yet.
     is_newly_used_up: bool,
 }
 
-impl Run<'_> {
+impl ApplyJobRun<'_> {
     /// Adds "Being applied" to a pull request's comment. The text says how to resume, because it remains if the runner
     /// is lost.
     pub(super) fn write_beginning(&mut self, number: u64) -> Result<(), Finding> {
@@ -34,29 +34,32 @@ impl Run<'_> {
             self.job.run_link(),
             self.how_to_resume("re-run it")
         );
-        let earlier = Earlier::of(&comment, &self.job.files, &BTreeSet::new());
+        let earlier = EarlierAttempts::of(&comment, &self.job.files, &BTreeSet::new());
         let text = alert("NOTE", &[words, earlier.warnings]);
 
         let stop = self.stops.get(&number).filter(|_| !self.resumed.contains(&number)).cloned();
-        comment.update(Update {
+        comment.update(JobResultUpdate {
             stop,
             may_resume: true,
-            ..self.update(number, State::Started, text)
+            ..self.update(number, JobResultState::Started, text)
         });
         self.job.write(number, id, &comment.to_string())
     }
 
     /// Writes the result into each comment that needs an update. A failed write is only a warning: the cluster shows
     /// the finished apply, and a later run records it.
-    pub(super) fn write_results(&mut self, outcome: &Outcome) {
+    pub(super) fn write_results(&mut self, outcome: &ApplyJobOutcome) {
         let (job, now) = (self.job, OnceCell::new());
-        let now = || now.get_or_init(|| job.fetch_branch().map_or(Stop::Undated, Stop::At)).clone();
+        let now = || {
+            now.get_or_init(|| job.fetch_branch().map_or(RolloutStop::Undated, RolloutStop::At))
+                .clone()
+        };
         for number in self.reviews.requests.keys().copied().collect::<Vec<_>>() {
             let (has_begun, is_resumed) =
                 (self.begun.contains(&number), self.resumed.contains(&number));
             let earlier = self.stops.get(&number).cloned();
-            let stop =
-                Attempt { has_begun, is_resumed, end: outcome.end }.stop(earlier.clone(), now);
+            let stop = RolloutAttempt { has_begun, is_resumed, end: outcome.end }
+                .stop(earlier.clone(), now);
 
             let matters_elsewhere = stop != earlier && !self.outside(number).is_empty();
             if (has_begun || matters_elsewhere || self.has_news(number, outcome))
@@ -72,12 +75,14 @@ impl Run<'_> {
     }
 
     /// Whether this run has anything to report in the comment of pull request `number`.
-    fn has_news(&self, number: u64, outcome: &Outcome) -> bool {
-        let comment = self.reviews.requests.get(&number).and_then(Request::comment);
+    fn has_news(&self, number: u64, outcome: &ApplyJobOutcome) -> bool {
+        let comment = self.reviews.requests.get(&number).and_then(MergedPullRequest::comment);
         let is_stale = comment.is_some_and(|it| it.unfinished_result(&self.job.files).is_some());
         let warns = comment.is_some_and(|it| !it.has_result()) && !self.outside(number).is_empty();
         let is_own = self.own == Some(number);
-        let is_news = |part: &Part<'_>| part.row.verdict != Verdict::Pass || part.is_newly_used_up;
+        let is_news = |part: &ClusterWithOpenReview<'_>| {
+            part.row.verdict != RolloutDecision::Pass || part.is_newly_used_up
+        };
 
         let rows = self.rows_for(number, outcome);
         (is_own && (outcome.failure.is_some() || is_stale || warns))
@@ -89,8 +94,8 @@ impl Run<'_> {
     fn write_result(
         &mut self,
         number: u64,
-        outcome: &Outcome,
-        stop: Option<Stop<String>>,
+        outcome: &ApplyJobOutcome,
+        stop: Option<RolloutStop<String>>,
     ) -> Result<(), Finding> {
         let (id, mut comment) = self.current_comment(number)?;
         let rows = self.rows_for(number, outcome);
@@ -101,9 +106,9 @@ impl Run<'_> {
             || (stop.is_some() && !outside.is_empty());
         let failure = outcome.failure.as_ref().filter(|_| is_own || is_unfinished);
         let state = match parts.iter().any(|part| part.row.has_received_change()) {
-            _ if failure.is_some() => State::Failed,
-            true => State::Applied,
-            false => State::Finished,
+            _ if failure.is_some() => JobResultState::Failed,
+            true => JobResultState::Applied,
+            false => JobResultState::Finished,
         };
 
         let mut listed = rows.clone();
@@ -113,13 +118,14 @@ impl Run<'_> {
             });
         }
         let reverted = self.no_longer_applied(number, &comment, &rows);
-        let list = Earlier::of(&comment, &self.job.files, &reverted).list_with(&listed);
+        let list = EarlierAttempts::of(&comment, &self.job.files, &reverted).list_with(&listed);
         let text = self.result(failure, &list, &outside);
 
         // Re-running a job that failed for a different pull request must not resume this rollout.
-        let has_stopped_here = parts.iter().any(|it| matches!(it.row.verdict, Verdict::Stop(_)));
+        let has_stopped_here =
+            parts.iter().any(|it| matches!(it.row.verdict, RolloutDecision::Stop(_)));
         let may_resume = has_stopped_here || (is_own && failure.is_some());
-        let mut update = Update {
+        let mut update = JobResultUpdate {
             stop,
             may_resume,
             is_held: self.is_held_by_revert(number),
@@ -127,10 +133,10 @@ impl Run<'_> {
             ..self.update(number, state, text)
         };
 
-        for Part { row, path, is_newly_used_up } in parts {
+        for ClusterWithOpenReview { row, path, is_newly_used_up } in parts {
             let positions = match row.verdict {
-                Verdict::Done if row.has_received_change() => &mut update.applied,
-                Verdict::Done => &mut update.unchanged,
+                RolloutDecision::Done if row.has_received_change() => &mut update.applied,
+                RolloutDecision::Done => &mut update.unchanged,
                 _ if is_newly_used_up => &mut update.used_up,
                 _ => continue,
             };
@@ -156,7 +162,7 @@ impl Run<'_> {
 
     /// Returns the job's result rows for one pull request's comment. A row is marked as reverted once the revert has
     /// reached its cluster.
-    fn rows_for(&self, number: u64, outcome: &Outcome) -> Vec<Row> {
+    fn rows_for(&self, number: u64, outcome: &ApplyJobOutcome) -> Vec<RolloutResultRow> {
         let mut rows = outcome.rows.clone();
         for (index, extent) in self.reverts.get(&number).into_iter().flatten() {
             if let Some(row) = rows.get_mut(*index)
@@ -169,7 +175,12 @@ impl Run<'_> {
     }
 
     /// The positions of the clusters that a comment calls applied, and whose change was reverted since.
-    fn no_longer_applied(&self, number: u64, comment: &Comment, rows: &[Row]) -> BTreeSet<usize> {
+    fn no_longer_applied(
+        &self,
+        number: u64,
+        comment: &PullRequestComment,
+        rows: &[RolloutResultRow],
+    ) -> BTreeSet<usize> {
         let reverted =
             self.rollout.stages.iter().zip(rows).filter(|(_, row)| row.reverted.is_some());
         let positions: BTreeSet<_> = reverted
@@ -180,7 +191,7 @@ impl Run<'_> {
 
     /// Whether the job stopped because this pull request's change was reverted in an earlier cluster.
     fn is_held_by_revert(&self, number: u64) -> bool {
-        let Some((index, Cause::Reverted)) = self.rollout.stop else { return false };
+        let Some((index, StopReason::Reverted)) = self.rollout.stop else { return false };
         let stage = self.rollout.stages.get(index);
         stage.is_some_and(|stage| {
             stage.target.held_reviews().any(|review| review.request == Some(number))
@@ -189,19 +200,22 @@ impl Run<'_> {
 
     /// Fetches the job's comment and its id again, because another job may have written its result meanwhile. If there
     /// is none, returns a new comment without an id.
-    fn current_comment(&mut self, number: u64) -> Result<(Option<u64>, Comment), Finding> {
+    fn current_comment(
+        &mut self,
+        number: u64,
+    ) -> Result<(Option<u64>, PullRequestComment), Finding> {
         self.reviews.reload(number)?;
         let (id, comment) =
             self.reviews.requests.get(&number).and_then(|it| it.own.clone()).unzip();
-        Ok((id, comment.unwrap_or_else(|| Comment::new(&self.job.name, None, ""))))
+        Ok((id, comment.unwrap_or_else(|| PullRequestComment::new(&self.job.name, None, ""))))
     }
 
     /// Builds a comment update with this state and text, which records no stop and no cluster as done.
-    fn update(&self, number: u64, state: State, text: String) -> Update<'_> {
+    fn update(&self, number: u64, state: JobResultState, text: String) -> JobResultUpdate<'_> {
         let (job, run) = (self.job.files.as_str(), self.job.run.as_str());
         let (applied, unchanged, used_up, stop, may_resume) = Default::default();
         let leaves_clusters = !self.outside(number).is_empty();
-        Update {
+        JobResultUpdate {
             job,
             run,
             state,
@@ -218,7 +232,11 @@ impl Run<'_> {
 
     /// Returns the job's clusters for which a pull request has an open review. A pull request that predates the
     /// pipeline gets no comment, so it has none, unless it is this run's own.
-    fn parts<'r>(&'r self, number: u64, rows: &'r [Row]) -> Vec<Part<'r>> {
+    fn parts<'r>(
+        &'r self,
+        number: u64,
+        rows: &'r [RolloutResultRow],
+    ) -> Vec<ClusterWithOpenReview<'r>> {
         let clusters = self.rollout.stages.iter().zip(&self.places).zip(rows);
         let parts = clusters.filter_map(|((stage, places), row)| {
             let (review, place) =
@@ -228,11 +246,8 @@ impl Run<'_> {
             let is_used_up =
                 stage.target.has_used_up(review) || (row.has_applied() && !stage.target.has_failed);
             let is_newly_used_up = is_used_up && !review.is_used_up;
-            (review.request.is_some() || self.own == Some(number)).then_some(Part {
-                row,
-                path: &place.path,
-                is_newly_used_up,
-            })
+            (review.request.is_some() || self.own == Some(number))
+                .then_some(ClusterWithOpenReview { row, path: &place.path, is_newly_used_up })
         });
         parts.collect()
     }
@@ -245,13 +260,13 @@ impl Run<'_> {
 }
 
 /// The applied files and their warnings, as earlier attempts of a job recorded them in a comment.
-struct Earlier {
+struct EarlierAttempts {
     applied: Vec<String>,
     warnings: String,
 }
 
-impl Earlier {
-    fn of(comment: &Comment, job: &str, reverted: &BTreeSet<usize>) -> Self {
+impl EarlierAttempts {
+    fn of(comment: &PullRequestComment, job: &str, reverted: &BTreeSet<usize>) -> Self {
         let positions = &comment.applied(job) - reverted;
         let applied =
             comment.files().filter(|(at, _)| positions.contains(at)).map(|(_, file)| file);
@@ -265,7 +280,7 @@ impl Earlier {
         Self { warnings: warnings.collect::<Vec<_>>().join("\n"), applied }
     }
 
-    fn list_with(&self, rows: &[Row]) -> String {
+    fn list_with(&self, rows: &[RolloutResultRow]) -> String {
         let list = list(rows, &self.applied);
         let warnings = self.warnings.lines().filter(|line| !list.contains(line));
         list.lines().chain(warnings).collect::<Vec<_>>().join("\n")

@@ -3,20 +3,22 @@
 use std::collections::BTreeSet;
 
 use crate::cli::Exit;
-use crate::cli::apply::rollout::Stage;
+use crate::cli::apply::rollout::RolloutStage;
 use crate::cli::apply::several;
-use crate::cli::args::Format;
-use crate::cli::ci::merge::Run;
+use crate::cli::args::PlanOutputFormat;
+use crate::cli::ci::merge::ApplyJobRun;
 use crate::cli::ci::other_jobs::waiting_files;
 use crate::cli::console::Console;
-use crate::report::rollout::{IF_CLUSTER_IS_DOWN, Row, alert, list, span, spans, warnings};
-use crate::rollout::decision::{Cause, Need, Review, Verdict};
+use crate::report::rollout::{
+    IF_CLUSTER_IS_DOWN, RolloutResultRow, alert, list, span, spans, warnings,
+};
+use crate::rollout::decision::{PlanStatus, Review, RolloutDecision, StopReason};
 use crate::rollout::markers::OUTSIDE;
 use crate::rollout::stop::JobEnd;
 
 /// A reason why a job ended early that is not about any cluster.
 #[derive(Clone, Copy)]
-pub(super) enum Interruption {
+pub(super) enum JobInterruption {
     Cancel,
     /// The branch could not be fetched.
     NoFetch,
@@ -24,21 +26,21 @@ pub(super) enum Interruption {
     NoRecord,
 }
 
-pub(super) struct Outcome {
+pub(super) struct ApplyJobOutcome {
     pub exit: Exit,
     pub end: JobEnd,
-    pub rows: Vec<Row>,
-    pub failure: Option<Failure>,
+    pub rows: Vec<RolloutResultRow>,
+    pub failure: Option<ApplyJobFailure>,
 }
 
-pub(super) struct Failure {
+pub(super) struct ApplyJobFailure {
     headline: &'static str,
     next_step: String,
 }
 
-impl Run<'_> {
+impl ApplyJobRun<'_> {
     /// Determines how the job ended, its exit code, and the next step for the operator.
-    pub(super) fn outcome(&self, interruption: Option<Interruption>) -> Outcome {
+    pub(super) fn outcome(&self, interruption: Option<JobInterruption>) -> ApplyJobOutcome {
         let (mut exit, resume) = (self.rollout.exit(), self.how_to_resume("re-run this job"));
         let (mut end, mut headline) = (JobEnd::Failed, "The rollout has stopped");
         let stop =
@@ -46,25 +48,25 @@ impl Run<'_> {
 
         let next_step = match (interruption, stop) {
             // The last step may have finished, but the cancel was also meant for the later jobs.
-            (Some(Interruption::Cancel), _) => {
+            (Some(JobInterruption::Cancel), _) => {
                 headline = "The rollout was cancelled";
                 if exit == Exit::Done && !self.left_to_other_jobs().is_empty() {
                     exit = Exit::Partial;
                 }
                 format!("To cancel the rest, revert the {}. To apply it, {resume}.", self.job.noun)
             }
-            (Some(Interruption::NoFetch), _) => {
+            (Some(JobInterruption::NoFetch), _) => {
                 exit = Exit::Error;
                 format!("The branch could not be fetched. Once that works again, {resume}.")
             }
-            (Some(Interruption::NoRecord), _) => {
+            (Some(JobInterruption::NoRecord), _) => {
                 exit = Exit::Error;
                 format!(
                     "The job applies a change only after it has recorded that in the comment, which it could not write. Check the token's permissions, then {resume}."
                 )
             }
             (None, Some((stage, cause))) => {
-                if cause == Cause::Outdated {
+                if cause == StopReason::Outdated {
                     end = JobEnd::HandedOver;
                 }
                 let next_step = self.next_step(stage, cause, exit);
@@ -75,7 +77,7 @@ impl Run<'_> {
                 }
             }
             (None, None) => {
-                return Outcome {
+                return ApplyJobOutcome {
                     exit,
                     end: JobEnd::Succeeded,
                     rows: self.rollout.rows(),
@@ -84,36 +86,38 @@ impl Run<'_> {
             }
         };
 
-        let failure = (exit != Exit::Done).then_some(Failure { headline, next_step });
-        Outcome { exit, end, rows: self.rollout.rows(), failure }
+        let failure = (exit != Exit::Done).then_some(ApplyJobFailure { headline, next_step });
+        ApplyJobOutcome { exit, end, rows: self.rollout.rows(), failure }
     }
 
     /// Writes the outcome to the job's log, summary, outputs and annotations.
-    pub(super) fn report(&self, Outcome { rows, failure, .. }: &Outcome) {
+    pub(super) fn report(&self, ApplyJobOutcome { rows, failure, .. }: &ApplyJobOutcome) {
         let (job, outside) = (self.job, self.left_to_other_jobs());
-        let due = self
-            .rollout
-            .stages
-            .iter()
-            .zip(rows)
-            .filter(|(stage, row)| row.verdict != Verdict::Pass || stage.turn.is_some());
+        let due =
+            self.rollout.stages.iter().zip(rows).filter(|(stage, row)| {
+                row.verdict != RolloutDecision::Pass || stage.turn.is_some()
+            });
         let due = due.map(|(stage, _)| stage);
         job.set_outputs(due.clone());
 
         // Print the stopped cluster's plan only if no apply has printed it.
         let stopped = self.rollout.stop.and_then(|(index, _)| self.rollout.stages.get(index));
         let unshown = several::results(stopped.into_iter().filter(|stage| stage.turn.is_none()));
-        let _ = self.console.print(&unshown.render(Format::Text, false, self.console));
+        let _ = self.console.print(&unshown.render(PlanOutputFormat::Text, false, self.console));
 
         let result = self.result(failure.as_ref(), &list(rows, &[]), &outside);
         Console::quote(&format!("\n{result}").replace("\n> ", "\n").replace("\n>", "\n"));
         job.summarize(&result);
-        job.summarize(&several::results(due).render(Format::Markdown, false, self.console));
+        job.summarize(&several::results(due).render(
+            PlanOutputFormat::Markdown,
+            false,
+            self.console,
+        ));
 
         for line in warnings(rows).into_iter().chain(outside_line(&outside)) {
             job.annotate("warning", line.trim_start_matches("- "));
         }
-        if let Some(Failure { headline, next_step }) = failure {
+        if let Some(ApplyJobFailure { headline, next_step }) = failure {
             job.annotate("error", &format!("{headline}. {next_step}"));
         }
     }
@@ -121,7 +125,7 @@ impl Run<'_> {
     /// Formats the result as a Markdown alert box. `outside` has the files that are left to other jobs.
     pub(super) fn result(
         &self,
-        failure: Option<&Failure>,
+        failure: Option<&ApplyJobFailure>,
         list: &str,
         outside: &BTreeSet<String>,
     ) -> String {
@@ -151,7 +155,7 @@ impl Run<'_> {
 
     /// Whether a reverted change may still wait for a cluster, and the job has not stopped for that reason.
     fn has_unreported_revert(&self) -> bool {
-        if matches!(self.rollout.stop, Some((_, Cause::Reverted))) {
+        if matches!(self.rollout.stop, Some((_, StopReason::Reverted))) {
             return false;
         }
         let mut held = self.rollout.stages.iter().flat_map(|stage| stage.target.held_reviews());
@@ -159,11 +163,11 @@ impl Run<'_> {
     }
 
     /// Whether the cluster at which the job stopped may be down. A failed apply may have taken it down since the plan.
-    fn may_be_held_by_outage(&self, stage: &Stage<'_>, cause: Cause) -> bool {
+    fn may_be_held_by_outage(&self, stage: &RolloutStage<'_>, cause: StopReason) -> bool {
         match cause {
-            Cause::Outdated | Cause::Reverted => false,
-            Cause::Failed => {
-                self.rollout.verdicts().contains(&Verdict::Wait)
+            StopReason::Outdated | StopReason::Reverted => false,
+            StopReason::Failed => {
+                self.rollout.verdicts().contains(&RolloutDecision::Wait)
                     || !self.left_to_other_jobs().is_empty()
             }
             _ => stage.may_be_down(),
@@ -171,41 +175,42 @@ impl Run<'_> {
     }
 
     /// Builds the instructions for continuing a rollout that stopped at `stage`.
-    fn next_step(&self, stage: &Stage<'_>, cause: Cause, exit: Exit) -> String {
+    fn next_step(&self, stage: &RolloutStage<'_>, cause: StopReason, exit: Exit) -> String {
         let (noun, resume) = (&self.job.noun, self.how_to_resume("re-run this job"));
         let revert = format!("To cancel the change instead, revert its whole {noun}.");
         let manual = format!(
             "To continue, start the manual run for that file. It shows the current plan, and applies it when you confirm its id. Then {resume}. {revert}"
         );
-        let is_refused = stage.target.seen.as_ref().is_some_and(|seen| seen.need == Need::Refused);
+        let is_refused =
+            stage.target.seen.as_ref().is_some_and(|seen| seen.need == PlanStatus::Refused);
         let lacks_request = stage.target.reviews.first().is_some_and(|it| it.request.is_none());
 
         match cause {
-            Cause::Outdated => self.after_handover(),
-            Cause::Unreviewed if is_refused => {
+            StopReason::Outdated => self.after_handover(),
+            StopReason::Unreviewed if is_refused => {
                 format!("Its plan is refused, and the log names any flag that it needs. {manual}")
             }
-            Cause::Unreviewed if lacks_request && stage.target.is_in_push => format!(
+            StopReason::Unreviewed if lacks_request && stage.target.is_in_push => format!(
                 "No {noun} with a comment by {} was found for this change. If one was merged just now, a re-run may find it. {manual}",
                 span(&self.job.account)
             ),
-            Cause::Unreviewed => format!(
+            StopReason::Unreviewed => format!(
                 "A comment counts only if {} wrote it for the last commit of a {noun}, before the merge. {manual}",
                 span(&self.job.account)
             ),
-            Cause::Reverted => format!(
+            StopReason::Reverted => format!(
                 "{} To cancel the change, revert it in the remaining clusters too. To apply it anyway, {resume}.",
                 self.describe_reverts(stage)
             ),
-            Cause::Changed | Cause::Undone => manual,
-            Cause::Failed if exit == Exit::Stale => manual,
-            Cause::Unseen if stage.file.contents.is_err() => {
+            StopReason::Changed | StopReason::Undone => manual,
+            StopReason::Failed if exit == Exit::Stale => manual,
+            StopReason::Unseen if stage.file.contents.is_err() => {
                 format!("Correct that file in a new {noun}. {revert}")
             }
-            Cause::Refused | Cause::Unseen => format!(
+            StopReason::Refused | StopReason::Unseen => format!(
                 "Repair the cause, then {resume}. If that cluster needs a flag, such as `--bootstrap`, start the manual run for its file first."
             ),
-            Cause::Stopped | Cause::FailedBefore => {
+            StopReason::Stopped | StopReason::FailedBefore => {
                 let name = |review: &Review| Some(format!("{}{}", self.job.sign, review.request?));
                 let newest = stage.target.reviews.first().and_then(name).unwrap_or_default();
                 match stage.target.stopped_review().and_then(name).filter(|it| *it != newest) {
@@ -217,7 +222,7 @@ impl Run<'_> {
                     ),
                 }
             }
-            Cause::Failed | Cause::Unwell => {
+            StopReason::Failed | StopReason::Unwell => {
                 format!(
                     "The log of the run has the details. Repair the cause, then {resume}. {revert}"
                 )
@@ -226,7 +231,7 @@ impl Run<'_> {
     }
 
     /// Says which of a cluster's pending changes were reverted, and where.
-    fn describe_reverts(&self, stage: &Stage<'_>) -> String {
+    fn describe_reverts(&self, stage: &RolloutStage<'_>) -> String {
         let sentences = stage.target.held_reviews().filter_map(|review| {
             let (number, file) = (review.request?, span(review.held_by_revert_in.as_ref()?));
             let sign = &self.job.sign;

@@ -3,25 +3,28 @@
 use std::ops::Range;
 
 use crate::config::text::lines::{self, BLANKS};
-use crate::config::text::traced::Traced;
-use crate::config::{FileEdit, NotUnderstood};
+use crate::config::text::traced::TracedText;
+use crate::config::{FileEdit, HostConfigError};
 
-pub(in crate::config::systemd) struct EnvFile {
-    text: Traced,
-    pub lines: Vec<Line>,
+pub(in crate::config::systemd) struct ContainerEnvFile {
+    text: TracedText,
+    pub lines: Vec<EnvFileLine>,
 }
 
-pub(in crate::config::systemd) struct Line {
+pub(in crate::config::systemd) struct EnvFileLine {
     pub name: String,
     /// The value. `None` if the line has only a name, so that the engine passes on its own variable.
-    pub value: Option<Traced>,
+    pub value: Option<TracedText>,
     /// The line's range in the file, including the line break.
     range: Range<usize>,
 }
 
-impl EnvFile {
-    pub(in crate::config::systemd) fn read(path: &str, text: &str) -> Result<Self, NotUnderstood> {
-        let text = Traced::file(path, text);
+impl ContainerEnvFile {
+    pub(in crate::config::systemd) fn read(
+        path: &str,
+        text: &str,
+    ) -> Result<Self, HostConfigError> {
+        let text = TracedText::file(path, text);
         let mut lines = Vec::new();
         let mut start = usize::from(text.get(0) == Some('\u{feff}'));
         let mut number = 0;
@@ -42,9 +45,9 @@ impl EnvFile {
             let name = name.unwrap_or_else(|| line.text());
             if name.is_empty() || name.contains(BLANKS) {
                 let why = format!("line {number} is not `NAME=value`, which `--env-file` needs");
-                return Err(NotUnderstood::new(path, why));
+                return Err(HostConfigError::new(path, why));
             }
-            lines.push(Line { name, value, range });
+            lines.push(EnvFileLine { name, value, range });
         }
         Ok(Self { text, lines })
     }

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::config::systemd::container::{Container, Launcher, mounts};
-use crate::config::systemd::environment::Environment;
-use crate::config::text::traced::Traced;
-use crate::config::{ContainerSpec, Engine, File, Key, Mount, program_names};
+use crate::config::systemd::container::{ContainerLauncher, UnitContainer, mounts};
+use crate::config::systemd::environment::UnitEnvironment;
+use crate::config::text::traced::TracedText;
+use crate::config::{
+    BindMount, ContainerEngine, ContainerSpec, FetchedFile, SettingName, program_names,
+};
 
 pub(in crate::config::systemd) const ENGINE: &str = "/usr/bin/docker";
 /// The variable that holds the full image name. It overrides the repository and the tag.
@@ -22,10 +24,10 @@ pub(in crate::config::systemd) fn is_wrapper(path: &str) -> bool {
 
 /// Describes the container that `etcd-wrapper` would create from these arguments and variables.
 pub(in crate::config::systemd) fn container(
-    wrapper: Option<&File>,
+    wrapper: Option<&FetchedFile>,
     arguments: &[String],
-    outside: &Environment,
-) -> Result<Container, String> {
+    outside: &UnitEnvironment,
+) -> Result<UnitContainer, String> {
     program_names::verify_is_etcd("etcd", None, arguments)?;
     // Old releases have a wrapper for rkt at the same path.
     if !wrapper.and_then(program_names::script).is_some_and(|text| text.contains("docker run")) {
@@ -49,7 +51,7 @@ pub(in crate::config::systemd) fn container(
     };
 
     let mut spec = ContainerSpec {
-        engine: Engine::Docker,
+        engine: ContainerEngine::Docker,
         name: Some("etcd-member".to_owned()),
         mounts: Vec::new(),
         volumes: Vec::new(),
@@ -64,13 +66,13 @@ pub(in crate::config::systemd) fn container(
     mounts::add(&mut spec, &needed("ETCD_DATA_DIR")?, DATA_DIR, "/");
     mounts::add(&mut spec, &needed("ETCD_SSL_DIR")?, CERTIFICATES, "/");
     for path in ["/run", "/usr/share/ca-certificates"] {
-        spec.mounts.push(Mount { host: path.to_owned(), container: path.to_owned() });
+        spec.mounts.push(BindMount { host: path.to_owned(), container: path.to_owned() });
     }
 
-    Ok(Container {
+    Ok(UnitContainer {
         spec,
         image,
-        launcher: Launcher::FlatcarWrapper,
+        launcher: ContainerLauncher::FlatcarWrapper,
         outside: outside.clone(),
         inside: inside(outside, arguments),
         passed_on: BTreeSet::new(),
@@ -78,18 +80,18 @@ pub(in crate::config::systemd) fn container(
 }
 
 /// Returns the image's repository, followed by a colon.
-pub(in crate::config::systemd) fn before_tag(outside: &Environment) -> String {
+pub(in crate::config::systemd) fn before_tag(outside: &UnitEnvironment) -> String {
     outside.text("ETCD_IMAGE_URL").unwrap_or_default() + ":"
 }
 
 /// Returns a variable's value, unless it is empty: the wrapper treats an empty variable as unset.
-pub(in crate::config::systemd) fn value(outside: &Environment, name: &str) -> Option<String> {
+pub(in crate::config::systemd) fn value(outside: &UnitEnvironment, name: &str) -> Option<String> {
     outside.text(name).filter(|value| !value.is_empty())
 }
 
 /// Returns the variables that etcd gets in the container, without those that only configure the wrapper.
-fn inside(outside: &Environment, arguments: &[String]) -> Environment {
-    let mut inside = Environment { files: Vec::new(), ..outside.clone() };
+fn inside(outside: &UnitEnvironment, arguments: &[String]) -> UnitEnvironment {
+    let mut inside = UnitEnvironment { files: Vec::new(), ..outside.clone() };
     inside.variables.retain(|name, _| {
         !name.starts_with(IMAGE)
             && !name.starts_with("RKT_")
@@ -97,10 +99,10 @@ fn inside(outside: &Environment, arguments: &[String]) -> Environment {
     });
 
     if arguments.iter().any(|word| word.starts_with("--name") || word.starts_with("-name")) {
-        inside.variables.remove(Key::NAME.as_str());
+        inside.variables.remove(SettingName::NAME.as_str());
     }
-    if let Some(variable) = inside.variables.get_mut(Key::DATA_DIR.as_str()) {
-        variable.value = Traced::file(&variable.file, DATA_DIR);
+    if let Some(variable) = inside.variables.get_mut(SettingName::DATA_DIR.as_str()) {
+        variable.value = TracedText::file(&variable.file, DATA_DIR);
     }
     inside
 }

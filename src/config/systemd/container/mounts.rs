@@ -2,7 +2,7 @@
 
 use crate::config::disk_overlay::{absolute, cleaned};
 use crate::config::systemd::container::run_command::RunCommand;
-use crate::config::{ContainerSpec, Mount, Volume};
+use crate::config::{BindMount, ContainerSpec, ContainerVolume};
 
 const PART: &str = "the container mounts only a part of a volume";
 
@@ -40,9 +40,9 @@ pub(super) fn add_all(
 pub(super) fn add(spec: &mut ContainerSpec, source: &str, target: &str, directory: &str) {
     let container = cleaned(target);
     if source.starts_with(['/', '.']) {
-        spec.mounts.push(Mount { host: cleaned(&absolute(directory, source)), container });
+        spec.mounts.push(BindMount { host: cleaned(&absolute(directory, source)), container });
     } else {
-        spec.volumes.push(Volume { name: Some(source.to_owned()), container });
+        spec.volumes.push(ContainerVolume { name: Some(source.to_owned()), container });
     }
 }
 
@@ -68,5 +68,5 @@ fn add_mount(spec: &mut ContainerSpec, mount: &str, directory: &str) -> Result<(
 }
 
 fn add_anonymous(spec: &mut ContainerSpec, target: &str) {
-    spec.volumes.push(Volume { name: None, container: cleaned(target) });
+    spec.volumes.push(ContainerVolume { name: None, container: cleaned(target) });
 }

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, VecDeque};
 use crate::config::disk_overlay::{DiskOverlay, absolute, file_name};
 use crate::config::systemd::container::run_command::{self, RunCommand, RunOption};
 use crate::config::systemd::unit_file::{self, Directive, UnitFile, is_yes, sections};
-use crate::config::systemd::words::{self, Escapes};
-use crate::config::text::traced::Traced;
-use crate::config::{Engine, File, Files, program_names};
+use crate::config::systemd::words::{self, EscapeMode};
+use crate::config::text::traced::TracedText;
+use crate::config::{ContainerEngine, FetchedFile, FetchedFiles, program_names};
 
 /// The directories in which podman looks for quadlets. If several have a file of the same name, the first wins.
 const FOLDERS: [&str; 4] = [
@@ -40,14 +40,14 @@ const OPTIONS: [(&str, &str); 15] = [
 pub(in crate::config::systemd) struct QuadletSource {
     pub path: String,
     /// The `.container` file and its drop-ins, in the order in which they apply.
-    pub files: Vec<File>,
+    pub files: Vec<FetchedFile>,
     /// The `[Container]` section of each file.
     pub sections: Vec<UnitFile>,
     stem: String,
 }
 
 /// Expands the specifiers and variables in a word, as systemd does in the generated `ExecStart=`.
-type Expand<'a> = &'a mut dyn FnMut(&Traced) -> Vec<Traced>;
+type WordExpander<'a> = &'a mut dyn FnMut(&TracedText) -> Vec<TracedText>;
 
 impl QuadletSource {
     pub(in crate::config::systemd) fn find(unit: &str, disk: &DiskOverlay) -> Option<Self> {
@@ -77,7 +77,7 @@ impl QuadletSource {
     /// Builds the `podman run` command that podman generates, with only the options that matter to etcd.
     pub(in crate::config::systemd) fn command(
         &self,
-        expand: Expand,
+        expand: WordExpander,
         disk: &DiskOverlay,
     ) -> Result<RunCommand, String> {
         let image = self.values("Image", expand).pop().ok_or("it has no `Image=`")?;
@@ -86,22 +86,22 @@ impl QuadletSource {
         }
 
         let mut global = split(&self.list("GlobalArgs"), expand)?;
-        run_command::skip_global_options(Engine::Podman, &mut global)?;
+        run_command::skip_global_options(ContainerEngine::Podman, &mut global)?;
 
         let name = format!("systemd-{}", self.stem.replace('@', "_"));
         let mut options = vec![derived("name", &image, &name)];
         options.extend(self.options(expand, disk)?);
         let mut more = split(&self.list("PodmanArgs"), expand)?;
-        options.extend(run_command::read_options(Engine::Podman, &mut more)?);
+        options.extend(run_command::read_options(ContainerEngine::Podman, &mut more)?);
         if run_command::next(&mut more).is_some() {
             return Err("`PodmanArgs=` has a word that is not an option".to_owned());
         }
 
         let rest = split(self.list("Exec").pop().as_slice(), expand)?;
-        Ok(RunCommand::new(Engine::Podman, options, image, rest))
+        Ok(RunCommand::new(ContainerEngine::Podman, options, image, rest))
     }
 
-    fn options(&self, expand: Expand, disk: &DiskOverlay) -> Result<Vec<RunOption>, String> {
+    fn options(&self, expand: WordExpander, disk: &DiskOverlay) -> Result<Vec<RunOption>, String> {
         if self.values("EnvironmentHost", expand).pop().is_some_and(|value| is_yes(&value.text())) {
             return Err("`EnvironmentHost=` passes every variable on".to_owned());
         }
@@ -145,7 +145,7 @@ impl QuadletSource {
     }
 
     /// Returns the values of a key that podman does not split into words.
-    fn values(&self, name: &str, expand: Expand) -> Vec<Traced> {
+    fn values(&self, name: &str, expand: WordExpander) -> Vec<TracedText> {
         self.list(name).into_iter().flat_map(|line| expand(&unquoted(&line.value))).collect()
     }
 
@@ -167,8 +167,8 @@ impl QuadletSource {
 }
 
 /// Returns the file `STEM.KIND` and its drop-ins, or an empty list if there is no such file.
-fn with_drop_ins(stem: &str, kind: &str, disk: &DiskOverlay) -> Vec<File> {
-    let stem = Files::literal(stem);
+fn with_drop_ins(stem: &str, kind: &str, disk: &DiskOverlay) -> Vec<FetchedFile> {
+    let stem = FetchedFiles::literal(stem);
     let Some(main) = search(&format!("{stem}.{kind}"), disk).into_iter().next() else {
         return Vec::new();
     };
@@ -186,16 +186,16 @@ fn with_drop_ins(stem: &str, kind: &str, disk: &DiskOverlay) -> Vec<File> {
     [main].into_iter().chain(drop_ins).collect()
 }
 
-fn search(pattern: &str, disk: &DiskOverlay) -> Vec<File> {
+fn search(pattern: &str, disk: &DiskOverlay) -> Vec<FetchedFile> {
     let found = FOLDERS.iter().flat_map(|folder| disk.matching(&format!("{folder}/{pattern}")));
     // The system's manager does not get the quadlets of users.
     found.filter(|file| !file.path.starts_with("/etc/containers/systemd/users/")).collect()
 }
 
-fn split(directives: &[&Directive], expand: Expand) -> Result<VecDeque<Traced>, String> {
+fn split(directives: &[&Directive], expand: WordExpander) -> Result<VecDeque<TracedText>, String> {
     let mut all = VecDeque::new();
     for directive in directives {
-        let split = words::split(&directive.value, Escapes::Strict);
+        let split = words::split(&directive.value, EscapeMode::Strict);
         if !split.is_valid {
             return Err(format!(
                 "`{}=` has an unknown escape, or a quote that is not closed",
@@ -207,17 +207,17 @@ fn split(directives: &[&Directive], expand: Expand) -> Result<VecDeque<Traced>, 
     Ok(all)
 }
 
-fn unquoted(value: &Traced) -> Traced {
+fn unquoted(value: &TracedText) -> TracedText {
     let last = value.len().saturating_sub(1);
     let is_quoted = last > 0 && [value.get(0), value.get(last)] == [Some('"'); 2];
     if is_quoted { value.slice(1..last) } else { value.clone() }
 }
 
-fn option(name: &str, word: &Traced) -> RunOption {
+fn option(name: &str, word: &TracedText) -> RunOption {
     RunOption::new(name, word, Some(word.clone()))
 }
 
 /// Creates an option whose value podman computes, and which is therefore never edited.
-fn derived(name: &str, word: &Traced, value: &str) -> RunOption {
-    RunOption::new(name, word, Some(Traced::file(word.path(), value)))
+fn derived(name: &str, word: &TracedText, value: &str) -> RunOption {
+    RunOption::new(name, word, Some(TracedText::file(word.path(), value)))
 }

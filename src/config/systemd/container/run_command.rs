@@ -3,40 +3,40 @@
 use std::collections::VecDeque;
 
 use crate::config::disk_overlay::file_name;
-use crate::config::program_names::{self, Program};
+use crate::config::program_names::{self, ProgramKind};
 use crate::config::systemd::container::option_names;
-use crate::config::text::traced::Traced;
-use crate::config::{Engine, Key};
+use crate::config::text::traced::TracedText;
+use crate::config::{ContainerEngine, SettingName};
 
 #[derive(Clone)]
 pub(in crate::config::systemd) struct RunCommand {
-    pub engine: Engine,
+    pub engine: ContainerEngine,
     /// The word `run`. A quadlet has none.
-    pub verb: Option<Traced>,
+    pub verb: Option<TracedText>,
     pub options: Vec<RunOption>,
-    pub image: Traced,
+    pub image: TracedText,
     /// The word after the image, unless it is a flag.
-    pub command: Option<Traced>,
+    pub command: Option<TracedText>,
     /// The words after the image and `command`, including a placeholder for each empty variable.
-    pub arguments: Vec<Traced>,
+    pub arguments: Vec<TracedText>,
 }
 
 #[derive(Clone)]
 pub(in crate::config::systemd) struct RunOption {
     /// The option's long name, without leading dashes.
     pub name: String,
-    pub value: Option<Traced>,
+    pub value: Option<TracedText>,
     /// The word that holds the option's name.
-    pub first: Traced,
+    pub first: TracedText,
     /// The word that holds the option's value, which may be the same as `first`.
-    pub last: Traced,
+    pub last: TracedText,
 }
 
 impl RunCommand {
     /// Parses the words after the engine's program.
     pub(in crate::config::systemd) fn parse(
-        engine: Engine,
-        mut words: VecDeque<Traced>,
+        engine: ContainerEngine,
+        mut words: VecDeque<TracedText>,
     ) -> Result<Self, String> {
         skip_global_options(engine, &mut words)?;
         next_if(&mut words, |word| word == "container");
@@ -59,10 +59,10 @@ impl RunCommand {
     }
 
     pub(super) fn new(
-        engine: Engine,
+        engine: ContainerEngine,
         options: Vec<RunOption>,
-        image: Traced,
-        mut rest: VecDeque<Traced>,
+        image: TracedText,
+        mut rest: VecDeque<TracedText>,
     ) -> Self {
         let command = next_if(&mut rest, |word| !word.starts_with('-'));
         Self { engine, verb: None, options, image, command, arguments: rest.into() }
@@ -72,7 +72,7 @@ impl RunCommand {
     pub(super) fn verify(&self) -> Result<(), String> {
         let words = self.options.iter().flat_map(|option| [&option.first, &option.last]);
         if let Some(what) =
-            words.chain([&self.image]).chain(&self.command).find_map(Traced::unknown)
+            words.chain([&self.image]).chain(&self.command).find_map(TracedText::unknown)
         {
             return Err(format!("an argument of `{} run` has {what}", self.engine));
         }
@@ -97,7 +97,7 @@ impl RunCommand {
         }
 
         for RunOption { name, value, .. } in &self.options {
-            let value = value.as_ref().map(Traced::text).unwrap_or_default();
+            let value = value.as_ref().map(TracedText::text).unwrap_or_default();
             if let Some(effect) = option_names::unknown_effect(name, &value) {
                 return Err(format!("`--{name}` {effect}"));
             }
@@ -108,20 +108,20 @@ impl RunCommand {
     /// Guesses whether a container that is not understood runs a member. Its mounts and variables do not count,
     /// since clients name etcd there too.
     pub(in crate::config::systemd) fn may_run_etcd(&self) -> bool {
-        let arguments = self.command.iter().chain(&self.arguments).map(Traced::text);
+        let arguments = self.command.iter().chain(&self.arguments).map(TracedText::text);
         let command = self.entrypoint().into_iter().chain(arguments).collect::<Vec<_>>().join(" ");
-        match self.program().as_deref().map(Program::named) {
+        match self.program().as_deref().map(ProgramKind::named) {
             _ if self.is_proxy() => false,
-            Some(Program::Etcd) => true,
-            Some(Program::Tool) => false,
-            Some(Program::Shell | Program::Env | Program::Scheduler)
+            Some(ProgramKind::Etcd) => true,
+            Some(ProgramKind::Tool) => false,
+            Some(ProgramKind::Shell | ProgramKind::Env | ProgramKind::Scheduler)
                 if program_names::mentions_etcd(&command) =>
             {
                 true
             }
-            Some(Program::Shell)
+            Some(ProgramKind::Shell)
                 if program_names::rough_words(&command)
-                    .any(|word| Program::named(word) == Program::Tool) =>
+                    .any(|word| ProgramKind::named(word) == ProgramKind::Tool) =>
             {
                 false
             }
@@ -145,7 +145,7 @@ impl RunCommand {
     }
 
     pub(super) fn values<'a>(&'a self, name: &'a str) -> impl DoubleEndedIterator<Item = String> {
-        self.all(name).filter_map(|option| option.value.as_ref()).map(Traced::text)
+        self.all(name).filter_map(|option| option.value.as_ref()).map(TracedText::text)
     }
 
     pub(super) fn last(&self, name: &str) -> Option<String> {
@@ -154,7 +154,9 @@ impl RunCommand {
 
     pub(super) fn is_on(&self, name: &str) -> bool {
         let last = self.all(name).next_back();
-        last.is_some_and(|last| last.value.as_ref().is_none_or(|value| Key::is_true(&value.text())))
+        last.is_some_and(|last| {
+            last.value.as_ref().is_none_or(|value| SettingName::is_true(&value.text()))
+        })
     }
 
     /// Returns the value of `--entrypoint`. podman also accepts a JSON list, so a list of one word is unwrapped.
@@ -164,7 +166,7 @@ impl RunCommand {
     }
 
     fn program(&self) -> Option<String> {
-        self.entrypoint().or_else(|| self.command.as_ref().map(Traced::text))
+        self.entrypoint().or_else(|| self.command.as_ref().map(TracedText::text))
     }
 
     fn is_proxy(&self) -> bool {
@@ -175,15 +177,15 @@ impl RunCommand {
 
 impl RunOption {
     /// Creates an option that is written as one word.
-    pub(super) fn new(name: &str, word: &Traced, value: Option<Traced>) -> Self {
+    pub(super) fn new(name: &str, word: &TracedText, value: Option<TracedText>) -> Self {
         Self { name: name.to_owned(), value, first: word.clone(), last: word.clone() }
     }
 }
 
 /// Consumes the options before `run`. Fails if one of them may select a different engine.
 pub(super) fn skip_global_options(
-    engine: Engine,
-    words: &mut VecDeque<Traced>,
+    engine: ContainerEngine,
+    words: &mut VecDeque<TracedText>,
 ) -> Result<(), String> {
     while let Some(word) = next_if(words, |word| word.starts_with('-')) {
         let text = word.text();
@@ -208,8 +210,8 @@ pub(super) fn skip_global_options(
 
 /// Consumes and parses the options before the image.
 pub(super) fn read_options(
-    engine: Engine,
-    words: &mut VecDeque<Traced>,
+    engine: ContainerEngine,
+    words: &mut VecDeque<TracedText>,
 ) -> Result<Vec<RunOption>, String> {
     let mut options = Vec::new();
     while let Some(first) = next_if(words, |word| word.starts_with('-')) {
@@ -233,7 +235,7 @@ pub(super) fn read_options(
 }
 
 /// Parses the options in a word such as `--name=a`, `-it` or `-eA=1`. The error is the name of an unknown option.
-fn options_in(word: &Traced) -> Result<Vec<RunOption>, String> {
+fn options_in(word: &TracedText) -> Result<Vec<RunOption>, String> {
     if let Some(long) = word.text().strip_prefix("--") {
         let name = long.split('=').next().unwrap_or_default();
         let name = if name == "net" { "network" } else { name };
@@ -259,12 +261,15 @@ fn options_in(word: &Traced) -> Result<Vec<RunOption>, String> {
     Ok(options)
 }
 
-pub(super) fn next(words: &mut VecDeque<Traced>) -> Option<Traced> {
+pub(super) fn next(words: &mut VecDeque<TracedText>) -> Option<TracedText> {
     next_if(words, |_| true)
 }
 
 /// Consumes the next word if `is_wanted` accepts it, skipping the placeholders of empty variables.
-fn next_if(words: &mut VecDeque<Traced>, is_wanted: impl Fn(&str) -> bool) -> Option<Traced> {
+fn next_if(
+    words: &mut VecDeque<TracedText>,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Option<TracedText> {
     let (at, word) = words.iter().enumerate().find(|(_, word)| !word.vanishes())?;
     if is_wanted(&word.text()) { words.drain(..=at).next_back() } else { None }
 }

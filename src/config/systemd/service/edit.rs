@@ -5,41 +5,41 @@ mod container;
 use std::ops::Range;
 
 use crate::config::disk_overlay::DiskOverlay;
-use crate::config::flags::{Flag, Form};
-use crate::config::systemd::environment::{Environment, Variable, VariableOrigin};
+use crate::config::flags::{EtcdFlag, FlagForm};
+use crate::config::systemd::environment::{UnitEnvironment, UnitVariable, VariableOrigin};
 use crate::config::systemd::environment_file::EnvironmentFile;
 use crate::config::systemd::service::start::EtcdStart;
 use crate::config::systemd::unit::LoadedUnit;
 use crate::config::systemd::unit_file::UnitFile;
 use crate::config::text::lines::BLANKS;
 use crate::config::text::quoting::{Quote, Quoting};
-use crate::config::text::traced::{Replacement, Splice, Traced};
+use crate::config::text::traced::{FileSplice, TextReplacement, TracedText};
 use crate::config::{
-    ContainerSpec, File, FileEdit, Files, Key, MAX_STEPS, Manager, NotUnderstood, Service, Syntax,
-    Write, verify_faults,
+    ContainerSpec, FetchedFile, FetchedFiles, FileEdit, HostConfigError, MAX_STEPS, SettingName,
+    SettingSyntax, SettingWrite, SystemdManager, SystemdService, verify_faults,
 };
 
 /// A unit with its variables and etcd's settings, as parsed after the latest edit.
 struct ParsedService<'a> {
     unit: LoadedUnit<'a>,
-    environment: Environment,
+    environment: UnitEnvironment,
     start: EtcdStart,
 }
 
 /// Computes the next file edit that writing one setting needs.
 struct EditStep<'a> {
     parsed: &'a ParsedService<'a>,
-    write: &'a Write,
+    write: &'a SettingWrite,
 }
 
-impl Service {
+impl SystemdService {
     /// Returns the edits that write these settings, in an order in which they are safe to write.
     pub(crate) fn edit(
         names: &[String],
-        manager: &Manager,
-        files: &Files,
-        writes: &[Write],
-    ) -> Result<Vec<FileEdit>, NotUnderstood> {
+        manager: &SystemdManager,
+        files: &FetchedFiles,
+        writes: &[SettingWrite],
+    ) -> Result<Vec<FileEdit>, HostConfigError> {
         let mut disk = DiskOverlay::new(files);
         let mut parsed = ParsedService::new(names, manager, &disk)?;
         let (stored, faults) = (parsed.start.stored.clone(), parsed.start.faults.clone());
@@ -70,7 +70,7 @@ impl Service {
                     "changing `{}` would also change the container's mounts or options",
                     write.key
                 );
-                return Err(NotUnderstood::new(&write.place.file, why));
+                return Err(HostConfigError::new(&write.place.file, why));
             }
         }
 
@@ -89,13 +89,13 @@ impl Service {
 impl<'a> ParsedService<'a> {
     fn new(
         names: &'a [String],
-        manager: &'a Manager,
+        manager: &'a SystemdManager,
         disk: &DiskOverlay,
-    ) -> Result<Self, NotUnderstood> {
+    ) -> Result<Self, HostConfigError> {
         let name = names.first().map_or("", String::as_str);
         let unit = LoadedUnit::find(names, manager, disk)
-            .ok_or_else(|| NotUnderstood::new(name, "the unit has no file, or is masked"))?;
-        let environment = Environment::read(&unit, disk);
+            .ok_or_else(|| HostConfigError::new(name, "the unit has no file, or is masked"))?;
+        let environment = UnitEnvironment::read(&unit, disk);
         let start = EtcdStart::read(&unit, &environment, disk)?;
         Ok(Self { unit, environment, start })
     }
@@ -105,22 +105,22 @@ impl<'a> ParsedService<'a> {
     }
 
     /// Fails if the target file cannot hold the value, or is a quadlet file that must not be edited.
-    fn verify_place(&self, write: &Write) -> Result<(), NotUnderstood> {
-        let Write { key, place, .. } = write;
+    fn verify_place(&self, write: &SettingWrite) -> Result<(), HostConfigError> {
+        let SettingWrite { key, place, .. } = write;
         let has_lines = write.wanted().is_some_and(|value| value.contains(['\n', '\r']));
         let is_of_quadlet = self.unit.quadlet.is_some() && self.unit.file(&place.file).is_some();
 
-        let why = if has_lines && place.syntax == Syntax::EnvFile {
+        let why = if has_lines && place.syntax == SettingSyntax::EnvFile {
             format!("`{key}` has a line break, which a file of `--env-file` cannot hold")
         } else if is_of_quadlet && !self.unit.may_edit(&place.file) {
             "it belongs to a package, is generated, or applies to other containers too".to_owned()
         } else {
             return Ok(());
         };
-        Err(NotUnderstood::new(&place.file, why))
+        Err(HostConfigError::new(&place.file, why))
     }
 
-    fn file(&self, path: &str) -> Option<&File> {
+    fn file(&self, path: &str) -> Option<&FetchedFile> {
         let start = &self.start.command.exec_start;
         let named = self.environment.files.iter().chain(&start.environment.files);
         let of_variables = named.filter_map(|named| named.found.as_ref());
@@ -132,28 +132,36 @@ impl<'a> ParsedService<'a> {
 
 impl EditStep<'_> {
     /// Returns the next edit, or `None` if the setting cannot be written at the requested location in this unit.
-    fn edit(&self) -> Option<Result<FileEdit, NotUnderstood>> {
+    fn edit(&self) -> Option<Result<FileEdit, HostConfigError>> {
         let EtcdStart { command, config, .. } = &self.parsed.start;
-        let Write { key, place, .. } = self.write;
+        let SettingWrite { key, place, .. } = self.write;
         let is_in_command = matches!(
             place.syntax,
-            Syntax::ExecStart | Syntax::Assignment | Syntax::EnvOption | Syntax::Image
+            SettingSyntax::ExecStart
+                | SettingSyntax::Assignment
+                | SettingSyntax::EnvOption
+                | SettingSyntax::Image
         ) && self.parsed.unit.quadlet.is_none()
             && !command.exec_start.is_script(&place.file);
 
         let edit = match (&place.syntax, command.flags.last(key)) {
-            (Syntax::ConfigFile, _) => return Some(config.as_ref()?.edit(self.write)),
+            (SettingSyntax::ConfigFile, _) => return Some(config.as_ref()?.edit(self.write)),
             _ if is_in_command && command.exec_start.directive.file != place.file => {
                 self.override_command()
             }
-            _ if *key == Key::IMAGE => self.change_image(),
-            (Syntax::EnvFile, _) => self.change_env_file(),
-            (Syntax::EnvOption | Syntax::ScriptEnvOption | Syntax::QuadletEnvironment, _) => {
-                self.change_env_option()
+            _ if *key == SettingName::IMAGE => self.change_image(),
+            (SettingSyntax::EnvFile, _) => self.change_env_file(),
+            (
+                SettingSyntax::EnvOption
+                | SettingSyntax::ScriptEnvOption
+                | SettingSyntax::QuadletEnvironment,
+                _,
+            ) => self.change_env_option(),
+            (SettingSyntax::Environment | SettingSyntax::EnvironmentFile, _) => {
+                self.set_variable(key.as_str())
             }
-            (Syntax::Environment | Syntax::EnvironmentFile, _) => self.set_variable(key.as_str()),
-            (Syntax::Assignment, _) => self.change_assignment(),
-            (Syntax::Variable { name, .. }, flag)
+            (SettingSyntax::Assignment, _) => self.change_assignment(),
+            (SettingSyntax::Variable { name, .. }, flag)
                 if self.write.wanted().is_none()
                     || flag.is_none() && command.exec_start.run().is_some() =>
             {
@@ -176,7 +184,7 @@ impl EditStep<'_> {
     /// Changes or removes a `NAME=value` assignment before the program.
     fn change_assignment(&self) -> Option<FileEdit> {
         let variables = &self.parsed.start.command.exec_start.environment.variables;
-        let Variable { value, origin: VariableOrigin::Command { word }, .. } =
+        let UnitVariable { value, origin: VariableOrigin::Command { word }, .. } =
             variables.get(self.write.key.as_str())?
         else {
             return None;
@@ -189,7 +197,7 @@ impl EditStep<'_> {
         }
     }
 
-    fn change_flag(&self, flag: &Flag) -> Option<FileEdit> {
+    fn change_flag(&self, flag: &EtcdFlag) -> Option<FileEdit> {
         let command = &self.parsed.start.command;
         let word = command.arguments.get(flag.index)?;
         match (self.write.wanted(), command.value_of(flag)) {
@@ -198,10 +206,12 @@ impl EditStep<'_> {
                 let end = word.len()..word.len();
                 self.apply(
                     word.replace(end, &format!("={new}"), &self.follows()),
-                    Splice::into_edit,
+                    FileSplice::into_edit,
                 )
             }
-            (None, Some(value)) if flag.form == Form::Separate => self.remove_both(word, &value),
+            (None, Some(value)) if flag.form == FlagForm::Separate => {
+                self.remove_both(word, &value)
+            }
             (None, _) => self.remove(word),
         }
     }
@@ -214,20 +224,21 @@ impl EditStep<'_> {
         let words = command.flags.arguments_for(&self.write.key.flag()?, self.write.wanted()?);
 
         let variable = self.write.place.syntax.variable();
-        let owner =
-            |word: &Traced| word.variable_with_words(&|name| variable.is_none_or(|v| v == name));
-        let is_here = |word: &&Traced| {
+        let owner = |word: &TracedText| {
+            word.variable_with_words(&|name| variable.is_none_or(|v| v == name))
+        };
+        let is_here = |word: &&TracedText| {
             owner(word).as_deref() == variable
                 && (variable.is_some() || word.path() == self.write.place.file)
         };
         let in_place =
-            |flag: &&Flag| command.arguments.get(flag.index).is_some_and(|word| is_here(&word));
+            |flag: &&EtcdFlag| command.arguments.get(flag.index).is_some_and(|word| is_here(&word));
 
         let Some(last) = command.flags.all.iter().rfind(in_place) else {
             let start = &command.exec_start;
             if variable.is_some() {
                 let room = start.words.iter().rfind(is_here)?;
-                return self.apply(room.add_words(&words, &follows), Splice::into_edit);
+                return self.apply(room.add_words(&words, &follows), FileSplice::into_edit);
             }
             let change = start.program_word.add_words(&words, &follows);
             return self.apply(change, |splice| splice.on_next_line(" \\", "  ").into_edit());
@@ -254,7 +265,7 @@ impl EditStep<'_> {
         }
     }
 
-    fn remove_variable(&self, name: &str, variable: &Variable) -> Option<FileEdit> {
+    fn remove_variable(&self, name: &str, variable: &UnitVariable) -> Option<FileEdit> {
         let VariableOrigin::Unit { directive, word } = &variable.origin else {
             return Some(self.environment_file()?.without(name));
         };
@@ -287,25 +298,25 @@ impl EditStep<'_> {
         }
     }
 
-    fn replace(&self, old: &Traced, new: &str) -> Option<FileEdit> {
-        self.apply(old.replace(0..old.len(), new, &self.follows()), Splice::into_edit)
+    fn replace(&self, old: &TracedText, new: &str) -> Option<FileEdit> {
+        self.apply(old.replace(0..old.len(), new, &self.follows()), FileSplice::into_edit)
     }
 
-    fn remove(&self, word: &Traced) -> Option<FileEdit> {
+    fn remove(&self, word: &TracedText) -> Option<FileEdit> {
         self.remove_both(word, word)
     }
 
     /// Removes two consecutive words, such as a flag and its value.
-    fn remove_both(&self, first: &Traced, last: &Traced) -> Option<FileEdit> {
+    fn remove_both(&self, first: &TracedText, last: &TracedText) -> Option<FileEdit> {
         let follows = self.follows();
         let change = match (first.remove_word(&follows), last.remove_word(&follows)) {
-            (Replacement::File(first), Replacement::File(last)) => {
-                Replacement::File(Splice { after: last.after, ..first })
+            (TextReplacement::File(first), TextReplacement::File(last)) => {
+                TextReplacement::File(FileSplice { after: last.after, ..first })
             }
             (
-                Replacement::Variable { name, range, new },
-                Replacement::Variable { range: last, .. },
-            ) => Replacement::Variable { name, range: range.start..last.end, new },
+                TextReplacement::Variable { name, range, new },
+                TextReplacement::Variable { range: last, .. },
+            ) => TextReplacement::Variable { name, range: range.start..last.end, new },
             _ => return None,
         };
         self.apply(change, |splice| splice.without_gap().into_edit())
@@ -314,10 +325,10 @@ impl EditStep<'_> {
     /// Turns a change into an edit of its file. A variable that another file defines is overridden as a whole.
     fn apply(
         &self,
-        change: Replacement,
-        finish: impl FnOnce(Splice) -> FileEdit,
+        change: TextReplacement,
+        finish: impl FnOnce(FileSplice) -> FileEdit,
     ) -> Option<FileEdit> {
-        if let Replacement::Variable { name, range, new } = &change
+        if let TextReplacement::Variable { name, range, new } = &change
             && self.variable_in_place(name).is_none()
         {
             return self.add_variable(name, &self.changed_value(name, range.clone(), new));
@@ -326,10 +337,10 @@ impl EditStep<'_> {
     }
 
     /// Resolves a change to a range of a file, following a variable to its definition in the target file.
-    fn splice(&self, change: Replacement) -> Option<Splice> {
+    fn splice(&self, change: TextReplacement) -> Option<FileSplice> {
         match change {
-            Replacement::File(splice) => Some(splice),
-            Replacement::Variable { name, range, new } => {
+            TextReplacement::File(splice) => Some(splice),
+            TextReplacement::Variable { name, range, new } => {
                 self.splice(self.variable_in_place(&name)?.value.replace(range, &new, &|_| false))
             }
         }
@@ -342,7 +353,7 @@ impl EditStep<'_> {
     }
 
     /// Returns a variable if the target file of this write defines it.
-    fn variable_in_place(&self, name: &str) -> Option<&Variable> {
+    fn variable_in_place(&self, name: &str) -> Option<&UnitVariable> {
         let variable = self.parsed.environment.variables.get(name);
         variable.filter(|variable| variable.file == self.write.place.file)
     }
@@ -360,10 +371,10 @@ impl EditStep<'_> {
 
     fn is_in_unit(&self) -> bool {
         match &self.write.place.syntax {
-            Syntax::Variable { syntax, .. }
-            | Syntax::FlagInVariable { syntax, .. }
-            | Syntax::ImageTag { syntax, .. } => **syntax != Syntax::EnvironmentFile,
-            syntax => *syntax != Syntax::EnvironmentFile,
+            SettingSyntax::Variable { syntax, .. }
+            | SettingSyntax::FlagInVariable { syntax, .. }
+            | SettingSyntax::ImageTag { syntax, .. } => **syntax != SettingSyntax::EnvironmentFile,
+            syntax => *syntax != SettingSyntax::EnvironmentFile,
         }
     }
 }

@@ -6,42 +6,44 @@ use std::collections::BTreeMap;
 
 use crate::config::config_file::ConfigFile;
 use crate::config::disk_overlay::{DiskOverlay, absolute};
-use crate::config::flags::{Flag, Flags, Form};
-use crate::config::systemd::environment::{Environment, Variable, VariableOrigin};
+use crate::config::flags::{EtcdFlag, EtcdFlags, FlagForm};
+use crate::config::systemd::environment::{UnitEnvironment, UnitVariable, VariableOrigin};
 use crate::config::systemd::exec_start::ExecStart;
-use crate::config::systemd::service::Etcd;
+use crate::config::systemd::service::UnitEtcdProcess;
 use crate::config::systemd::unit::LoadedUnit;
-use crate::config::text::traced::Traced;
-use crate::config::{Key, NotUnderstood, Place, Setting, Stored, Syntax};
+use crate::config::text::traced::TracedText;
+use crate::config::{
+    HostConfigError, SettingLocation, SettingName, SettingSyntax, StoredSetting, StoredSettings,
+};
 
 pub(super) struct EtcdStart {
-    pub command: CommandLine,
+    pub command: EtcdCommandLine,
     pub config: Option<ConfigFile>,
-    pub stored: Stored,
-    pub faults: Vec<NotUnderstood>,
+    pub stored: StoredSettings,
+    pub faults: Vec<HostConfigError>,
 }
 
 /// The command, with its arguments read as flags.
-pub(super) struct CommandLine {
+pub(super) struct EtcdCommandLine {
     pub exec_start: ExecStart,
-    pub arguments: Vec<Traced>,
-    pub flags: Flags,
+    pub arguments: Vec<TracedText>,
+    pub flags: EtcdFlags,
 }
 
 /// Finds where each setting of a unit is defined, and where a new value must be written.
-struct Reader<'a> {
+struct SettingLocator<'a> {
     unit: &'a LoadedUnit<'a>,
     /// The variables as systemd has them, before the command changes any.
-    environment: &'a Environment,
-    command: &'a CommandLine,
+    environment: &'a UnitEnvironment,
+    command: &'a EtcdCommandLine,
 }
 
 impl EtcdStart {
     pub(super) fn read(
         unit: &LoadedUnit,
-        environment: &Environment,
+        environment: &UnitEnvironment,
         disk: &DiskOverlay,
-    ) -> Result<Self, NotUnderstood> {
+    ) -> Result<Self, HostConfigError> {
         let directory = working_directory(unit);
         let exec_start = ExecStart::read(unit, environment, &directory, disk)?;
         refuse_what_is_unknown(unit, environment)?;
@@ -50,9 +52,9 @@ impl EtcdStart {
         }
 
         let arguments = exec_start.arguments();
-        let flags = Flags::parse(&arguments.iter().map(Traced::text).collect::<Vec<_>>());
-        let command = CommandLine { exec_start, arguments, flags };
-        let reader = Reader { unit, environment, command: &command };
+        let flags = EtcdFlags::parse(&arguments.iter().map(TracedText::text).collect::<Vec<_>>());
+        let command = EtcdCommandLine { exec_start, arguments, flags };
+        let reader = SettingLocator { unit, environment, command: &command };
 
         let mut settings = reader.variables()?;
         settings.extend(command.flags.all.iter().map(|flag| (flag.key.clone(), reader.flag(flag))));
@@ -62,14 +64,15 @@ impl EtcdStart {
         }
 
         let for_variables = reader.for_variables();
-        let mut stored = Stored { for_flags: reader.for_flags(&settings), settings, for_variables };
+        let mut stored =
+            StoredSettings { for_flags: reader.for_flags(&settings), settings, for_variables };
 
-        let variable = command.exec_start.environment.text(Key::CONFIG_FILE.as_str());
+        let variable = command.exec_start.environment.text(SettingName::CONFIG_FILE.as_str());
         let config = command.flags.config_file(variable);
         let on_host = |path: &str| match container {
             Some(container) => container.on_host(path).ok_or_else(|| {
                 let why = "the configuration file is not mounted from a path of the host";
-                NotUnderstood::new(reader.file(), why)
+                HostConfigError::new(reader.file(), why)
             }),
             None => Ok(absolute(&directory, path)),
         };
@@ -83,47 +86,52 @@ impl EtcdStart {
         }
 
         let is_absolute = |key| stored.get(&key).map(|path| path.starts_with('/'));
-        let has_relative_path = is_absolute(Key::DATA_DIR) != Some(true)
-            || [Key::WAL_DIR, Key::CONFIG_FILE].map(is_absolute).contains(&Some(false));
+        let has_relative_path = is_absolute(SettingName::DATA_DIR) != Some(true)
+            || [SettingName::WAL_DIR, SettingName::CONFIG_FILE]
+                .map(is_absolute)
+                .contains(&Some(false));
         if has_relative_path && container.is_none() && !directory.starts_with('/') {
             let why = "`WorkingDirectory=` is a home directory, and etcd has a relative path";
-            return Err(NotUnderstood::new(unit.path(), why));
+            return Err(HostConfigError::new(unit.path(), why));
         }
 
         Ok(Self { command, config, stored, faults })
     }
 
-    pub(super) fn into_etcd(self) -> Etcd {
+    pub(super) fn into_etcd(self) -> UnitEtcdProcess {
         let ExecStart { program, container, .. } = self.command.exec_start;
         let container = container.map(|container| container.spec);
-        Etcd { program, container, stored: self.stored, faults: self.faults }
+        UnitEtcdProcess { program, container, stored: self.stored, faults: self.faults }
     }
 }
 
-impl CommandLine {
+impl EtcdCommandLine {
     /// Returns a flag's value, or `None` if the flag is a boolean without a value.
-    pub(super) fn value_of(&self, flag: &Flag) -> Option<Traced> {
+    pub(super) fn value_of(&self, flag: &EtcdFlag) -> Option<TracedText> {
         let word = self.arguments.get(flag.last_index())?;
         match flag.form {
-            Form::Joined => word.assignment().map(|(_, value)| value),
-            Form::Separate => Some(word.clone()),
-            Form::Bare => None,
+            FlagForm::Joined => word.assignment().map(|(_, value)| value),
+            FlagForm::Separate => Some(word.clone()),
+            FlagForm::Bare => None,
         }
     }
 }
 
-impl Reader<'_> {
+impl SettingLocator<'_> {
     /// Returns the variables that are settings of etcd. This excludes variables that only carry arguments, and those
     /// that systemd sets.
-    fn variables(&self) -> Result<BTreeMap<Key, Setting>, NotUnderstood> {
+    fn variables(&self) -> Result<BTreeMap<SettingName, StoredSetting>, HostConfigError> {
         let ExecStart { environment, references, .. } = &self.command.exec_start;
         let mut settings = BTreeMap::new();
         for (name, variable) in &environment.variables {
-            let key = Key::from_variable(name);
+            let key = SettingName::from_variable(name);
             let is_of_etcd = name.starts_with("ETCD_");
             if let Some(what) = variable.value.unknown() {
                 if is_of_etcd {
-                    return Err(NotUnderstood::new(&variable.file, format!("`{name}` has {what}")));
+                    return Err(HostConfigError::new(
+                        &variable.file,
+                        format!("`{name}` has {what}"),
+                    ));
                 }
                 continue;
             }
@@ -140,30 +148,33 @@ impl Reader<'_> {
         }
 
         // A setting whose variable is removed can only be set as a flag.
-        let hidden = environment.unset.iter().map(|name| Key::from_variable(name));
-        for key in hidden.filter(Key::is_known) {
-            let (file, place) = (self.file().to_owned(), self.in_command(Syntax::ExecStart));
-            settings.entry(key).or_insert(Setting { value: String::new(), file, place });
+        let hidden = environment.unset.iter().map(|name| SettingName::from_variable(name));
+        for key in hidden.filter(SettingName::is_known) {
+            let (file, place) = (self.file().to_owned(), self.in_command(SettingSyntax::ExecStart));
+            settings.entry(key).or_insert(StoredSetting { value: String::new(), file, place });
         }
         Ok(settings)
     }
 
-    fn variable(&self, name: &str, variable: &Variable) -> Setting {
+    fn variable(&self, name: &str, variable: &UnitVariable) -> StoredSetting {
         let place = match &variable.origin {
-            VariableOrigin::Command { word } => self.in_file(word.path(), Syntax::Assignment),
-            VariableOrigin::EnvFile => Place::new(&variable.file, Syntax::EnvFile),
+            VariableOrigin::Command { word } => {
+                self.in_file(word.path(), SettingSyntax::Assignment)
+            }
+            VariableOrigin::EnvFile => SettingLocation::new(&variable.file, SettingSyntax::EnvFile),
             VariableOrigin::EnvOption(_) => self.place_of_option(&variable.value),
             _ => self.environment.place_of(name, self.unit),
         };
-        Setting { value: variable.value.text(), file: variable.file.clone(), place }
+        StoredSetting { value: variable.value.text(), file: variable.file.clone(), place }
     }
 
-    fn flag(&self, flag: &Flag) -> Setting {
+    fn flag(&self, flag: &EtcdFlag) -> StoredSetting {
         let follows = |name: &str| self.may_change(name, Some(&flag.key));
-        let variable_of = |text: &Traced| text.variable_at(0..text.len(), &follows);
+        let variable_of = |text: &TracedText| text.variable_at(0..text.len(), &follows);
         let of_name = self.command.arguments.get(flag.index).and_then(variable_of);
         let of_value = self.command.value_of(flag).as_ref().and_then(variable_of);
-        let written_in = self.command.arguments.get(flag.index).map_or(self.file(), Traced::path);
+        let written_in =
+            self.command.arguments.get(flag.index).map_or(self.file(), TracedText::path);
 
         let place = match (&of_name, &of_value) {
             (Some(name), _) => self.in_flag_variable(name),
@@ -173,12 +184,12 @@ impl Reader<'_> {
 
         let variable = of_name.or(of_value).and_then(|name| self.environment.variables.get(&name));
         let file = variable.map_or(written_in, |variable| &variable.file).to_owned();
-        Setting { value: flag.value.clone(), file, place }
+        StoredSetting { value: flag.value.clone(), file, place }
     }
 
     /// Whether a variable can be edited without side effects: it is referenced only once, and a new value changes
     /// nothing but the flag of `key`.
-    fn may_change(&self, name: &str, key: Option<&Key>) -> bool {
+    fn may_change(&self, name: &str, key: Option<&SettingName>) -> bool {
         let ExecStart { environment, references, container, .. } = &self.command.exec_start;
         let reaches_etcd = container.as_ref().is_none_or(|container| {
             container.run().is_none() || container.passed_on.contains(name)
@@ -188,7 +199,7 @@ impl Reader<'_> {
         // is already set.
         let is_own =
             key.is_some_and(|key| key.as_str() == name) && environment.variables.contains_key(name);
-        let is_other_setting = Key::from_variable(name).is_known()
+        let is_other_setting = SettingName::from_variable(name).is_known()
             && reaches_etcd
             && !is_own
             && !environment.unset.contains(name);
@@ -202,7 +213,7 @@ impl Reader<'_> {
     }
 
     /// Returns where a new variable is written.
-    fn for_variables(&self) -> Place {
+    fn for_variables(&self) -> SettingLocation {
         match self.command.exec_start.run() {
             Some(run) => self.in_env_file().unwrap_or_else(|| self.in_new_option(run)),
             None => self.environment.place_for_new(self.unit),
@@ -210,20 +221,21 @@ impl Reader<'_> {
     }
 
     /// Returns the places where a new flag can be written. The place that has the most settings comes first.
-    fn for_flags(&self, settings: &BTreeMap<Key, Setting>) -> Vec<Place> {
+    fn for_flags(&self, settings: &BTreeMap<SettingName, StoredSetting>) -> Vec<SettingLocation> {
         let start = &self.command.exec_start;
         let for_variables = self.for_variables();
-        let has_file = matches!(for_variables.syntax, Syntax::EnvironmentFile | Syntax::EnvFile);
+        let has_file =
+            matches!(for_variables.syntax, SettingSyntax::EnvironmentFile | SettingSyntax::EnvFile);
         let mut places = Vec::from_iter(has_file.then_some(for_variables));
         let last_word = self.command.arguments.last().unwrap_or(&start.program_word);
         places.extend(start.takes_flags().then(|| self.in_arguments(last_word.path())));
         places.push(match start.run() {
             Some(run) => self.in_new_option(run),
-            None => Environment::place_in_unit(self.unit),
+            None => UnitEnvironment::place_in_unit(self.unit),
         });
 
         let follows = |name: &str| self.may_change(name, None);
-        let is_flag_or_room = |word: &&Traced| word.vanishes() || word.text().starts_with('-');
+        let is_flag_or_room = |word: &&TracedText| word.vanishes() || word.text().starts_with('-');
         for word in start.words.iter().filter(is_flag_or_room).filter(|_| start.takes_flags()) {
             let Some(name) = word.variable_with_words(&follows) else { continue };
             let place = self.in_flag_variable(&name);
@@ -232,17 +244,20 @@ impl Reader<'_> {
             }
         }
 
-        let count = |place: &Place| {
+        let count = |place: &SettingLocation| {
             let flags = settings
                 .iter()
                 .filter(|(key, setting)| key.flag().is_some() && !setting.value.is_empty());
-            let is_there = |(_, setting): &(&Key, &Setting)| match &setting.place.syntax {
-                Syntax::Variable { syntax, .. } => **syntax == place.syntax,
-                // If there is an environment file, `Environment=` holds only defaults, so count its settings
-                // for that file.
-                Syntax::Environment if has_file => place.syntax == Syntax::EnvironmentFile,
-                syntax => *syntax == place.syntax,
-            };
+            let is_there =
+                |(_, setting): &(&SettingName, &StoredSetting)| match &setting.place.syntax {
+                    SettingSyntax::Variable { syntax, .. } => **syntax == place.syntax,
+                    // If there is an environment file, `Environment=` holds only defaults, so count its settings
+                    // for that file.
+                    SettingSyntax::Environment if has_file => {
+                        place.syntax == SettingSyntax::EnvironmentFile
+                    }
+                    syntax => *syntax == place.syntax,
+                };
             flags.filter(is_there).count()
         };
         places.sort_by_key(|place| std::cmp::Reverse(count(place)));
@@ -258,12 +273,12 @@ impl Reader<'_> {
     }
 
     /// Returns the reasons why etcd would not start: invalid or conflicting flags, and missing environment files.
-    fn faults(&self, stored: &Stored, has_config_file: bool) -> Vec<NotUnderstood> {
-        let CommandLine { flags, exec_start, .. } = self.command;
-        let in_command = |why: &String| NotUnderstood::new(self.file(), why);
+    fn faults(&self, stored: &StoredSettings, has_config_file: bool) -> Vec<HostConfigError> {
+        let EtcdCommandLine { flags, exec_start, .. } = self.command;
+        let in_command = |why: &String| HostConfigError::new(self.file(), why);
         let mut faults: Vec<_> = flags.faults.iter().map(in_command).collect();
 
-        let variable = |key: &Key| exec_start.environment.variables.get(key.as_str());
+        let variable = |key: &SettingName| exec_start.environment.variables.get(key.as_str());
         for (key, why) in flags.conflicts(|key| !has_config_file && variable(key).is_some()) {
             // The variables may come from a package's unit, so the flags are what to correct.
             let defined = variable(&key).map(|it| &it.file).filter(|file| *file != self.file());
@@ -275,7 +290,7 @@ impl Reader<'_> {
         let created =
             stored.for_flags.first().filter(|_| !has_config_file).map(|place| place.file.as_str());
         for path in self.missing_files().filter(|&path| Some(path) != created) {
-            faults.push(NotUnderstood::new(path, "this environment file is missing"));
+            faults.push(HostConfigError::new(path, "this environment file is missing"));
         }
         faults
     }
@@ -288,39 +303,43 @@ impl Reader<'_> {
         required.filter(|named| named.found.is_none()).map(|named| named.path.as_str())
     }
 
-    fn in_arguments(&self, file: &str) -> Place {
+    fn in_arguments(&self, file: &str) -> SettingLocation {
         let is_script = self.command.exec_start.is_script(file);
-        self.in_file(file, if is_script { Syntax::Script } else { Syntax::ExecStart })
+        self.in_file(file, if is_script { SettingSyntax::Script } else { SettingSyntax::ExecStart })
     }
 
     /// Returns where to edit a word of the command that is written in `file`. A drop-in can override `ExecStart=`, but
     /// not a script or a quadlet.
-    fn in_file(&self, file: &str, syntax: Syntax) -> Place {
+    fn in_file(&self, file: &str, syntax: SettingSyntax) -> SettingLocation {
         if self.unit.quadlet.is_some() || self.command.exec_start.is_script(file) {
-            return Place::new(file, syntax);
+            return SettingLocation::new(file, syntax);
         }
         self.in_command(syntax)
     }
 
     /// Returns where to edit `ExecStart=`: in its own file if that is editable, and otherwise in a drop-in.
-    fn in_command(&self, syntax: Syntax) -> Place {
+    fn in_command(&self, syntax: SettingSyntax) -> SettingLocation {
         if self.unit.may_edit(self.file()) {
-            return Place::new(self.file(), syntax);
+            return SettingLocation::new(self.file(), syntax);
         }
-        Place::new(&self.unit.last_drop_in(), syntax)
+        SettingLocation::new(&self.unit.last_drop_in(), syntax)
     }
 
-    fn in_whole_variable(&self, name: &str) -> Place {
-        self.in_variable(name, |name, syntax| Syntax::Variable { name, syntax })
+    fn in_whole_variable(&self, name: &str) -> SettingLocation {
+        self.in_variable(name, |name, syntax| SettingSyntax::Variable { name, syntax })
     }
 
-    fn in_flag_variable(&self, name: &str) -> Place {
-        self.in_variable(name, |name, syntax| Syntax::FlagInVariable { name, syntax })
+    fn in_flag_variable(&self, name: &str) -> SettingLocation {
+        self.in_variable(name, |name, syntax| SettingSyntax::FlagInVariable { name, syntax })
     }
 
-    fn in_variable(&self, name: &str, form: impl FnOnce(String, Box<Syntax>) -> Syntax) -> Place {
-        let Place { file, syntax } = self.environment.place_of(name, self.unit);
-        Place { file, syntax: form(name.to_owned(), Box::new(syntax)) }
+    fn in_variable(
+        &self,
+        name: &str,
+        form: impl FnOnce(String, Box<SettingSyntax>) -> SettingSyntax,
+    ) -> SettingLocation {
+        let SettingLocation { file, syntax } = self.environment.place_of(name, self.unit);
+        SettingLocation { file, syntax: form(name.to_owned(), Box::new(syntax)) }
     }
 
     /// Returns the file that has `ExecStart=`.
@@ -341,8 +360,8 @@ pub(super) fn working_directory(unit: &LoadedUnit) -> String {
 /// Refuses a unit whose etcd would see other files or variables than those that were read.
 fn refuse_what_is_unknown(
     unit: &LoadedUnit,
-    environment: &Environment,
-) -> Result<(), NotUnderstood> {
+    environment: &UnitEnvironment,
+) -> Result<(), HostConfigError> {
     for file in &unit.files {
         file.readable()?;
     }
@@ -353,12 +372,15 @@ fn refuse_what_is_unknown(
             unit.list(name).iter().find(|directive| moves_paths(directive.value.text()))
         {
             let why = format!("`{name}=` makes etcd see different paths than the host does");
-            return Err(NotUnderstood::new(&directive.file, why));
+            return Err(HostConfigError::new(&directive.file, why));
         }
     }
 
     if unit.words("PassEnvironment").iter().any(|name| name.starts_with("ETCD_")) {
-        return Err(NotUnderstood::new(unit.path(), "`PassEnvironment=` names a setting of etcd"));
+        return Err(HostConfigError::new(
+            unit.path(),
+            "`PassEnvironment=` names a setting of etcd",
+        ));
     }
     environment.errors.first().cloned().map_or(Ok(()), Err)
 }

@@ -5,16 +5,23 @@ use std::ops::Range;
 use serde_json::{Map, Value, json};
 
 use crate::config::text::lines::{self, BLANKS};
-use crate::config::text::yaml::{Content, Field, Node, Style, YamlDocument, is_string};
+use crate::config::text::yaml::{
+    YamlContent, YamlDocument, YamlField, YamlNode, YamlScalarStyle, is_string,
+};
 
 impl YamlDocument<'_> {
     /// Sets the field at `path` below a mapping, and creates the mappings on the way.
-    pub(in crate::config) fn set(&self, mapping: &Node, path: &[&str], value: &Value) -> String {
+    pub(in crate::config) fn set(
+        &self,
+        mapping: &YamlNode,
+        path: &[&str],
+        value: &Value,
+    ) -> String {
         let Some((name, rest)) = path.split_first() else { return self.text.to_owned() };
         let nested = || rest.iter().rfold(value.clone(), |value, name| json!({ *name: value }));
         match mapping.fields().iter().rfind(|field| field.name() == *name) {
             Some(old)
-                if !rest.is_empty() && matches!(old.value.content, Content::Mapping { .. }) =>
+                if !rest.is_empty() && matches!(old.value.content, YamlContent::Mapping { .. }) =>
             {
                 self.set(&old.value, rest, value)
             }
@@ -24,7 +31,12 @@ impl YamlDocument<'_> {
     }
 
     /// Replaces a scalar, or a list in brackets.
-    pub(in crate::config) fn replace(&self, parent: &Node, old: &Node, value: &Value) -> String {
+    pub(in crate::config) fn replace(
+        &self,
+        parent: &YamlNode,
+        old: &YamlNode,
+        value: &Value,
+    ) -> String {
         let like = old.style();
         let new =
             if parent.is_flow() { self.in_brackets(value, like) } else { styled(value, like) };
@@ -32,7 +44,7 @@ impl YamlDocument<'_> {
     }
 
     /// Appends items to a list that is not empty.
-    pub(in crate::config) fn push(&self, list: &Node, values: &[Value]) -> String {
+    pub(in crate::config) fn push(&self, list: &YamlNode, values: &[Value]) -> String {
         let Some(item) = list.items().last() else { return self.text.to_owned() };
         if list.is_flow() {
             let new: Vec<_> =
@@ -46,15 +58,15 @@ impl YamlDocument<'_> {
     }
 
     /// Removes the last field with this name.
-    pub(in crate::config) fn remove_field(&self, mapping: &Node, name: &str) -> String {
+    pub(in crate::config) fn remove_field(&self, mapping: &YamlNode, name: &str) -> String {
         let ranges: Vec<_> = mapping.fields().iter().map(|field| self.range_of(field)).collect();
         let index = mapping.fields().iter().rposition(|field| field.name() == name);
         self.remove(&ranges, index.map_or(0..0, |index| index..index + 1), mapping.is_flow())
     }
 
-    pub(in crate::config) fn remove_items(&self, list: &Node, indices: Range<usize>) -> String {
+    pub(in crate::config) fn remove_items(&self, list: &YamlNode, indices: Range<usize>) -> String {
         let start =
-            |item: &Node| if list.is_flow() { item.range.start } else { self.dash_of(item) };
+            |item: &YamlNode| if list.is_flow() { item.range.start } else { self.dash_of(item) };
         let ranges: Vec<_> = list.items().iter().map(|item| start(item)..item.range.end).collect();
         self.remove(&ranges, indices, list.is_flow())
     }
@@ -63,7 +75,7 @@ impl YamlDocument<'_> {
     /// is not escaped, so the caller must read the result again.
     pub(in crate::config) fn splice(
         &self,
-        scalar: &Node,
+        scalar: &YamlNode,
         part: Range<usize>,
         new: &str,
     ) -> Option<String> {
@@ -73,7 +85,7 @@ impl YamlDocument<'_> {
 
     /// Returns a line break with its indentation if the word at this offset of a scalar's value begins a
     /// line, or else a space.
-    pub(in crate::config) fn gap_before(&self, scalar: &Node, offset: usize) -> Option<String> {
+    pub(in crate::config) fn gap_before(&self, scalar: &YamlNode, offset: usize) -> Option<String> {
         Some(self.gap_at(self.position(scalar, offset)?))
     }
 
@@ -87,8 +99,11 @@ impl YamlDocument<'_> {
     ///
     /// Folding changes only whitespace, so the other characters are matched. Matching starts from the end, because a
     /// block scalar begins with a header.
-    fn position(&self, scalar: &Node, offset: usize) -> Option<usize> {
-        let is_quoted = matches!(scalar.style()?, Style::SingleQuoted | Style::DoubleQuoted);
+    fn position(&self, scalar: &YamlNode, offset: usize) -> Option<usize> {
+        let is_quoted = matches!(
+            scalar.style()?,
+            YamlScalarStyle::SingleQuoted | YamlScalarStyle::DoubleQuoted
+        );
         let rest = scalar.text()?.get(offset..)?;
         let mut at = scalar.range.end - usize::from(is_quoted);
         for c in rest.chars().rev().filter(|c| !c.is_whitespace()) {
@@ -98,8 +113,8 @@ impl YamlDocument<'_> {
         Some(if is_start { at } else { self.part(0..at).trim_end().len() })
     }
 
-    fn replace_field(&self, mapping: &Node, old: &Field, value: &Value) -> String {
-        let is_scalar = old.value.style().is_some_and(|style| style != Style::Block);
+    fn replace_field(&self, mapping: &YamlNode, old: &YamlField, value: &Value) -> String {
+        let is_scalar = old.value.style().is_some_and(|style| style != YamlScalarStyle::Block);
         if is_scalar && !value.is_object() || old.value.is_flow() && !old.value.items().is_empty() {
             return self.replace(mapping, &old.value, value);
         }
@@ -112,11 +127,11 @@ impl YamlDocument<'_> {
 
         let first = old.value.items().first();
         let column = self.column(first.map_or(range.start, |first| self.dash_of(first)));
-        let style = first.map_or(self.usual_style(mapping), Node::style);
+        let style = first.map_or(self.usual_style(mapping), YamlNode::style);
         self.with(after_colon, &self.block_value(value, &" ".repeat(column), style))
     }
 
-    fn add_field(&self, mapping: &Node, name: &str, value: &Value) -> String {
+    fn add_field(&self, mapping: &YamlNode, name: &str, value: &Value) -> String {
         let style = self.usual_style(mapping);
         let last = mapping.fields().last().map(|last| self.range_of(last));
         if mapping.is_flow() {
@@ -174,7 +189,12 @@ impl YamlDocument<'_> {
     }
 
     /// Formats a value in block style, to follow the colon of a key with this indentation.
-    fn block_value(&self, value: &Value, indentation: &str, style: Option<Style>) -> String {
+    fn block_value(
+        &self,
+        value: &Value,
+        indentation: &str,
+        style: Option<YamlScalarStyle>,
+    ) -> String {
         let newline = lines::newline(self.text);
         let lines: Vec<String> = match value {
             Value::Array(items) if !items.is_empty() => {
@@ -186,7 +206,12 @@ impl YamlDocument<'_> {
         format!("{newline}{}", lines.join(newline))
     }
 
-    fn block_item(&self, value: &Value, indentation: &str, style: Option<Style>) -> String {
+    fn block_item(
+        &self,
+        value: &Value,
+        indentation: &str,
+        style: Option<YamlScalarStyle>,
+    ) -> String {
         let item = match value {
             Value::Object(fields) => self.block_fields(fields, &format!("{indentation}  "), style),
             other => vec![styled(other, style)],
@@ -198,7 +223,7 @@ impl YamlDocument<'_> {
         &self,
         fields: &Map<String, Value>,
         indentation: &str,
-        style: Option<Style>,
+        style: Option<YamlScalarStyle>,
     ) -> Vec<String> {
         let line = |(name, value)| {
             format!("{indentation}{name}:{}", self.block_value(value, indentation, style))
@@ -208,29 +233,30 @@ impl YamlDocument<'_> {
 
     /// Formats a value inside brackets. A document that is entirely in brackets is treated as JSON, which has
     /// only double quotes.
-    fn in_brackets(&self, value: &Value, like: Option<Style>) -> String {
+    fn in_brackets(&self, value: &Value, like: Option<YamlScalarStyle>) -> String {
         let has_comma = value.as_str().is_some_and(|text| text.contains(','));
-        let needs_quotes = like != Some(Style::SingleQuoted) && (has_comma || self.root.is_flow());
-        styled(value, if needs_quotes { Some(Style::DoubleQuoted) } else { like })
+        let needs_quotes =
+            like != Some(YamlScalarStyle::SingleQuoted) && (has_comma || self.root.is_flow());
+        styled(value, if needs_quotes { Some(YamlScalarStyle::DoubleQuoted) } else { like })
     }
 
     /// Returns the style of the last string in a mapping, or else in the document.
-    fn usual_style(&self, mapping: &Node) -> Option<Style> {
+    fn usual_style(&self, mapping: &YamlNode) -> Option<YamlScalarStyle> {
         let fields = self.root.fields().iter().chain(mapping.fields());
         fields.map(|field| &field.value).rfind(|value| value.string().is_some())?.style()
     }
 
-    fn range_of(&self, field: &Field) -> Range<usize> {
+    fn range_of(&self, field: &YamlField) -> Range<usize> {
         let value = &field.value.range;
         field.key.range.start..if value.is_empty() { self.after_colon(field) } else { value.end }
     }
 
-    fn after_colon(&self, field: &Field) -> usize {
+    fn after_colon(&self, field: &YamlField) -> usize {
         let end = field.key.range.end;
         self.part(end..self.text.len()).find(':').map_or(end, |colon| end + colon + 1)
     }
 
-    fn dash_of(&self, item: &Node) -> usize {
+    fn dash_of(&self, item: &YamlNode) -> usize {
         self.part(0..item.range.start).rfind('-').unwrap_or(item.range.start)
     }
 
@@ -285,12 +311,14 @@ pub(in crate::config) fn inline(value: &Value) -> String {
 }
 
 /// Formats a value on one line, for use outside brackets, in the style `like` if possible.
-fn styled(value: &Value, like: Option<Style>) -> String {
+fn styled(value: &Value, like: Option<YamlScalarStyle>) -> String {
     match (value, like) {
-        (Value::String(text), Some(Style::SingleQuoted)) if text.chars().all(is_printable) => {
+        (Value::String(text), Some(YamlScalarStyle::SingleQuoted))
+            if text.chars().all(is_printable) =>
+        {
             format!("'{}'", text.replace('\'', "''"))
         }
-        (Value::String(text), like) if like != Some(Style::DoubleQuoted) => string(text),
+        (Value::String(text), like) if like != Some(YamlScalarStyle::DoubleQuoted) => string(text),
         (other, _) => inline(other),
     }
 }

@@ -3,19 +3,19 @@
 use serde_json::{Map, Value};
 
 use crate::config::flag_types;
-use crate::config::text::yaml::{Content, Field, Node, Style, float};
+use crate::config::text::yaml::{YamlContent, YamlField, YamlNode, YamlScalarStyle, float};
 
-impl Node {
+impl YamlNode {
     pub(in crate::config) fn resolved(&self) -> Value {
         match &self.content {
-            Content::Null => Value::Null,
-            Content::Scalar { text, style: Style::Plain } => {
+            YamlContent::Null => Value::Null,
+            YamlContent::Scalar { text, style: YamlScalarStyle::Plain } => {
                 typed(text).unwrap_or_else(|| text.as_str().into())
             }
-            Content::Scalar { text, .. } => text.as_str().into(),
-            Content::List { items, .. } => items.iter().map(Self::resolved).collect(),
-            Content::Mapping { fields, .. } => merged(fields).into(),
-            Content::Alias(anchor) => anchor.resolved(),
+            YamlContent::Scalar { text, .. } => text.as_str().into(),
+            YamlContent::List { items, .. } => items.iter().map(Self::resolved).collect(),
+            YamlContent::Mapping { fields, .. } => merged(fields).into(),
+            YamlContent::Alias(anchor) => anchor.resolved(),
         }
     }
 }
@@ -32,7 +32,7 @@ fn typed(plain: &str) -> Option<Value> {
 
 /// Resolves a mapping with its merge keys. Its own fields win over merged ones, and an earlier merged
 /// mapping wins over a later one.
-fn merged(fields: &[Field]) -> Map<String, Value> {
+fn merged(fields: &[YamlField]) -> Map<String, Value> {
     let mut own = Map::new();
     let mut bases = Vec::new();
     for field in fields {

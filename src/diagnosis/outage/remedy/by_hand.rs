@@ -1,14 +1,14 @@
 //! The part of a remedy that the operator does on the hosts.
 
-use super::Faults;
+use super::HostFaultSlice;
 use crate::base::help::Hint;
 use crate::base::text::Text;
-use crate::diagnosis::outage::{Fault, Place};
-use crate::evidence::hosts::Starter;
-use crate::plan::start_obstacles::Cause;
+use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
+use crate::evidence::hosts::EtcdStarter;
+use crate::plan::start_obstacles::FailureCause;
 
 /// Returns the hints for the manual work that the faults need, without duplicates. Each command names its host.
-pub(super) fn by_hand(faults: &Faults<'_>) -> Vec<Text> {
+pub(super) fn by_hand(faults: &HostFaultSlice<'_>) -> Vec<Text> {
     let mut helps = Vec::new();
     for (place, fault) in faults {
         let own = keep_down(place, fault).into_iter().chain(fault.repairs.iter().cloned());
@@ -21,14 +21,14 @@ pub(super) fn by_hand(faults: &Faults<'_>) -> Vec<Text> {
 }
 
 /// Returns the hints to stop etcd on a host with foreign data, and to rename that data if necessary.
-fn keep_down(place: &Place<'_>, fault: &Fault) -> Vec<Text> {
+fn keep_down(place: &DiagnosedHost<'_>, fault: &MemberFault) -> Vec<Text> {
     let Some((facts, last)) = place.seen.filter(|_| fault.has_foreign_data()) else {
         return Vec::new();
     };
 
     let host = &place.site.host;
     let stop = match facts.supervisor.starter() {
-        Some(starter @ Starter::Manifest(_)) => {
+        Some(starter @ EtcdStarter::Manifest(_)) => {
             Hint::new(format!("on `{host}`: {}", starter.how_to_disable().render()))
         }
         Some(starter) => starter.how_to_disable(),
@@ -37,9 +37,9 @@ fn keep_down(place: &Place<'_>, fault: &Fault) -> Vec<Text> {
     };
 
     let suffix = match fault.cause {
-        Cause::CopiedData => "copied",
-        Cause::EmptyData => "empty",
-        Cause::Removed | Cause::OldData => "removed",
+        FailureCause::CopiedData => "copied",
+        FailureCause::EmptyData => "empty",
+        FailureCause::Removed | FailureCause::OldData => "removed",
         _ => "of-another-cluster",
     };
     let rename = facts.data.rename_hint(suffix);

@@ -4,28 +4,29 @@
 use std::slice;
 
 use super::by_hand::by_hand;
-use super::{Faults, Remedies, WayBack, can_come_back, changes};
+use super::{HostFaultSlice, QuorumRemedy, RemedyPlanner, can_come_back, changes};
 use crate::base::finding::Finding;
-use crate::base::help::{Command, Flag, Hint, Members, Verb};
+use crate::base::help::{Hint, HintCommand, HintFlag, HintMembers, HintSubcommand};
 use crate::base::text::Text;
 use crate::base::url::Scheme;
 use crate::diagnosis::listed;
-use crate::diagnosis::outage::prospect::Prospect;
-use crate::diagnosis::outage::{Fault, Place};
+use crate::diagnosis::outage::prospect::ProjectedCluster;
+use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
 use crate::evidence::certificates::AFTER_THE_CA;
-use crate::plan::start_obstacles::Cause;
+use crate::plan::start_obstacles::FailureCause;
 use crate::topology::DataPolicy;
 
 const BELOW: &str = "the last command below";
 
-impl Remedies<'_> {
+impl RemedyPlanner<'_> {
     /// Adds hints with the file edits and etcdplan commands that resolve an incident.
-    pub(super) fn add_commands(&self, finding: &mut Finding, group: &Faults<'_>) {
+    pub(super) fn add_commands(&self, finding: &mut Finding, group: &HostFaultSlice<'_>) {
         let Some((place, first)) = group.first() else { return };
         let members = &group.iter().collect::<Vec<_>>();
         let them = self.them(members);
-        let is_serving = self.way_back == WayBack::HasQuorum
-            || (self.way_back == WayBack::Repairs && self.all.iter().all(|(_, fault)| !fault.runs));
+        let is_serving = self.way_back == QuorumRemedy::HasQuorum
+            || (self.way_back == QuorumRemedy::Repairs
+                && self.all.iter().all(|(_, fault)| !fault.runs));
         let once = if is_serving { "" } else { " once the quorum is back" };
         let mut later = self.with_quorum(!can_come_back(place, first));
 
@@ -37,21 +38,21 @@ impl Remedies<'_> {
 
         match self.way_back {
             _ if first.runs => self.add_restart(finding, group),
-            WayBack::Recovery => self.add_recovery(finding, first),
-            WayBack::Starts if can_come_back(place, first) => self.add_starts(finding, first),
+            QuorumRemedy::Recovery => self.add_recovery(finding, first),
+            QuorumRemedy::Starts if can_come_back(place, first) => self.add_starts(finding, first),
             _ if can_come_back(place, first) => {
                 self.add_entries(finding, &mut later, group.iter().map(|(place, _)| *place));
                 then(
                     finding,
                     &later,
-                    Hint::new(format!("start {them}{once}")).run(apply(Flag::Restart, members)),
+                    Hint::new(format!("start {them}{once}")).run(apply(HintFlag::Restart, members)),
                 );
             }
-            _ if first.cause == Cause::OtherAddress => {
+            _ if first.cause == FailureCause::OtherAddress => {
                 then(
                     finding,
                     &later,
-                    Hint::new(format!("correct the member list{once}")).run(Verb::Apply),
+                    Hint::new(format!("correct the member list{once}")).run(HintSubcommand::Apply),
                 );
             }
             _ if place.seen.is_none() && place.is_unstarted() => {
@@ -72,7 +73,7 @@ impl Remedies<'_> {
                 let hint = if is_last {
                     // Only the operator knows the new host.
                     Hint::new(format!("{edit}, and apply the file{once}"))
-                        .run(Verb::Apply)
+                        .run(HintSubcommand::Apply)
                         .unchecked()
                 } else {
                     Hint::new(format!("{edit}, and apply the file{once} with {BELOW}")).edits_file()
@@ -80,7 +81,7 @@ impl Remedies<'_> {
                 then(finding, &later, hint);
             }
             _ if !is_serving
-                && first.cause == Cause::MissingData
+                && first.cause == FailureCause::MissingData
                 && group.iter().all(|(place, _)| self.is_moved(place)) =>
             {
                 finding.help.push("the file moves that data from another host, so run this again once the quorum is back".into());
@@ -104,8 +105,8 @@ impl Remedies<'_> {
     fn add_change(
         &self,
         finding: &mut Finding,
-        later: &mut Prospect,
-        group: &Faults<'_>,
+        later: &mut ProjectedCluster,
+        group: &HostFaultSlice<'_>,
         step: &str,
     ) {
         if !self.is_last_change(group) {
@@ -119,7 +120,7 @@ impl Remedies<'_> {
             later.add_entry(self.outage, place);
         }
 
-        then(finding, later, Hint::new(step).run(apply(Flag::Replace, &all)));
+        then(finding, later, Hint::new(step).run(apply(HintFlag::Replace, &all)));
     }
 
     /// Returns a hint to power on each unreachable host whose entry is not yet a member. The next `apply` would try to
@@ -136,19 +137,19 @@ impl Remedies<'_> {
     }
 
     /// Whether the file asks for a member's data to be copied to this host.
-    fn is_moved(&self, place: &Place<'_>) -> bool {
+    fn is_moved(&self, place: &DiagnosedHost<'_>) -> bool {
         place.entry(self.outage.file.topology).is_some_and(|entry| entry.data == DataPolicy::Copy)
     }
 
     /// Whether no later group needs a membership change.
-    fn is_last_change(&self, group: &Faults<'_>) -> bool {
+    fn is_last_change(&self, group: &HostFaultSlice<'_>) -> bool {
         let last = self.groups().into_iter().flatten().rfind(changes);
         last.is_none_or(|(last, _)| group.iter().any(|(place, _)| place.site == last.site))
     }
 
     /// Whether an unstarted member would join with an `http` peer URL, although its peers use `https`. The URL in the
     /// file takes precedence.
-    fn would_join_without_tls(&self, place: &Place<'_>) -> bool {
+    fn would_join_without_tls(&self, place: &DiagnosedHost<'_>) -> bool {
         let in_file = place.entry(self.outage.file.topology).map(|entry| &entry.peer_urls);
         let urls = in_file.or(place.member.as_ref().map(|member| &member.peer_urls));
         let is_plain = urls.into_iter().flatten().any(|url| url.scheme() == Some(Scheme::Http));
@@ -157,17 +158,19 @@ impl Remedies<'_> {
 
     /// Adds a hint to restart running members whose fault may need it. A restart that the planner refuses is left out
     /// silently, because the repair may be enough.
-    fn add_restart(&self, finding: &mut Finding, group: &Faults<'_>) {
-        let restart = apply(Flag::Restart, &group.iter().collect::<Vec<_>>());
+    fn add_restart(&self, finding: &mut Finding, group: &HostFaultSlice<'_>) {
+        let restart = apply(HintFlag::Restart, &group.iter().collect::<Vec<_>>());
         let help = match self.way_back {
             _ if group.iter().all(|(_, it)| {
-                matches!(it.cause, Cause::Frozen | Cause::Network | Cause::Names)
-                    || it.repairs.contains(&AFTER_THE_CA.into())
+                matches!(
+                    it.cause,
+                    FailureCause::Frozen | FailureCause::Network | FailureCause::Names
+                ) || it.repairs.contains(&AFTER_THE_CA.into())
             }) =>
             {
                 return;
             }
-            WayBack::HasQuorum => {
+            QuorumRemedy::HasQuorum => {
                 Hint::new(format!("restart {}, if necessary", them(group))).run(restart)
             }
             _ => Hint::new(
@@ -181,26 +184,28 @@ impl Remedies<'_> {
     }
 
     /// Adds a hint to start enough members in one command. Too few members would wait for a quorum forever.
-    fn add_starts(&self, finding: &mut Finding, first: &Fault) {
+    fn add_starts(&self, finding: &mut Finding, first: &MemberFault) {
         let help = |members: &[_]| {
-            Hint::new(format!("start {}", self.them(members))).run(apply(Flag::Restart, members))
+            Hint::new(format!("start {}", self.them(members)))
+                .run(apply(HintFlag::Restart, members))
         };
         let (ready, unrepaired): (Vec<_>, Vec<_>) =
             self.startable().partition(|(_, it)| it.repairs.is_empty());
 
-        let starts =
-            |command: &Command| command.flags.iter().any(|it| matches!(it, Flag::Restart(_)));
+        let starts = |command: &HintCommand| {
+            command.flags.iter().any(|it| matches!(it, HintFlag::Restart(_)))
+        };
         if finding.hints().any(|hint| hint.command().is_some_and(starts)) {
             return;
         }
 
         if first.repairs.is_empty()
-            && self.prospect.obstacles(&apply(Flag::Restart, &ready)).is_empty()
+            && self.prospect.obstacles(&apply(HintFlag::Restart, &ready)).is_empty()
         {
             return then(finding, &self.prospect, help(&ready));
         }
 
-        let is_told = |one: &(&Place<'_>, Fault)| {
+        let is_told = |one: &(&DiagnosedHost<'_>, MemberFault)| {
             by_hand(slice::from_ref(one)).iter().all(|help| finding.help.contains(help))
         };
         let waits_for = unrepaired.iter().filter(|one| !is_told(one));
@@ -210,23 +215,24 @@ impl Remedies<'_> {
         then(finding, &self.prospect, Hint { conditions: after.into_iter().collect(), ..all });
     }
 
-    fn add_recovery(&self, finding: &mut Finding, first: &Fault) {
-        if finding.hints().any(|hint| hint.runs(Verb::Recover)) {
+    fn add_recovery(&self, finding: &mut Finding, first: &MemberFault) {
+        if finding.hints().any(|hint| hint.runs(HintSubcommand::Recover)) {
             return;
         }
 
-        if self.prospect.obstacles(&Verb::Recover.into()).is_empty()
-            && first.cause != Cause::UnseenHost
+        if self.prospect.obstacles(&HintSubcommand::Recover.into()).is_empty()
+            && first.cause != FailureCause::UnseenHost
         {
             return then(
                 finding,
                 &self.prospect,
-                Hint::new("plan the recovery").run(Verb::Recover),
+                Hint::new("plan the recovery").run(HintSubcommand::Recover),
             );
         }
 
-        let command = Verb::Recover.with(self.prospect.without_data().iter().map(Flag::lost));
-        let unseen = self.all.iter().filter(|(_, fault)| fault.cause == Cause::UnseenHost);
+        let command =
+            HintSubcommand::Recover.with(self.prospect.without_data().iter().map(HintFlag::lost));
+        let unseen = self.all.iter().filter(|(_, fault)| fault.cause == FailureCause::UnseenHost);
         let unseen: Vec<_> = unseen.map(|(place, _)| &place.name).collect();
         if unseen.is_empty() {
             let hint = Hint::new("plan the recovery, without the members whose data was not found");
@@ -239,24 +245,24 @@ impl Remedies<'_> {
     }
 
     /// Offers to cancel an unfinished join, because a member that was added by mistake can be removed without loss.
-    pub(super) fn add_way_back_from_join(&self, finding: &mut Finding, group: &Faults<'_>) {
-        let is_new = |(place, fault): &(&Place<'_>, Fault)| {
+    pub(super) fn add_way_back_from_join(&self, finding: &mut Finding, group: &HostFaultSlice<'_>) {
+        let is_new = |(place, fault): &(&DiagnosedHost<'_>, MemberFault)| {
             place.seen.is_some()
-                && matches!(fault.cause, Cause::NotJoined | Cause::OwnCluster)
+                && matches!(fault.cause, FailureCause::NotJoined | FailureCause::OwnCluster)
                 && !self.would_join_without_tls(place)
         };
-        if self.way_back == WayBack::HasQuorum && group.iter().all(is_new) {
+        if self.way_back == QuorumRemedy::HasQuorum && group.iter().all(is_new) {
             self.add_removal(finding, group, Hint::alternative("to cancel the join"));
         }
     }
 
     /// Offers a salvage and a restore if a host's data may have writes that no other host has. That data cannot run as
     /// the cluster, so only a restore keeps them.
-    pub(super) fn add_way_to_lost_writes(&self, finding: &mut Finding, group: &Faults<'_>) {
+    pub(super) fn add_way_to_lost_writes(&self, finding: &mut Finding, group: &HostFaultSlice<'_>) {
         let with_writes = group.iter().filter(|(place, fault)| match fault.cause {
-            Cause::CopiedData => self.outage.may_be_last_copy(place),
+            FailureCause::CopiedData => self.outage.may_be_last_copy(place),
             // Peers that have begun again on empty disks list the member as one that has never started.
-            Cause::OtherCluster | Cause::OwnCluster => {
+            FailureCause::OtherCluster | FailureCause::OwnCluster => {
                 self.outage.has_lost_writes_of(place)
                     && self.outage.anchor.is_some_and(|it| !it.is_apart_from(place.site, &[]))
             }
@@ -276,7 +282,10 @@ impl Remedies<'_> {
                 .on_host()
                 .at(format!("`{}`", site.host)),
                 Hint::new("copy that file here, and plan a restore")
-                    .run(Verb::Recover.with([Flag::Backup("kept.db".into()), Flag::AllowOutage]))
+                    .run(
+                        HintSubcommand::Recover
+                            .with([HintFlag::Backup("kept.db".into()), HintFlag::AllowOutage]),
+                    )
                     .next(),
             ]
             .map(Text::from),
@@ -285,7 +294,7 @@ impl Remedies<'_> {
 
     /// Adds the hints that remove a group's members, with `lead` introducing the first. A host that waits to be added
     /// instead joins in the same plan.
-    fn add_removal(&self, finding: &mut Finding, group: &Faults<'_>, lead: Hint) {
+    fn add_removal(&self, finding: &mut Finding, group: &HostFaultSlice<'_>, lead: Hint) {
         let (mut later, mut steps) =
             (self.with_quorum(true), Finding { help: Vec::new(), ..finding.clone() });
         let names: Vec<_> =
@@ -319,8 +328,8 @@ impl Remedies<'_> {
     fn add_entries<'p>(
         &self,
         finding: &mut Finding,
-        later: &mut Prospect,
-        places: impl Iterator<Item = &'p Place<'p>>,
+        later: &mut ProjectedCluster,
+        places: impl Iterator<Item = &'p DiagnosedHost<'p>>,
     ) {
         let mut edits: Vec<_> =
             places.filter_map(|place| later.add_entry(self.outage, place)).collect();
@@ -331,7 +340,7 @@ impl Remedies<'_> {
     }
 
     /// Returns the members' names for a hint, or "it" or "them" if they are all the members with a fault.
-    fn them(&self, members: &[&(&Place<'_>, Fault)]) -> String {
+    fn them(&self, members: &[&(&DiagnosedHost<'_>, MemberFault)]) -> String {
         if members.len() == self.all.len() {
             return them(members).to_owned();
         }
@@ -340,15 +349,15 @@ impl Remedies<'_> {
 
     /// Projects the cluster with a quorum. If `is_last`, also assumes that the stopped members and unreachable hosts
     /// are back.
-    fn with_quorum(&self, is_last: bool) -> Prospect {
-        let returns = |(place, fault): &(&Place<'_>, Fault)| {
+    fn with_quorum(&self, is_last: bool) -> ProjectedCluster {
+        let returns = |(place, fault): &(&DiagnosedHost<'_>, MemberFault)| {
             is_last && !fault.runs && (can_come_back(place, fault) || place.seen.is_none())
         };
-        if self.way_back == WayBack::HasQuorum && !self.all.iter().any(returns) {
+        if self.way_back == QuorumRemedy::HasQuorum && !self.all.iter().any(returns) {
             return self.prospect.clone();
         }
 
-        let is_back = |one: &&(&Place<'_>, Fault)| one.1.runs || returns(one);
+        let is_back = |one: &&(&DiagnosedHost<'_>, MemberFault)| one.1.runs || returns(one);
         let lost = self.all.iter().filter(|one| !is_back(one));
         let lost: Vec<_> = lost.filter_map(|(place, _)| Some(place.member.as_ref()?.id)).collect();
         self.prospect.clone().with_quorum(&lost)
@@ -356,14 +365,18 @@ impl Remedies<'_> {
 }
 
 /// Appends a hint as the next step of a remedy, after the planner has checked its command.
-fn then(finding: &mut Finding, prospect: &Prospect, hint: Hint) {
+fn then(finding: &mut Finding, prospect: &ProjectedCluster, hint: Hint) {
     let hint = if finding.help.is_empty() { hint } else { hint.next() };
     prospect.offer(finding, hint);
 }
 
 /// Builds an `apply` command with `flag` for each of the faults' members.
-pub(super) fn apply(flag: fn(Members) -> Flag, faults: &[&(&Place<'_>, Fault)]) -> Command {
-    Verb::Apply.with(faults.iter().map(|(place, _)| flag(Members::named([&place.name]))))
+pub(super) fn apply(
+    flag: fn(HintMembers) -> HintFlag,
+    faults: &[&(&DiagnosedHost<'_>, MemberFault)],
+) -> HintCommand {
+    HintSubcommand::Apply
+        .with(faults.iter().map(|(place, _)| flag(HintMembers::named([&place.name]))))
 }
 
 const fn them<T>(members: &[T]) -> &'static str {

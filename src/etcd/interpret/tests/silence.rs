@@ -52,10 +52,10 @@ impl Page {
 }
 
 /// The answers after two readings that are `seconds` apart. Members without a page do not answer.
-fn after(seconds: u64, first: &[Page], second: &[Page]) -> Answers {
+fn after(seconds: u64, first: &[Page], second: &[Page]) -> ClusterAnswers {
     let mut answers = healthy();
     for id in (1..=3).filter(|id| second.iter().all(|page| page.member != *id)) {
-        gone(&mut answers, id, Presence::Unknown, &[]);
+        gone(&mut answers, id, EndpointPresence::Unknown, &[]);
     }
     let began = Instant::now();
     for (pages, at) in [(first, began), (second, began + Duration::from_secs(seconds))] {
@@ -67,7 +67,7 @@ fn after(seconds: u64, first: &[Page], second: &[Page]) -> Answers {
     answers
 }
 
-fn without_leader(seconds: u64, first: &[Page], second: &[Page]) -> Answers {
+fn without_leader(seconds: u64, first: &[Page], second: &[Page]) -> ClusterAnswers {
     let mut answers = after(seconds, first, second);
     each(&mut answers, leaderless);
     answers
@@ -151,6 +151,6 @@ fn nobody_waits_unless_an_active_peer_does_not_answer() {
     let third = Page { member: 3, ..FOLLOWER };
     assert!(!awaits_silence(&after(0, &[], &[LEADER, FOLLOWER, third])));
     let mut answers = healthy();
-    gone(&mut answers, 3, Presence::Unknown, &[1, 2]);
+    gone(&mut answers, 3, EndpointPresence::Unknown, &[1, 2]);
     assert!(!awaits_silence(&answers));
 }

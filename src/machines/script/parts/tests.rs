@@ -10,7 +10,7 @@ use crate::machines::script::host::ContainerMaker;
 use crate::machines::script::{FileWrite, Script, for_api_server, probe_functions, variables};
 
 /// Every job that runs over ssh, with a unit, a static pod and a container.
-fn over_ssh() -> Vec<(Job, Host)> {
+fn over_ssh() -> Vec<(Job, ScriptInputs)> {
     let at = DataLocation::default;
     let tasks = [
         HostTask::Start { at: at() },
@@ -36,18 +36,26 @@ fn over_ssh() -> Vec<(Job, Host)> {
         owner: "root".into(),
     };
     let container = r#"{ "engine": "docker", "isEngineUp": true, "names": ["a"], "mounts": [], "hasHostNetwork": true }"#;
-    let container =
-        Runner::Container(serde_json::from_str(container).unwrap(), ContainerMaker::Nothing);
-    let hosts = [Runner::Unit("etcd.service".to_owned()), Runner::Pod(pod), container]
-        .map(|runner| Host { runner: Some(runner), files: vec![file.clone()], ..Host::default() });
+    let container = ScriptSupervisor::Container(
+        serde_json::from_str(container).unwrap(),
+        ContainerMaker::Nothing,
+    );
+    let hosts =
+        [ScriptSupervisor::Unit("etcd.service".to_owned()), ScriptSupervisor::Pod(pod), container]
+            .map(|runner| ScriptInputs {
+                runner: Some(runner),
+                files: vec![file.clone()],
+                ..ScriptInputs::default()
+            });
     let jobs = tasks.map(|task| Job { task, ..Job::start("m1".into(), at()) });
     jobs.iter().flat_map(|job| hosts.clone().map(|host| (job.clone(), host))).collect()
 }
 
 #[test]
 fn no_script_over_ssh_reads_settings() {
-    let recipes = over_ssh().into_iter().map(|(job, host)| Recipe::over_ssh(&job, &host).parts);
-    assert!(recipes.flatten().chain(PROBE).all(|part| part < Part::UnitSettings));
+    let recipes =
+        over_ssh().into_iter().map(|(job, host)| ScriptRecipe::over_ssh(&job, &host).parts);
+    assert!(recipes.flatten().chain(PROBE).all(|part| part < ShellFile::UnitSettings));
 }
 
 #[test]
@@ -97,7 +105,8 @@ fn the_probe_returns_the_certificates_and_no_key() {
 #[test]
 fn every_script_drops_the_timeout_and_extends_the_path_of_sudo() {
     for (first, left) in [("", ""), ("readonly TMOUT", "900")] {
-        let script = format!("{first}\n{}\necho \"${{TMOUT-}}:$PATH\"", Part::MemberData.text());
+        let script =
+            format!("{first}\n{}\necho \"${{TMOUT-}}:$PATH\"", ShellFile::MemberData.text());
         let mut shell = Command::new("bash");
         shell.args(["--posix", "-c", &script]).env("TMOUT", "900").env("PATH", "/bin");
         let printed = String::from_utf8(shell.output().unwrap().stdout).unwrap();
@@ -128,13 +137,13 @@ fn a_manifest_that_an_earlier_script_has_put_back_is_not_written_again() {
         let file =
             FileWrite { path, before, after: b"new".into(), mode: "600", owner: "root".into() };
         let parts = [
-            Part::MemberData,
-            Part::LockHost,
-            Part::StopPod,
-            Part::WriteSettingsOverSsh,
-            Part::Originals,
+            ShellFile::MemberData,
+            ShellFile::LockHost,
+            ShellFile::StopPod,
+            ShellFile::WriteSettingsOverSsh,
+            ShellFile::Originals,
         ];
-        let script = parts.map(Part::text).join("\n")
+        let script = parts.map(ShellFile::text).join("\n")
             + &variables::each_file(&[file])
             + "ORIGINALS_NAME= ORIGINALS_BEFORE= ORIGINALS_AFTER=\n"
             + r#"SUPERVISOR=pod MANIFEST=$0; write_files; echo "written: $last_written""#;

@@ -6,22 +6,22 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 
-use super::{Gateway, member_at, needs_credentials, no_member, with_way_out};
+use super::{SshGateway, member_at, needs_credentials, no_member, with_way_out};
 use crate::base::finding::Finding;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
-use crate::config::Values;
+use crate::config::SettingValues;
 use crate::etcd::{Cluster, PemFiles, Settings};
 use crate::evidence::hosts::{StoredCluster, StoredMembers};
-use crate::machines::Terminal;
-use crate::machines::ssh::login::Login;
+use crate::machines::LoginTerminal;
+use crate::machines::ssh::login::SshLogin;
 use crate::machines::ssh::probe::{CredentialProbe, EtcdOnHost};
 use crate::topology::{Ssh, SshAccess, Topology};
 
 /// How to reach a cluster and its members' hosts, as discovered by `--from-host`.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Route {
+pub(crate) struct DiscoveredRoute {
     pub access: SshAccess,
     /// The ssh alias of each member's host, unless the member's URLs already name that host.
     pub aliases: BTreeMap<MemberId, String>,
@@ -34,9 +34,9 @@ pub(crate) struct Route {
 }
 
 /// The result of a discovery: a client or the error that prevented one, and the route to the cluster.
-pub(crate) type Reached = (Result<Cluster, Finding>, Route);
+pub(crate) type DiscoveredCluster = (Result<Cluster, Finding>, DiscoveredRoute);
 
-impl Gateway {
+impl SshGateway {
     /// Finds a cluster from one of its hosts, and connects to it through ssh.
     ///
     /// If the host has several members, the endpoints in `settings` choose one. With `reads_hosts`, the data of the
@@ -46,9 +46,9 @@ impl Gateway {
         ssh: Ssh,
         settings: Settings,
         reads_hosts: bool,
-        terminal: Arc<dyn Terminal>,
-    ) -> Result<Reached, Finding> {
-        let mut login = Login::new(ssh, Path::new(""));
+        terminal: Arc<dyn LoginTerminal>,
+    ) -> Result<DiscoveredCluster, Finding> {
+        let mut login = SshLogin::new(ssh, Path::new(""));
         (login.terminal, login.sibling) = (Some(terminal), Some(host.to_owned()));
         let gateway = Self::new(login, true);
 
@@ -76,7 +76,7 @@ impl Gateway {
             ..<_>::default()
         };
         let route = gateway.route(host, &own, &listed, &settings).await;
-        let mut found = (cluster, Route { listed: listed.clone(), ..route });
+        let mut found = (cluster, DiscoveredRoute { listed: listed.clone(), ..route });
 
         // A member that was restored by hand is a cluster of one.
         if listed.len() > 1 || (listed.len() == 1 && !reads_hosts) {
@@ -107,7 +107,7 @@ impl Gateway {
         own: &LiveMember,
         settings: &Settings,
         reads_hosts: bool,
-    ) -> Reached {
+    ) -> DiscoveredCluster {
         let host = first.host.clone();
         let mut read = BTreeSet::from([host.clone()]);
         let mut stored = StoredCluster(vec![first]);
@@ -143,7 +143,7 @@ impl Gateway {
                 } else {
                     &settings
                 };
-                let route = Route {
+                let route = DiscoveredRoute {
                     own: Some(own.clone()),
                     listed,
                     stored,
@@ -188,7 +188,7 @@ impl Gateway {
         own: &LiveMember,
         members: &[LiveMember],
         settings: &Settings,
-    ) -> Route {
+    ) -> DiscoveredRoute {
         let name = |member: &LiveMember| member.name.as_deref().unwrap_or_default().to_owned();
         let aliases = members.iter().map(async |member| {
             let LiveMember { peer_urls, client_urls, .. } = member;
@@ -216,7 +216,7 @@ impl Gateway {
 
         let like = self.login.has_jump_host(host).await.then(|| host.to_owned());
         let access = SshAccess { tunnels: true, like, credentials: needs_credentials(settings) };
-        Route { access, aliases, ..Route::default() }
+        DiscoveredRoute { access, aliases, ..DiscoveredRoute::default() }
     }
 }
 
@@ -251,7 +251,7 @@ async fn only_member(
         })
         .collect();
     if listed.is_empty() {
-        return Ok(EtcdOnHost::planned(Values::new()));
+        return Ok(EtcdOnHost::planned(SettingValues::new()));
     }
 
     all.retain(|etcd| endpoints.is_empty() || etcd.client_urls().shares_any(endpoints));

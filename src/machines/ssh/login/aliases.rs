@@ -5,12 +5,12 @@ use std::{env, fs};
 use futures_util::future::join_all;
 
 use crate::base::finding::Finding;
-use crate::machines::ssh::login::{Destination, HostConfig, Login};
+use crate::machines::ssh::login::{SshDestination, SshHostConfig, SshLogin};
 
-impl Login {
+impl SshLogin {
     /// Decides how to reach a host. One without its own jump host or `HostName` uses the sibling's jump host, if
     /// possible.
-    pub(super) async fn destination(&self, host: &str) -> Result<Destination, Finding> {
+    pub(super) async fn destination(&self, host: &str) -> Result<SshDestination, Finding> {
         let own = self.configured(host, host, &[]).await?;
         let is_unconfigured = own.config.jump_host().is_none() && own.config.is_at(host);
         let Some(sibling) = self.sibling.as_ref().filter(|_| is_unconfigured) else {
@@ -78,7 +78,12 @@ impl Login {
     }
 
     /// Finds an alias for this address that has the same jump host as the sibling, whose configuration is `model`.
-    async fn alias_at(&self, address: &str, sibling: &str, model: &HostConfig) -> Option<String> {
+    async fn alias_at(
+        &self,
+        address: &str,
+        sibling: &str,
+        model: &SshHostConfig,
+    ) -> Option<String> {
         let usual = env::home_dir().map(|home| home.join(".ssh/config"));
         let file =
             self.config_file.clone().or(usual).and_then(|file| fs::read_to_string(file).ok());

@@ -2,57 +2,57 @@
 
 use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;
-use crate::machines::ssh::login::Destination;
-use crate::machines::ssh::shell::{Broken, SSH_FAILED};
+use crate::machines::ssh::login::SshDestination;
+use crate::machines::ssh::shell::{SSH_FAILED, ShellFailure};
 
 /// A known login failure, recognized by one of `signs` in stderr. `help` gets the ssh arguments that lead to the host.
-struct Cause {
+struct KnownLoginFailure {
     signs: &'static [&'static str],
     problem: &'static str,
     help: fn(login: &str) -> String,
 }
 
 /// The known failures of ssh. The first match wins.
-const OF_SSH: [Cause; 8] = [
-    Cause {
+const OF_SSH: [KnownLoginFailure; 8] = [
+    KnownLoginFailure {
         signs: &["Can't open user config file"],
         problem: "ssh cannot read its configuration file",
         help: |_| {
             "correct `--ssh-config`, or `driver.ssh.configFile`, which is relative to the topology file".into()
         },
     },
-    Cause {
+    KnownLoginFailure {
         signs: &["Offending "],
         problem: "its host key has changed",
         help: |_| {
             "if the host was reinstalled, delete that line of `known_hosts`; otherwise suspect a man-in-the-middle attack".into()
         },
     },
-    Cause {
+    KnownLoginFailure {
         signs: &["Host key verification failed"],
         problem: "its host key is unknown",
         help: |login| format!("compare the key and accept it once: `ssh {login}`"),
     },
-    Cause {
+    KnownLoginFailure {
         signs: &["Could not resolve hostname"],
         problem: "unknown host name",
         help: |_| {
             "check the name, which is `host.address` in a topology file; if it is an alias, pass the configuration that defines it: `--ssh-config`, or `driver.ssh.configFile`".into()
         },
     },
-    Cause {
+    KnownLoginFailure {
         signs: &["Connection refused"],
         problem: "nothing listens on its ssh port",
         help: |login| format!("check whether sshd is running: `ssh -v {login}`"),
     },
-    Cause {
+    KnownLoginFailure {
         signs: &["timed out", "No route to host"],
         problem: "it does not answer",
         help: |_| {
             "check that the host is up and that no firewall blocks ssh; if the host is only slow, raise `ConnectTimeout`".into()
         },
     },
-    Cause {
+    KnownLoginFailure {
         signs: &["Network is unreachable"],
         problem: "this machine has no route to it",
         help: |login| {
@@ -61,7 +61,7 @@ const OF_SSH: [Cause; 8] = [
             )
         },
     },
-    Cause {
+    KnownLoginFailure {
         signs: &["Permission denied ("],
         problem: "the host accepts none of your ssh keys",
         help: |login| {
@@ -72,8 +72,8 @@ const OF_SSH: [Cause; 8] = [
     },
 ];
 
-const OF_SUDO: [Cause; 3] = [
-    Cause {
+const OF_SUDO: [KnownLoginFailure; 3] = [
+    KnownLoginFailure {
         // sudo-rs is "afraid I can't do that".
         signs: &["is not allowed to", "not in the sudoers", "may not run sudo", "I can't do that"],
         problem: "sudo does not let this user run a shell",
@@ -82,12 +82,12 @@ const OF_SUDO: [Cause; 3] = [
                 .into()
         },
     },
-    Cause {
+    KnownLoginFailure {
         signs: &["must have a tty"],
         problem: "sudo asks for a terminal",
         help: |_| "turn `requiretty` off for this user, or log in as root".into(),
     },
-    Cause {
+    KnownLoginFailure {
         signs: &["sudo: not found", "sudo: command not found"],
         problem: "sudo is not installed",
         help: |_| "log in as root: `driver.ssh.user`".into(),
@@ -127,27 +127,27 @@ impl From<Finding> for FailedLogin {
     }
 }
 
-pub(super) fn is_rejected(broken: &Broken) -> bool {
+pub(super) fn is_rejected(broken: &ShellFailure) -> bool {
     match broken {
-        Broken::Ended { stderr, .. } => {
+        ShellFailure::Ended { stderr, .. } => {
             line_with(stderr, &["Permission denied", "authentication failures"]).is_some()
         }
-        Broken::Asks => true,
-        Broken::Stalled(_) => false,
+        ShellFailure::Asks => true,
+        ShellFailure::Stalled(_) => false,
     }
 }
 
-pub(super) fn needs_password(broken: &Broken) -> bool {
-    matches!(broken, Broken::Ended { stderr, .. } if line_with(stderr, &NEEDS_PASSWORD).is_some())
+pub(super) fn needs_password(broken: &ShellFailure) -> bool {
+    matches!(broken, ShellFailure::Ended { stderr, .. } if line_with(stderr, &NEEDS_PASSWORD).is_some())
 }
 
-pub(super) fn rejects_password(broken: &Broken) -> bool {
-    matches!(broken, Broken::Ended { stderr, .. } if line_with(stderr, &REJECTS_PASSWORD).is_some())
+pub(super) fn rejects_password(broken: &ShellFailure) -> bool {
+    matches!(broken, ShellFailure::Ended { stderr, .. } if line_with(stderr, &REJECTS_PASSWORD).is_some())
 }
 
-impl Destination {
+impl SshDestination {
     /// Turns a failed login into a finding that names the likely cause.
-    pub(super) fn explain(&self, broken: Broken) -> Finding {
+    pub(super) fn explain(&self, broken: ShellFailure) -> Finding {
         let host = &self.host;
         let login = shell_words::join(self.shown.iter().chain([&self.name]));
         let no_shell = |problem| {
@@ -156,13 +156,13 @@ impl Destination {
         };
 
         let (status, stderr) = match broken {
-            Broken::Ended { status, stderr } => (status, stderr),
-            Broken::Asks => {
+            ShellFailure::Ended { status, stderr } => (status, stderr),
+            ShellFailure::Asks => {
                 let jump = self.config.jump_host().unwrap_or(host);
                 return cannot_work(host, &format!("the login to its jump host `{jump}` {ASKS}"))
                     .help(format!("see the question: `ssh {login} true`; accept a host key once, and for a password or a second factor keep a `ControlMaster` to the jump host open"));
             }
-            Broken::Stalled(limit) => {
+            ShellFailure::Stalled(limit) => {
                 let through = if self.config.has_master() {
                     ", perhaps through an ssh `ControlMaster` connection that hangs"
                 } else {
@@ -183,7 +183,7 @@ impl Destination {
         }
 
         let known = if status == SSH_FAILED { OF_SSH.as_slice() } else { OF_SUDO.as_slice() };
-        for Cause { signs, problem, help } in known {
+        for KnownLoginFailure { signs, problem, help } in known {
             if let Some(line) = line_with(&stderr, signs) {
                 return cannot_work(host, problem).detail(line).help(help(&login));
             }

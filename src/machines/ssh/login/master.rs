@@ -11,12 +11,12 @@ use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::OnceCell;
 use tokio::time::{sleep, timeout};
 
-use crate::etcd::Stream;
-use crate::evidence::debug_log::Logged;
+use crate::etcd::ByteStream;
+use crate::evidence::debug_log::LoggedOperation;
 use crate::machines::ssh::login::failure::{FailedLogin, cannot_work, is_rejected};
-use crate::machines::ssh::login::{Destination, Login, private_folder};
-use crate::machines::ssh::mux::Control;
-use crate::machines::ssh::shell::{Broken, SSH_FAILED, end_if_it_asks, last_lines};
+use crate::machines::ssh::login::{SshDestination, SshLogin, private_folder};
+use crate::machines::ssh::mux::MuxConnection;
+use crate::machines::ssh::shell::{SSH_FAILED, ShellFailure, end_if_it_asks, last_lines};
 use crate::machines::subprocess::{self, Pipe, without_password};
 
 /// A shell script that runs its arguments until its stdin closes, which happens even if etcdplan is killed.
@@ -43,13 +43,13 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(2);
 
 #[derive(Debug)]
-pub(in crate::machines::ssh) struct Master {
+pub(in crate::machines::ssh) struct SshMaster {
     pub socket: PathBuf,
-    owner: Owner,
+    owner: MasterOwner,
 }
 
 #[derive(Debug)]
-enum Owner {
+enum MasterOwner {
     Etcdplan(OwnMaster),
     /// A master that the operator opened, so its log cannot be read.
     Operator {
@@ -69,7 +69,7 @@ struct OwnMaster {
 
 /// Why a master could not forward a connection.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::machines::ssh) enum NotForwarded {
+pub(in crate::machines::ssh) enum ForwardingError {
     /// Nothing listens on the port.
     Refused,
     /// sshd does not allow forwarding.
@@ -82,37 +82,38 @@ pub(in crate::machines::ssh) enum NotForwarded {
     Unanswered,
 }
 
-impl Login {
+impl SshLogin {
     /// Returns the operator's master for a host if there is one, and otherwise logs in to start one. The returned
     /// control connection closes when the master ends.
     pub(in crate::machines::ssh) async fn master(
         &self,
         host: &str,
-    ) -> Result<(Master, Control), FailedLogin> {
+    ) -> Result<(SshMaster, MuxConnection), FailedLogin> {
         let to = self.destination(host).await?;
         if let Some(socket) = to.config.control_path()
-            && let Ok(Ok(control)) = timeout(to.limit(), Control::connect(socket)).await
+            && let Ok(Ok(control)) = timeout(to.limit(), MuxConnection::connect(socket)).await
         {
-            let owner = Owner::Operator { ssh_port: to.config.port(), forwards: OnceCell::new() };
-            return Ok((Master { socket: socket.to_owned(), owner }, control));
+            let owner =
+                MasterOwner::Operator { ssh_port: to.config.port(), forwards: OnceCell::new() };
+            return Ok((SshMaster { socket: socket.to_owned(), owner }, control));
         }
 
-        let mut logged = Logged::begin(format!("ssh: log in to `{host}` for tunnels"));
+        let mut logged = LoggedOperation::begin(format!("ssh: log in to `{host}` for tunnels"));
         let (mut ssh, own) = OwnMaster::spawn(&to)
             .map_err(|error| cannot_work(host, "cannot run `ssh`").detail(error))?;
 
         let (socket, asks) = (own.folder.path().join(SOCKET), end_if_it_asks(&ssh));
         let logged_in = async {
             loop {
-                match Control::connect(&socket).await {
+                match MuxConnection::connect(&socket).await {
                     Ok(control) => return control,
                     Err(_) => sleep(POLL).await,
                 }
             }
         };
         let control = tokio::select! {
-            control = timeout(to.limit(), logged_in) => control.map_err(|_| Broken::Stalled(to.limit())),
-            _ = ssh.wait() => Err(Broken::Ended { status: SSH_FAILED, stderr: last_lines(&own.log()) }),
+            control = timeout(to.limit(), logged_in) => control.map_err(|_| ShellFailure::Stalled(to.limit())),
+            _ = ssh.wait() => Err(ShellFailure::Ended { status: SSH_FAILED, stderr: last_lines(&own.log()) }),
             asks = asks => Err(asks),
         };
 
@@ -123,15 +124,15 @@ impl Login {
         })?;
 
         self.warn_of_unchecked_key(&to);
-        Ok((Master { socket, owner: Owner::Etcdplan(own) }, control))
+        Ok((SshMaster { socket, owner: MasterOwner::Etcdplan(own) }, control))
     }
 }
 
-impl Master {
+impl SshMaster {
     /// Waits until sshd answers a forwarding request, with any result. The request is for a loopback port, which no
     /// firewall hides.
     pub(in crate::machines::ssh) async fn await_session(&self, port: u16) {
-        if let Owner::Etcdplan(_) = self.owner {
+        if let MasterOwner::Etcdplan(_) = self.owner {
             drop(timeout(SESSION_TIMEOUT, self.request("127.0.0.1", port)).await);
         }
     }
@@ -142,10 +143,10 @@ impl Master {
         host: &str,
         port: u16,
         limit: Duration,
-    ) -> Result<Box<dyn Stream>, NotForwarded> {
+    ) -> Result<Box<dyn ByteStream>, ForwardingError> {
         let attempt = async {
             match &self.owner {
-                Owner::Etcdplan(own) => loop {
+                MasterOwner::Etcdplan(own) => loop {
                     let before = own.log().len();
                     if let Some(stream) = self.request(host, port).await? {
                         return Ok(stream);
@@ -156,7 +157,7 @@ impl Master {
                         return Err(reason);
                     }
                 },
-                Owner::Operator { ssh_port, forwards } => {
+                MasterOwner::Operator { ssh_port, forwards } => {
                     if let Some(stream) = self.request(host, port).await? {
                         forwards.get_or_init(async || true).await;
                         return Ok(stream);
@@ -165,12 +166,16 @@ impl Master {
                     // sshd's own port is open for certain.
                     let try_sshd = async || Ok(self.request(host, *ssh_port).await?.is_some());
                     let forwards = *forwards.get_or_try_init(try_sshd).await?;
-                    Err(if forwards { NotForwarded::Refused } else { NotForwarded::Forbidden })
+                    Err(if forwards {
+                        ForwardingError::Refused
+                    } else {
+                        ForwardingError::Forbidden
+                    })
                 }
             }
         };
 
-        timeout(limit, attempt).await.unwrap_or(Err(NotForwarded::Unanswered))
+        timeout(limit, attempt).await.unwrap_or(Err(ForwardingError::Unanswered))
     }
 
     /// Runs a script as the login user, and returns the lines of its stdout. An account without a shell prints none.
@@ -196,14 +201,15 @@ impl Master {
         &self,
         host: &str,
         port: u16,
-    ) -> Result<Option<Box<dyn Stream>>, NotForwarded> {
-        let request = async { Control::connect(&self.socket).await?.forward(host, port).await };
-        request.await.map_err(|_| NotForwarded::Lost)
+    ) -> Result<Option<Box<dyn ByteStream>>, ForwardingError> {
+        let request =
+            async { MuxConnection::connect(&self.socket).await?.forward(host, port).await };
+        request.await.map_err(|_| ForwardingError::Lost)
     }
 }
 
 impl OwnMaster {
-    fn spawn(to: &Destination) -> io::Result<(Child, Self)> {
+    fn spawn(to: &SshDestination) -> io::Result<(Child, Self)> {
         let folder = private_folder()?;
         let mut ssh = Command::new("sh");
         ssh.args(["-c", UNTIL_INPUT_ENDS])
@@ -230,13 +236,13 @@ impl OwnMaster {
 ///
 /// The lines do not name their connection, and may be about others too. Returns `None` if they disagree, in which case
 /// the caller must try again.
-fn reason(log: &[String]) -> Option<NotForwarded> {
+fn reason(log: &[String]) -> Option<ForwardingError> {
     let mut reasons = log.iter().filter_map(|line| Some(line.split_once("open failed: ")?.1));
     let first = reasons.next().unwrap_or("ssh gives no reason");
     reasons.all(|other| other == first).then(|| match first {
-        _ if first.ends_with("Connection refused") => NotForwarded::Refused,
-        _ if first.starts_with("administratively prohibited") => NotForwarded::Forbidden,
-        _ => NotForwarded::Failed(first.trim_start_matches("connect failed: ").to_owned()),
+        _ if first.ends_with("Connection refused") => ForwardingError::Refused,
+        _ if first.starts_with("administratively prohibited") => ForwardingError::Forbidden,
+        _ => ForwardingError::Failed(first.trim_start_matches("connect failed: ").to_owned()),
     })
 }
 
@@ -267,10 +273,10 @@ mod tests {
         let (refused, forbidden) =
             ("connect failed: Connection refused", "administratively prohibited: open failed");
         let no_route = "connect failed: No route to host";
-        assert_eq!(of(&[refused, refused]), Some(NotForwarded::Refused));
-        assert_eq!(of(&[forbidden]), Some(NotForwarded::Forbidden));
-        assert_eq!(of(&[no_route]), Some(NotForwarded::Failed("No route to host".into())));
-        assert_eq!(of(&[]), Some(NotForwarded::Failed("ssh gives no reason".into())));
+        assert_eq!(of(&[refused, refused]), Some(ForwardingError::Refused));
+        assert_eq!(of(&[forbidden]), Some(ForwardingError::Forbidden));
+        assert_eq!(of(&[no_route]), Some(ForwardingError::Failed("No route to host".into())));
+        assert_eq!(of(&[]), Some(ForwardingError::Failed("ssh gives no reason".into())));
         // A detour to a lost host has failed at the same moment.
         assert_eq!(of(&[no_route, refused]), None);
     }

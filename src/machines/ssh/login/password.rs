@@ -8,7 +8,7 @@ use tokio::task::spawn_blocking;
 
 use crate::base::finding::Finding;
 use crate::evidence::debug_log;
-use crate::machines::Terminal;
+use crate::machines::LoginTerminal;
 use crate::machines::ssh::login::failure::cannot_work;
 use crate::machines::subprocess::SUDO_PASSWORD;
 
@@ -39,7 +39,7 @@ impl SudoPassword {
     pub(super) async fn get(
         &mut self,
         host: &str,
-        terminal: Option<&Arc<dyn Terminal>>,
+        terminal: Option<&Arc<dyn LoginTerminal>>,
     ) -> Result<Password, Finding> {
         if matches!(self, Self::Unasked) {
             *self = read(host, terminal.cloned()).await.map_or(Self::Missing, Self::Given);
@@ -87,7 +87,7 @@ fn rejected(host: &str) -> Finding {
 }
 
 /// Reads the password from the environment, or else prompts for it.
-async fn read(host: &str, terminal: Option<Arc<dyn Terminal>>) -> Option<Password> {
+async fn read(host: &str, terminal: Option<Arc<dyn LoginTerminal>>) -> Option<Password> {
     let set = env::var(SUDO_PASSWORD).ok().filter(|set| !set.is_empty());
     let text = if let Some(set) = set {
         set.trim_end_matches(['\r', '\n']).to_owned()

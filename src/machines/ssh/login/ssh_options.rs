@@ -40,9 +40,9 @@ const IF_KNOWN: [(&str, &str); 4] = [
 
 /// A host's effective ssh configuration, including defaults, as `ssh -G` prints it.
 #[derive(Debug)]
-pub(super) struct HostConfig(BTreeMap<String, String>);
+pub(super) struct SshHostConfig(BTreeMap<String, String>);
 
-impl HostConfig {
+impl SshHostConfig {
     /// Runs `ssh -G`, which connects to nothing. A failure is ignored: the login then fails in the same way, and says
     /// why.
     pub(super) async fn read(arguments: &[String], host: &str) -> Self {
@@ -141,7 +141,7 @@ mod tests {
     fn a_key_that_is_never_stored_is_never_checked() {
         let is_checked = |mode, files| {
             let text = format!("stricthostkeychecking {mode}\nuserknownhostsfile {files}");
-            HostConfig::parse(&text).skips_host_key().is_none()
+            SshHostConfig::parse(&text).skips_host_key().is_none()
         };
         assert!(is_checked("accept-new", "/a /b") && is_checked("true", "/dev/null"));
         assert!(!is_checked("accept-new", "/dev/null") && !is_checked("accept-new", "none"));
@@ -150,7 +150,7 @@ mod tests {
 
     #[test]
     fn the_users_timeout_stays_and_an_older_ssh_gets_no_newer_option() {
-        let rest = |text| HostConfig::parse(text).overrides().split_off(ALWAYS.len()).join(" ");
+        let rest = |text| SshHostConfig::parse(text).overrides().split_off(ALWAYS.len()).join(" ");
         assert_eq!(rest("connecttimeout none"), "-oConnectTimeout=5");
         assert_eq!(rest("proxyjump bastion"), "-oConnectTimeout=30");
         assert_eq!(

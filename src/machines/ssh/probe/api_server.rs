@@ -3,14 +3,14 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use crate::base::url::{Url, Urls};
-use crate::config::{ApiServerPod, Key, Mount};
+use crate::config::{ApiServerPod, BindMount, SettingName};
 use crate::evidence::hosts::{ApiServer, HostFacts, ManifestState};
-use crate::machines::ssh::probe::kubelet::{Manifest, flag};
+use crate::machines::ssh::probe::kubelet::{StaticPodFile, flag};
 
 /// Finds the API server among a host's static pods, if it uses the member with these facts and client URLs. The host
 /// may also run an etcd that has nothing to do with Kubernetes.
 pub(super) fn find(
-    manifests: &[Manifest<'_>],
+    manifests: &[StaticPodFile<'_>],
     facts: &HostFacts,
     client_urls: &[&Url],
 ) -> Option<ApiServer> {
@@ -28,7 +28,7 @@ pub(super) fn find(
         manifests: alike.map(|(manifest, _)| manifest.path.clone()).collect(),
         is_stopped: first.state == ManifestState::Parked,
         client_certificate: flag(arguments, "etcd-certfile")
-            .and_then(|path| Mount::on_host(mounts, path)),
+            .and_then(|path| BindMount::on_host(mounts, path)),
         address: SocketAddr::new(address, port).to_string(),
         etcd_servers,
     })
@@ -36,7 +36,8 @@ pub(super) fn find(
 
 fn leads_to_member(url: &Url, facts: &HostFacts, client_urls: &[&Url]) -> bool {
     let settings = facts.settings().unwrap_or_default();
-    let stored = [Key::named("ETCD_LISTEN_CLIENT_URLS"), Key::ADVERTISE_CLIENT_URLS];
+    let stored =
+        [SettingName::named("ETCD_LISTEN_CLIENT_URLS"), SettingName::ADVERTISE_CLIENT_URLS];
     let stored: Vec<_> = stored.iter().filter_map(|key| Some(urls(settings.get(key)?))).collect();
 
     let host = url.canonical_host();
@@ -64,7 +65,7 @@ mod tests {
   volumes: [{{name: pki, hostPath: {{path: /etc/pki}}}}]"
         );
         let files = files.iter().map(|file| ManifestState::of_file(file));
-        let all = files.map(|(state, path)| Manifest { path, state, text, is_managed: false });
+        let all = files.map(|(state, path)| StaticPodFile { path, state, text, is_managed: false });
         let own = Url::observed("https://10.0.0.1:2379");
         find(&all.collect::<Vec<_>>(), &HostFacts::default(), &[&own])
     }

@@ -3,13 +3,13 @@
 use std::fs;
 
 use crate::base::finding::{Finding, code};
-use crate::config::Engine;
+use crate::config::ContainerEngine;
 use crate::evidence::hosts::{BootFacts, HostFacts, Supervisor};
 use crate::evidence::reboots::BootId;
 use crate::machines::ssh::probe::disks::listed_mount;
-use crate::machines::ssh::probe::inventory::Inventory;
+use crate::machines::ssh::probe::inventory::HostInventory;
 use crate::machines::ssh::probe::parse::RawProcess;
-use crate::machines::ssh::probe::session::{Answer, Session, question};
+use crate::machines::ssh::probe::session::{ProbeAnswer, ProbeSession, question};
 use crate::machines::ssh::script_runner::SshClient;
 
 /// Reads a host's current boot id. Fails with a "not yet" finding while the host is shutting down.
@@ -17,7 +17,7 @@ pub(in crate::machines::ssh) async fn boot_id(
     ssh: &SshClient,
     host: &str,
 ) -> Result<BootId, Finding> {
-    let session = Session { ssh, host: host.to_owned() };
+    let session = ProbeSession { ssh, host: host.to_owned() };
     let answer = session.ask_one("current_boot".to_owned()).await?;
     if answer.get("ending").is_some() {
         return Err(Finding::not_yet(code::NOT_BACK, format!("`{host}` is shutting down")));
@@ -27,14 +27,14 @@ pub(in crate::machines::ssh) async fn boot_id(
     id.ok_or_else(|| session.cannot_look().detail("it shows no boot id"))
 }
 
-/// Builds the probe command whose output [`Inventory::boot_facts`] parses.
+/// Builds the probe command whose output [`HostInventory::boot_facts`] parses.
 pub(super) fn next_boot(facts: &HostFacts) -> String {
     let units = match &facts.supervisor {
         Supervisor::Unit(unit) => question("disabled_units", [&unit.name]),
         Supervisor::Kubelet(_) => "disabled_units $(units_for_pods)".to_owned(),
         Supervisor::Engine(standalone) => match standalone.container.engine {
-            Engine::Docker => "disabled_units docker.service".to_owned(),
-            Engine::Podman => "disabled_units podman-restart.service".to_owned(),
+            ContainerEngine::Docker => "disabled_units docker.service".to_owned(),
+            ContainerEngine::Podman => "disabled_units podman-restart.service".to_owned(),
         },
         Supervisor::Unknown => ":".to_owned(),
     };
@@ -42,8 +42,8 @@ pub(super) fn next_boot(facts: &HostFacts) -> String {
     format!("{units}; {mounts}; login")
 }
 
-impl Inventory<'_> {
-    pub(super) fn boot_facts(&self, facts: &HostFacts, answer: &Answer) -> BootFacts {
+impl HostInventory<'_> {
+    pub(super) fn boot_facts(&self, facts: &HostFacts, answer: &ProbeAnswer) -> BootFacts {
         let get = |name| answer.get(name).map(str::to_owned);
         let own = facts.process.as_ref().map(|own| own.pid);
         let own = self.processes.iter().find(|process| Some(process.pid) == own);

@@ -7,20 +7,22 @@ mod owners;
 mod template;
 
 use crate::config::{
-    ContainerCommand, ContainerSpec, FileEdit, Files, Mount, NotUnderstood, Stored, Surroundings,
-    Write,
+    BindMount, ContainerCommand, ContainerRuntimeOptions, ContainerSpec, FetchedFiles, FileEdit,
+    HostConfigError, SettingWrite, StoredSettings,
 };
-use crate::evidence::hosts::{Compose, Container, Standalone, Unsupported};
+use crate::evidence::hosts::{
+    ComposeServiceRef, Container, StandaloneContainer, UnsupportedContainer,
+};
 use crate::machines::ssh::probe::parse::RawProcess;
 
 use engines::RawContainer;
 
-pub(super) use engines::{Engines, volume_folder};
+pub(super) use engines::{ContainerEngines, volume_folder};
 pub(in crate::machines::ssh) use template::ComposeTemplate;
 
 /// The container that a member's next start would use, and its existing containers.
 #[derive(Clone)]
-pub(super) struct Contained {
+pub(super) struct MemberContainers {
     pub facts: Container,
     pub spec: ContainerSpec,
     existing: Vec<RawContainer>,
@@ -30,22 +32,22 @@ pub(super) struct Contained {
 #[derive(Clone)]
 pub(super) struct StandaloneInstallation {
     pub name: String,
-    pub contained: Contained,
-    pub stored: Result<Stored, NotUnderstood>,
-    pub faults: Vec<NotUnderstood>,
+    pub contained: MemberContainers,
+    pub stored: Result<StoredSettings, HostConfigError>,
+    pub faults: Vec<HostConfigError>,
     /// Whether its compose file is a copy of a peer's that has not been written to the host yet.
     pub is_absent: bool,
-    source: Source,
+    source: ContainerSettingsSource,
 }
 
 /// Where a standalone container's settings are stored.
 #[derive(Clone)]
-enum Source {
-    Compose(Compose, Surroundings),
+enum ContainerSettingsSource {
+    Compose(ComposeServiceRef, ContainerRuntimeOptions),
     Engine(ContainerCommand),
 }
 
-impl Contained {
+impl MemberContainers {
     pub(super) fn has(&self, process: &RawProcess) -> bool {
         self.existing.iter().any(|existing| existing.has(process))
     }
@@ -57,27 +59,31 @@ impl Contained {
     /// Returns the host paths of the existing containers' data. Their configuration may have been edited since they
     /// were created.
     pub(super) fn present_data(&self) -> impl Iterator<Item = String> {
-        self.existing
-            .iter()
-            .filter_map(|existing| Mount::on_host(&existing.mounts, &existing.command.data_dir()?))
+        self.existing.iter().filter_map(|existing| {
+            BindMount::on_host(&existing.mounts, &existing.command.data_dir()?)
+        })
     }
 }
 
 impl StandaloneInstallation {
-    fn of_engine(contained: Contained, command: ContainerCommand, files: &Files) -> Self {
+    fn of_engine(
+        contained: MemberContainers,
+        command: ContainerCommand,
+        files: &FetchedFiles,
+    ) -> Self {
         Self {
             name: command.owner.clone(),
             stored: command.stored(&contained.facts.mounts, files),
             faults: Vec::new(),
             is_absent: false,
             contained,
-            source: Source::Engine(command),
+            source: ContainerSettingsSource::Engine(command),
         }
     }
 
     /// Describes the container as a supervisor. The caller fills in `owns_data`.
-    pub(super) fn supervisor(&self) -> Standalone {
-        Standalone {
+    pub(super) fn supervisor(&self) -> StandaloneContainer {
+        StandaloneContainer {
             name: self.name.clone(),
             container: self.contained.facts.clone(),
             compose: self.compose().cloned(),
@@ -86,19 +92,24 @@ impl StandaloneInstallation {
         }
     }
 
-    pub(super) const fn compose(&self) -> Option<&Compose> {
-        if let Source::Compose(compose, _) = &self.source { Some(compose) } else { None }
+    pub(super) const fn compose(&self) -> Option<&ComposeServiceRef> {
+        if let ContainerSettingsSource::Compose(compose, _) = &self.source {
+            Some(compose)
+        } else {
+            None
+        }
     }
 
-    pub(super) fn unsupported(&self) -> Option<Unsupported> {
+    pub(super) fn unsupported(&self) -> Option<UnsupportedContainer> {
         let existing = self.contained.existing.first()?;
-        let swarm = existing.label("com.docker.swarm.service.id").map(|_| Unsupported::Swarm);
-        swarm.or(existing.is_removed_at_stop.then_some(Unsupported::RemovedAtStop))
+        let swarm =
+            existing.label("com.docker.swarm.service.id").map(|_| UnsupportedContainer::Swarm);
+        swarm.or(existing.is_removed_at_stop.then_some(UnsupportedContainer::RemovedAtStop))
     }
 
     /// Returns the reason if the compose file that the container was created from cannot be understood.
-    pub(super) fn unread_file(&self, files: &Files) -> Option<NotUnderstood> {
-        let Compose { project, service } = self.contained.existing.first()?.compose()?;
+    pub(super) fn unread_file(&self, files: &FetchedFiles) -> Option<HostConfigError> {
+        let ComposeServiceRef { project, service } = self.contained.existing.first()?.compose()?;
         match project.services(files, std::slice::from_ref(&service)) {
             Ok(all) => all.into_iter().find(|found| found.name == service)?.stored.err(),
             Err(why) => Some(why),
@@ -107,14 +118,16 @@ impl StandaloneInstallation {
 
     pub(super) fn edit(
         &self,
-        files: &Files,
-        writes: &[Write],
-    ) -> Result<Vec<FileEdit>, NotUnderstood> {
+        files: &FetchedFiles,
+        writes: &[SettingWrite],
+    ) -> Result<Vec<FileEdit>, HostConfigError> {
         match &self.source {
-            Source::Compose(Compose { project, service }, _) => {
+            ContainerSettingsSource::Compose(ComposeServiceRef { project, service }, _) => {
                 project.edit(service, files, writes)
             }
-            Source::Engine(command) => command.edit(&self.contained.facts.mounts, files, writes),
+            ContainerSettingsSource::Engine(command) => {
+                command.edit(&self.contained.facts.mounts, files, writes)
+            }
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::evidence::etcd_log::EtcdLog;
 use crate::evidence::hosts::{
     CRASH_WINDOW, Crash, CrashHistory, ExitReason, HostFacts, ManifestState, Supervisor,
 };
-use crate::machines::ssh::probe::session::{Answer, Session, question};
+use crate::machines::ssh::probe::session::{ProbeAnswer, ProbeSession, question};
 
 /// A pod's container that is younger than this many seconds may have started after the processes were listed.
 const PROBE_SECONDS: u64 = 10;
@@ -30,7 +30,7 @@ enum UnitEvent {
     Stopped,
 }
 
-impl Session<'_> {
+impl ProbeSession<'_> {
     /// Returns the crashes since the last requested start, or `None` if the supervisor shows none.
     pub(super) async fn crash_history(
         &self,
@@ -91,7 +91,7 @@ fn questions(supervisor: &Supervisor) -> Vec<(EventSource, String)> {
 ///
 /// `NRestarts` is only an upper bound: it has no times, and it survives a restart that was requested while systemd
 /// waited for `RestartSec`.
-fn of_unit(unit: &Answer, now: u64) -> CrashHistory {
+fn of_unit(unit: &ProbeAnswer, now: u64) -> CrashHistory {
     let mut history = CrashHistory::default();
     if matches!(unit.get("state"), Some("inactive" | "failed")) {
         history.has_given_up = unit.get("state") == Some("failed");
@@ -139,7 +139,7 @@ fn of_unit(unit: &Answer, now: u64) -> CrashHistory {
 
 /// Derives the crash history from a container's events. Docker and podman reset the restart count at each requested
 /// start.
-fn of_container(container: &Answer, now: u64) -> CrashHistory {
+fn of_container(container: &ProbeAnswer, now: u64) -> CrashHistory {
     let mut history = CrashHistory::default();
     if container.get("state") == Some("exited") {
         return history;
@@ -164,7 +164,7 @@ fn of_container(container: &Answer, now: u64) -> CrashHistory {
 
 /// Derives a pod's crashes from the containers that the kubelet created for it. A static pod is restarted on request
 /// either by SIGTERM, which etcd logs, or by a new manifest, which makes a new pod.
-fn of_pod(pod: &Answer, now: u64, has_process: bool) -> CrashHistory {
+fn of_pod(pod: &ProbeAnswer, now: u64, has_process: bool) -> CrashHistory {
     let logs = pod.records("written");
     let mut starts: Vec<u64> = pod.all("created").filter_map(|at| at.parse().ok()).collect();
     starts.retain(|start| Some(*start) >= number(pod, "booted"));
@@ -186,7 +186,7 @@ fn of_pod(pod: &Answer, now: u64, has_process: bool) -> CrashHistory {
         }
 
         let is_own =
-            |log: &&Answer| number(log, "began").is_some_and(|at| (start..end).contains(&at));
+            |log: &&ProbeAnswer| number(log, "began").is_some_and(|at| (start..end).contains(&at));
         let Some(file) = logs.iter().find(is_own) else {
             // Without its log, one exit may be a requested restart. etcdplan makes a new pod for a second one.
             if has_excused_an_exit {
@@ -217,7 +217,7 @@ fn of_pod(pod: &Answer, now: u64, has_process: bool) -> CrashHistory {
     history
 }
 
-fn number<T: std::str::FromStr>(answer: &Answer, name: &str) -> Option<T> {
+fn number<T: std::str::FromStr>(answer: &ProbeAnswer, name: &str) -> Option<T> {
     answer.get(name)?.parse().ok()
 }
 
@@ -275,7 +275,7 @@ mod tests {
     fn crashes_of_unit(events: &[&str]) -> usize {
         let lines = events.iter().flat_map(|event| event.lines());
         let entries: Vec<_> = lines.map(|line| format!("at 90\nmessage {line}")).collect();
-        of_unit(&Answer(entries.join("\n")), 100).crashes.len()
+        of_unit(&ProbeAnswer(entries.join("\n")), 100).crashes.len()
     }
 
     #[test]
@@ -298,7 +298,7 @@ mod tests {
             Crash { seconds_ago: 10, uptime_seconds: Some(79), exit: ExitReason::Signal(9) };
         let expected =
             CrashHistory { crashes: vec![crash], uptime_seconds: Some(9), has_given_up: false };
-        assert_eq!(of_container(&Answer(events.to_owned()), 100), expected);
+        assert_eq!(of_container(&ProbeAnswer(events.to_owned()), 100), expected);
     }
 
     #[test]
@@ -308,7 +308,7 @@ mod tests {
                 "booted {booted}\ncreated 10\ncreated 20\ncreated 40\ncreated 70\n\
                  written 45\nbegan 41\nlog {{\"level\":\"info\",\"msg\":\"{last_words}\"}}"
             );
-            of_pod(&Answer(events), 100, true).crashes.len()
+            of_pod(&ProbeAnswer(events), 100, true).crashes.len()
         };
         assert_eq!(crashes(0, "serving client traffic"), 2);
         assert_eq!(crashes(0, "received signal; shutting down"), 0);

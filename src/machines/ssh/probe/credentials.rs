@@ -5,36 +5,36 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, code};
 use crate::base::url::Urls;
-use crate::config::{Key, Values};
+use crate::config::{SettingName, SettingValues};
 use crate::evidence::hosts::{
     CertificateFile, StoredMembers, Supervisor, TlsFiles, advertised_client_urls,
 };
 use crate::machines::ssh::probe::find_supervisor_and_data::USUAL_DATA_DIR;
-use crate::machines::ssh::probe::inventory::Inventory;
+use crate::machines::ssh::probe::inventory::HostInventory;
 use crate::machines::ssh::probe::parse;
-use crate::machines::ssh::probe::session::{Session, question};
+use crate::machines::ssh::probe::session::{ProbeSession, question};
 use crate::machines::ssh::script_runner::SshClient;
-use crate::storage::Wanted;
+use crate::storage::ExcerptQuery;
 
 /// The settings of one etcd on a host.
 pub(in crate::machines::ssh) struct EtcdOnHost {
-    settings: Values,
-    paths: Paths,
+    settings: SettingValues,
+    paths: PathResolution,
 }
 
 /// How to translate the paths in etcd's settings into host paths.
-enum Paths {
+enum PathResolution {
     /// Through `/proc` of the process with this id, which also works if it is in a container.
     OfProcess(u32),
     OfSupervisor(Box<Supervisor>),
 }
 
 /// Reads the etcd settings, certificates and keys on one host, as root.
-pub(in crate::machines::ssh) struct CredentialProbe<'a>(Session<'a>);
+pub(in crate::machines::ssh) struct CredentialProbe<'a>(ProbeSession<'a>);
 
 impl<'a> CredentialProbe<'a> {
     pub(in crate::machines::ssh) fn new(ssh: &'a SshClient, host: &str) -> Self {
-        Self(Session { ssh, host: host.to_owned() })
+        Self(ProbeSession { ssh, host: host.to_owned() })
     }
 
     /// Lists the running members whose settings are in flags or variables, in one round trip.
@@ -42,7 +42,7 @@ impl<'a> CredentialProbe<'a> {
         let databases = self.0.recall_one("databases").await?;
         let all = parse::processes(&databases, None).into_iter().map(|process| EtcdOnHost {
             settings: process.settings(),
-            paths: Paths::OfProcess(process.pid),
+            paths: PathResolution::OfProcess(process.pid),
         });
         Ok(all.filter(|etcd| !etcd.client_urls().is_empty()).collect())
     }
@@ -52,10 +52,10 @@ impl<'a> CredentialProbe<'a> {
         &self,
         only_in_use: bool,
     ) -> Result<Vec<EtcdOnHost>, Finding> {
-        let inventory = Box::pin(Inventory::take(self.0.clone(), BTreeSet::new())).await?;
+        let inventory = Box::pin(HostInventory::take(self.0.clone(), BTreeSet::new())).await?;
         let all = inventory.installations.iter().filter(|own| own.is_in_use() || !only_in_use);
         let all = all.filter_map(|own| {
-            let paths = Paths::OfSupervisor(own.supervisor().into());
+            let paths = PathResolution::OfSupervisor(own.supervisor().into());
             Some(EtcdOnHost { settings: own.settings()?.values(), paths })
         });
         Ok(all.collect())
@@ -66,9 +66,9 @@ impl<'a> CredentialProbe<'a> {
         &self,
         etcd: &EtcdOnHost,
     ) -> Result<StoredMembers, Finding> {
-        let on_host = |key: Key| etcd.on_host(etcd.settings.get(&key)?);
-        let mut path = on_host(Key::DATA_DIR).unwrap_or_else(|| USUAL_DATA_DIR.to_owned());
-        let wal = on_host(Key::WAL_DIR).unwrap_or_default();
+        let on_host = |key: SettingName| etcd.on_host(etcd.settings.get(&key)?);
+        let mut path = on_host(SettingName::DATA_DIR).unwrap_or_else(|| USUAL_DATA_DIR.to_owned());
+        let wal = on_host(SettingName::WAL_DIR).unwrap_or_default();
         let mut answer = self.0.ask_one(question("directory", [&path, &wal])).await?;
         if answer.get("file").is_none() && etcd.settings.is_empty() {
             let others = self.0.ask_one(question("other_data", [&path])).await?;
@@ -76,7 +76,7 @@ impl<'a> CredentialProbe<'a> {
             path = answer.get("path").unwrap_or(&path).to_owned();
         }
 
-        let database = self.0.database(&format!("{path}/member"), Wanted::Members).await?;
+        let database = self.0.database(&format!("{path}/member"), ExcerptQuery::Members).await?;
         Ok(StoredMembers {
             host: self.0.host.clone(),
             settings: etcd.settings.clone(),
@@ -119,12 +119,12 @@ impl<'a> CredentialProbe<'a> {
 
 impl EtcdOnHost {
     /// Describes a member that is not installed yet, and will get these settings.
-    pub(in crate::machines::ssh) fn planned(settings: Values) -> Self {
-        Self { settings, paths: Paths::OfSupervisor(Box::default()) }
+    pub(in crate::machines::ssh) fn planned(settings: SettingValues) -> Self {
+        Self { settings, paths: PathResolution::OfSupervisor(Box::default()) }
     }
 
     pub(in crate::machines::ssh) fn name(&self) -> &str {
-        self.settings.get(&Key::NAME).map_or("default", String::as_str)
+        self.settings.get(&SettingName::NAME).map_or("default", String::as_str)
     }
 
     pub(in crate::machines::ssh) fn client_urls(&self) -> Urls {
@@ -133,27 +133,29 @@ impl EtcdOnHost {
 
     /// Strips `/proc/PID/root` from a path of [`CredentialProbe::certificates`], for display.
     pub(in crate::machines::ssh) fn shown<'p>(&self, path: &'p str) -> &'p str {
-        let Paths::OfProcess(pid) = self.paths else { return path };
+        let PathResolution::OfProcess(pid) = self.paths else { return path };
         path.strip_prefix(&format!("/proc/{pid}/root")).unwrap_or(path)
     }
 
     fn on_host(&self, path: &str) -> Option<String> {
         match &self.paths {
-            Paths::OfProcess(pid) if path.starts_with('/') => {
+            PathResolution::OfProcess(pid) if path.starts_with('/') => {
                 Some(format!("/proc/{pid}/root{path}"))
             }
-            Paths::OfProcess(pid) => Some(format!("/proc/{pid}/cwd/{path}")),
-            Paths::OfSupervisor(supervisor) => supervisor.host_path(path),
+            PathResolution::OfProcess(pid) => Some(format!("/proc/{pid}/cwd/{path}")),
+            PathResolution::OfSupervisor(supervisor) => supervisor.host_path(path),
         }
     }
 }
 
 /// Returns settings with kubeadm's certificate paths, for a host that has no manifest yet.
-pub(in crate::machines::ssh) fn kubeadm_certificates() -> Values {
+pub(in crate::machines::ssh) fn kubeadm_certificates() -> SettingValues {
     let files = [
         ("ETCD_TRUSTED_CA_FILE", "ca.crt"),
         ("ETCD_CERT_FILE", "server.crt"),
         ("ETCD_KEY_FILE", "server.key"),
     ];
-    files.map(|(key, file)| (Key::named(key), format!("/etc/kubernetes/pki/etcd/{file}"))).into()
+    files
+        .map(|(key, file)| (SettingName::named(key), format!("/etc/kubernetes/pki/etcd/{file}")))
+        .into()
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use crate::base::finding::Finding;
-use crate::evidence::hosts::{DataDirectory, Site, UnusedData};
+use crate::evidence::hosts::{DataDirectory, MemberSite, UnusedData};
 use crate::machines::ssh::probe::parse;
-use crate::machines::ssh::probe::session::{Answer, Session, question};
+use crate::machines::ssh::probe::session::{ProbeAnswer, ProbeSession, question};
 use crate::machines::ssh::script_runner::SshClient;
-use crate::storage::{DatabaseExcerpt, DatabaseReader, Wanted};
+use crate::storage::{DatabaseExcerpt, DatabaseReader, ExcerptQuery};
 
 /// The most round trips for one read. Each descends one level of the B+tree, and a damaged tree may have cycles.
 const ROUNDS: usize = 12;
@@ -15,13 +15,13 @@ const ROUNDS: usize = 12;
 /// The most byte ranges fetched in one round trip. A damaged page may claim any number of children.
 const RANGES_IN_A_ROUND: usize = 64;
 
-impl Session<'_> {
+impl ProbeSession<'_> {
     /// Fetches the database pages that `wanted` needs. Returns `None` if the database is missing or empty, or its pages
     /// cannot be stored.
     pub(super) async fn database(
         &self,
         member_dir: &str,
-        wanted: Wanted<'_>,
+        wanted: ExcerptQuery<'_>,
     ) -> Result<Option<DatabaseExcerpt>, Finding> {
         let header = question("database_header", [member_dir]);
         let first = self.ask_one(header.clone()).await?;
@@ -65,9 +65,9 @@ impl Session<'_> {
                 continue;
             }
 
-            let database = self.database(&data.path, Wanted::History).await?;
+            let database = self.database(&data.path, ExcerptQuery::History).await?;
             let Some(last) = database.and_then(|it| it.last_write()) else { continue };
-            let database = self.database(&member, Wanted::Write(&last)).await?;
+            let database = self.database(&member, ExcerptQuery::Write(&last)).await?;
             let has_other_history = match database.and_then(|it| it.write_at(&last)) {
                 Some(write) if write == last => continue,
                 Some(_) => true,
@@ -85,27 +85,27 @@ impl Session<'_> {
 }
 
 impl DatabaseReader for SshClient {
-    async fn read(&self, site: &Site, wanted: Wanted<'_>) -> Option<DatabaseExcerpt> {
-        let session = Session { ssh: self, host: site.host.clone() };
+    async fn read(&self, site: &MemberSite, wanted: ExcerptQuery<'_>) -> Option<DatabaseExcerpt> {
+        let session = ProbeSession { ssh: self, host: site.host.clone() };
         session.database(&format!("{}/member", site.data()?.path), wanted).await.ok()?
     }
 }
 
 /// Whether the answer to `database_header` shows a damaged database.
-pub(super) fn is_damaged(header: &Answer) -> bool {
+pub(super) fn is_damaged(header: &ProbeAnswer) -> bool {
     excerpt(header).is_some_and(|database| database.is_damaged())
 }
 
 /// Starts an excerpt from the answer to `database_header`. Returns `None` if there is no database, or if its pages
 /// cannot be stored on this machine.
-fn excerpt(header: &Answer) -> Option<DatabaseExcerpt> {
+fn excerpt(header: &ProbeAnswer) -> Option<DatabaseExcerpt> {
     let size = header.get("size")?.parse().ok().filter(|size| *size > 0)?;
     let mut database = DatabaseExcerpt::new(size).ok()?;
     add_pages(&mut database, header)?;
     Some(database)
 }
 
-fn add_pages(database: &mut DatabaseExcerpt, answer: &Answer) -> Option<()> {
+fn add_pages(database: &mut DatabaseExcerpt, answer: &ProbeAnswer) -> Option<()> {
     for part in answer.records("at") {
         database.add(part.get("at")?.parse().ok()?, &part.bytes("bytes")?).ok()?;
     }

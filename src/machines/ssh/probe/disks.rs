@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::evidence::hosts::{FileSystem, HostFacts, ListedMount};
-use crate::machines::ssh::probe::session::{Answer, question};
+use crate::machines::ssh::probe::session::{ProbeAnswer, question};
 
 /// The most space that ext4 reports as free, but withholds even from root.
 const WITHHELD_KIB: u64 = 16 << 10;
@@ -28,8 +28,8 @@ pub(super) fn of_written_paths(facts: &HostFacts) -> String {
     question("file_systems", paths.filter(|path| path.starts_with('/')).collect::<BTreeSet<_>>())
 }
 
-pub(super) fn file_systems(answer: &Answer) -> BTreeMap<String, FileSystem> {
-    let read = |record: &Answer| {
+pub(super) fn file_systems(answer: &ProbeAnswer) -> BTreeMap<String, FileSystem> {
+    let read = |record: &ProbeAnswer| {
         let of_place = |name| {
             let mut all = answer.all(name).filter_map(|line| line.split_once(':'));
             Some(all.find(|(_, place)| record.get("place") == Some(place))?.0)
@@ -58,7 +58,7 @@ pub(super) fn file_systems(answer: &Answer) -> BTreeMap<String, FileSystem> {
     answer.parse("path", read).into_iter().collect()
 }
 
-pub(super) fn listed_mount(record: &Answer) -> Option<ListedMount> {
+pub(super) fn listed_mount(record: &ProbeAnswer) -> Option<ListedMount> {
     Some(ListedMount {
         point: record.get("point")?.to_owned(),
         file: record.get("file")?.to_owned(),

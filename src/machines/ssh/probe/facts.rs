@@ -1,19 +1,21 @@
 //! Turns the raw evidence about a member into facts, which hold no secret.
 
-use crate::config::{self, Key, Stored, Syntax, Values};
-use crate::evidence::hosts::{HostFacts, ManifestState, RunningEtcd, Supervisor, Unsupported};
+use crate::config::{self, SettingName, SettingSyntax, SettingValues, StoredSettings};
+use crate::evidence::hosts::{
+    HostFacts, ManifestState, RunningEtcd, Supervisor, UnsupportedContainer,
+};
 use crate::evidence::{debug_log, secret_values};
 use crate::machines::ssh::probe::find_supervisor_and_data::FoundMember;
 use crate::machines::ssh::probe::installation::Installation;
-use crate::machines::ssh::probe::inventory::Inventory;
+use crate::machines::ssh::probe::inventory::HostInventory;
 use crate::machines::ssh::probe::parse::{RawDirectory, RawProcess};
-use crate::machines::ssh::probe::{Target, api_server, kubelet, originals};
+use crate::machines::ssh::probe::{ProbeTarget, api_server, kubelet, originals};
 
-const FORCE_NEW_CLUSTER: Key = Key::named("ETCD_FORCE_NEW_CLUSTER");
+const FORCE_NEW_CLUSTER: SettingName = SettingName::named("ETCD_FORCE_NEW_CLUSTER");
 
-impl Inventory<'_> {
+impl HostInventory<'_> {
     /// Builds all facts about a member's host except readiness, which depends on the settings that the member will get.
-    pub(super) fn facts(&self, target: &Target, found: &FoundMember) -> HostFacts {
+    pub(super) fn facts(&self, target: &ProbeTarget, found: &FoundMember) -> HostFacts {
         let mut facts = HostFacts {
             machine: self.machine.clone(),
             resolved: self.resolved.clone(),
@@ -40,7 +42,7 @@ impl Inventory<'_> {
         if process
             .map_or_else(|| own.is_none() && self.processes.iter().any(is_rootless), is_rootless)
         {
-            facts.unsupported = Some(Unsupported::Rootless);
+            facts.unsupported = Some(UnsupportedContainer::Rootless);
         }
 
         let others = self
@@ -90,7 +92,7 @@ impl Inventory<'_> {
         facts: &mut HostFacts,
         own: &Installation,
         data: &RawDirectory,
-        target: &Target,
+        target: &ProbeTarget,
     ) {
         let is_named = target.supervisor.is_some();
         let is_its_data = self.leads_to(own, data);
@@ -137,13 +139,15 @@ impl Inventory<'_> {
 
         match (own, &mut facts.stored) {
             (Installation::Pod { state: ManifestState::Absent, .. }, Some(stored)) => {
-                stored.settings.retain(|key, _| *key == Key::CONFIG_FILE);
-                stored.for_variables.syntax = Syntax::Manifest;
+                stored.settings.retain(|key, _| *key == SettingName::CONFIG_FILE);
+                stored.for_variables.syntax = SettingSyntax::Manifest;
             }
             (Installation::Container(own), Some(stored)) if own.is_absent => {
-                stored.settings.retain(|key, _| [Key::CONFIG_FILE, Key::IMAGE].contains(key));
+                stored
+                    .settings
+                    .retain(|key, _| [SettingName::CONFIG_FILE, SettingName::IMAGE].contains(key));
                 // The image is written like any other setting, but has a place of its own.
-                stored.settings.entry(Key::IMAGE).and_modify(|image| image.value.clear());
+                stored.settings.entry(SettingName::IMAGE).and_modify(|image| image.value.clear());
             }
             (Installation::Container(own), _) => {
                 facts.faults.clone_from(&own.faults);
@@ -170,18 +174,21 @@ impl Inventory<'_> {
     fn running(
         &self,
         process: &RawProcess,
-        stored: Option<&Stored>,
-        wanted: &Values,
-    ) -> Option<Values> {
-        let is_wanted = |key: &Key| wanted.contains_key(key);
+        stored: Option<&StoredSettings>,
+        wanted: &SettingValues,
+    ) -> Option<SettingValues> {
+        let is_wanted = |key: &SettingName| wanted.contains_key(key);
         let mut values = config::of_process(&process.arguments, &process.environment, is_wanted);
         // A variable may only carry flags or their values, such as `ETCD_OPTS`.
-        let is_stored = |key: &Key| stored.is_some_and(|stored| stored.settings.contains_key(key));
+        let is_stored =
+            |key: &SettingName| stored.is_some_and(|stored| stored.settings.contains_key(key));
         values.retain(|key, _| key.is_known() || is_wanted(key) || is_stored(key));
 
-        let Some(configuration) = values.get(&Key::CONFIG_FILE) else { return Some(values) };
+        let Some(configuration) = values.get(&SettingName::CONFIG_FILE) else {
+            return Some(values);
+        };
         let stored =
-            stored.filter(|stored| stored.get(&Key::CONFIG_FILE) == Some(configuration))?;
+            stored.filter(|stored| stored.get(&SettingName::CONFIG_FILE) == Some(configuration))?;
         let file = self.files.get(&stored.for_flags.first()?.file)?;
         values.retain(|key, _| key.flag().is_none());
         values.extend(stored.values().into_iter().filter(|(key, _)| key.flag().is_some()));
@@ -191,11 +198,11 @@ impl Inventory<'_> {
 
 /// Drops settings that concern neither etcd nor the topology file. Replaces each secret by a marker that says
 /// whether it equals the value in the file.
-fn redact(facts: &mut HostFacts, wanted: &Values) {
-    let matters = |key: &Key| {
+fn redact(facts: &mut HostFacts, wanted: &SettingValues) {
+    let matters = |key: &SettingName| {
         key.as_str().starts_with("ETCD_")
             || wanted.contains_key(key)
-            || [Key::IMAGE, Key::STARTUP_FAILURES].contains(key)
+            || [SettingName::IMAGE, SettingName::STARTUP_FAILURES].contains(key)
     };
 
     for (key, value) in wanted {

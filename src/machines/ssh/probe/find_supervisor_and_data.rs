@@ -3,12 +3,12 @@
 use std::mem::discriminant;
 
 use crate::base::finding::Finding;
-use crate::config::{Key, Stored};
+use crate::config::{SettingName, StoredSettings};
 use crate::evidence::hosts::{DataState, Supervisor};
-use crate::machines::ssh::probe::Target;
+use crate::machines::ssh::probe::ProbeTarget;
 use crate::machines::ssh::probe::installation::Installation;
-use crate::machines::ssh::probe::inventory::Inventory;
-use crate::machines::ssh::probe::parse::{Directories, RawDirectory, RawProcess};
+use crate::machines::ssh::probe::inventory::HostInventory;
+use crate::machines::ssh::probe::parse::{DataAndWalDirs, RawDirectory, RawProcess};
 use crate::plan::host_settings::urls;
 
 /// The usual data directory. It is assumed if a member's settings cannot be read.
@@ -18,7 +18,7 @@ pub(super) const USUAL_DATA_DIR: &str = "/var/lib/etcd";
 #[derive(Clone)]
 pub(super) struct FoundMember {
     pub installation: Option<Installation>,
-    pub directories: Directories,
+    pub directories: DataAndWalDirs,
     /// Whether the directories are only the default, because nothing names them.
     pub is_guess: bool,
     /// A second directory with the member's data, if nothing shows which of the two is in use. Copying a compose
@@ -40,23 +40,23 @@ impl FoundMember {
     }
 }
 
-impl Inventory<'_> {
+impl HostInventory<'_> {
     /// All places at which the target's data may be.
-    pub(super) fn candidates(&self, target: &Target) -> Vec<Directories> {
+    pub(super) fn candidates(&self, target: &ProbeTarget) -> Vec<DataAndWalDirs> {
         let of_processes = self.processes.iter().filter_map(|process| self.directories_of(process));
         let stored = self.installations.iter().flat_map(Installation::directories);
         let all = stored
             .chain(of_processes)
             .chain(self.installations.iter().flat_map(Installation::present_directories))
-            .chain([Directories { data: USUAL_DATA_DIR.to_owned(), wal: None }]);
+            .chain([DataAndWalDirs { data: USUAL_DATA_DIR.to_owned(), wal: None }]);
         all.map(|found| target.directories_or(found)).collect()
     }
 
     /// Returns a process's data and WAL directories as host paths.
-    fn directories_of(&self, process: &RawProcess) -> Option<Directories> {
-        let wal = process.settings().remove(&Key::WAL_DIR);
+    fn directories_of(&self, process: &RawProcess) -> Option<DataAndWalDirs> {
+        let wal = process.settings().remove(&SettingName::WAL_DIR);
         let on_host = |path: &str| self.engines.host_path(process, path);
-        Some(Directories {
+        Some(DataAndWalDirs {
             data: on_host(&process.data_dir)?,
             wal: wal.as_deref().and_then(on_host),
         })
@@ -64,7 +64,11 @@ impl Inventory<'_> {
 
     /// Chooses the installation that uses the member's data. If there is no data, chooses the installation that is
     /// most like that of `peer`.
-    pub(super) fn find_member(&self, target: &Target, peer: Option<&Supervisor>) -> FoundMember {
+    pub(super) fn find_member(
+        &self,
+        target: &ProbeTarget,
+        peer: Option<&Supervisor>,
+    ) -> FoundMember {
         let candidates = self.candidates(target);
         let seen =
             candidates.iter().filter_map(|paths| Some((paths, self.directories.get(paths)?)));
@@ -103,7 +107,7 @@ impl Inventory<'_> {
         let running =
             self.processes.iter().find(|process| installation.is_some_and(|own| own.has(process)));
         // In a container of an unknown kind, that path is not the host's.
-        let is_open = |paths: &Directories| {
+        let is_open = |paths: &DataAndWalDirs| {
             self.directories.get(paths).is_some_and(|data| self.process_on(data).is_some())
         };
         let running = running.and_then(|process| self.directories_of(process)).filter(is_open);
@@ -116,7 +120,7 @@ impl Inventory<'_> {
             installation: installation.cloned(),
             is_guess: found.is_none() && target.data_dir.is_none(),
             directories: target.directories_or(
-                found.unwrap_or(Directories { data: USUAL_DATA_DIR.to_owned(), wal: None }),
+                found.unwrap_or(DataAndWalDirs { data: USUAL_DATA_DIR.to_owned(), wal: None }),
             ),
         }
     }
@@ -131,7 +135,7 @@ impl Inventory<'_> {
         self.has_any(&installation.present_directories(), data)
     }
 
-    fn has_any(&self, all: &[Directories], data: &RawDirectory) -> bool {
+    fn has_any(&self, all: &[DataAndWalDirs], data: &RawDirectory) -> bool {
         all.iter().any(|own| {
             self.directories.get(own).is_some_and(|own| own.data.real_path == data.data.real_path)
         })
@@ -176,7 +180,7 @@ impl Inventory<'_> {
 
     /// Whether a container advertises the client URLs of the target's member. If its data is not visible from the host,
     /// only those URLs identify the member.
-    pub(super) fn advertises(&self, installation: &Installation, target: &Target) -> bool {
+    pub(super) fn advertises(&self, installation: &Installation, target: &ProbeTarget) -> bool {
         let Some(member) = &target.member else { return false };
         if installation.contained().is_none() || installation.is_absent() {
             return false;
@@ -186,8 +190,8 @@ impl Inventory<'_> {
         let stored = installation.settings().filter(|_| installation.is_in_use());
         running
             .map(RawProcess::settings)
-            .chain(stored.map(Stored::values))
-            .any(|values| urls(&values, &Key::ADVERTISE_CLIENT_URLS) == member.client_urls)
+            .chain(stored.map(StoredSettings::values))
+            .any(|values| urls(&values, &SettingName::ADVERTISE_CLIENT_URLS) == member.client_urls)
     }
 
     /// Finds the installation that runs etcd on this data, or is most likely to.
@@ -216,7 +220,7 @@ impl Inventory<'_> {
     }
 
     /// Guesses the target's installation without its data, from names, client URLs and the supervisor of a peer.
-    fn likeliest(&self, target: &Target, peer: Option<&Supervisor>) -> Option<&Installation> {
+    fn likeliest(&self, target: &ProbeTarget, peer: Option<&Supervisor>) -> Option<&Installation> {
         let peers_name = peer.and_then(Supervisor::name);
         let name = target.entry.as_ref().map(|entry| &*entry.name);
 

@@ -2,14 +2,14 @@
 
 use crate::base::finding::Finding;
 use crate::base::version::Version;
-use crate::config::Values;
+use crate::config::SettingValues;
 use crate::evidence::hosts::image_version;
-use crate::machines::ssh::probe::installation::{Installation, Template};
-use crate::machines::ssh::probe::inventory::Inventory;
+use crate::machines::ssh::probe::installation::{Installation, InstallationTemplate};
+use crate::machines::ssh::probe::inventory::HostInventory;
 use crate::machines::ssh::probe::kubelet;
 use crate::machines::ssh::probe::readiness::listed;
 
-impl Inventory<'_> {
+impl HostInventory<'_> {
     /// Whether the host has a kubelet, and nothing that is meant to run etcd.
     pub(super) fn awaits_a_pod(&self) -> bool {
         (!self.kubelets.is_empty() || self.awaits_kubeadm)
@@ -22,9 +22,9 @@ impl Inventory<'_> {
     pub(super) async fn first_pod(
         &self,
         version: Option<Version>,
-    ) -> Result<Option<Template>, Finding> {
+    ) -> Result<Option<InstallationTemplate>, Finding> {
         let answer = self.session.ask_one("images".to_owned()).await?;
-        let images = listed(&answer, &Values::new()).unwrap_or_default();
+        let images = listed(&answer, &SettingValues::new()).unwrap_or_default();
         let is_etcd = |image: &&String| {
             let name = image.rsplit('/').next().unwrap_or(image);
             let has = image_version(image);
@@ -35,7 +35,7 @@ impl Inventory<'_> {
         let image = images.iter().filter(is_etcd).max_by_key(|image| image_version(image));
 
         let folder = kubelet::folder(&self.kubelets, &self.files);
-        Ok(image.zip(folder).map(|(image, folder)| Template::Pod {
+        Ok(image.zip(folder).map(|(image, folder)| InstallationTemplate::Pod {
             manifest: format!("{folder}/etcd.yaml"),
             text: include_str!("first_pod.yaml")
                 .replace("IMAGE", &serde_json::json!(image).to_string()),

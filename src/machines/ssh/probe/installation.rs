@@ -1,14 +1,19 @@
 //! One interface for a systemd unit, a static pod and a container that may run etcd.
 
-use crate::config::{FileEdit, Files, Key, Manager, NotUnderstood, Pod, Service, Stored, Write};
-use crate::evidence::hosts::{Kubelet, ManifestState, Starter, Supervisor, Unit};
-use crate::machines::ssh::probe::containers::{ComposeTemplate, Contained, StandaloneInstallation};
-use crate::machines::ssh::probe::parse::{Directories, RawProcess, UnitState};
+use crate::config::{
+    EtcdPod, FetchedFiles, FileEdit, HostConfigError, SettingName, SettingWrite, StoredSettings,
+    SystemdManager, SystemdService,
+};
+use crate::evidence::hosts::{EtcdStarter, Kubelet, ManifestState, SupervisingUnit, Supervisor};
+use crate::machines::ssh::probe::containers::{
+    ComposeTemplate, MemberContainers, StandaloneInstallation,
+};
+use crate::machines::ssh::probe::parse::{DataAndWalDirs, RawProcess, UnitState};
 use crate::plan::host_settings::{data_dir, wal_dir};
 
 /// A pod manifest or compose file for a host that has none, usually copied from a peer. It may hold secrets.
 #[derive(Clone)]
-pub(in crate::machines::ssh) enum Template {
+pub(in crate::machines::ssh) enum InstallationTemplate {
     Pod {
         /// The path of the manifest.
         manifest: String,
@@ -17,7 +22,7 @@ pub(in crate::machines::ssh) enum Template {
     Compose(ComposeTemplate),
 }
 
-impl Template {
+impl InstallationTemplate {
     pub(super) const fn compose(&self) -> Option<&ComposeTemplate> {
         if let Self::Compose(compose) = self { Some(compose) } else { None }
     }
@@ -29,9 +34,9 @@ pub(super) enum Installation {
     Unit {
         state: UnitState,
         /// The parsed unit files, or `None` if the unit is masked.
-        service: Option<Box<Service>>,
+        service: Option<Box<SystemdService>>,
         lacks_program: bool,
-        container: Option<Box<Contained>>,
+        container: Option<Box<MemberContainers>>,
     },
     Pod {
         manifest: String,
@@ -39,14 +44,18 @@ pub(super) enum Installation {
         state: ManifestState,
         /// Whether another program, such as k3s or RKE2, rewrites the manifest.
         is_managed: bool,
-        pod: Pod,
+        pod: EtcdPod,
     },
     Container(Box<StandaloneInstallation>),
 }
 
 impl Installation {
-    pub(super) fn unit(state: &UnitState, manager: &Manager, files: &Files) -> Option<Self> {
-        let service = Service::read(&state.names, manager, files).map(Box::new);
+    pub(super) fn unit(
+        state: &UnitState,
+        manager: &SystemdManager,
+        files: &FetchedFiles,
+    ) -> Option<Self> {
+        let service = SystemdService::read(&state.names, manager, files).map(Box::new);
         let etcd = service.as_ref().and_then(|service| service.etcd.as_ref().ok());
         let lacks_program = etcd.is_some_and(|etcd| files.get(&etcd.program).is_none());
         (service.is_some() || state.is_masked).then(|| Self::Unit {
@@ -62,9 +71,9 @@ impl Installation {
         text: &str,
         state: ManifestState,
         is_managed: bool,
-        files: &Files,
+        files: &FetchedFiles,
     ) -> Option<Self> {
-        let pod = Pod::read(manifest, text, files)?;
+        let pod = EtcdPod::read(manifest, text, files)?;
         Some(Self::Pod {
             manifest: manifest.to_owned(),
             text: text.to_owned(),
@@ -94,7 +103,7 @@ impl Installation {
     }
 
     /// Returns the stored settings, or why they are not understood. Returns `None` for a masked unit.
-    pub(super) fn stored(&self) -> Option<Result<&Stored, &NotUnderstood>> {
+    pub(super) fn stored(&self) -> Option<Result<&StoredSettings, &HostConfigError>> {
         match self {
             Self::Unit { service, .. } => {
                 Some(service.as_ref()?.etcd.as_ref().map(|etcd| &etcd.stored))
@@ -105,7 +114,7 @@ impl Installation {
     }
 
     /// Returns the stored settings, if they are understood.
-    pub(super) fn settings(&self) -> Option<&Stored> {
+    pub(super) fn settings(&self) -> Option<&StoredSettings> {
         self.stored()?.ok()
     }
 
@@ -115,14 +124,17 @@ impl Installation {
 
     /// The member name in the settings. A package's default name does not count.
     pub(super) fn member_name(&self) -> Option<&str> {
-        let name = self.settings()?.settings.get(&Key::NAME)?;
+        let name = self.settings()?.settings.get(&SettingName::NAME)?;
         (name.file == name.place.file).then_some(&name.value)
     }
 
     /// Whether the unit, its variables or its wrapper script mention this path.
     pub(super) fn names(&self, path: &str) -> bool {
         let Self::Unit { service: Some(service), .. } = self else { return false };
-        service.named_paths.iter().any(|named| Key::DATA_DIR.is_same(Some(named), Some(path)))
+        service
+            .named_paths
+            .iter()
+            .any(|named| SettingName::DATA_DIR.is_same(Some(named), Some(path)))
     }
 
     /// Whether the installation starts etcd, now or at boot.
@@ -130,7 +142,7 @@ impl Installation {
         match self {
             Self::Unit { state, .. } if state.is_in_use => true,
             Self::Unit { .. } | Self::Container(_) => {
-                self.contained().is_some_and(Contained::is_in_use)
+                self.contained().is_some_and(MemberContainers::is_in_use)
             }
             Self::Pod { state, .. } => *state == ManifestState::Active,
         }
@@ -178,27 +190,27 @@ impl Installation {
 
     /// Returns the data and WAL directories that the settings name. If the settings are not understood, returns each
     /// mount as a candidate.
-    pub(super) fn directories(&self) -> Vec<Directories> {
+    pub(super) fn directories(&self) -> Vec<DataAndWalDirs> {
         let supervisor = self.supervisor();
         let Some(stored) = self.settings() else {
             let mounts = supervisor.mounts().unwrap_or_default().iter();
             return mounts
-                .map(|mount| Directories { data: mount.host.clone(), wal: None })
+                .map(|mount| DataAndWalDirs { data: mount.host.clone(), wal: None })
                 .collect();
         };
 
         let values = stored.values();
         let wal = wal_dir(&values, &supervisor);
-        Vec::from_iter(data_dir(&values, &supervisor).map(|data| Directories { data, wal }))
+        Vec::from_iter(data_dir(&values, &supervisor).map(|data| DataAndWalDirs { data, wal }))
     }
 
     /// Returns the data directories of the existing containers, which may differ from those of a recreated one.
-    pub(super) fn present_directories(&self) -> Vec<Directories> {
-        let present = self.contained().into_iter().flat_map(Contained::present_data);
-        present.map(|data| Directories { data, wal: None }).collect()
+    pub(super) fn present_directories(&self) -> Vec<DataAndWalDirs> {
+        let present = self.contained().into_iter().flat_map(MemberContainers::present_data);
+        present.map(|data| DataAndWalDirs { data, wal: None }).collect()
     }
 
-    pub(super) fn contained(&self) -> Option<&Contained> {
+    pub(super) fn contained(&self) -> Option<&MemberContainers> {
         match self {
             Self::Unit { container, .. } => container.as_deref(),
             Self::Container(own) => Some(&own.contained),
@@ -216,19 +228,21 @@ impl Installation {
     }
 
     /// Returns the manifest or compose file as a template for other hosts. A unit has none.
-    pub(super) fn template(&self, files: &Files) -> Option<Template> {
+    pub(super) fn template(&self, files: &FetchedFiles) -> Option<InstallationTemplate> {
         match self {
             Self::Unit { .. } => None,
             Self::Pod { manifest, text, .. } => {
-                Some(Template::Pod { manifest: manifest.clone(), text: text.clone() })
+                Some(InstallationTemplate::Pod { manifest: manifest.clone(), text: text.clone() })
             }
-            Self::Container(own) => ComposeTemplate::of(own, files).map(Template::Compose),
+            Self::Container(own) => {
+                ComposeTemplate::of(own, files).map(InstallationTemplate::Compose)
+            }
         }
     }
 
     /// Whether this unit is a symlink to a masked unit's file. Debian's `etcd2.service` stays when `etcd.service` is
     /// masked.
-    pub(super) fn is_alias_of_masked(&self, units: &[UnitState], files: &Files) -> bool {
+    pub(super) fn is_alias_of_masked(&self, units: &[UnitState], files: &FetchedFiles) -> bool {
         let Self::Unit { state, service: Some(service), .. } = self else { return false };
         let file = service.files.first().and_then(|path| files.get(path));
         let target = file.as_ref().and_then(|file| file.real_path.rsplit('/').next());
@@ -249,7 +263,7 @@ impl Installation {
                 let is_quadlet = service.is_some_and(|service| service.quadlet.is_some());
                 let etcd = service.and_then(|service| service.etcd.as_ref().ok());
                 let user = service.and_then(|service| service.user.as_deref());
-                Supervisor::Unit(Unit {
+                Supervisor::Unit(SupervisingUnit {
                     name: self.name().to_owned(),
                     is_masked: (state.is_masked && !is_quadlet) || service.is_none(),
                     is_rejected: state.is_rejected,
@@ -278,28 +292,28 @@ impl Installation {
         }
     }
 
-    pub(super) fn starter(&self) -> Starter {
+    pub(super) fn starter(&self) -> EtcdStarter {
         let container =
             self.contained().and_then(|own| Some((own.facts.engine, own.facts.names.last()?)));
         match (self, container) {
-            (Self::Pod { manifest, .. }, _) => Starter::Manifest(manifest.clone()),
+            (Self::Pod { manifest, .. }, _) => EtcdStarter::Manifest(manifest.clone()),
             (Self::Unit { state: UnitState { is_in_use: true, .. }, .. }, _) | (_, None) => {
-                Starter::Unit(self.name().to_owned())
+                EtcdStarter::Unit(self.name().to_owned())
             }
-            (_, Some((engine, name))) => Starter::Container(engine, name.clone()),
+            (_, Some((engine, name))) => EtcdStarter::Container(engine, name.clone()),
         }
     }
 
     /// Computes the edits that write these settings into the installation's files.
     pub(super) fn edit(
         &self,
-        manager: &Manager,
-        files: &Files,
-        writes: &[Write],
-    ) -> Result<Vec<FileEdit>, NotUnderstood> {
+        manager: &SystemdManager,
+        files: &FetchedFiles,
+        writes: &[SettingWrite],
+    ) -> Result<Vec<FileEdit>, HostConfigError> {
         match self {
-            Self::Unit { state, .. } => Service::edit(&state.names, manager, files, writes),
-            Self::Pod { manifest, text, .. } => Pod::edit(manifest, text, files, writes),
+            Self::Unit { state, .. } => SystemdService::edit(&state.names, manager, files, writes),
+            Self::Pod { manifest, text, .. } => EtcdPod::edit(manifest, text, files, writes),
             Self::Container(own) => own.edit(files, writes),
         }
     }

@@ -6,14 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::observation::Observation;
-use crate::config::{Files, Manager};
-use crate::evidence::hosts::{HostIdentity, LackingTools, Listener};
+use crate::config::{FetchedFiles, SystemdManager};
+use crate::evidence::hosts::{HostIdentity, LackingTools, ListeningSocket};
 use crate::machines::script::quote;
-use crate::machines::ssh::probe::containers::{Engines, volume_folder};
-use crate::machines::ssh::probe::installation::{Installation, Template};
+use crate::machines::ssh::probe::containers::{ContainerEngines, volume_folder};
+use crate::machines::ssh::probe::installation::{Installation, InstallationTemplate};
 use crate::machines::ssh::probe::kubelet;
-use crate::machines::ssh::probe::parse::{self, Directories, RawDirectory, RawProcess, UnitState};
-use crate::machines::ssh::probe::session::{Answer, Session, question};
+use crate::machines::ssh::probe::parse::{
+    self, DataAndWalDirs, RawDirectory, RawProcess, UnitState,
+};
+use crate::machines::ssh::probe::session::{ProbeAnswer, ProbeSession, question};
 use crate::topology::MemberSpec;
 
 /// The most rounds of fetching files. Each fetched file may name further ones.
@@ -21,7 +23,7 @@ const MAX_ROUNDS: usize = 10;
 
 /// The questions of the first round trip to a host.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Topic {
+enum InventoryQuestion {
     Lacking,
     Machine,
     Addresses,
@@ -34,8 +36,8 @@ enum Topic {
     Originals,
 }
 
-pub(super) struct Inventory<'a> {
-    pub session: Session<'a>,
+pub(super) struct HostInventory<'a> {
+    pub session: ProbeSession<'a>,
     pub machine: HostIdentity,
     /// The host's clock, in seconds since 1970.
     pub time: Option<i64>,
@@ -43,54 +45,59 @@ pub(super) struct Inventory<'a> {
     pub has_io_log: bool,
     /// The host's own addresses for each host name in a member's URLs. See `HostFacts::resolved`.
     pub resolved: BTreeMap<String, BTreeSet<String>>,
-    pub manager: Manager,
-    pub listeners: Vec<Listener>,
+    pub manager: SystemdManager,
+    pub listeners: Vec<ListeningSocket>,
     pub processes: Vec<RawProcess>,
     /// The command line of each kubelet that runs.
     pub kubelets: Vec<Vec<String>>,
     /// Whether the host has yet to be joined by kubeadm. See `HostFacts::awaits_kubeadm`.
     pub awaits_kubeadm: bool,
-    pub engines: Engines,
-    pub files: Files,
+    pub engines: ContainerEngines,
+    pub files: FetchedFiles,
     /// The host's files of saved original settings, by file name.
-    pub originals: Answer,
+    pub originals: ProbeAnswer,
     pub installations: Vec<Installation>,
-    pub directories: BTreeMap<Directories, RawDirectory>,
+    pub directories: BTreeMap<DataAndWalDirs, RawDirectory>,
     units: Vec<UnitState>,
-    templates: Vec<Template>,
+    templates: Vec<InstallationTemplate>,
 }
 
-impl<'a> Inventory<'a> {
+impl<'a> HostInventory<'a> {
     /// Takes the inventory. `given` names units to include even if they do not appear to run etcd.
-    pub(super) async fn take(session: Session<'a>, given: BTreeSet<&str>) -> Result<Self, Finding> {
+    pub(super) async fn take(
+        session: ProbeSession<'a>,
+        given: BTreeSet<&str>,
+    ) -> Result<Self, Finding> {
         let questions = [
-            (Topic::Lacking, "lacking"),
-            (Topic::Machine, "machine"),
-            (Topic::Addresses, "ip -o address show scope global"),
-            (Topic::Listeners, "ss -ltnp"),
-            (Topic::Environment, "systemctl show-environment"),
-            (Topic::Databases, "databases"),
-            (Topic::Kubelets, "kubelets"),
-            (Topic::UnitFiles, "unit_files"),
-            (Topic::Engines, "engines"),
-            (Topic::Originals, "originals"),
+            (InventoryQuestion::Lacking, "lacking"),
+            (InventoryQuestion::Machine, "machine"),
+            (InventoryQuestion::Addresses, "ip -o address show scope global"),
+            (InventoryQuestion::Listeners, "ss -ltnp"),
+            (InventoryQuestion::Environment, "systemctl show-environment"),
+            (InventoryQuestion::Databases, "databases"),
+            (InventoryQuestion::Kubelets, "kubelets"),
+            (InventoryQuestion::UnitFiles, "unit_files"),
+            (InventoryQuestion::Engines, "engines"),
+            (InventoryQuestion::Originals, "originals"),
         ];
         let answers = session
             .recall_named(questions.map(|(topic, question)| (topic, question.to_owned())).into())
             .await?;
 
-        let (machine, environment) = (answers.to(&Topic::Machine), answers.to(&Topic::Environment));
+        let (machine, environment) =
+            (answers.to(&InventoryQuestion::Machine), answers.to(&InventoryQuestion::Environment));
         let get = |name| machine.get(name).unwrap_or_default();
-        let lacking = lacking_tools(&session.host, answers.to(&Topic::Lacking))?;
+        let lacking = lacking_tools(&session.host, answers.to(&InventoryQuestion::Lacking))?;
         if machine.get("systemd").is_some() && environment.0.is_empty() {
             return Err(session.cannot_look().detail("`systemctl` does not answer"));
         }
 
         let now = parse::clock(get("time"));
         let booted = now.zip(parse::milliseconds(get("uptime"))).map(|(now, uptime)| now - uptime);
-        let processes = parse::processes(answers.to(&Topic::Databases), booted);
+        let processes = parse::processes(answers.to(&InventoryQuestion::Databases), booted);
 
-        let mut names: BTreeSet<&str> = parse::unit_names(answers.to(&Topic::UnitFiles)).collect();
+        let mut names: BTreeSet<&str> =
+            parse::unit_names(answers.to(&InventoryQuestion::UnitFiles)).collect();
         names.extend(processes.iter().filter_map(|process| process.unit.as_deref()));
         names.extend(given);
         let units = session
@@ -101,29 +108,29 @@ impl<'a> Inventory<'a> {
             session,
             machine: HostIdentity {
                 name: get("name").to_owned(),
-                addresses: parse::addresses(answers.to(&Topic::Addresses)),
+                addresses: parse::addresses(answers.to(&InventoryQuestion::Addresses)),
             },
             time: now.map(|now| now / 1000),
             lacking,
             has_io_log: machine.get("logged").is_some(),
-            manager: Manager {
+            manager: SystemdManager {
                 host_name: get("name").to_owned(),
                 machine_id: get("id").to_owned(),
                 environment: parse::variables(environment.0.lines()),
             },
-            listeners: parse::listeners(answers.to(&Topic::Listeners)),
+            listeners: parse::listeners(answers.to(&InventoryQuestion::Listeners)),
             kubelets: answers
-                .to(&Topic::Kubelets)
+                .to(&InventoryQuestion::Kubelets)
                 .records("arguments")
                 .iter()
                 .map(|kubelet| kubelet.words("arguments"))
                 .collect(),
-            awaits_kubeadm: answers.to(&Topic::Kubelets).get("unjoined").is_some(),
+            awaits_kubeadm: answers.to(&InventoryQuestion::Kubelets).get("unjoined").is_some(),
             units: units.iter().flat_map(parse::units).collect(),
-            engines: Engines::parse(answers.to(&Topic::Engines), &processes),
+            engines: ContainerEngines::parse(answers.to(&InventoryQuestion::Engines), &processes),
             processes,
-            files: Files::default(),
-            originals: Answer(answers.to(&Topic::Originals).0.clone()),
+            files: FetchedFiles::default(),
+            originals: ProbeAnswer(answers.to(&InventoryQuestion::Originals).0.clone()),
             installations: Vec::new(),
             directories: BTreeMap::new(),
             resolved: BTreeMap::new(),
@@ -135,9 +142,12 @@ impl<'a> Inventory<'a> {
     }
 
     /// Adds a static pod or a compose file that the host does not have yet.
-    pub(super) async fn add_template(&mut self, template: Template) -> Result<(), Finding> {
+    pub(super) async fn add_template(
+        &mut self,
+        template: InstallationTemplate,
+    ) -> Result<(), Finding> {
         self.templates.push(template.clone());
-        if let Template::Compose(compose) = template {
+        if let InstallationTemplate::Compose(compose) = template {
             // First fetch any file that the host already has at the template's path.
             self.read_installations().await?;
             compose.stand_in(&mut self.files);
@@ -148,7 +158,7 @@ impl<'a> Inventory<'a> {
     /// Reads those of the directories that were not read yet.
     pub(super) async fn read_directories(
         &mut self,
-        all: impl IntoIterator<Item = Directories>,
+        all: impl IntoIterator<Item = DataAndWalDirs>,
     ) -> Result<(), Finding> {
         let new: BTreeSet<_> = all
             .into_iter()
@@ -238,7 +248,7 @@ impl<'a> Inventory<'a> {
                 units.filter(|unit| !unit.is_alias_of_masked(&self.units, &self.files)).collect();
             installations.extend(kubelet::pods(&self.kubelets, &self.templates, &self.files));
             let inherited: Vec<_> =
-                self.templates.iter().filter_map(Template::compose).cloned().collect();
+                self.templates.iter().filter_map(InstallationTemplate::compose).cloned().collect();
             self.engines.add_to(&mut installations, &inherited, &self.files);
             for own in &mut installations {
                 own.read_working_dir(&self.session).await?;
@@ -264,7 +274,7 @@ impl<'a> Inventory<'a> {
 
 /// Parses which tools a host lacks. Fails if the probe itself needs one of them, because its other answers would be
 /// wrong.
-fn lacking_tools(host: &str, answer: &Answer) -> Result<LackingTools, Finding> {
+fn lacking_tools(host: &str, answer: &ProbeAnswer) -> Result<LackingTools, Finding> {
     let tools = |work| answer.all(work).map(str::to_owned).collect::<Vec<_>>();
     let lacking =
         LackingTools { steps: tools("step"), moves: tools("move"), checks: tools("check") };
@@ -301,6 +311,6 @@ mod tests {
     fn a_pattern_is_no_command() {
         assert_eq!(shell_pattern("/etc/a b/[0-9]*.env"), "'/etc/a b/'[0-9]*'.env'");
         assert_eq!(shell_pattern("/[$(x);]"), "'/'['$('x');']''");
-        assert_eq!(shell_pattern(&Files::literal("/it's*")), r"'/it'\''s*'");
+        assert_eq!(shell_pattern(&FetchedFiles::literal("/it's*")), r"'/it'\''s*'");
     }
 }

@@ -3,11 +3,11 @@
 use x509_parser::pem::Pem;
 use x509_parser::public_key::PublicKey;
 
-use crate::machines::ssh::probe::session::Answer;
+use crate::machines::ssh::probe::session::ProbeAnswer;
 
 /// Whether a certificate matches a key, given the answers to `readable` and `public_key`. Returns `None` if either
 /// could not be read.
-pub(super) fn matches(certificate: &Answer, key: &Answer) -> Option<bool> {
+pub(super) fn matches(certificate: &ProbeAnswer, key: &ProbeAnswer) -> Option<bool> {
     let number = public_number(&certificate.0)?;
     if key.get("none").is_some() {
         return Some(false);
@@ -43,7 +43,7 @@ mod tests {
         let pki = Pki::new(folder.path());
         let ask = |question: &str| {
             let folder = folder.path().display();
-            Answer(
+            ProbeAnswer(
                 pki.run(&format!("{}\nset +eu; cd {folder}; {question}; true", probe_functions())),
             )
         };

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use serde::Deserialize;
 
-use crate::config::Files;
+use crate::config::FetchedFiles;
 use crate::evidence::hosts::ManifestState;
-use crate::machines::ssh::probe::installation::{Installation, Template};
+use crate::machines::ssh::probe::installation::{Installation, InstallationTemplate};
 
 /// kubeadm's paths. They are assumed if no kubelet runs, because only its command line names others.
 const USUAL_FOLDER: &str = "/etc/kubernetes/manifests";
@@ -17,16 +17,16 @@ const MANAGED: &str = "/var/lib/rancher/*/agent/pod-manifests/*";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Configuration {
+struct KubeletConfigFile {
     static_pod_path: Option<String>,
 }
 
 /// Returns the directory from which the kubelet reads static pods.
-pub(super) fn folder(kubelets: &[Vec<String>], files: &Files) -> Option<String> {
+pub(super) fn folder(kubelets: &[Vec<String>], files: &FetchedFiles) -> Option<String> {
     let of_kubelet = |arguments: &Vec<String>| {
         let file = flag(arguments, "config").into_iter().filter_map(|path| files.get(path));
         let folder = flag(arguments, "config-dir")
-            .map(|folder| format!("{}/*.conf", Files::literal(folder)));
+            .map(|folder| format!("{}/*.conf", FetchedFiles::literal(folder)));
         let all = file.chain(folder.iter().flat_map(|pattern| files.matching(pattern)));
         let configured = all.filter_map(|file| configured(file.text.as_ref()?)).last();
         flag(arguments, "pod-manifest-path").map(str::to_owned).or(configured)
@@ -38,7 +38,7 @@ pub(super) fn folder(kubelets: &[Vec<String>], files: &Files) -> Option<String> 
 }
 
 /// A static pod manifest, either active or parked where the kubelet does not read it.
-pub(super) struct Manifest<'a> {
+pub(super) struct StaticPodFile<'a> {
     pub path: String,
     pub state: ManifestState,
     pub text: &'a str,
@@ -47,20 +47,28 @@ pub(super) struct Manifest<'a> {
 
 /// Lists the host's manifests, the active ones before the parked ones. The kubelet reads every file in its directory
 /// whose name has no leading dot, even a backup copy.
-pub(super) fn manifests<'a>(kubelets: &[Vec<String>], files: &'a Files) -> Vec<Manifest<'a>> {
+pub(super) fn manifests<'a>(
+    kubelets: &[Vec<String>],
+    files: &'a FetchedFiles,
+) -> Vec<StaticPodFile<'a>> {
     let folder =
-        Files::literal(&folder(kubelets, files).unwrap_or_else(|| USUAL_FOLDER.to_owned()));
+        FetchedFiles::literal(&folder(kubelets, files).unwrap_or_else(|| USUAL_FOLDER.to_owned()));
     let managed: BTreeSet<_> = files.matching(MANAGED).iter().map(|file| &file.path).collect();
     let every_file = format!("{folder}/*");
 
-    let mut all = Vec::<Manifest<'_>>::new();
+    let mut all = Vec::<StaticPodFile<'_>>::new();
     for pattern in [&*every_file, &folder, &ManifestState::parked(&every_file), MANAGED] {
         for file in files.matching(pattern) {
             let (state, path) = ManifestState::of_file(&file.path);
             if let Some(text) = &file.text
                 && all.iter().all(|earlier| earlier.path != path)
             {
-                all.push(Manifest { path, state, text, is_managed: managed.contains(&file.path) });
+                all.push(StaticPodFile {
+                    path,
+                    state,
+                    text,
+                    is_managed: managed.contains(&file.path),
+                });
             }
         }
     }
@@ -69,17 +77,17 @@ pub(super) fn manifests<'a>(kubelets: &[Vec<String>], files: &'a Files) -> Vec<M
 
 pub(super) fn pods(
     kubelets: &[Vec<String>],
-    templates: &[Template],
-    files: &Files,
+    templates: &[InstallationTemplate],
+    files: &FetchedFiles,
 ) -> Vec<Installation> {
     let present = manifests(kubelets, files);
     let mut pods = Vec::new();
-    for Manifest { path, state, text, is_managed } in &present {
+    for StaticPodFile { path, state, text, is_managed } in &present {
         pods.extend(Installation::pod(path, text, *state, *is_managed, files));
     }
 
     for template in templates {
-        if let Template::Pod { manifest, text } = template
+        if let InstallationTemplate::Pod { manifest, text } = template
             && present.iter().all(|other| other.path != *manifest)
         {
             pods.extend(Installation::pod(manifest, text, ManifestState::Absent, false, files));
@@ -89,7 +97,7 @@ pub(super) fn pods(
 }
 
 fn configured(text: &str) -> Option<String> {
-    serde_yaml::from_str::<Configuration>(text)
+    serde_yaml::from_str::<KubeletConfigFile>(text)
         .ok()?
         .static_pod_path
         .filter(|path| !path.is_empty())

@@ -1,16 +1,16 @@
 //! Reads the original values of settings that a host has saved for reverts, and computes how a start changes them.
 
-use crate::config::{Stored, Values};
+use crate::config::{SettingValues, StoredSettings};
 use crate::evidence::hosts::{HostFacts, SettingChange, variables};
 use crate::evidence::originals::{OriginalsFile, StartOriginals};
 use crate::evidence::settings_record::is_listener;
 use crate::machines::script::OriginalsWrite;
 use crate::machines::ssh::probe::installation::Installation;
-use crate::machines::ssh::probe::inventory::Inventory;
-use crate::machines::ssh::probe::{Probed, Target};
+use crate::machines::ssh::probe::inventory::HostInventory;
+use crate::machines::ssh::probe::{ProbeTarget, ProbedHost};
 use crate::plan::job::Job;
 
-impl Inventory<'_> {
+impl HostInventory<'_> {
     pub(super) fn originals_of(&self, facts: &HostFacts) -> OriginalsFile {
         let bytes = file_name(facts).and_then(|name| self.originals.bytes(&name));
         OriginalsFile::parse(&bytes.unwrap_or_default())
@@ -20,10 +20,10 @@ impl Inventory<'_> {
     /// saved original value.
     pub(super) fn wanted(
         &self,
-        target: &Target,
+        target: &ProbeTarget,
         own: Option<&Installation>,
         facts: &HostFacts,
-    ) -> Values {
+    ) -> SettingValues {
         let file = self.originals_of(facts);
         let mut wanted = file.values();
         wanted.extend(target.entry.iter().flat_map(variables));
@@ -32,7 +32,7 @@ impl Inventory<'_> {
     }
 }
 
-impl Probed<'_> {
+impl ProbedHost<'_> {
     /// Returns the originals file to store before and after a start writes these changes, or `None` if it is unchanged.
     pub(in crate::machines::ssh) fn originals_around(
         &self,
@@ -88,9 +88,9 @@ impl Probed<'_> {
 }
 
 /// Returns an installation's stored settings, including secrets. Empty for a template that is not on the host yet.
-pub(super) fn stored_values(own: Option<&Installation>) -> Values {
+pub(super) fn stored_values(own: Option<&Installation>) -> SettingValues {
     let stored = own.filter(|own| !own.is_absent()).and_then(Installation::settings);
-    stored.map(Stored::values).unwrap_or_default()
+    stored.map(StoredSettings::values).unwrap_or_default()
 }
 
 /// Returns the name of the originals file. It is named after the unit, manifest or container, because settings belong

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::{self, File, Values};
-use crate::evidence::hosts::{DataDirectory, DataState, Listener};
-use crate::machines::ssh::probe::session::Answer;
+use crate::config::{self, FetchedFile, SettingValues};
+use crate::evidence::hosts::{DataDirectory, DataState, ListeningSocket};
+use crate::machines::ssh::probe::session::ProbeAnswer;
 use crate::machines::ssh::probe::text::decode;
 use crate::storage::with_log;
 
@@ -42,7 +42,7 @@ pub(super) struct UnitState {
 
 /// A data directory, and its WAL directory if that is separate.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Directories {
+pub(super) struct DataAndWalDirs {
     pub data: String,
     pub wal: Option<String>,
 }
@@ -58,14 +58,14 @@ pub(super) struct RawDirectory {
 
 impl RawProcess {
     /// Returns the etcd settings in the process's flags and environment.
-    pub(super) fn settings(&self) -> Values {
+    pub(super) fn settings(&self) -> SettingValues {
         config::of_process(&self.arguments, &self.environment, |_| false)
     }
 }
 
 /// Parses the processes that have an etcd database open. `booted` is the boot time in milliseconds since 1970.
-pub(super) fn processes(answer: &Answer, booted: Option<i64>) -> Vec<RawProcess> {
-    let process = |record: &Answer| {
+pub(super) fn processes(answer: &ProbeAnswer, booted: Option<i64>) -> Vec<RawProcess> {
+    let process = |record: &ProbeAnswer| {
         // The start time is field 22 of `stat`, in hundredths of a second. The line begins with field 3.
         let ticks: i64 = record.get("stat")?.split(' ').nth(19)?.parse().ok()?;
         let units = record.all("cgroup").flat_map(|line| line.split('/'));
@@ -98,7 +98,7 @@ pub(super) fn variables<'a>(lines: impl Iterator<Item = &'a str>) -> BTreeMap<St
 }
 
 /// The unit of each path that `unit_files` prints. Templates and unmatched patterns are skipped.
-pub(super) fn unit_names(answer: &Answer) -> impl Iterator<Item = &str> {
+pub(super) fn unit_names(answer: &ProbeAnswer) -> impl Iterator<Item = &str> {
     let names = answer.0.lines().filter_map(|path| {
         let mut parts = path.rsplit('/');
         parts.find_map(|part| {
@@ -108,7 +108,7 @@ pub(super) fn unit_names(answer: &Answer) -> impl Iterator<Item = &str> {
     names.filter(|name| !name.contains('*') && !name.ends_with("@.service"))
 }
 
-pub(super) fn units(answer: &Answer) -> Vec<UnitState> {
+pub(super) fn units(answer: &ProbeAnswer) -> Vec<UnitState> {
     let mut units = BTreeMap::new();
     for block in answer.0.split("\n\n") {
         let properties = variables(block.lines());
@@ -132,11 +132,11 @@ pub(super) fn units(answer: &Answer) -> Vec<UnitState> {
     units.into_values().collect()
 }
 
-pub(super) fn files(answer: &Answer) -> Vec<File> {
-    let file = |record: &Answer| {
+pub(super) fn files(answer: &ProbeAnswer) -> Vec<FetchedFile> {
+    let file = |record: &ProbeAnswer| {
         let (_, modified) = record.get("about")?.split_once(' ')?;
         let bytes = record.bytes("text").filter(|bytes| !bytes.contains(&0));
-        Some(File {
+        Some(FetchedFile {
             path: record.get("path")?.to_owned(),
             real_path: record.get("real")?.to_owned(),
             text: bytes.map(|bytes| decode(&bytes)),
@@ -163,7 +163,7 @@ pub(super) fn milliseconds(seconds: &str) -> Option<i64> {
         .checked_add(format!("{fraction:0<3}").parse().ok()?)
 }
 
-pub(super) fn directory(answer: &Answer, path: &str, wal_dir: Option<&str>) -> RawDirectory {
+pub(super) fn directory(answer: &ProbeAnswer, path: &str, wal_dir: Option<&str>) -> RawDirectory {
     let digits = answer.get("log").unwrap_or_default().as_bytes().chunks(2);
     let log: Vec<_> =
         digits.filter_map(|pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok()).collect();
@@ -198,7 +198,7 @@ pub(super) fn directory(answer: &Answer, path: &str, wal_dir: Option<&str>) -> R
 }
 
 /// Parses each interface's addresses from lines of `ip -o address`: `2: eth0    inet 10.0.0.1/24 …`.
-pub(super) fn addresses(answer: &Answer) -> BTreeMap<String, Vec<String>> {
+pub(super) fn addresses(answer: &ProbeAnswer) -> BTreeMap<String, Vec<String>> {
     let mut addresses = BTreeMap::<_, Vec<_>>::new();
     for line in answer.0.lines() {
         if let [_, interface, _, address, ..] = line.split_whitespace().collect::<Vec<_>>()[..] {
@@ -210,11 +210,11 @@ pub(super) fn addresses(answer: &Answer) -> BTreeMap<String, Vec<String>> {
 }
 
 /// Parses lines of `ss -ltnp`: `LISTEN 0 4096 10.0.0.1:2379 0.0.0.0:* users:(("etcd",pid=7,fd=8))`.
-pub(super) fn listeners(answer: &Answer) -> Vec<Listener> {
+pub(super) fn listeners(answer: &ProbeAnswer) -> Vec<ListeningSocket> {
     let listener = |line: &str| {
         let (address, port) = line.split_whitespace().nth(3)?.rsplit_once(':')?;
         let pid = line.split("pid=").nth(1).and_then(|rest| rest.split(',').next()?.parse().ok());
-        Some(Listener {
+        Some(ListeningSocket {
             address: address.split('%').next()?.trim_matches(['[', ']']).to_owned(),
             port: port.parse().ok()?,
             program: line.split('"').nth(1).unwrap_or("another program").to_owned(),
@@ -228,8 +228,8 @@ pub(super) fn listeners(answer: &Answer) -> Vec<Listener> {
 }
 
 /// The first file that sets `force-new-cluster`. Any value that is not plainly false counts.
-pub(super) fn forced_in(answer: &Answer) -> Option<String> {
-    let sets_it = |file: &&Answer| {
+pub(super) fn forced_in(answer: &ProbeAnswer) -> Option<String> {
+    let sets_it = |file: &&ProbeAnswer| {
         let lines = file.all("line").map(str::trim).filter(|line| !line.starts_with(['#', ';']));
         let lines: Vec<_> = lines.map(|line| line.split(" #").next().unwrap_or(line)).collect();
         let text = lines.join("\n").to_lowercase().replace('_', "-").replace(['"', '\''], "");

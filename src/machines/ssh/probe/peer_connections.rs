@@ -11,8 +11,8 @@ use tokio::time::sleep;
 
 use crate::base::url::Url;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::hosts::Sites;
-use crate::machines::ssh::probe::session::{Answer, Session};
+use crate::evidence::hosts::MemberSites;
+use crate::machines::ssh::probe::session::{ProbeAnswer, ProbeSession};
 use crate::machines::ssh::script_runner::SshClient;
 use crate::plan::job::Job;
 
@@ -24,7 +24,7 @@ const STREAMS: usize = 2;
 const QUIET: Duration = Duration::from_millis(150);
 
 /// A connection that etcd has accepted on its peer port.
-struct Inbound {
+struct InboundPeerConnection {
     from: IpAddr,
     to: IpAddr,
     /// How much longer the connection must stay quiet to count as accepted.
@@ -37,14 +37,14 @@ pub(in crate::machines::ssh) async fn peers_have_connected(
     ssh: &SshClient,
     start: &Job,
     live: &Observation,
-    sites: &Sites,
+    sites: &MemberSites,
 ) -> bool {
     let Some(own) = start.live.as_ref().and_then(|own| live.member(own.id)) else { return false };
     let Some(port) = own.peer_urls.first().and_then(Url::port) else { return false };
     let others = live.members.iter().filter(|it| it.id != own.id && it.health.may_run());
     let peers: Vec<_> = others.map(|peer| addresses(peer, sites)).collect();
 
-    let session = Session { ssh, host: start.place().host.clone() };
+    let session = ProbeSession { ssh, host: start.place().host.clone() };
     let ask = async || {
         let question = format!("ss -tnip state established sport = :{port}");
         settles_in(&inbound(&session.ask_one(question).await.ok()?), &addresses(own, sites), &peers)
@@ -60,7 +60,7 @@ pub(in crate::machines::ssh) async fn peers_have_connected(
     }
 }
 
-fn addresses(member: &LiveMember, sites: &Sites) -> BTreeSet<IpAddr> {
+fn addresses(member: &LiveMember, sites: &MemberSites) -> BTreeSet<IpAddr> {
     let facts = sites.of_member(member.id).and_then(|site| site.facts().ok());
     let resolve = |host: String| {
         let known = facts.and_then(|facts| facts.resolved.get(&host).cloned());
@@ -72,7 +72,7 @@ fn addresses(member: &LiveMember, sites: &Sites) -> BTreeSet<IpAddr> {
 
 /// Returns the time until every peer's streams have been quiet for long enough, or `None` if a stream is missing.
 fn settles_in(
-    connections: &[Inbound],
+    connections: &[InboundPeerConnection],
     own: &BTreeSet<IpAddr>,
     peers: &[BTreeSet<IpAddr>],
 ) -> Option<Duration> {
@@ -91,7 +91,7 @@ fn settles_in(
 }
 
 /// Parses the connections that etcd has accepted from the output of `ss`, which prints two lines for each socket.
-fn inbound(Answer(answer): &Answer) -> Vec<Inbound> {
+fn inbound(ProbeAnswer(answer): &ProbeAnswer) -> Vec<InboundPeerConnection> {
     let address = |socket: &str| {
         let address: IpAddr = socket.rsplit_once(':')?.0.trim_matches(['[', ']']).parse().ok()?;
         Some(address.to_canonical())
@@ -108,7 +108,11 @@ fn inbound(Answer(answer): &Answer) -> Vec<Inbound> {
             (QUIET + time("rtt:")?).saturating_sub(time("lastrcv:").unwrap_or_default());
         // A filter that lets only the TCP handshake through leaves a connection that has carried nothing.
         let is_served = owner.starts_with("users:((\"etcd") && details.contains(" bytes_acked:");
-        is_served.then_some(Inbound { from: address(from)?, to: address(to)?, settles_in })
+        is_served.then_some(InboundPeerConnection {
+            from: address(from)?,
+            to: address(to)?,
+            settles_in,
+        })
     };
 
     answer.lines().zip(answer.lines().skip(1)).filter_map(connection).collect()
@@ -128,7 +132,7 @@ mod tests {
         };
         let wait = |last: &str, peers: &[u8]| {
             let host = |number: &u8| BTreeSet::from([IpAddr::from([10, 0, 0, *number])]);
-            let seen = inbound(&Answer(stream(2, 900).repeat(4) + &stream(3, 900) + last));
+            let seen = inbound(&ProbeAnswer(stream(2, 900).repeat(4) + &stream(3, 900) + last));
             let peers: Vec<_> = peers.iter().map(host).collect();
             settles_in(&seen, &host(&1), &peers).map(|rest| rest.as_millis())
         };

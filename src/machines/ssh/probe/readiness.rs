@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Finding;
 use crate::base::version::Version;
-use crate::config::{Key, Values};
+use crate::config::{SettingName, SettingValues};
 use crate::evidence::hosts::{
-    Certificate, FileState, HostFacts, KeyPair, Reach, Readiness, RunningEtcd, Supervisor,
-    image_version,
+    Certificate, CheckedKeyPair, FileState, HostFacts, HostReadiness, PeerReachability,
+    RunningEtcd, Supervisor, image_version,
 };
 use crate::evidence::secret_values;
 use crate::machines::script::guard_variables;
 use crate::machines::ssh::probe::installation::Installation;
-use crate::machines::ssh::probe::inventory::Inventory;
-use crate::machines::ssh::probe::session::{Answer, question};
-use crate::machines::ssh::probe::target::Target;
+use crate::machines::ssh::probe::inventory::HostInventory;
+use crate::machines::ssh::probe::session::{ProbeAnswer, question};
+use crate::machines::ssh::probe::target::ProbeTarget;
 use crate::machines::ssh::probe::{boot, disks, key_pair, parse, selinux};
 use crate::machines::trial_start;
 use crate::plan::host_settings::{LISTENERS, StartSettings, files, is_flag, key_pairs, urls};
@@ -22,7 +22,7 @@ use crate::storage::first_index;
 
 /// The questions of the readiness check.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Topic {
+enum ReadinessQuestion {
     Account,
     Space,
     FileSystems,
@@ -43,7 +43,7 @@ enum Topic {
     PublicKey(String),
 }
 
-impl Topic {
+impl ReadinessQuestion {
     /// Whether a cached answer must not be used. Another tool may replace the certificates or etcd during a rolling
     /// restart.
     const fn must_be_fresh(&self) -> bool {
@@ -51,12 +51,12 @@ impl Topic {
     }
 }
 
-impl Inventory<'_> {
+impl HostInventory<'_> {
     /// Checks whether the host can start etcd with the `wanted` settings, and adds the results to `facts`. `peers` has
     /// the `host:port` of each member to connect to.
     pub(super) async fn add_readiness(
         &self,
-        target: &Target,
+        target: &ProbeTarget,
         facts: &mut HostFacts,
         own: Option<&Installation>,
         wanted: &StartSettings,
@@ -73,40 +73,48 @@ impl Inventory<'_> {
 
         let mut questions = questions(facts, own, peers);
         questions.extend(of_program);
-        questions.extend(validation.map(|question| (Topic::Validation, question)));
+        questions.extend(validation.map(|question| (ReadinessQuestion::Validation, question)));
         let paths = file_questions(facts, &values);
         for (path, question) in &paths {
-            questions.push((Topic::File(path.clone()), question.clone()));
+            questions.push((ReadinessQuestion::File(path.clone()), question.clone()));
         }
         let pairs = key_pairs(&values, &facts.supervisor);
         for (_, key) in &pairs {
-            questions.push((Topic::PublicKey(key.clone()), question("public_key", [key])));
+            questions
+                .push((ReadinessQuestion::PublicKey(key.clone()), question("public_key", [key])));
         }
-        questions.extend(applicable([(Topic::Selinux, selinux::of_start(facts, &values))]));
+        questions
+            .extend(applicable([(ReadinessQuestion::Selinux, selinux::of_start(facts, &values))]));
 
-        let answers = self.session.recall_as_account(questions, Topic::must_be_fresh).await?;
+        let answers =
+            self.session.recall_as_account(questions, ReadinessQuestion::must_be_fresh).await?;
         let answer = |topic| answers.to(&topic);
 
         let compared = pairs.into_iter().filter_map(|(certificate, key)| {
             let matches = key_pair::matches(
-                answer(Topic::File(certificate.clone())),
-                answer(Topic::PublicKey(key.clone())),
+                answer(ReadinessQuestion::File(certificate.clone())),
+                answer(ReadinessQuestion::PublicKey(key.clone())),
             )?;
-            Some(KeyPair { certificate, key, matches })
+            Some(CheckedKeyPair { certificate, key, matches })
         });
 
-        facts.boot = self.boot_facts(facts, answer(Topic::NextBoot));
+        facts.boot = self.boot_facts(facts, answer(ReadinessQuestion::NextBoot));
         facts.unknown_starter_hint =
-            Some(answer(Topic::Doubt).0.clone()).filter(|doubt| !doubt.is_empty());
-        facts.forced_in =
-            facts.forced_in.take().or_else(|| parse::forced_in(answer(Topic::Mentions)));
+            Some(answer(ReadinessQuestion::Doubt).0.clone()).filter(|doubt| !doubt.is_empty());
+        facts.forced_in = facts
+            .forced_in
+            .take()
+            .or_else(|| parse::forced_in(answer(ReadinessQuestion::Mentions)));
         if let Some(own) = own {
-            own.add_consumer_answer(facts, answer(Topic::Validation));
+            own.add_consumer_answer(facts, answer(ReadinessQuestion::Validation));
         }
 
-        let (account, space, version) =
-            (answer(Topic::Account), answer(Topic::Space), answer(Topic::Version));
-        let tried_image = facts.supervisor.container().and(values.get(&Key::IMAGE));
+        let (account, space, version) = (
+            answer(ReadinessQuestion::Account),
+            answer(ReadinessQuestion::Space),
+            answer(ReadinessQuestion::Version),
+        );
+        let tried_image = facts.supervisor.container().and(values.get(&SettingName::IMAGE));
         let ports: Vec<_> = LISTENERS
             .iter()
             .flat_map(|key| urls(&values, key).to_vec())
@@ -118,25 +126,39 @@ impl Inventory<'_> {
                 .filter_map(|line| line.split_whitespace().next()?.parse::<u64>().ok())
                 .sum()
         };
-        let file_systems = disks::file_systems(answer(Topic::FileSystems));
+        let file_systems = disks::file_systems(answer(ReadinessQuestion::FileSystems));
 
-        facts.readiness = Readiness {
+        facts.readiness = HostReadiness {
             time: self.time,
-            version: installed(version, values.get(&Key::IMAGE).filter(|_| tried_image.is_none())),
+            version: installed(
+                version,
+                values.get(&SettingName::IMAGE).filter(|_| tried_image.is_none()),
+            ),
             tried_image: tried_image.cloned(),
             rejection: version.0.lines().find(|line| is_rejection(line)).map(str::to_owned),
-            rejected_settings: trial_start::rejection(&answer(Topic::TrialStart).0, &values),
-            images: listed(answer(Topic::Images), &values),
-            helper_architecture: answer(Topic::Architecture).0.lines().next().map(str::to_owned),
-            lacks_etcdutl: answer(Topic::Restorer).get("missing").is_some(),
-            dependents: answer(Topic::Dependents)
+            rejected_settings: trial_start::rejection(
+                &answer(ReadinessQuestion::TrialStart).0,
+                &values,
+            ),
+            images: listed(answer(ReadinessQuestion::Images), &values),
+            helper_architecture: answer(ReadinessQuestion::Architecture)
+                .0
+                .lines()
+                .next()
+                .map(str::to_owned),
+            lacks_etcdutl: answer(ReadinessQuestion::Restorer).get("missing").is_some(),
+            dependents: answer(ReadinessQuestion::Dependents)
                 .0
                 .lines()
                 .filter(|unit| !unit.ends_with(".target"))
                 .map(str::to_owned)
                 .collect(),
             has_made_up_user: account.get("made-up").is_some(),
-            links: answer(Topic::Links).records("path").iter().filter_map(link).collect(),
+            links: answer(ReadinessQuestion::Links)
+                .records("path")
+                .iter()
+                .filter_map(link)
+                .collect(),
             lacks_account: account.get("missing").is_some(),
             used_kib: kib("du"),
             wal_kib: kib("wal"),
@@ -147,11 +169,13 @@ impl Inventory<'_> {
             closed_file: space.get("mode").map(str::to_owned),
             missing_folder: space.get("missing").map(str::to_owned),
             closed_folder: space.get("closed").map(str::to_owned),
-            selinux: selinux::parse(answer(Topic::Selinux)),
+            selinux: selinux::parse(answer(ReadinessQuestion::Selinux)),
             key_pairs: compared.collect(),
             files: paths
                 .into_keys()
-                .filter_map(|path| Some((path.clone(), file(answer(Topic::File(path)), account)?)))
+                .filter_map(|path| {
+                    Some((path.clone(), file(answer(ReadinessQuestion::File(path)), account)?))
+                })
                 .collect(),
             listeners: self
                 .listeners
@@ -159,7 +183,7 @@ impl Inventory<'_> {
                 .filter(|listener| ports.contains(&Some(listener.port)))
                 .cloned()
                 .collect(),
-            reach: reached(answer(Topic::Reach), peers, own),
+            reach: reached(answer(ReadinessQuestion::Reach), peers, own),
         };
         Ok(())
     }
@@ -171,8 +195,8 @@ impl Inventory<'_> {
         facts: &mut HostFacts,
         own: Option<&Installation>,
         wanted: &StartSettings,
-    ) -> Result<Vec<(Topic, String)>, Finding> {
-        let name = wanted.effective(facts).remove(&Key::IMAGE);
+    ) -> Result<Vec<(ReadinessQuestion, String)>, Finding> {
+        let name = wanted.effective(facts).remove(&SettingName::IMAGE);
         let of_program = |program: Option<String>| {
             Some(question("version", [program?].into_iter().chain(flags(facts, wanted)?)))
         };
@@ -215,9 +239,9 @@ impl Inventory<'_> {
             .filter(|_| facts.stored.is_some())
             .and_then(|program| trial_start::command(&program, &wanted.effective(facts)));
         Ok(applicable([
-            (Topic::Version, version),
-            (Topic::TrialStart, trial),
-            (Topic::Images, images),
+            (ReadinessQuestion::Version, version),
+            (ReadinessQuestion::TrialStart, trial),
+            (ReadinessQuestion::Images, images),
         ]))
     }
 }
@@ -228,43 +252,48 @@ fn questions(
     facts: &HostFacts,
     own: Option<&Installation>,
     peers: &BTreeSet<&str>,
-) -> Vec<(Topic, String)> {
+) -> Vec<(ReadinessQuestion, String)> {
     let (data, sandbox) = (&facts.data, facts.supervisor.sandbox());
     applicable([
-        (Topic::Account, Some(account(facts, own))),
+        (ReadinessQuestion::Account, Some(account(facts, own))),
         (
-            Topic::Space,
+            ReadinessQuestion::Space,
             Some(question("space", [&data.path, data.wal_dir.as_deref().unwrap_or_default()])),
         ),
-        (Topic::FileSystems, Some(disks::of_written_paths(facts))),
+        (ReadinessQuestion::FileSystems, Some(disks::of_written_paths(facts))),
         (
-            Topic::Reach,
+            ReadinessQuestion::Reach,
             (!peers.is_empty())
                 .then(|| question("reach", peers.iter().map(|peer| destination(own, peer)))),
         ),
-        (Topic::Doubt, Some(format!("({}\ndoubt)", guard_variables(facts)))),
-        (Topic::Mentions, mentions(own)),
+        (ReadinessQuestion::Doubt, Some(format!("({}\ndoubt)", guard_variables(facts)))),
+        (ReadinessQuestion::Mentions, mentions(own)),
         (
-            Topic::Restorer,
+            ReadinessQuestion::Restorer,
             facts.process.as_ref().map(|process| format!("restorer {}", process.pid)),
         ),
-        (Topic::Dependents, facts.unit_to_stop().map(|unit| question("dependents", [unit]))),
         (
-            Topic::Links,
+            ReadinessQuestion::Dependents,
+            facts.unit_to_stop().map(|unit| question("dependents", [unit])),
+        ),
+        (
+            ReadinessQuestion::Links,
             sandbox
                 .map(|sandbox| question("links", sandbox.folders().chain(data.wal_dir.as_deref()))),
         ),
-        (Topic::Architecture, Some("architecture".to_owned())),
-        (Topic::NextBoot, Some(boot::next_boot(facts))),
+        (ReadinessQuestion::Architecture, Some("architecture".to_owned())),
+        (ReadinessQuestion::NextBoot, Some(boot::next_boot(facts))),
     ])
 }
 
-fn applicable<const N: usize>(all: [(Topic, Option<String>); N]) -> Vec<(Topic, String)> {
+fn applicable<const N: usize>(
+    all: [(ReadinessQuestion, Option<String>); N],
+) -> Vec<(ReadinessQuestion, String)> {
     all.into_iter().filter_map(|(topic, question)| Some((topic, question?))).collect()
 }
 
 /// The question about each file that etcd reads, by its path.
-fn file_questions(facts: &HostFacts, values: &Values) -> BTreeMap<String, String> {
+fn file_questions(facts: &HostFacts, values: &SettingValues) -> BTreeMap<String, String> {
     // Include the current certificates: a member uses them with its peers until its own restart.
     let running = facts.process.as_ref().and_then(|process| process.settings.as_ref());
     let (sandbox, mut paths) = (facts.supervisor.sandbox(), BTreeMap::new());
@@ -355,14 +384,14 @@ fn mentions(own: Option<&Installation>) -> Option<String> {
 
 /// Parses the installed version from the output of `--version`. Falls back to the tag of a pod's image, which cannot be
 /// run.
-pub(super) fn installed(answer: &Answer, image_of_pod: Option<&String>) -> Option<Version> {
+pub(super) fn installed(answer: &ProbeAnswer, image_of_pod: Option<&String>) -> Option<Version> {
     let printed =
         answer.0.lines().find_map(|line| line.strip_prefix("etcd Version: ")?.parse().ok());
     let of_image = image_of_pod.and_then(|image| image_version(image));
     printed.or(of_image)
 }
 
-fn link(record: &Answer) -> Option<(String, String)> {
+fn link(record: &ProbeAnswer) -> Option<(String, String)> {
     Some((record.get("path")?.to_owned(), record.get("real")?.to_owned()))
 }
 
@@ -372,9 +401,9 @@ fn is_rejection(line: &str) -> bool {
 
 /// Parses the host's images that may be etcd's, or returns `None` if it listed no image at all. A table row has the
 /// columns repository, tag and digest.
-pub(super) fn listed(answer: &Answer, values: &Values) -> Option<Vec<String>> {
+pub(super) fn listed(answer: &ProbeAnswer, values: &SettingValues) -> Option<Vec<String>> {
     let own = values
-        .get(&Key::IMAGE)
+        .get(&SettingName::IMAGE)
         .and_then(|image| image.rsplit('/').next()?.split([':', '@']).next());
     let mut images = BTreeSet::new();
     for line in answer.0.lines() {
@@ -392,7 +421,7 @@ pub(super) fn listed(answer: &Answer, values: &Values) -> Option<Vec<String>> {
     is_listed.then(|| images.into_iter().collect())
 }
 
-fn file(answer: &Answer, account: &Answer) -> Option<FileState> {
+fn file(answer: &ProbeAnswer, account: &ProbeAnswer) -> Option<FileState> {
     let mut lines = answer.0.lines().map(str::trim);
     Some(match lines.next()? {
         "missing" => FileState::Missing,
@@ -415,20 +444,22 @@ fn destination(own: Option<&Installation>, peer: &str) -> String {
 
 /// Parses the result of the connection attempt to each peer.
 pub(super) fn reached(
-    answer: &Answer,
+    answer: &ProbeAnswer,
     peers: &BTreeSet<&str>,
     own: Option<&Installation>,
-) -> BTreeMap<String, Reach> {
+) -> BTreeMap<String, PeerReachability> {
     // The engine's own DNS may know a name that the host does not.
     let has_own_dns =
         own.and_then(Installation::contained).is_some_and(|own| !own.spec.has_host_network);
     let tried = peers.iter().filter(|_| answer.get("tried").is_some());
     let results = tried.filter_map(|peer| {
         let how = match answer.get(&destination(own, peer)) {
-            Some("connected") => Reach::Connected,
-            Some(words) if words.ends_with("refused") => Reach::Refused,
-            Some(words) => Reach::Failed(words.rsplit(": ").next().unwrap_or(words).to_lowercase()),
-            None => Reach::Failed("timed out".to_owned()),
+            Some("connected") => PeerReachability::Connected,
+            Some(words) if words.ends_with("refused") => PeerReachability::Refused,
+            Some(words) => {
+                PeerReachability::Failed(words.rsplit(": ").next().unwrap_or(words).to_lowercase())
+            }
+            None => PeerReachability::Failed("timed out".to_owned()),
         };
         (!has_own_dns || !how.is_unresolved()).then(|| ((*peer).to_owned(), how))
     });

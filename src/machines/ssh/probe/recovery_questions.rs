@@ -3,17 +3,17 @@
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::base::version::Version;
-use crate::evidence::hosts::Reach;
+use crate::evidence::hosts::PeerReachability;
 use crate::machines::script::UNLIMITED;
-use crate::machines::ssh::probe::Probed;
+use crate::machines::ssh::probe::ProbedHost;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::readiness;
 use crate::machines::ssh::probe::readiness::reached;
-use crate::machines::ssh::probe::session::{Answer, question};
+use crate::machines::ssh::probe::session::{ProbeAnswer, question};
 
 /// The etcdplan on a host's `PATH`.
 #[derive(Debug)]
-pub(in crate::machines::ssh) struct Installed {
+pub(in crate::machines::ssh) struct InstalledEtcdplan {
     pub path: String,
     pub sha256: String,
     /// What `--version` prints.
@@ -22,7 +22,7 @@ pub(in crate::machines::ssh) struct Installed {
 
 /// One of etcd's programs.
 #[derive(Debug)]
-pub(in crate::machines::ssh) struct Tool {
+pub(in crate::machines::ssh) struct EtcdTool {
     pub name: String,
     pub path: String,
     /// The version, or `None` if the program is a script or does not run.
@@ -31,7 +31,7 @@ pub(in crate::machines::ssh) struct Tool {
 
 /// The free space and contents of a data directory before a restore. Sizes are in bytes.
 #[derive(Debug)]
-pub(in crate::machines::ssh) struct Room {
+pub(in crate::machines::ssh) struct RestoreSpace {
     /// The free space, including the leftovers of an interrupted restore, which are deleted first.
     pub free: Option<u64>,
     /// The size of the largest database, including those in renamed data.
@@ -40,7 +40,7 @@ pub(in crate::machines::ssh) struct Room {
     pub has_backup: bool,
 }
 
-impl Probed<'_> {
+impl ProbedHost<'_> {
     pub(in crate::machines::ssh) fn host(&self) -> &str {
         &self.target.host
     }
@@ -70,10 +70,12 @@ impl Probed<'_> {
         Ok(self.ask("uploaded".to_owned()).await?.get("path").map(str::to_owned))
     }
 
-    pub(in crate::machines::ssh) async fn installed(&self) -> Result<Option<Installed>, Finding> {
+    pub(in crate::machines::ssh) async fn installed(
+        &self,
+    ) -> Result<Option<InstalledEtcdplan>, Finding> {
         let answer = self.ask("installed".to_owned()).await?;
         let get = |name| answer.get(name).unwrap_or_default().to_owned();
-        let installed = |path: &str| Installed {
+        let installed = |path: &str| InstalledEtcdplan {
             path: path.to_owned(),
             sha256: get("digest"),
             version: get("version"),
@@ -113,11 +115,11 @@ impl Probed<'_> {
     pub(in crate::machines::ssh) async fn tools(
         &self,
         folders: &[&str],
-    ) -> Result<Vec<Tool>, Finding> {
+    ) -> Result<Vec<EtcdTool>, Finding> {
         let answer = self.ask(question("tools", folders)).await?;
-        let tool = |record: &Answer| {
+        let tool = |record: &ProbeAnswer| {
             let (name, path) = (record.get("name")?.to_owned(), record.get("path")?.to_owned());
-            Some(Tool { name, path, version: record.get("version")?.parse().ok() })
+            Some(EtcdTool { name, path, version: record.get("version")?.parse().ok() })
         };
         Ok(answer.parse("name", tool))
     }
@@ -140,11 +142,14 @@ impl Probed<'_> {
         self.ask(question("unpack", [folder, image, &pid, &self.facts.data.path])).await.map(drop)
     }
 
-    pub(in crate::machines::ssh) async fn room(&self, backup: &str) -> Result<Room, Finding> {
+    pub(in crate::machines::ssh) async fn room(
+        &self,
+        backup: &str,
+    ) -> Result<RestoreSpace, Finding> {
         let answer = self.ask(question("room", [&self.facts.data.path, backup])).await?;
         let bytes = |line: &str| Some(1024 * line.split_whitespace().next()?.parse::<u64>().ok()?);
         let leftover = answer.get("leftover").and_then(bytes).unwrap_or_default();
-        Ok(Room {
+        Ok(RestoreSpace {
             free: answer.get("free").and_then(bytes).map(|free| free + leftover),
             database: answer.all("database").filter_map(bytes).max().unwrap_or_default(),
             has_backup: answer.get("backup").is_some(),
@@ -158,16 +163,16 @@ impl Probed<'_> {
     ) -> Result<bool, Finding> {
         let peers = urls.iter().map(|url| url.authority()).collect();
         let results = reached(&self.ask(question("reach", &peers)).await?, &peers, None);
-        Ok(!results.is_empty() && results.values().all(|how| *how != Reach::Connected))
+        Ok(!results.is_empty() && results.values().all(|how| *how != PeerReachability::Connected))
     }
 
-    async fn ask(&self, question: String) -> Result<Answer, Finding> {
+    async fn ask(&self, question: String) -> Result<ProbeAnswer, Finding> {
         self.inventory.session.ask_one(question).await
     }
 }
 
 /// Returns a program's output, in `Err` if it failed. The last line of the answer is its exit status.
-fn outcome(Answer(answer): &Answer) -> Result<String, String> {
+fn outcome(ProbeAnswer(answer): &ProbeAnswer) -> Result<String, String> {
     let (output, status) = answer.rsplit_once('\n').unwrap_or(("", answer));
     let output = output.trim().to_owned();
     if status == "0" { Ok(output) } else { Err(output) }

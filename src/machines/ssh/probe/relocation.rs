@@ -1,23 +1,23 @@
 //! Finds a member by its process and its ids, if it runs in another directory or unit than the file names.
 
-use crate::evidence::hosts::{DataDirectory, DataState, Difference, LocationField};
-use crate::machines::ssh::probe::Target;
+use crate::evidence::hosts::{DataDirectory, DataState, LocationField, LocationMismatch};
+use crate::machines::ssh::probe::ProbeTarget;
 use crate::machines::ssh::probe::installation::Installation;
-use crate::machines::ssh::probe::inventory::Inventory;
-use crate::machines::ssh::probe::parse::{Directories, RawDirectory};
+use crate::machines::ssh::probe::inventory::HostInventory;
+use crate::machines::ssh::probe::parse::{DataAndWalDirs, RawDirectory};
 
 /// A member whose location differs from the file's.
-pub(super) struct Displaced {
+pub(super) struct DisplacedMember {
     /// The member at the location where it currently runs.
-    pub in_use: Target,
+    pub in_use: ProbeTarget,
     /// A new member at the file's location.
-    pub successor: Target,
-    pub differences: Vec<Difference>,
+    pub successor: ProbeTarget,
+    pub differences: Vec<LocationMismatch>,
     /// The data at the file's location, apart from the member's own.
     pub obstacle: Option<DataDirectory>,
 }
 
-impl Target {
+impl ProbeTarget {
     /// Returns the target without its unit and directories, to search the whole host. Returns `None` if the file names
     /// no location, or there is no member yet.
     fn anywhere(&self) -> Option<Self> {
@@ -31,21 +31,21 @@ impl Target {
         })
     }
 
-    fn data_without_wal(&self) -> Option<Directories> {
-        Some(Directories { data: self.data_dir.clone()?, wal: None })
+    fn data_without_wal(&self) -> Option<DataAndWalDirs> {
+        Some(DataAndWalDirs { data: self.data_dir.clone()?, wal: None })
     }
 }
 
-impl Inventory<'_> {
+impl HostInventory<'_> {
     /// The directories that [`Self::displaced`] needs, besides the target's candidates.
-    pub(super) fn other_places(&self, target: &Target) -> Vec<Directories> {
+    pub(super) fn other_places(&self, target: &ProbeTarget) -> Vec<DataAndWalDirs> {
         let Some(anywhere) = target.anywhere() else { return Vec::new() };
         self.candidates(&anywhere).into_iter().chain(target.data_without_wal()).collect()
     }
 
     /// Compares where a member runs with the file's unit and directories. Returns `None` if they agree, or if the
     /// member is not found.
-    pub(super) fn displaced(&self, target: &Target) -> Option<Displaced> {
+    pub(super) fn displaced(&self, target: &ProbeTarget) -> Option<DisplacedMember> {
         let anywhere = target.anywhere()?;
         let found = self.find_member(&anywhere, None);
         let is_own = |directory: &&RawDirectory| {
@@ -87,7 +87,7 @@ impl Inventory<'_> {
             (LocationField::Unit, &target.supervisor, other_unit.map(Installation::name)),
         ];
         let differences = in_use.into_iter().filter_map(|(field, in_file, in_use)| {
-            Some(Difference { field, in_use: in_use?.to_owned(), in_file: in_file.clone()? })
+            Some(LocationMismatch { field, in_use: in_use?.to_owned(), in_file: in_file.clone()? })
         });
         let differences: Vec<_> = differences.collect();
 
@@ -101,8 +101,8 @@ impl Inventory<'_> {
         let obstacle =
             new_data.into_iter().chain(new_wal).find(|it| it.data.state != DataState::Empty);
 
-        let Directories { data, wal } = target.directories_or(found.directories.clone());
-        let successor = Target {
+        let DataAndWalDirs { data, wal } = target.directories_or(found.directories.clone());
+        let successor = ProbeTarget {
             member: None,
             owners: Vec::new(),
             supervisor: target
@@ -113,12 +113,17 @@ impl Inventory<'_> {
             wal_dir: wal,
             ..target.clone()
         };
-        let in_use = Target {
+        let in_use = ProbeTarget {
             supervisor: target.supervisor.clone().filter(|_| other_unit.is_none()),
             ..anywhere
         };
 
         let obstacle = obstacle.map(|found| found.data.clone());
-        (!differences.is_empty()).then_some(Displaced { in_use, successor, differences, obstacle })
+        (!differences.is_empty()).then_some(DisplacedMember {
+            in_use,
+            successor,
+            differences,
+            obstacle,
+        })
     }
 }

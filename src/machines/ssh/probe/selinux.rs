@@ -1,13 +1,13 @@
 //! Asks a host what SELinux would deny to etcd's unit.
 
-use crate::config::Values;
-use crate::evidence::hosts::{Denial, FileAccess, HostFacts, Selinux};
-use crate::machines::ssh::probe::session::{Answer, question};
+use crate::config::SettingValues;
+use crate::evidence::hosts::{FileAccess, HostFacts, Selinux, SelinuxDenial};
+use crate::machines::ssh::probe::session::{ProbeAnswer, question};
 use crate::plan::host_settings::files;
 
 /// Builds the probe command that asks what SELinux would deny at a start. Only for a plain unit: a container's runtime
 /// chooses the domain, and may relabel the volumes.
-pub(super) fn of_start(facts: &HostFacts, values: &Values) -> Option<String> {
+pub(super) fn of_start(facts: &HostFacts, values: &SettingValues) -> Option<String> {
     let HostFacts { supervisor, data, .. } = facts;
     let unit = supervisor.plain_unit()?;
 
@@ -26,18 +26,18 @@ pub(super) fn of_start(facts: &HostFacts, values: &Values) -> Option<String> {
     Some(question("denials", arguments))
 }
 
-pub(super) fn parse(answer: &Answer) -> Selinux {
+pub(super) fn parse(answer: &ProbeAnswer) -> Selinux {
     Selinux {
         denials: answer.parse("denied", denial),
         is_incomplete: answer.get("unknown").is_some(),
     }
 }
 
-fn denial(record: &Answer) -> Option<Denial> {
+fn denial(record: &ProbeAnswer) -> Option<SelinuxDenial> {
     // A context is `user:role:type:level`.
     let type_of = |name| record.get(name)?.split(':').nth(2);
     let differs = type_of("expected").is_some() && type_of("expected") != type_of("actual");
-    Some(Denial {
+    Some(SelinuxDenial {
         access: match record.get("denied")? {
             "run" => FileAccess::Run,
             "read" => FileAccess::Read,

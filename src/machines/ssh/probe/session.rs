@@ -16,17 +16,17 @@ use crate::machines::ssh::script_runner::{PROBE_FUNCTIONS, SshClient};
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone)]
-pub(super) struct Session<'a> {
+pub(super) struct ProbeSession<'a> {
     pub ssh: &'a SshClient,
     pub host: String,
 }
 
 /// What one question printed.
 #[derive(Default)]
-pub(super) struct Answer(pub String);
+pub(super) struct ProbeAnswer(pub String);
 
 /// The answers of one round trip, by the names of their questions.
-pub(super) struct Answers<N>(BTreeMap<N, Answer>);
+pub(super) struct ProbeAnswers<N>(BTreeMap<N, ProbeAnswer>);
 
 /// Builds a question: a call of one of the probe's shell functions, with quoted arguments.
 pub(super) fn question<S: AsRef<str>>(
@@ -49,9 +49,9 @@ fn key(set_up: Option<&String>, question: &str) -> String {
     format!("{}\n{question}", set_up.map_or("", String::as_str))
 }
 
-impl Session<'_> {
+impl ProbeSession<'_> {
     /// Asks all questions in one round trip.
-    pub(super) async fn ask(&self, questions: &[String]) -> Result<Vec<Answer>, Finding> {
+    pub(super) async fn ask(&self, questions: &[String]) -> Result<Vec<ProbeAnswer>, Finding> {
         self.ask_within(ANSWER_TIMEOUT, questions).await
     }
 
@@ -60,7 +60,7 @@ impl Session<'_> {
         &self,
         limit: Duration,
         questions: &[String],
-    ) -> Result<Vec<Answer>, Finding> {
+    ) -> Result<Vec<ProbeAnswer>, Finding> {
         if questions.is_empty() {
             return Ok(Vec::new());
         }
@@ -86,11 +86,11 @@ impl Session<'_> {
             let (host, size) = (&self.host, lines.iter().map(String::len).sum::<usize>());
             debug_log::note(format_args!("asked {host} `{}`: {size} bytes", outline(question)));
         }
-        Ok(answers.map(|lines| Answer(lines.join("\n").trim_end().to_owned())).collect())
+        Ok(answers.map(|lines| ProbeAnswer(lines.join("\n").trim_end().to_owned())).collect())
     }
 
     /// Like [`ask`](Self::ask), but uses recently cached answers. For the questions of an inventory.
-    pub(super) async fn recall(&self, questions: &[String]) -> Result<Vec<Answer>, Finding> {
+    pub(super) async fn recall(&self, questions: &[String]) -> Result<Vec<ProbeAnswer>, Finding> {
         let likely = self.ssh.recent.extend_inventory(&self.host, questions);
         self.recall_after(None, questions, &likely).await
     }
@@ -100,14 +100,14 @@ impl Session<'_> {
         &self,
         questions: Vec<(N, String)>,
         must_be_fresh: fn(&N) -> bool,
-    ) -> Result<Answers<N>, Finding> {
+    ) -> Result<ProbeAnswers<N>, Finding> {
         for (_, question) in questions.iter().filter(|(name, _)| must_be_fresh(name)) {
             self.ssh.recent.remove(&self.host, &key(questions.first().map(|it| &it.1), question));
         }
 
         let (names, questions): (Vec<_>, Vec<_>) = questions.into_iter().unzip();
         let answers = self.recall_after(questions.first(), &questions, &[]).await?;
-        Ok(Answers(names.into_iter().zip(answers).collect()))
+        Ok(ProbeAnswers(names.into_iter().zip(answers).collect()))
     }
 
     /// Answers questions from the cache, or else from the host. A round trip begins with `set_up`, and also prefetches
@@ -117,7 +117,7 @@ impl Session<'_> {
         set_up: Option<&String>,
         questions: &[String],
         likely: &[String],
-    ) -> Result<Vec<Answer>, Finding> {
+    ) -> Result<Vec<ProbeAnswer>, Finding> {
         let (recent, all) = (&self.ssh.recent, questions.iter().chain(likely));
         let known = all
             .clone()
@@ -127,20 +127,23 @@ impl Session<'_> {
         if !questions.iter().all(|question| known.contains_key(question)) {
             let open = all.filter(|it| !known.contains_key(*it) && Some(*it) != set_up);
             let open: Vec<_> = set_up.into_iter().chain(open).cloned().collect();
-            for (Answer(answer), question) in self.ask(&open).await?.into_iter().zip(open) {
+            for (ProbeAnswer(answer), question) in self.ask(&open).await?.into_iter().zip(open) {
                 recent.insert(&self.host, key(set_up, &question), &answer);
                 known.insert(question, answer);
             }
         }
 
-        Ok(questions.iter().map(|it| Answer(known.get(it).cloned().unwrap_or_default())).collect())
+        Ok(questions
+            .iter()
+            .map(|it| ProbeAnswer(known.get(it).cloned().unwrap_or_default()))
+            .collect())
     }
 
-    pub(super) async fn ask_one(&self, question: String) -> Result<Answer, Finding> {
+    pub(super) async fn ask_one(&self, question: String) -> Result<ProbeAnswer, Finding> {
         Ok(self.ask(&[question]).await?.pop().unwrap_or_default())
     }
 
-    pub(super) async fn recall_one(&self, question: &str) -> Result<Answer, Finding> {
+    pub(super) async fn recall_one(&self, question: &str) -> Result<ProbeAnswer, Finding> {
         Ok(self.recall(&[question.to_owned()]).await?.pop().unwrap_or_default())
     }
 
@@ -148,18 +151,18 @@ impl Session<'_> {
     pub(super) async fn ask_named<N: Ord>(
         &self,
         questions: Vec<(N, String)>,
-    ) -> Result<Answers<N>, Finding> {
+    ) -> Result<ProbeAnswers<N>, Finding> {
         let (names, questions): (Vec<_>, Vec<_>) = questions.into_iter().unzip();
-        Ok(Answers(names.into_iter().zip(self.ask(&questions).await?).collect()))
+        Ok(ProbeAnswers(names.into_iter().zip(self.ask(&questions).await?).collect()))
     }
 
     /// Like [`recall`](Self::recall), but returns the answers by name.
     pub(super) async fn recall_named<N: Ord>(
         &self,
         questions: Vec<(N, String)>,
-    ) -> Result<Answers<N>, Finding> {
+    ) -> Result<ProbeAnswers<N>, Finding> {
         let (names, questions): (Vec<_>, Vec<_>) = questions.into_iter().unzip();
-        Ok(Answers(names.into_iter().zip(self.recall(&questions).await?).collect()))
+        Ok(ProbeAnswers(names.into_iter().zip(self.recall(&questions).await?).collect()))
     }
 
     pub(super) fn cannot_look(&self) -> Finding {
@@ -167,15 +170,15 @@ impl Session<'_> {
     }
 }
 
-impl<N: Ord> Answers<N> {
+impl<N: Ord> ProbeAnswers<N> {
     /// Returns the answer to a question, which is empty if the question was not asked.
-    pub(super) fn to(&self, name: &N) -> &Answer {
-        static EMPTY: Answer = Answer(String::new());
+    pub(super) fn to(&self, name: &N) -> &ProbeAnswer {
+        static EMPTY: ProbeAnswer = ProbeAnswer(String::new());
         self.0.get(name).unwrap_or(&EMPTY)
     }
 }
 
-impl Answer {
+impl ProbeAnswer {
     /// Returns the rest of each line whose first word is `name`.
     pub(super) fn all(&self, name: &str) -> impl Iterator<Item = &str> {
         self.0.lines().filter_map(move |line| {

@@ -1,39 +1,39 @@
 //! Computes the settings files that a start writes, from the approved changes and the current files.
 
-use crate::config::{FileEdit, Key, NotUnderstood, Stored, Write};
+use crate::config::{FileEdit, HostConfigError, SettingName, SettingWrite, StoredSettings};
 use crate::evidence::hosts::{HostFacts, ManifestState, SettingChange};
 use crate::evidence::secret_values;
 use crate::machines::script::FileWrite;
 use crate::machines::ssh::probe::installation::Installation;
-use crate::machines::ssh::probe::inventory::Inventory;
-use crate::machines::ssh::probe::target::Target;
-use crate::machines::ssh::probe::{Probed, text};
+use crate::machines::ssh::probe::inventory::HostInventory;
+use crate::machines::ssh::probe::target::ProbeTarget;
+use crate::machines::ssh::probe::{ProbedHost, text};
 
-impl Probed<'_> {
+impl ProbedHost<'_> {
     /// Returns the settings files with these changes applied, in the order in which they are written.
     pub(in crate::machines::ssh) fn files_with(
         &self,
         changes: &[SettingChange],
-    ) -> Result<Vec<FileWrite>, NotUnderstood> {
+    ) -> Result<Vec<FileWrite>, HostConfigError> {
         let Some(own) = &self.found.installation else { return Ok(Vec::new()) };
         self.inventory.files_with(own, &self.target, &self.facts, changes)
     }
 }
 
-impl Inventory<'_> {
+impl HostInventory<'_> {
     pub(super) fn files_with(
         &self,
         own: &Installation,
-        target: &Target,
+        target: &ProbeTarget,
         facts: &HostFacts,
         changes: &[SettingChange],
-    ) -> Result<Vec<FileWrite>, NotUnderstood> {
+    ) -> Result<Vec<FileWrite>, HostConfigError> {
         let secrets = self.wanted(target, Some(own), facts);
         let writes = changes.iter().map(|SettingChange { key, to, place, .. }| {
             let value = to
                 .as_ref()
                 .map(|to| secrets.get(key).filter(|_| to == secret_values::WITHHELD).unwrap_or(to));
-            Write { key: key.clone(), value: value.cloned(), place: place.clone() }
+            SettingWrite { key: key.clone(), value: value.cloned(), place: place.clone() }
         });
         let mut writes: Vec<_> = writes.collect();
         if let Some(template) = own.settings().filter(|_| own.is_absent()) {
@@ -79,7 +79,7 @@ impl Inventory<'_> {
             changes.iter().any(|change| change.to.as_deref() == Some(secret_values::WITHHELD));
         let is_private = has_secret || own.is_absent() || matches!(own, Installation::Pod { .. });
         let configuration =
-            facts.stored.as_ref().filter(|stored| stored.get(&Key::CONFIG_FILE).is_some());
+            facts.stored.as_ref().filter(|stored| stored.get(&SettingName::CONFIG_FILE).is_some());
         let files = edits.into_iter().zip(before).map(|(FileEdit { path, text }, before)| {
             // systemd reads its files as root, but etcd reads its configuration file as the unit's user.
             let is_read_by_etcd = configuration
@@ -98,10 +98,10 @@ impl Inventory<'_> {
 }
 
 /// Returns the writes that turn the etcd settings in a template into exactly the approved ones.
-fn in_template(writes: Vec<Write>, template: &Stored) -> Vec<Write> {
-    let is_extra = |key: &&Key| {
+fn in_template(writes: Vec<SettingWrite>, template: &StoredSettings) -> Vec<SettingWrite> {
+    let is_extra = |key: &&SettingName| {
         key.as_str().starts_with("ETCD_")
-            && **key != Key::CONFIG_FILE
+            && **key != SettingName::CONFIG_FILE
             && writes.iter().all(|write| write.key != **key)
     };
     let removed: Vec<_> =
@@ -110,6 +110,10 @@ fn in_template(writes: Vec<Write>, template: &Stored) -> Vec<Write> {
     let all = writes.into_iter().map(|write| (write.key, write.value)).chain(removed);
     let differing = all.filter(|(key, value)| template.get(key) != value.as_deref());
     differing
-        .map(|(key, value)| Write { place: template.place_of(&key, None).clone(), key, value })
+        .map(|(key, value)| SettingWrite {
+            place: template.place_of(&key, None).clone(),
+            key,
+            value,
+        })
         .collect()
 }

@@ -4,15 +4,15 @@ use crate::base::finding::Finding;
 use crate::cluster::action::DataLocation;
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::hosts::{HostFacts, Site};
-use crate::machines::ssh::probe::parse::Directories;
+use crate::evidence::hosts::{HostFacts, MemberSite};
+use crate::machines::ssh::probe::parse::DataAndWalDirs;
 use crate::plan::diff::pair::fits;
 use crate::plan::job::Job;
 use crate::topology::{DataPolicy, MemberSpec, Topology};
 
 /// The member that a probe looks for: a member of the cluster, an entry of the topology file, or both.
 #[derive(Clone)]
-pub(in crate::machines::ssh) struct Target {
+pub(in crate::machines::ssh) struct ProbeTarget {
     pub host: String,
     /// The entry in the topology file, including its secrets.
     pub entry: Option<MemberSpec>,
@@ -27,7 +27,7 @@ pub(in crate::machines::ssh) struct Target {
     pub wal_dir: Option<String>,
 }
 
-impl Target {
+impl ProbeTarget {
     /// One target for each entry, and one for each live member that has no entry on its host.
     pub(super) fn all(topology: &Topology, live: &Observation) -> Vec<Self> {
         let mut members: Vec<_> = live.members.iter().collect();
@@ -115,8 +115,8 @@ impl Target {
     }
 
     /// The known directories, with `found` as the fallback for each.
-    pub(super) fn directories_or(&self, found: Directories) -> Directories {
-        Directories {
+    pub(super) fn directories_or(&self, found: DataAndWalDirs) -> DataAndWalDirs {
+        DataAndWalDirs {
             data: self.data_dir.clone().unwrap_or(found.data),
             wal: self.wal_dir.clone().or(found.wal),
         }
@@ -139,8 +139,8 @@ impl Target {
         Job { cluster: Some(live.cluster_id), ..job }
     }
 
-    pub(super) fn site(&self, facts: Result<HostFacts, Finding>) -> Site {
-        Site {
+    pub(super) fn site(&self, facts: Result<HostFacts, Finding>) -> MemberSite {
+        MemberSite {
             host: self.host.clone(),
             entry: self.entry.as_ref().map(|entry| entry.name.clone()),
             member_id: self.member.as_ref().map(|member| member.id),

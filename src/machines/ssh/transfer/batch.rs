@@ -12,13 +12,13 @@ const MAX_BYTES: u64 = 256 * BLOCK;
 
 /// Some blocks of one file. It is displayed as `OFFSET:LENGTH,OFFSET:LENGTH NAME`.
 #[derive(Debug, PartialEq)]
-pub(super) struct Batch {
+pub(super) struct BlockBatch {
     pub name: String,
     /// The byte ranges of the blocks in the file. Adjacent blocks share a range.
     ranges: Vec<Range<u64>>,
 }
 
-impl Batch {
+impl BlockBatch {
     /// Adds block `number` of a file of `size` bytes to the last batch, or starts a new batch.
     pub(super) fn add(batches: &mut Vec<Self>, name: &str, number: u64, size: u64) {
         let block = number * BLOCK..size.min((number + 1) * BLOCK);
@@ -46,7 +46,7 @@ impl Batch {
     }
 }
 
-impl fmt::Display for Batch {
+impl fmt::Display for BlockBatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ranges =
             self.ranges.iter().map(|range| format!("{}:{}", range.start, range.end - range.start));

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use crate::base::text::sha256;
-use crate::machines::ssh::transfer::batch::{BLOCK, Batch};
+use crate::machines::ssh::transfer::batch::{BLOCK, BlockBatch};
 
 /// The known files and block digests of a data directory. File names are relative to `member/`.
 #[derive(Debug, Default)]
-pub(super) struct Contents {
-    files: BTreeMap<String, File>,
+pub(super) struct DirectoryDigests {
+    files: BTreeMap<String, FileDigests>,
     /// The digest of the last listing, or empty before the first one.
     listing: String,
     /// The digest of a block of zeros.
@@ -16,7 +16,7 @@ pub(super) struct Contents {
 }
 
 #[derive(Debug, Default)]
-struct File {
+struct FileDigests {
     size: u64,
     /// The time of the last change, as the host prints it. `None` if it is so recent that a later write could get the
     /// same time.
@@ -27,7 +27,7 @@ struct File {
 
 /// Who writes to a directory.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Writer {
+pub(super) enum DirectoryWriter {
     /// etcd may write at any moment.
     Etcd,
     /// The transfer never writes during a listing, because the listing holds the host's lock.
@@ -36,16 +36,16 @@ pub(super) enum Writer {
 
 /// The changes that make a copy equal to its source.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct Delta {
+pub(super) struct CopyDelta {
     pub removed: Vec<String>,
     /// The files that are missing or have the wrong size, each with its correct size.
     pub resized: Vec<(String, u64)>,
-    pub batches: Vec<Batch>,
+    pub batches: Vec<BlockBatch>,
 }
 
-impl Contents {
+impl DirectoryDigests {
     /// Updates the files from a host's listing, and forgets the digests of each file that may have changed.
-    pub(super) fn list(&mut self, lines: &[String], writer: Writer) {
+    pub(super) fn list(&mut self, lines: &[String], writer: DirectoryWriter) {
         let seconds = |time: &str| time.split('.').next()?.parse::<u64>().ok();
         let now = lines.iter().find_map(|line| seconds(line.strip_prefix("time ")?));
 
@@ -56,11 +56,12 @@ impl Contents {
 
             // Some file systems count whole seconds.
             let has_settled = seconds(time).zip(now).is_some_and(|(then, now)| then + 2 <= now);
-            let changed = (has_settled || writer == Writer::Transfer).then(|| time.to_owned());
+            let changed =
+                (has_settled || writer == DirectoryWriter::Transfer).then(|| time.to_owned());
             let size = size.parse().unwrap_or_default();
-            let same = |old: &File| old.size == size && old.changed.as_deref() == Some(time);
+            let same = |old: &FileDigests| old.size == size && old.changed.as_deref() == Some(time);
             let digests = before.remove(name).filter(same).map(|old| old.digests);
-            let file = File { size, changed, digests: digests.unwrap_or_default() };
+            let file = FileDigests { size, changed, digests: digests.unwrap_or_default() };
             self.files.insert(name.to_owned(), file);
         }
 
@@ -69,7 +70,7 @@ impl Contents {
 
     /// Stores the digests that a host has printed for these batches. An incomplete answer is ignored, because its
     /// digests cannot be matched to blocks.
-    pub(super) fn add_digests(&mut self, batches: &[Batch], lines: &[String]) {
+    pub(super) fn add_digests(&mut self, batches: &[BlockBatch], lines: &[String]) {
         for line in lines {
             let mut words = line.split_whitespace();
             let parse = |word| u128::from_str_radix(word, 16).ok();
@@ -94,11 +95,11 @@ impl Contents {
     }
 
     /// Returns the blocks whose digests are not known yet.
-    pub(super) fn unknown(&self) -> Vec<Batch> {
+    pub(super) fn unknown(&self) -> Vec<BlockBatch> {
         let mut batches = Vec::new();
         for (name, file) in &self.files {
             for number in file.blocks().filter(|number| !file.digests.contains_key(number)) {
-                Batch::add(&mut batches, name, number, file.size);
+                BlockBatch::add(&mut batches, name, number, file.size);
             }
         }
         batches
@@ -106,9 +107,9 @@ impl Contents {
 
     /// Computes the changes that make `copy` equal to this directory. Resizing fills a file with zeros, so most of a
     /// new WAL segment need not be sent.
-    pub(super) fn delta(&self, copy: &Self) -> Delta {
+    pub(super) fn delta(&self, copy: &Self) -> CopyDelta {
         let removed = copy.files.keys().filter(|name| !self.files.contains_key(*name));
-        let mut delta = Delta { removed: removed.cloned().collect(), ..Delta::default() };
+        let mut delta = CopyDelta { removed: removed.cloned().collect(), ..CopyDelta::default() };
         for (name, file) in &self.files {
             let theirs = copy.files.get(name);
             if theirs.is_none_or(|theirs| theirs.size != file.size) {
@@ -121,7 +122,7 @@ impl Contents {
                     None => self.zero.as_ref(),
                 };
                 if has.is_none() || has != file.digests.get(&number) {
-                    Batch::add(&mut delta.batches, name, number, file.size);
+                    BlockBatch::add(&mut delta.batches, name, number, file.size);
                 }
             }
         }
@@ -130,7 +131,7 @@ impl Contents {
     }
 
     /// Forgets the digest of each block that a delta touches.
-    pub(super) fn forget(&mut self, delta: &Delta) {
+    pub(super) fn forget(&mut self, delta: &CopyDelta) {
         self.files.retain(|name, _| !delta.removed.contains(name));
         for (name, size) in &delta.resized {
             let file = self.files.entry(name.clone()).or_default();
@@ -155,7 +156,7 @@ impl Contents {
                 file.changed = Some(time.to_owned());
             }
         }
-        self.list(lines, Writer::Transfer);
+        self.list(lines, DirectoryWriter::Transfer);
     }
 
     /// The first file that is not known to be the same in both directories.
@@ -179,7 +180,7 @@ impl Contents {
     }
 }
 
-impl File {
+impl FileDigests {
     fn blocks(&self) -> std::ops::Range<u64> {
         0..self.size.div_ceil(BLOCK)
     }

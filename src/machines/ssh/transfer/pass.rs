@@ -3,29 +3,30 @@
 use futures_util::future::try_join;
 
 use crate::base::finding::Finding;
-use crate::machines::ssh::script_runner::Call;
-use crate::machines::ssh::transfer::batch::Batch;
-use crate::machines::ssh::transfer::contents::{Delta, Writer};
-use crate::machines::ssh::transfer::progress::{Meter, Stage};
-use crate::machines::ssh::transfer::{End, Transfer};
+use crate::machines::ssh::script_runner::RunningScript;
+use crate::machines::ssh::transfer::batch::BlockBatch;
+use crate::machines::ssh::transfer::contents::{CopyDelta, DirectoryWriter};
+use crate::machines::ssh::transfer::progress::{CopyMeter, CopyStage};
+use crate::machines::ssh::transfer::{DataTransfer, TransferHost};
 
 /// How many bytes of the data etcdplan holds at a time.
 const BUFFER: usize = 256 << 10;
 
-impl Transfer<'_> {
+impl DataTransfer<'_> {
     /// Makes the copy equal to the files that `list` prints on the old host. Returns the bytes sent.
     pub(super) async fn pass(
         &mut self,
         list: &'static str,
-        meter: &Meter<'_>,
+        meter: &CopyMeter<'_>,
     ) -> Result<u64, Finding> {
         let Self { source, target } = self;
         let (data, copy) = try_join(source.call(list), target.call("list_copy")).await?;
-        source.contents.list(&data, Writer::Etcd);
-        target.contents.list(&copy, Writer::Transfer);
+        source.contents.list(&data, DirectoryWriter::Etcd);
+        target.contents.list(&copy, DirectoryWriter::Transfer);
 
         let (of_data, of_copy) = (source.contents.unknown(), target.contents.unknown());
-        meter.begin(Stage::Comparing, Batch::total(&of_data) + Batch::total(&of_copy));
+        meter
+            .begin(CopyStage::Comparing, BlockBatch::total(&of_data) + BlockBatch::total(&of_copy));
         try_join(
             source.read_digests("use ''\ndigests", &of_data, meter),
             target.read_digests("use .partial\ndigests", &of_copy, meter),
@@ -33,30 +34,30 @@ impl Transfer<'_> {
         .await?;
 
         let delta = source.contents.delta(&target.contents);
-        if delta == Delta::default() {
+        if delta == CopyDelta::default() {
             return Ok(0);
         }
 
         let mut receiver = target.start("receive").await?;
-        meter.begin(Stage::Sending, Batch::total(&delta.batches));
+        meter.begin(CopyStage::Sending, BlockBatch::total(&delta.batches));
         send(&delta, source.start("send").await?, &mut receiver, meter).await?;
 
         target.contents.forget(&delta);
         let written = target.contents.unknown();
-        meter.begin(Stage::Verifying, Batch::total(&written));
+        meter.begin(CopyStage::Verifying, BlockBatch::total(&written));
         let lines = ask_for_digests(receiver, &written, meter).await?;
         target.contents.list_after_writing(&lines);
         target.contents.add_digests(&written, &lines);
-        Ok(Batch::total(&delta.batches))
+        Ok(BlockBatch::total(&delta.batches))
     }
 }
 
-impl End<'_> {
+impl TransferHost<'_> {
     async fn read_digests(
         &mut self,
         main: &'static str,
-        batches: &[Batch],
-        meter: &Meter<'_>,
+        batches: &[BlockBatch],
+        meter: &CopyMeter<'_>,
     ) -> Result<(), Finding> {
         if !batches.is_empty() {
             let lines = ask_for_digests(self.start(main).await?, batches, meter).await?;
@@ -67,9 +68,9 @@ impl End<'_> {
 }
 
 async fn ask_for_digests(
-    mut call: Call,
-    batches: &[Batch],
-    meter: &Meter<'_>,
+    mut call: RunningScript,
+    batches: &[BlockBatch],
+    meter: &CopyMeter<'_>,
 ) -> Result<Vec<String>, Finding> {
     let requests = batches.iter().enumerate().map(|(number, batch)| format!("{number} {batch}\n"));
     let answered = |line: &str| {
@@ -79,7 +80,7 @@ async fn ask_for_digests(
     write_requests(&mut call, requests).await?;
     let mut lines = Vec::new();
     let keep = |line: String| {
-        meter.add(answered(&line).map_or(0, Batch::size));
+        meter.add(answered(&line).map_or(0, BlockBatch::size));
         lines.push(line);
     };
     call.finish(keep).await.map(|()| lines)
@@ -87,7 +88,7 @@ async fn ask_for_digests(
 
 /// Sends all requests, followed by `end`. A script reads all of them before it answers, so this cannot deadlock.
 async fn write_requests(
-    call: &mut Call,
+    call: &mut RunningScript,
     requests: impl Iterator<Item = String>,
 ) -> Result<(), Finding> {
     let text: String = requests.chain(["end\n".to_owned()]).collect();
@@ -95,10 +96,10 @@ async fn write_requests(
 }
 
 async fn send(
-    delta: &Delta,
-    mut sender: Call,
-    receiver: &mut Call,
-    meter: &Meter<'_>,
+    delta: &CopyDelta,
+    mut sender: RunningScript,
+    receiver: &mut RunningScript,
+    meter: &CopyMeter<'_>,
 ) -> Result<(), Finding> {
     write_requests(&mut sender, delta.batches.iter().map(|batch| format!("{batch}\n"))).await?;
     for name in &delta.removed {

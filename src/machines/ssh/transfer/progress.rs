@@ -15,7 +15,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// The progress of a copy of a member's data. Displays as `sending 512.0 MiB of 1.0 GiB, 128.0 MiB/s, 4s left`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CopyProgress {
-    stage: Stage,
+    stage: CopyStage,
     done: u64,
     total: u64,
     elapsed: Duration,
@@ -23,7 +23,7 @@ pub struct CopyProgress {
 
 #[derive(Clone, Copy, Debug, Default, strum::Display)]
 #[strum(serialize_all = "lowercase")]
-pub(super) enum Stage {
+pub(super) enum CopyStage {
     #[default]
     Comparing,
     Sending,
@@ -31,9 +31,9 @@ pub(super) enum Stage {
 }
 
 /// Counts the bytes of a stage, to which both hosts may add.
-pub(super) struct Meter<'a>(Mutex<Count<'a>>);
+pub(super) struct CopyMeter<'a>(Mutex<CopyMeterState<'a>>);
 
-struct Count<'a> {
+struct CopyMeterState<'a> {
     progress: CopyProgress,
     began: Instant,
     report: &'a mut OnProgress<'a>,
@@ -61,12 +61,16 @@ impl fmt::Display for CopyProgress {
     }
 }
 
-impl<'a> Meter<'a> {
+impl<'a> CopyMeter<'a> {
     pub(super) fn new(report: &'a mut OnProgress<'_>) -> Self {
-        Self(Mutex::new(Count { progress: CopyProgress::default(), began: Instant::now(), report }))
+        Self(Mutex::new(CopyMeterState {
+            progress: CopyProgress::default(),
+            began: Instant::now(),
+            report,
+        }))
     }
 
-    pub(super) fn begin(&self, stage: Stage, total: u64) {
+    pub(super) fn begin(&self, stage: CopyStage, total: u64) {
         let mut count = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         count.progress = CopyProgress { stage, total, ..CopyProgress::default() };
         count.began = Instant::now();
@@ -74,7 +78,7 @@ impl<'a> Meter<'a> {
 
     pub(super) fn add(&self, bytes: u64) {
         let mut count = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Count { progress, began, report } = &mut *count;
+        let CopyMeterState { progress, began, report } = &mut *count;
         progress.done = progress.total.min(progress.done + bytes);
         if progress.done > 0 && began.elapsed() >= progress.elapsed + INTERVAL {
             progress.elapsed = began.elapsed();
@@ -89,7 +93,7 @@ mod tests {
 
     #[test]
     fn progress_has_bytes_rate_and_time_left() {
-        let (stage, elapsed) = (Stage::Sending, Duration::from_secs(2));
+        let (stage, elapsed) = (CopyStage::Sending, Duration::from_secs(2));
         let progress = CopyProgress { stage, done: 256 << 20, total: 1 << 30, elapsed };
         assert_eq!(progress.to_string(), "sending 256.0 MiB of 1.0 GiB, 128.0 MiB/s, 6s left");
         assert_eq!(progress.parts_done(20), 5);

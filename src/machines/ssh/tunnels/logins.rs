@@ -9,10 +9,10 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::base::awaited::Awaited;
+use crate::base::awaited::AwaitedGuard;
 use crate::base::finding::Finding;
 use crate::base::url::Url;
-use crate::machines::ssh::login::{FailedLogin, Login, Master, lost_connection};
+use crate::machines::ssh::login::{FailedLogin, SshLogin, SshMaster, lost_connection};
 
 /// The extra time that a first login gets, on top of three times the slowest successful login.
 const GRACE: Duration = Duration::from_secs(2);
@@ -32,39 +32,40 @@ static TURNS: Semaphore = Semaphore::const_new(8);
 const TURN: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
-pub(super) struct Logins {
-    login: Arc<Login>,
-    states: watch::Sender<States>,
+pub(super) struct MasterPool {
+    login: Arc<SshLogin>,
+    states: watch::Sender<LoginStates>,
     /// The background tasks, each of which keeps one master open.
     tasks: Mutex<JoinSet<()>>,
 }
 
-type States = BTreeMap<String, State>;
+type LoginStates = BTreeMap<String, LoginState>;
 
 #[derive(Debug)]
-enum State {
+enum LoginState {
     FirstLogin { began: Instant },
-    Open { master: Arc<Master>, took: Duration },
+    Open { master: Arc<SshMaster>, took: Duration },
     Failed { why: Finding, retry_at: Instant },
     Retrying { why: Finding },
 }
 
-impl Logins {
-    pub(super) fn new(login: Arc<Login>) -> Self {
+impl MasterPool {
+    pub(super) fn new(login: Arc<SshLogin>) -> Self {
         Self { login, states: watch::Sender::default(), tasks: Mutex::default() }
     }
 
     /// Starts a login if the host needs one, and waits for a first login unless it is much slower than the others.
     /// `url` is the URL that the tunnel is needed for.
     pub(super) async fn log_in(&self, host: &str, url: &Url) {
-        let _awaited = Awaited::new(host);
+        let _awaited = AwaitedGuard::new(host);
         self.begin(host, url);
 
-        let first_began = |states: &States| match states.get(host) {
-            Some(State::FirstLogin { began }) => Some(*began),
+        let first_began = |states: &LoginStates| match states.get(host) {
+            Some(LoginState::FirstLogin { began }) => Some(*began),
             _ => None,
         };
-        let deadline = |states: &States| Some(first_began(states)? + GRACE + 3 * slowest(states)?);
+        let deadline =
+            |states: &LoginStates| Some(first_began(states)? + GRACE + 3 * slowest(states)?);
 
         let mut states = self.states.subscribe();
         let known =
@@ -78,25 +79,25 @@ impl Logins {
 
     /// Waits until any host has a master, or all first logins have failed.
     pub(super) async fn any(&self) {
-        let is_first = |state: &State| matches!(state, State::FirstLogin { .. });
+        let is_first = |state: &LoginState| matches!(state, LoginState::FirstLogin { .. });
         let is_decided =
-            |states: &States| slowest(states).is_some() || !states.values().any(is_first);
+            |states: &LoginStates| slowest(states).is_some() || !states.values().any(is_first);
         // The sender lives as long as this call.
         let _ = self.states.subscribe().wait_for(is_decided).await;
     }
 
-    pub(super) fn master(&self, host: &str) -> Result<Arc<Master>, Finding> {
+    pub(super) fn master(&self, host: &str) -> Result<Arc<SshMaster>, Finding> {
         match self.states.borrow().get(host) {
-            Some(State::Open { master, .. }) => Ok(Arc::clone(master)),
-            Some(State::Failed { why, .. } | State::Retrying { why }) => Err(why.clone()),
-            Some(State::FirstLogin { .. }) | None => {
+            Some(LoginState::Open { master, .. }) => Ok(Arc::clone(master)),
+            Some(LoginState::Failed { why, .. } | LoginState::Retrying { why }) => Err(why.clone()),
+            Some(LoginState::FirstLogin { .. }) | None => {
                 Err(Finding::not_yet("E0510", format!("`{host}` has not answered the login yet")))
             }
         }
     }
 
     /// The hosts that have a master.
-    pub(super) fn all(&self) -> Vec<(String, Arc<Master>)> {
+    pub(super) fn all(&self) -> Vec<(String, Arc<SshMaster>)> {
         let hosts: Vec<_> = self.states.borrow().keys().cloned().collect();
         hosts
             .into_iter()
@@ -106,9 +107,9 @@ impl Logins {
 
     pub(super) fn begin(&self, host: &str, url: &Url) {
         let next = match self.states.borrow().get(host) {
-            None => State::FirstLogin { began: Instant::now() },
-            Some(State::Failed { why, retry_at }) if *retry_at <= Instant::now() => {
-                State::Retrying { why: why.clone() }
+            None => LoginState::FirstLogin { began: Instant::now() },
+            Some(LoginState::Failed { why, retry_at }) if *retry_at <= Instant::now() => {
+                LoginState::Retrying { why: why.clone() }
             }
             Some(_) => return,
         };
@@ -122,13 +123,18 @@ impl Logins {
         tasks.spawn(async move {
             let FailedLogin { why, is_rejected } = keep(&login, &states, &host, &url).await;
             let retry_at = Instant::now() + if is_rejected { RETRY_REJECTED } else { RETRY };
-            set(&states, &host, State::Failed { why, retry_at });
+            set(&states, &host, LoginState::Failed { why, retry_at });
         });
     }
 }
 
 /// Logs in and keeps the master open. Returns the reason when the login fails or the connection ends.
-async fn keep(login: &Login, states: &watch::Sender<States>, host: &str, url: &Url) -> FailedLogin {
+async fn keep(
+    login: &SshLogin,
+    states: &watch::Sender<LoginStates>,
+    host: &str,
+    url: &Url,
+) -> FailedLogin {
     let (began, mut attempt) = (Instant::now(), Box::pin(login.master(host)));
     let turn = TURNS.acquire().await;
     let early = timeout(TURN, &mut attempt).await;
@@ -142,20 +148,22 @@ async fn keep(login: &Login, states: &watch::Sender<States>, host: &str, url: &U
     if let Some(port) = url.port() {
         master.await_session(port).await;
     }
-    set(states, host, State::Open { master: Arc::new(master), took: began.elapsed() });
+    set(states, host, LoginState::Open { master: Arc::new(master), took: began.elapsed() });
 
     control.closed().await;
     lost_connection(host).into()
 }
 
-fn set(states: &watch::Sender<States>, host: &str, state: State) {
+fn set(states: &watch::Sender<LoginStates>, host: &str, state: LoginState) {
     states.send_modify(|states| drop(states.insert(host.to_owned(), state)));
 }
 
 /// The longest that a successful login has taken.
-fn slowest(states: &States) -> Option<Duration> {
+fn slowest(states: &LoginStates) -> Option<Duration> {
     states
         .values()
-        .filter_map(|state| if let State::Open { took, .. } = state { Some(*took) } else { None })
+        .filter_map(
+            |state| if let LoginState::Open { took, .. } = state { Some(*took) } else { None },
+        )
         .max()
 }

@@ -10,7 +10,7 @@ use crate::cluster::action::Action;
 use crate::cluster::model::{ClusterModel, is_same_start};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
-use crate::config::Key;
+use crate::config::SettingName;
 use crate::evidence::databases::QUOTA;
 use crate::evidence::intent::{Intent, Restarted};
 use crate::plan::{Performer, Plan, Step};
@@ -21,9 +21,9 @@ const VALID_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The restarts that a run has requested, and those that it has seen finish.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Restarts(Restarted);
+pub struct RestartTracker(Restarted);
 
-impl Restarts {
+impl RestartTracker {
     /// Takes over the restarts of an earlier run of the same change, where their processes still run.
     /// Returns their actions.
     pub(crate) fn resume(
@@ -120,7 +120,7 @@ fn may_be(started_at: Option<u64>, live: &LiveMember) -> bool {
 /// Whether the member's name, client URLs or quota still differ from the file. etcd reports no other settings.
 fn shows_old_settings(plan: &Plan, step: &Step, live: &LiveMember) -> bool {
     let Some(entry) = plan.topology.member(&step.action.member) else { return false };
-    let quota = entry.host.env.get(QUOTA).and_then(|bytes| Key::number(bytes));
+    let quota = entry.host.env.get(QUOTA).and_then(|bytes| SettingName::number(bytes));
     live.name.as_ref() != Some(&entry.name)
         || live.client_urls != entry.client_urls
         || quota.zip(live.quota).is_some_and(|(wanted, has)| wanted != 0 && wanted != has.0)

@@ -3,12 +3,12 @@
 use crate::base::finding::{Finding, code};
 use crate::cluster::member::{Name, Role};
 use crate::cluster::model::{ClusterModel, Member};
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::progress::stale::disks::another_recovery;
 
 /// The index of the first step that is not done, if the members match the stage after `done` steps or a later one.
 pub(crate) fn position_from(
-    plan: &Document,
+    plan: &PlanDocument,
     done: usize,
     cluster: &ClusterModel,
 ) -> Result<usize, Finding> {

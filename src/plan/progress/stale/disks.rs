@@ -8,11 +8,11 @@ use crate::cluster::action::Origin;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState, Survey};
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 
 /// Refuses a plan if a disk has reappeared since it was made, or is ahead of the disk that it starts from.
 pub(crate) fn check_disks(
-    plan: &Document,
+    plan: &PlanDocument,
     mut disks: BTreeMap<Name, Option<Disk>>,
 ) -> Result<(), Finding> {
     let (old, new) = (plan.base.cluster_id, plan.goal().id);
@@ -78,7 +78,7 @@ pub(crate) fn check_disks(
 
 /// Whether the plan is an ordinary change, which has no disks to compare: the host checks cover its data. A plan from
 /// `recover`, in contrast, first starts a member that was seen stopped.
-fn was_made_without_disks(plan: &Document) -> bool {
+fn was_made_without_disks(plan: &PlanDocument) -> bool {
     let starts = plan.steps.iter().filter(|step| step.op().starts());
     let mut members = starts.filter_map(|step| plan.base.member(step.member_id?));
     members.next().is_some_and(|first| first.health != Health::Stopped)
@@ -87,7 +87,7 @@ fn was_made_without_disks(plan: &Document) -> bool {
 /// Checks that a plan can continue with the cluster that it has already restored. It must not restore again: the second
 /// cluster would get the same ids, and serve alongside the first.
 fn check_restored_cluster(
-    plan: &Document,
+    plan: &PlanDocument,
     survey: &Survey,
     is_new: impl Fn(&Disk) -> bool,
 ) -> Result<(), Finding> {

@@ -6,8 +6,8 @@ use crate::cluster::observation::{LastApply, Observation};
 use crate::cluster::op::Op;
 use crate::plan::Step;
 use crate::plan::progress::Progress;
-use crate::plan::progress::done::restarts::Restarts;
-use crate::plan::purpose::Purpose;
+use crate::plan::progress::done::restarts::RestartTracker;
+use crate::plan::purpose::PlanPurpose;
 
 impl Progress<'_> {
     /// Refuses a plan that has finished, or is older than the last apply, unless all its steps are done.
@@ -30,7 +30,7 @@ impl Progress<'_> {
         let was_applied = own.is_some() || (last.is_none() && self.finished_at.is_some());
         let is_assumed = |step: &&Step| {
             // A destroyed cluster keeps no record. A member that answers again does not count as stopped anyway.
-            if plan.purpose() == Purpose::Destroy {
+            if plan.purpose() == PlanPurpose::Destroy {
                 return self.finished_at.is_some();
             }
             let leaves_no_trace = matches!(
@@ -43,7 +43,7 @@ impl Progress<'_> {
 
         // The restarts that this run has requested say nothing about the processes that the other apply has left
         // running.
-        let cluster = Self { restarts: Restarts::default(), ..self.clone() }.cluster();
+        let cluster = Self { restarts: RestartTracker::default(), ..self.clone() }.cluster();
         // The model does not show a defragmentation.
         let is_left = !was_applied && plan.has_step(|op| matches!(op, Op::Defragment { .. }));
         let is_done = plan.position(&cluster) == Some(plan.steps.len()) && !is_left;

@@ -2,13 +2,13 @@
 
 use crate::base::finding::{Finding, code};
 use crate::cluster::observation::Observation;
-use crate::config::Setting;
+use crate::config::StoredSetting;
 use crate::evidence::databases::quota_setting;
 use crate::evidence::hosts::{HostFacts, SettingChange};
-use crate::plan::document::Document;
+use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::{CLUSTER_STATE, StartSettings};
 use crate::plan::job::Job;
-use crate::plan::purpose::Purpose;
+use crate::plan::purpose::PlanPurpose;
 
 /// Returns the approved changes that the host does not have yet. Fails if the host's settings have changed in any other
 /// way since the approval.
@@ -39,7 +39,7 @@ pub(crate) fn still_to_write(
         }
 
         let (value, file) = (change.to.clone().unwrap_or_default(), place.file.clone());
-        after.settings.insert(key.clone(), Setting { value, file, place: place.clone() });
+        after.settings.insert(key.clone(), StoredSetting { value, file, place: place.clone() });
         left.push(change.clone());
     }
 
@@ -64,8 +64,8 @@ pub(crate) fn still_to_write(
 /// Refuses a plan that would lower a quota that someone else has raised since the plan was made.
 ///
 /// Recoveries are exempt: in an outage, a larger quota may appear only because its member has come back.
-pub(crate) fn check_quotas(plan: &Document, now: &Observation) -> Result<(), Finding> {
-    if plan.purpose() == Purpose::Recovery {
+pub(crate) fn check_quotas(plan: &PlanDocument, now: &Observation) -> Result<(), Finding> {
+    if plan.purpose() == PlanPurpose::Recovery {
         return Ok(());
     }
 

@@ -4,7 +4,7 @@ use crate::world::client::{Answer, TIMED_OUT};
 use crate::world::{Replica, SECOND, World};
 use etcdplan::action::{Action, MemberCall};
 use etcdplan::finding::Finding;
-use etcdplan::internal::Call;
+use etcdplan::internal::EtcdCall;
 use etcdplan::member::{MemberId, Role};
 use etcdplan::observation::{LiveMember, Observation};
 use etcdplan::plan::Plan;
@@ -92,12 +92,12 @@ impl World {
     pub(super) fn perform(
         &mut self,
         action: &Action,
-        call: Call<'_>,
+        call: EtcdCall<'_>,
         live: &Observation,
     ) -> Result<(), Finding> {
         let now = self.now;
         let committed = match call {
-            Call::Members(call, plan) => {
+            EtcdCall::Members(call, plan) => {
                 let to = if let MemberCall::MoveLeader { to } = call {
                     named(plan, live, to)
                 } else {
@@ -105,19 +105,19 @@ impl World {
                 };
                 return self.change_members(call, named(plan, live, &action.member), to);
             }
-            Call::Backup(file) => return self.back_up(&file.to_string_lossy()),
-            Call::Compact(revision, _) => {
+            EtcdCall::Backup(file) => return self.back_up(&file.to_string_lossy()),
+            EtcdCall::Compact(revision, _) => {
                 self.commit(|replica| (replica.history, replica.compacted) = (0, Some(revision)))
             }
-            Call::Defragment(member, _) => {
+            EtcdCall::Defragment(member, _) => {
                 let home = member.and_then(|member| self.home(live.cluster_id, member.id));
                 let number =
                     home.filter(|(_, host)| host.process.is_some()).map(|(number, _)| number);
                 let data = number.and_then(|number| self.host(number).data.as_mut());
                 data.map(|data| data.file_size = data.replica.in_use())
             }
-            Call::Disarm(_) => self.commit(|replica| replica.has_alarm = false),
-            Call::EnableDowngrade(to) => {
+            EtcdCall::Disarm(_) => self.commit(|replica| replica.has_alarm = false),
+            EtcdCall::EnableDowngrade(to) => {
                 let is_valid = |replica: &Rc<Replica>| {
                     replica.downgrade.is_some() || replica.version == to.minor + 1
                 };
@@ -127,7 +127,7 @@ impl World {
                 )?;
                 self.commit(|replica| _ = replica.downgrade.get_or_insert((to.minor, now)))
             }
-            Call::CancelDowngrade => self.commit(|replica| replica.downgrade = None),
+            EtcdCall::CancelDowngrade => self.commit(|replica| replica.downgrade = None),
         };
         committed.ok_or_else(|| not_yet(TIMED_OUT))
     }

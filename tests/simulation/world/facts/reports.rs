@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use etcdplan::finding::Finding;
-use etcdplan::internal::{HostEvidence, Sites};
+use etcdplan::internal::{HostEvidence, MemberSites};
 use etcdplan::observation::{LiveMember, Observation};
 use etcdplan::topology::{MemberSpec, Topology};
 use serde_json::{Value, json};
@@ -23,7 +23,7 @@ impl World {
         serde_json::from_value(json!({ "live": live, "reports": reports })).unwrap()
     }
 
-    pub fn facts_of_all(&mut self, topology: &Topology, live: Option<&Observation>) -> Sites {
+    pub fn facts_of_all(&mut self, topology: &Topology, live: Option<&Observation>) -> MemberSites {
         serde_json::from_value(self.reports(topology, live).into()).unwrap()
     }
 

@@ -1,23 +1,23 @@
 //! The edits that only a container's settings need: its image, `--env` and `--env-file`.
 
-use crate::config::systemd::container::env_file::EnvFile;
-use crate::config::systemd::container::{Launcher, flatcar};
-use crate::config::systemd::environment::{Variable, VariableOrigin};
+use crate::config::systemd::container::env_file::ContainerEnvFile;
+use crate::config::systemd::container::{ContainerLauncher, flatcar};
+use crate::config::systemd::environment::{UnitVariable, VariableOrigin};
 use crate::config::systemd::service::edit::EditStep;
 use crate::config::systemd::unit_file::{Directive, UnitFile};
-use crate::config::{FileEdit, Syntax};
+use crate::config::{FileEdit, SettingSyntax};
 
 impl EditStep<'_> {
     pub(super) fn change_image(&self) -> Option<FileEdit> {
         let container = self.parsed.start.command.exec_start.container.as_ref()?;
         let new = self.write.wanted()?;
         match (&self.write.place.syntax, &container.launcher) {
-            (Syntax::Variable { name, .. }, _) => self.set_variable(name),
-            (Syntax::ImageTag { name, prefix, .. }, _) if new.starts_with(prefix) => {
+            (SettingSyntax::Variable { name, .. }, _) => self.set_variable(name),
+            (SettingSyntax::ImageTag { name, prefix, .. }, _) if new.starts_with(prefix) => {
                 self.set_variable_to(name, new.strip_prefix(prefix))
             }
-            (_, Launcher::FlatcarWrapper) => self.set_variable(flatcar::IMAGE),
-            (_, Launcher::Command(run)) => {
+            (_, ContainerLauncher::FlatcarWrapper) => self.set_variable(flatcar::IMAGE),
+            (_, ContainerLauncher::Command(run)) => {
                 // Leave the common beginning alone, since a variable may hold the registry.
                 let pairs = run.image.chars().iter().zip(new.chars());
                 let same = pairs.take_while(|(old, new)| old.value == *new).count();
@@ -31,7 +31,7 @@ impl EditStep<'_> {
     pub(super) fn change_env_file(&self) -> Option<FileEdit> {
         let (path, name) = (&self.write.place.file, self.write.key.as_str());
         let text = self.parsed.file(path).and_then(|file| file.text.as_deref());
-        let file = EnvFile::read(path, text.unwrap_or_default()).ok()?;
+        let file = ContainerEnvFile::read(path, text.unwrap_or_default()).ok()?;
         let old = self.inner_variable().filter(|old| matches!(old.origin, VariableOrigin::EnvFile));
         match (old, self.write.wanted()) {
             (Some(old), Some(new)) => self.replace(&old.value, new),
@@ -41,7 +41,7 @@ impl EditStep<'_> {
     }
 
     pub(super) fn change_env_option(&self) -> Option<FileEdit> {
-        let Some(Variable { value, origin: VariableOrigin::EnvOption(option), .. }) =
+        let Some(UnitVariable { value, origin: VariableOrigin::EnvOption(option), .. }) =
             self.inner_variable()
         else {
             // An empty value overrides the one from a file.
@@ -59,7 +59,9 @@ impl EditStep<'_> {
     fn add_env_option(&self, value: &str) -> Option<FileEdit> {
         let key = &self.write.key;
         if let Some(section) = self.quadlet_section() {
-            return Some(section.with("Environment", &Syntax::QuadletEnvironment.line(key, value)));
+            return Some(
+                section.with("Environment", &SettingSyntax::QuadletEnvironment.line(key, value)),
+            );
         }
 
         let run = self.parsed.start.command.exec_start.run()?;
@@ -92,7 +94,7 @@ impl EditStep<'_> {
     }
 
     /// Returns the variable that etcd gets, if the file of this write defines it.
-    fn inner_variable(&self) -> Option<&Variable> {
+    fn inner_variable(&self) -> Option<&UnitVariable> {
         let variables = &self.parsed.start.command.exec_start.environment.variables;
         variables
             .get(self.write.key.as_str())

@@ -1,7 +1,7 @@
 //! Units that run etcd under Docker or podman.
 
 use crate::config::fixture::{DROP_IN, Host, PACKAGED, UNIT, key};
-use crate::config::{Mount, Volume, Write};
+use crate::config::{BindMount, ContainerVolume, SettingWrite};
 
 const SCRIPT: &str = "/usr/local/bin/etcd";
 const QUADLET: &str = "/etc/containers/systemd/etcd.container";
@@ -63,7 +63,7 @@ fn the_settings_are_those_inside() {
         let etcd = host.etcd();
         let container = etcd.container.unwrap();
         assert_eq!(etcd.program, format!("/usr/bin/{}", container.engine));
-        assert_eq!(Mount::on_host(&container.mounts, "/var/lib/etcd").unwrap(), "/srv/etcd");
+        assert_eq!(BindMount::on_host(&container.mounts, "/var/lib/etcd").unwrap(), "/srv/etcd");
         assert!(container.has_host_network && etcd.faults.is_empty());
     }
 }
@@ -88,7 +88,7 @@ fn every_place_takes_a_setting_and_gives_it_up() {
         for place in member.etcd().stored.for_flags {
             let mut host = member.clone();
             let value = Some("a \"$(b)\" '%H' ${C}".to_owned());
-            host.apply(&[Write { key: key("cors"), value, place: place.clone() }]).unwrap();
+            host.apply(&[SettingWrite { key: key("cors"), value, place: place.clone() }]).unwrap();
             assert_eq!(host.etcd().stored.settings[&key("cors")].place, place);
             host.write(&["cors"]).unwrap();
             assert_eq!(host.shown(), member.shown());
@@ -127,7 +127,10 @@ fn options_describe_the_container() {
     assert_eq!(host.shown(), "config-file=/c/y | name=m1 | image=etcd");
     let container = host.etcd().container.unwrap();
     assert_eq!(container.published_ports, [12379, 12380]);
-    assert_eq!(container.volumes, [Volume { name: Some("data".into()), container: "/d".into() }]);
+    assert_eq!(
+        container.volumes,
+        [ContainerVolume { name: Some("data".into()), container: "/d".into() }]
+    );
 }
 
 #[test]

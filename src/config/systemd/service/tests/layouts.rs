@@ -1,7 +1,7 @@
 //! The layouts of common installers, each as a member has it and as a spare host without settings does.
 
 use crate::config::fixture::{Host, PACKAGED, UNIT, key};
-use crate::config::{Syntax, Write};
+use crate::config::{SettingSyntax, SettingWrite};
 
 const CONF: &str = "/etc/etcd/etcd.conf";
 
@@ -128,7 +128,7 @@ fn a_spare_host_becomes_like_its_peer() {
         let write = |(name, value): (&str, &str)| {
             let like = &peer.settings[&key(name)].place.syntax;
             let place = bare.stored.place_of(&key(name), Some(like)).clone();
-            Write { key: key(name), value: Some(value.to_owned()), place }
+            SettingWrite { key: key(name), value: Some(value.to_owned()), place }
         };
         assert_eq!(spare.apply(&SETTINGS.map(write)).unwrap(), [file]);
         assert_eq!(spare.etcd().stored.settings, peer.settings);
@@ -139,12 +139,13 @@ fn a_spare_host_becomes_like_its_peer() {
 fn every_place_that_a_spare_host_offers_takes_a_setting() {
     for Layout { spare, .. } in layouts() {
         for place in spare.etcd().stored.for_flags {
-            let write = Write { key: key("cors"), value: Some("a b".into()), place: place.clone() };
+            let write =
+                SettingWrite { key: key("cors"), value: Some("a b".into()), place: place.clone() };
             let mut host = spare.clone();
             assert_eq!(host.apply(&[write]).unwrap(), [place.file.as_str()]);
             assert_eq!(host.etcd().stored.settings[&key("cors")].place, place);
         }
     }
     let places = hard_way().spare.etcd().stored.for_flags.into_iter().map(|place| place.syntax);
-    assert_eq!(places.collect::<Vec<_>>(), [Syntax::ExecStart, Syntax::Environment]);
+    assert_eq!(places.collect::<Vec<_>>(), [SettingSyntax::ExecStart, SettingSyntax::Environment]);
 }

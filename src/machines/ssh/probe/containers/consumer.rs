@@ -2,13 +2,13 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 
-use crate::config::{ContainerSpec, Key, NotUnderstood, Surroundings};
-use crate::evidence::hosts::{HostFacts, Recreation};
+use crate::config::{ContainerRuntimeOptions, ContainerSpec, HostConfigError, SettingName};
+use crate::evidence::hosts::{ContainerRecreation, HostFacts};
 use crate::machines::script::FileWrite;
 use crate::machines::ssh::probe::containers::engines::RawContainer;
-use crate::machines::ssh::probe::containers::{Source, StandaloneInstallation};
+use crate::machines::ssh::probe::containers::{ContainerSettingsSource, StandaloneInstallation};
 use crate::machines::ssh::probe::installation::Installation;
-use crate::machines::ssh::probe::session::{Answer, question};
+use crate::machines::ssh::probe::session::{ProbeAnswer, question};
 
 impl Installation {
     /// Builds the probe command that has compose or podman validate the files. `edited` holds those that a start would
@@ -32,12 +32,12 @@ impl Installation {
     pub(in crate::machines::ssh::probe) fn add_consumer_answer(
         &self,
         facts: &mut HostFacts,
-        answer: &Answer,
+        answer: &ProbeAnswer,
     ) {
         let fault = |token, why: &str| {
             answer
                 .get(token)
-                .map(|file| NotUnderstood { file: file.to_owned(), why: why.to_owned() })
+                .map(|file| HostConfigError { file: file.to_owned(), why: why.to_owned() })
         };
 
         facts.faults.extend(fault(
@@ -82,7 +82,7 @@ impl StandaloneInstallation {
         if let Some(existing) = self.contained.existing.first() {
             all.push(question(
                 "compose_container",
-                [&existing.id, self.stored.as_ref().ok()?.get(&Key::IMAGE)?],
+                [&existing.id, self.stored.as_ref().ok()?.get(&SettingName::IMAGE)?],
             ));
         }
 
@@ -90,8 +90,8 @@ impl StandaloneInstallation {
     }
 
     /// Works out whether `compose up` would recreate the existing container, and what that would lose.
-    fn recreation(&self, answer: &Answer) -> Option<Recreation> {
-        let (Source::Compose(_, next), Some(existing)) =
+    fn recreation(&self, answer: &ProbeAnswer) -> Option<ContainerRecreation> {
+        let (ContainerSettingsSource::Compose(_, next), Some(existing)) =
             (&self.source, self.contained.existing.first())
         else {
             return None;
@@ -112,7 +112,7 @@ impl StandaloneInstallation {
             .collect();
         files.sort();
 
-        Some(Recreation {
+        Some(ContainerRecreation {
             is_due: answer.get("hash") != existing.label("com.docker.compose.config-hash")
                 || answer.get("image") != Some(&existing.image_id),
             would_fail: answer.get("too-old").is_some(),
@@ -122,7 +122,7 @@ impl StandaloneInstallation {
     }
 
     /// Lists what the existing container has, but one recreated from the compose file would lack.
-    fn losses(&self, existing: &RawContainer, next: &Surroundings) -> Vec<String> {
+    fn losses(&self, existing: &RawContainer, next: &ContainerRuntimeOptions) -> Vec<String> {
         let (now, spec) = (&existing.surroundings, &self.contained.spec);
         let mut losses = Vec::new();
         for name in now.networks.iter().filter(|name| !next.networks.contains(name)) {

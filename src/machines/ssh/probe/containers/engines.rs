@@ -5,24 +5,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use crate::config::{
-    ComposeProject, ContainerCommand, ContainerSpec, Engine, Mount, Surroundings, Volume,
+    BindMount, ComposeProject, ContainerCommand, ContainerEngine, ContainerRuntimeOptions,
+    ContainerSpec, ContainerVolume,
 };
-use crate::evidence::hosts::Compose;
+use crate::evidence::hosts::ComposeServiceRef;
 use crate::machines::ssh::probe::parse::{RawProcess, variables};
-use crate::machines::ssh::probe::session::Answer;
+use crate::machines::ssh::probe::session::ProbeAnswer;
 
 #[derive(Default)]
-pub(in crate::machines::ssh::probe) struct Engines {
+pub(in crate::machines::ssh::probe) struct ContainerEngines {
     /// The engines that are installed, and whether each answers.
-    pub is_up: BTreeMap<Engine, bool>,
+    pub is_up: BTreeMap<ContainerEngine, bool>,
     /// The directory in which each engine keeps its containers.
-    pub stores: BTreeMap<Engine, String>,
+    pub stores: BTreeMap<ContainerEngine, String>,
     /// The containers that may run a member. The kubelet's are excluded, because they are found by their manifests.
     pub containers: Vec<RawContainer>,
     /// The directories with a compose file that mentions etcd.
     pub compose_folders: BTreeSet<String>,
     /// The host directory of each volume that was looked up, or `None` if the volume has no permanent one.
-    pub volumes: BTreeMap<(Engine, String), Option<String>>,
+    pub volumes: BTreeMap<(ContainerEngine, String), Option<String>>,
 }
 
 #[derive(Clone)]
@@ -32,17 +33,17 @@ pub(in crate::machines::ssh::probe) struct RawContainer {
     pub spec: ContainerSpec,
     pub command: ContainerCommand,
     /// The container's current mounts, including anonymous volumes.
-    pub mounts: Vec<Mount>,
+    pub mounts: Vec<BindMount>,
     pub is_removed_at_stop: bool,
     is_running: bool,
     pid: Option<u64>,
-    pub surroundings: Surroundings,
+    pub surroundings: ContainerRuntimeOptions,
     labels: Value,
 }
 
-impl Engines {
+impl ContainerEngines {
     pub(in crate::machines::ssh::probe) fn parse(
-        answer: &Answer,
+        answer: &ProbeAnswer,
         processes: &[RawProcess],
     ) -> Self {
         let mut engines = Self::default();
@@ -80,13 +81,13 @@ impl Engines {
         let container = self.containers.iter().find(|container| container.has(process));
         container.map_or_else(
             || Some(path.to_owned()),
-            |container| Mount::on_host(&container.mounts, path),
+            |container| BindMount::on_host(&container.mounts, path),
         )
     }
 }
 
 impl RawContainer {
-    fn parse(engine: Engine, json: &Value) -> Option<Self> {
+    fn parse(engine: ContainerEngine, json: &Value) -> Option<Self> {
         let name = text(json, "/Name")?.trim_start_matches('/').to_owned();
         let (program, mut arguments) = (text(json, "/Path")?, texts(json, "/Args"));
         // podman repeats a program that has no arguments.
@@ -117,14 +118,14 @@ impl RawContainer {
         for mount in [items(json, "/Mounts"), items(json, "/MountPoints")].concat() {
             let container = text(mount, "/Destination")?;
             let now =
-                text(mount, "/Source").map(|host| Mount { host, container: container.clone() });
+                text(mount, "/Source").map(|host| BindMount { host, container: container.clone() });
             mounts.extend(now.clone());
             if text(mount, "/Type").is_some_and(|kind| kind == "bind") {
                 spec.mounts.extend(now);
             } else {
                 let is_made_up =
                     |name: &String| name.len() == 64 && name.chars().all(|c| c.is_ascii_hexdigit());
-                spec.volumes.push(Volume {
+                spec.volumes.push(ContainerVolume {
                     name: text(mount, "/Name").filter(|name| !is_made_up(name)),
                     container,
                 });
@@ -167,7 +168,7 @@ impl RawContainer {
     }
 
     pub(super) fn starts_at_boot(&self) -> bool {
-        let is_kept_up = self.spec.engine == Engine::Docker
+        let is_kept_up = self.spec.engine == ContainerEngine::Docker
             && self.surroundings.restart_policy == "unless-stopped";
         self.surroundings.restart_policy == "always" || (is_kept_up && self.is_running)
     }
@@ -178,10 +179,11 @@ impl RawContainer {
 
     /// Returns the Docker Compose service that created the container. podman-compose sets the same labels, but is a
     /// different program and does not count.
-    pub(super) fn compose(&self) -> Option<Compose> {
+    pub(super) fn compose(&self) -> Option<ComposeServiceRef> {
         let label = |name: &str| self.label(&format!("com.docker.compose.{name}"));
-        let directory = label("project.working_dir")
-            .filter(|_| self.spec.engine == Engine::Docker && label("oneoff") != Some("True"))?;
+        let directory = label("project.working_dir").filter(|_| {
+            self.spec.engine == ContainerEngine::Docker && label("oneoff") != Some("True")
+        })?;
         let paths = |name| {
             let all = label(name).unwrap_or_default().split_terminator(',');
             all.map(|file| std::path::Path::new(directory).join(file).display().to_string())
@@ -194,16 +196,16 @@ impl RawContainer {
             files: paths("project.config_files"),
             env_files: paths("project.environment_file"),
         };
-        Some(Compose { project, service: label("service")?.to_owned() })
+        Some(ComposeServiceRef { project, service: label("service")?.to_owned() })
     }
 }
 
-fn surroundings(json: &Value) -> Surroundings {
+fn surroundings(json: &Value) -> ContainerRuntimeOptions {
     let networks = json.pointer("/NetworkSettings/Networks").and_then(Value::as_object);
     let is_set = |limit: &&str| {
         json.pointer(&format!("/HostConfig/{limit}")).is_some_and(|value| value != 0 && value != "")
     };
-    Surroundings {
+    ContainerRuntimeOptions {
         networks: networks.into_iter().flat_map(|all| all.keys().cloned()).collect(),
         restart_policy: text(json, "/HostConfig/RestartPolicy/Name")
             .unwrap_or_else(|| "no".to_owned()),
@@ -217,7 +219,7 @@ fn surroundings(json: &Value) -> Surroundings {
 ///
 /// Returns `None` for a volume with another driver or a device, which is mounted only while a container uses it, unless
 /// it is a bind mount of a directory.
-pub(in crate::machines::ssh::probe) fn volume_folder(answer: &Answer) -> Option<String> {
+pub(in crate::machines::ssh::probe) fn volume_folder(answer: &ProbeAnswer) -> Option<String> {
     let Some(json) = answer.get("volume") else { return answer.get("folder").map(str::to_owned) };
     let json = serde_json::from_str(json).ok()?;
     let is_bind = text(&json, "/Options/o")

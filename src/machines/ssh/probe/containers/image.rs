@@ -2,16 +2,18 @@
 
 use serde_json::Value;
 
-use super::Contained;
+use super::MemberContainers;
 use super::engines::text;
 use crate::base::finding::Finding;
-use crate::config::{Key, NotUnderstood, is_etcd};
-use crate::evidence::hosts::{HostFacts, RunningEtcd, Standalone, Supervisor, Unit, Unsupported};
+use crate::config::{HostConfigError, SettingName, is_etcd};
+use crate::evidence::hosts::{
+    HostFacts, RunningEtcd, StandaloneContainer, SupervisingUnit, Supervisor, UnsupportedContainer,
+};
 use crate::machines::ssh::probe::installation::Installation;
-use crate::machines::ssh::probe::session::{Session, question};
+use crate::machines::ssh::probe::session::{ProbeSession, question};
 
 /// An image that the host has.
-pub(in crate::machines::ssh::probe) struct Image {
+pub(in crate::machines::ssh::probe) struct InspectedImage {
     id: String,
     /// The program that the container would run.
     program: String,
@@ -19,17 +21,20 @@ pub(in crate::machines::ssh::probe) struct Image {
     working_dir: Option<String>,
 }
 
-impl Contained {
+impl MemberContainers {
     /// Inspects the image that the next start would use. Returns `None` if the host lacks it, or the engine is down.
     pub(in crate::machines::ssh::probe) async fn image(
         &self,
-        session: &Session<'_>,
+        session: &ProbeSession<'_>,
         facts: &HostFacts,
         name: Option<&str>,
-    ) -> Result<Option<Image>, Finding> {
+    ) -> Result<Option<InspectedImage>, Finding> {
         // A container that is never recreated keeps its image, even if the tag has moved.
         let is_kept = name.is_none()
-            || matches!(&facts.supervisor, Supervisor::Engine(Standalone { compose: None, .. }));
+            || matches!(
+                &facts.supervisor,
+                Supervisor::Engine(StandaloneContainer { compose: None, .. })
+            );
         let kept =
             self.existing.first().filter(|_| is_kept).map(|existing| existing.image_id.as_str());
         let Some(name) = kept.or(name).filter(|_| self.facts.is_engine_up) else { return Ok(None) };
@@ -45,7 +50,7 @@ impl Contained {
             text(&json, "/Config/Cmd/0"),
         ];
         let program = programs.into_iter().flatten().find(|program| !program.is_empty());
-        Ok(text(&json, "/Id").zip(program).map(|(id, program)| Image {
+        Ok(text(&json, "/Id").zip(program).map(|(id, program)| InspectedImage {
             id,
             program,
             user: text(&json, "/Config/User"),
@@ -57,7 +62,7 @@ impl Contained {
     /// image is running, no container needs to be started.
     pub(in crate::machines::ssh::probe) fn version(
         &self,
-        image: &Image,
+        image: &InspectedImage,
         facts: &HostFacts,
         flags: Vec<String>,
     ) -> String {
@@ -72,7 +77,7 @@ impl Contained {
     /// Returns the running etcd process, if it was started from this image.
     pub(in crate::machines::ssh::probe) fn process_of<'a>(
         &self,
-        image: &Image,
+        image: &InspectedImage,
         facts: &'a HostFacts,
     ) -> Option<&'a RunningEtcd> {
         let is_current = self.existing.iter().all(|existing| existing.image_id == image.id);
@@ -80,12 +85,12 @@ impl Contained {
     }
 }
 
-impl Image {
+impl InspectedImage {
     /// Fills in the container's user and working directory from the image, unless the container sets its own.
     pub(in crate::machines::ssh::probe) fn add_defaults(&self, supervisor: &mut Supervisor) {
         let container = match supervisor {
-            Supervisor::Engine(Standalone { container, .. }) => container,
-            Supervisor::Unit(Unit { container: Some(container), .. }) => container,
+            Supervisor::Engine(StandaloneContainer { container, .. }) => container,
+            Supervisor::Unit(SupervisingUnit { container: Some(container), .. }) => container,
             _ => return,
         };
         container.user = container.user.take().or_else(|| self.user.clone());
@@ -100,11 +105,11 @@ impl Image {
         }
 
         if self.program.contains("/bitnami/") {
-            facts.unsupported = facts.unsupported.or(Some(Unsupported::Bitnami));
+            facts.unsupported = facts.unsupported.or(Some(UnsupportedContainer::Bitnami));
         }
         if let Some(stored) = facts.stored.take() {
-            let file = stored.place_of(&Key::IMAGE, None).file.clone();
-            facts.not_understood = Some(NotUnderstood {
+            let file = stored.place_of(&SettingName::IMAGE, None).file.clone();
+            facts.not_understood = Some(HostConfigError {
                 file,
                 why: format!("the image runs `{}`, not etcd", self.program),
             });
@@ -117,11 +122,14 @@ impl Installation {
     /// only the image shows it.
     pub(in crate::machines::ssh::probe) async fn read_working_dir(
         &mut self,
-        session: &Session<'_>,
+        session: &ProbeSession<'_>,
     ) -> Result<(), Finding> {
         let Some(stored) = self.settings() else { return Ok(()) };
-        let is_relative = stored.get(&Key::DATA_DIR).is_none_or(|path| !path.starts_with('/'));
-        let Some(image) = stored.get(&Key::IMAGE).filter(|_| is_relative).map(str::to_owned) else {
+        let is_relative =
+            stored.get(&SettingName::DATA_DIR).is_none_or(|path| !path.starts_with('/'));
+        let Some(image) =
+            stored.get(&SettingName::IMAGE).filter(|_| is_relative).map(str::to_owned)
+        else {
             return Ok(());
         };
 

@@ -2,21 +2,23 @@
 
 use std::collections::BTreeSet;
 
-use super::engines::{Engines, RawContainer};
+use super::engines::{ContainerEngines, RawContainer};
 use super::template::ComposeTemplate;
-use super::{Contained, Source, StandaloneInstallation};
-use crate::config::{ComposeProject, ComposeService, ContainerSpec, Files, Mount, Service};
-use crate::evidence::hosts::{Compose, Container};
+use super::{ContainerSettingsSource, MemberContainers, StandaloneInstallation};
+use crate::config::{
+    BindMount, ComposeProject, ComposeService, ContainerSpec, FetchedFiles, SystemdService,
+};
+use crate::evidence::hosts::{ComposeServiceRef, Container};
 use crate::machines::ssh::probe::installation::Installation;
 
-impl Engines {
+impl ContainerEngines {
     /// Assigns containers to the units that run them, and adds an installation for each compose service and each
     /// remaining container. `inherited` holds the compose files copied from peers.
     pub(in crate::machines::ssh::probe) fn add_to(
         &self,
         installations: &mut Vec<Installation>,
         inherited: &[ComposeTemplate],
-        files: &Files,
+        files: &FetchedFiles,
     ) {
         let mut unclaimed = self.containers.clone();
         for installation in installations.iter_mut() {
@@ -74,7 +76,7 @@ impl Engines {
 
     /// Lists the host's compose projects. Skips one that has the same name as the project of an existing container,
     /// because `compose up` would replace that container.
-    fn projects(&self, inherited: &[ComposeTemplate], files: &Files) -> Vec<ComposeProject> {
+    fn projects(&self, inherited: &[ComposeTemplate], files: &FetchedFiles) -> Vec<ComposeProject> {
         let labelled =
             self.containers.iter().filter_map(|existing| Some(existing.compose()?.project));
         let labelled: Vec<_> = labelled.collect();
@@ -102,7 +104,8 @@ impl Engines {
         unclaimed: &mut Vec<RawContainer>,
     ) -> StandaloneInstallation {
         let ComposeService { name, container, surroundings, stored, faults } = service;
-        let is_own = |made: Compose| made.project.name == project.name && made.service == name;
+        let is_own =
+            |made: ComposeServiceRef| made.project.name == project.name && made.service == name;
         let own = unclaimed.extract_if(.., |existing| existing.compose().is_some_and(is_own));
 
         // Compose finds its containers by their labels, and another container may have taken the name.
@@ -115,14 +118,14 @@ impl Engines {
             stored,
             faults,
             is_absent: false,
-            source: Source::Compose(
-                Compose { project: project.clone(), service: name },
+            source: ContainerSettingsSource::Compose(
+                ComposeServiceRef { project: project.clone(), service: name },
                 surroundings,
             ),
         }
     }
 
-    fn contained(&self, spec: ContainerSpec, existing: Vec<RawContainer>) -> Contained {
+    fn contained(&self, spec: ContainerSpec, existing: Vec<RawContainer>) -> MemberContainers {
         let (mut mounts, mut unreliable) = (spec.mounts.clone(), BTreeSet::new());
         // An image may declare volumes, which only an existing container shows.
         let of_image = existing
@@ -133,7 +136,7 @@ impl Engines {
             let container = volume.container.clone();
             let folder = |name| self.volumes.get(&(spec.engine, name))?.clone();
             match volume.name.clone().and_then(folder) {
-                Some(host) => mounts.push(Mount { host, container }),
+                Some(host) => mounts.push(BindMount { host, container }),
                 None => drop(unreliable.insert(container)),
             }
         }
@@ -160,7 +163,7 @@ impl Engines {
             has_host_network: spec.has_host_network,
             published_ports: spec.published_ports.clone(),
         };
-        Contained { facts, spec, existing }
+        MemberContainers { facts, spec, existing }
     }
 }
 
@@ -179,7 +182,7 @@ fn is_made_by(existing: &RawContainer, spec: &ContainerSpec, unit: &[String]) ->
 
 /// Guesses from the words in its files whether a unit that is not understood starts this container. A backup unit does
 /// not count: it names the container only to run a tool in it.
-fn starts(service: &Service, existing: &RawContainer, files: &Files) -> bool {
+fn starts(service: &SystemdService, existing: &RawContainer, files: &FetchedFiles) -> bool {
     let texts = service
         .files
         .iter()

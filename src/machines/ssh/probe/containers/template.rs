@@ -1,9 +1,9 @@
 //! The compose file that a new host inherits from a peer.
 
 use super::StandaloneInstallation;
-use crate::config::{ComposeProject, File, Files};
-use crate::evidence::hosts::Compose;
-use crate::plan::host_settings::Renaming;
+use crate::config::{ComposeProject, FetchedFile, FetchedFiles};
+use crate::evidence::hosts::ComposeServiceRef;
+use crate::plan::host_settings::HostRenaming;
 
 /// The compose fields that are never renamed, because a peer's name or address in them means that peer on every host.
 const ABOUT_OTHERS: [&str; 4] = ["dns", "dns_search", "extra_hosts", "image"];
@@ -11,22 +11,22 @@ const ABOUT_OTHERS: [&str; 4] = ["dns", "dns_search", "extra_hosts", "image"];
 /// A single-file compose project that contains only a peer's etcd service. It may hold secrets.
 #[derive(Clone)]
 pub(in crate::machines::ssh) struct ComposeTemplate {
-    pub(super) compose: Compose,
+    pub(super) compose: ComposeServiceRef,
     text: String,
 }
 
 impl ComposeTemplate {
     pub(in crate::machines::ssh::probe) fn of(
         peer: &StandaloneInstallation,
-        files: &Files,
+        files: &FetchedFiles,
     ) -> Option<Self> {
-        let Compose { project, service } = peer.compose()?;
+        let ComposeServiceRef { project, service } = peer.compose()?;
         let one_file = ComposeProject {
             files: vec![project.files.first()?.clone()],
             env_files: Vec::new(),
             ..project.clone()
         };
-        let compose = Compose { project: one_file, service: service.clone() };
+        let compose = ComposeServiceRef { project: one_file, service: service.clone() };
         Some(Self { compose, text: project.template(service, files).ok()? })
     }
 
@@ -34,7 +34,7 @@ impl ComposeTemplate {
     /// has too is not specific to this peer, and is kept.
     pub(in crate::machines::ssh::probe) fn renamed(
         &self,
-        renaming: &Renaming,
+        renaming: &HostRenaming,
         others: &[&Self],
     ) -> Self {
         let own =
@@ -61,17 +61,17 @@ impl ComposeTemplate {
 
         let service = &self.compose.service;
         let service = own(service, others.iter().any(|other| other.compose.service == *service));
-        Self { compose: Compose { project, service }, text: lines.collect() }
+        Self { compose: ComposeServiceRef { project, service }, text: lines.collect() }
     }
 
     /// Adds the template to `files` as if it were on the host, unless the host has its own compose file in that
     /// directory.
-    pub(in crate::machines::ssh::probe) fn stand_in(&self, files: &mut Files) {
+    pub(in crate::machines::ssh::probe) fn stand_in(&self, files: &mut FetchedFiles) {
         let Some(path) = self.compose.project.files.first() else { return };
         if files.get(path).is_none()
             && ComposeProject::in_directory(&self.compose.project.directory, files).is_none()
         {
-            files.assume(File {
+            files.assume(FetchedFile {
                 path: path.clone(),
                 real_path: path.clone(),
                 text: Some(self.text.clone()),

@@ -64,7 +64,7 @@ fn is_found_by_shell(text: &str) -> bool {
 fn is_found_over_ssh(text: &str) -> bool {
     let functions = include_str!("../../../shell/discover/probe_over_ssh.sh");
     let stdout = run(functions, "mentions \"$0\"", text).stdout;
-    forced_in(&Answer(String::from_utf8(stdout).unwrap())).is_some()
+    forced_in(&ProbeAnswer(String::from_utf8(stdout).unwrap())).is_some()
 }
 
 /// Runs `call` with `$0` as the path of a file that holds `text`.

@@ -1,9 +1,9 @@
 use super::*;
 
 /// Files as `NAME BLOCKS`, with a letter for the digest of each block. `0` is a block of zeros.
-fn contents(files: &[&str]) -> Contents {
-    let mut contents = Contents::default();
-    contents.list(&listing(files, 100), Writer::Etcd);
+fn contents(files: &[&str]) -> DirectoryDigests {
+    let mut contents = DirectoryDigests::default();
+    contents.list(&listing(files, 100), DirectoryWriter::Etcd);
     let lines = files.iter().enumerate().map(|(number, file)| {
         let digests =
             file.split_once(' ').unwrap().1.bytes().map(|digest| format!("{digest:x} aa"));
@@ -23,7 +23,7 @@ fn listing(files: &[&str], now: u64) -> Vec<String> {
     lines.chain([format!("time {now}")]).collect()
 }
 
-fn blocks(batches: &[Batch]) -> Vec<(&str, u64)> {
+fn blocks(batches: &[BlockBatch]) -> Vec<(&str, u64)> {
     batches.iter().flat_map(|batch| batch.blocks().map(|number| (&*batch.name, number))).collect()
 }
 
@@ -44,9 +44,9 @@ fn only_blocks_that_differ_are_sent_and_all_that_change_are_read_back() {
 fn a_file_is_read_again_if_a_write_could_have_kept_its_time() {
     let files = ["db ab"];
     let mut data = contents(&files);
-    data.list(&listing(&files, 11), Writer::Etcd);
+    data.list(&listing(&files, 11), DirectoryWriter::Etcd);
     assert_eq!(data.unknown(), []);
-    data.list(&listing(&files, 100), Writer::Etcd);
+    data.list(&listing(&files, 100), DirectoryWriter::Etcd);
     assert_eq!(blocks(&data.unknown()), [("db", 0), ("db", 1)]);
     // One of the two blocks could not be read.
     data.add_digests(&data.unknown(), &["batch 0 61 aa".to_owned()]);
@@ -60,7 +60,7 @@ fn a_copy_is_equal_only_if_every_block_is_known_to_be() {
     for copy in [&["db aX"][..], &["db a"], &["db ab", "more m"], &[]] {
         assert!(data.first_difference(&contents(copy)).is_some(), "{copy:?}");
     }
-    let mut unread = Contents::default();
-    unread.list(&listing(&["db ab"], 100), Writer::Etcd);
+    let mut unread = DirectoryDigests::default();
+    unread.list(&listing(&["db ab"], 100), DirectoryWriter::Etcd);
     assert_eq!(unread.first_difference(&unread), Some("db"));
 }
