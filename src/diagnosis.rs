@@ -48,18 +48,18 @@ fn log_hint() -> Hint {
 }
 
 /// Runs the checks on an examination, and returns the findings, most severe first. A cause comes before its symptoms.
-pub fn diagnose(seen: &Examination) -> Vec<Finding> {
-    let mut findings = cpu::findings(seen);
-    findings.extend(slow_disk::findings(seen));
-    findings.extend(slow_links::slow_links(seen));
-    findings.extend(process::findings(seen));
-    findings.extend(harmful_settings::findings(seen));
-    findings.extend(differing_settings::findings(seen));
-    findings.extend(elections::frequent_elections(seen));
-    findings.extend(load::findings(seen));
-    findings.extend(what_fills_the_database::findings(seen));
-    findings.extend(missing_metrics(seen));
-    findings.extend(open_access::open_to_everybody(seen));
+pub fn diagnose(examination: &Examination) -> Vec<Finding> {
+    let mut findings = cpu::findings(examination);
+    findings.extend(slow_disk::findings(examination));
+    findings.extend(slow_links::slow_links(examination));
+    findings.extend(process::findings(examination));
+    findings.extend(harmful_settings::findings(examination));
+    findings.extend(differing_settings::findings(examination));
+    findings.extend(elections::frequent_elections(examination));
+    findings.extend(load::findings(examination));
+    findings.extend(what_fills_the_database::findings(examination));
+    findings.extend(missing_metrics(examination));
+    findings.extend(open_access::open_to_everybody(examination));
 
     findings.sort_by_key(|finding| Reverse(finding.severity));
     findings
@@ -75,10 +75,10 @@ fn finding(is_urgent: bool, code: &'static str, message: String) -> Finding {
 }
 
 /// Reports members that answer but whose metrics could not be read, so that they do not pass as healthy unchecked.
-fn missing_metrics(seen: &Examination) -> Option<Finding> {
+fn missing_metrics(examination: &Examination) -> Option<Finding> {
     let lacks_them =
         |member: &&ExaminedMember| member.contact == Contact::Answers && member.speed.is_none();
-    let members: Vec<_> = seen.members.iter().filter(lacks_them).collect();
+    let members: Vec<_> = examination.members.iter().filter(lacks_them).collect();
     if members.is_empty() {
         return None;
     }

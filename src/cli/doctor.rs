@@ -249,8 +249,8 @@ fn reason_to_skip_keys(args: &DoctorArgs, is_outage: bool) -> Option<&'static st
 
 /// Checks the certificates against the member clock that is furthest ahead, because that member is the first to reject
 /// an expired one.
-fn judge_certificates(status: &mut ClusterStatus, seen: &Examination) {
-    let ahead = seen.clocks().map(|(_, seconds)| seconds).max();
+fn judge_certificates(status: &mut ClusterStatus, examination: &Examination) {
+    let ahead = examination.clocks().map(|(_, seconds)| seconds).max();
     if let Some((own, ahead)) = seconds(&status.live.observed_at).zip(ahead) {
         status.judge_certificates_at(date(own + ahead));
     }
@@ -294,19 +294,19 @@ async fn read_keys(cluster: &Cluster, live: &Observation) -> Result<Keyspace, Te
 }
 
 /// Records the certificate and data checks that were skipped, with the reason for each.
-fn name_unchecked(status: &ClusterStatus, seen: &mut Examination) {
+fn name_unchecked(status: &ClusterStatus, examination: &mut Examination) {
     for url in &status.certificates.unreached {
-        seen.skip_as_usual(
+        examination.skip_as_usual(
             format!("the certificate at `{url}`"),
             "there was no handshake with it from this machine",
         );
     }
     for reason in &status.data.unchecked {
-        seen.skip("whether the members hold the same data", reason.as_str());
+        examination.skip("whether the members hold the same data", reason.as_str());
     }
     if status.data.limit().is_some() {
         let reason = "only revisions were compared; `etcdplan status --check-data` compares hashes, as `root`";
-        seen.skip_as_usual("whether the members hold the same values", reason);
+        examination.skip_as_usual("whether the members hold the same values", reason);
     }
 }
 

@@ -107,12 +107,12 @@ impl Cluster {
         &self,
         holder: &str,
         plan_id: &str,
-        seen: &Observation,
+        observation: &Observation,
         finished: bool,
     ) -> Result<(), Finding> {
-        let last = seen.last_apply.as_ref();
+        let last = observation.last_apply.as_ref();
         let is_begun = last.is_some_and(|last| !last.finished && last.plan_id.as_str() == plan_id);
-        if is_begun != finished || seen.leader.is_none() {
+        if is_begun != finished || observation.leader.is_none() {
             return Ok(());
         }
 
@@ -122,9 +122,17 @@ impl Cluster {
             ApplyStateToRecord::Begun(None)
         };
         // The caller may start members with any settings, so the record of their settings is cleared.
-        last_apply::write(self, holder, plan_id, seen, state, &SettingsRecord::default(), None)
-            .await
-            .map(drop)
+        last_apply::write(
+            self,
+            holder,
+            plan_id,
+            observation,
+            state,
+            &SettingsRecord::default(),
+            None,
+        )
+        .await
+        .map(drop)
     }
 }
 

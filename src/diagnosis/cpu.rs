@@ -48,22 +48,25 @@ fn cpu_hint() -> Hint {
         .inspect(InspectionSubject::CpuLimits)
 }
 
-pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
-    let stalls = stalls(seen).or_else(|| uneven_answers(seen)).or_else(|| brief_pauses(seen));
-    let causes = [logins(seen), expensive_requests(seen), stalls, high_use(seen)];
-    causes.into_iter().chain([late_heartbeats(seen)]).flatten().collect()
+pub(super) fn findings(examination: &Examination) -> Vec<Finding> {
+    let stalls = stalls(examination)
+        .or_else(|| uneven_answers(examination))
+        .or_else(|| brief_pauses(examination));
+    let causes =
+        [logins(examination), expensive_requests(examination), stalls, high_use(examination)];
+    causes.into_iter().chain([late_heartbeats(examination)]).flatten().collect()
 }
 
 /// Whether expensive requests use up a member's CPU. Slow requests count as the cause, and not as a symptom, only if
 /// the average request takes at least 10 ms of CPU time.
-pub(super) fn is_saturated(seen: &Examination, member: &ExaminedMember) -> bool {
+pub(super) fn is_saturated(examination: &Examination, member: &ExaminedMember) -> bool {
     let Some(process) = &member.process else { return false };
     let load = process.per_second;
     let requests = load.reads + load.writes + load.watch_events;
     requests > 0
         && process.cpu_percent >= Some(IDLE + requests)
         && !has_costly_logins(process)
-        && (uses_all_cores(process) || is_uneven(process) || is_stalled(seen, member))
+        && (uses_all_cores(process) || is_uneven(process) || is_stalled(examination, member))
         && slow_requests(member).is_some()
 }
 
@@ -75,10 +78,10 @@ fn slow_requests(member: &ExaminedMember) -> Option<String> {
         .then(|| format!("{member}: {recent} slow requests in the window, {all} since its start"))
 }
 
-fn expensive_requests(seen: &Examination) -> Option<Finding> {
+fn expensive_requests(examination: &Examination) -> Option<Finding> {
     let FlaggedMembers { members, names, evidence } =
-        FlaggedMembers::find(seen.processes(), |member, _| {
-            slow_requests(member).filter(|_| is_saturated(seen, member))
+        FlaggedMembers::find(examination.processes(), |member, _| {
+            slow_requests(member).filter(|_| is_saturated(examination, member))
         })?;
 
     let message = format!("expensive requests use all the CPU that etcd gets on {names}");
@@ -89,13 +92,17 @@ fn expensive_requests(seen: &Examination) -> Option<Finding> {
 }
 
 /// Returns the members, with their processes, whose own load does not explain late answers.
-fn unsaturated(seen: &Examination) -> impl Iterator<Item = (&ExaminedMember, &ProcessMetrics)> {
-    seen.processes().filter(|(it, own)| !uses_all_cores(own) && !is_saturated(seen, it))
+fn unsaturated(
+    examination: &Examination,
+) -> impl Iterator<Item = (&ExaminedMember, &ProcessMetrics)> {
+    examination
+        .processes()
+        .filter(|(it, own)| !uses_all_cores(own) && !is_saturated(examination, it))
 }
 
 /// Whether the member's process is being paused, judging by late heartbeats or by late pings with a second piece of
 /// evidence.
-pub(super) fn is_stalled(seen: &Examination, member: &ExaminedMember) -> bool {
+pub(super) fn is_stalled(examination: &Examination, member: &ExaminedMember) -> bool {
     let (Some(process), Some(speed)) = (&member.process, &member.speed) else { return false };
     if !is_uneven(process) {
         // A leader also sends no heartbeat while it waits for its disk.
@@ -113,28 +120,30 @@ pub(super) fn is_stalled(seen: &Examination, member: &ExaminedMember) -> bool {
         speed.late_heartbeats.in_window() > 0 && other.process.as_ref().is_some_and(is_uneven)
     };
 
-    is_network_path_reliable(seen, process)
-        || seen.speeds().any(has_proven_pauses)
-        || seen.processes().any(|(_, other)| is_prompt(other))
+    is_network_path_reliable(examination, process)
+        || examination.speeds().any(has_proven_pauses)
+        || examination.processes().any(|(_, other)| is_prompt(other))
 }
 
 /// Whether both the network and this machine are too fast to explain a process's late pings.
-fn is_network_path_reliable(seen: &Examination, process: &ProcessMetrics) -> bool {
-    let own = &seen.own_delays;
+fn is_network_path_reliable(examination: &Examination, process: &ProcessMetrics) -> bool {
+    let own = &examination.own_delays;
     process.pings.shortest().is_some_and(|way| way < LOW_ROUND_TRIP)
         && own.count() >= WITNESS_PINGS
         && own.count_from(BRIEF_PAUSE) * 5 <= late_pings(process)
 }
 
 /// Whether a problem with the CPU is reported for this member.
-pub(super) fn lacks_cpu(seen: &Examination, member: &ExaminedMember) -> bool {
+pub(super) fn lacks_cpu(examination: &Examination, member: &ExaminedMember) -> bool {
     let is_busy = |process: &ProcessMetrics| uses_all_cores(process) || has_costly_logins(process);
-    is_stalled(seen, member) || is_saturated(seen, member) || member.process.iter().any(is_busy)
+    is_stalled(examination, member)
+        || is_saturated(examination, member)
+        || member.process.iter().any(is_busy)
 }
 
 /// Whether a member has enough CPU, and answers evenly enough, for its response times to measure a link.
-pub(super) fn is_steady(seen: &Examination, member: &ExaminedMember) -> bool {
-    !lacks_cpu(seen, member) && !member.process.as_ref().is_some_and(is_uneven)
+pub(super) fn is_steady(examination: &Examination, member: &ExaminedMember) -> bool {
+    !lacks_cpu(examination, member) && !member.process.as_ref().is_some_and(is_uneven)
 }
 
 /// Describes a member's CPU use and load: `m1 uses 93 % of a core, and in each second handles 12 logins and 300 reads`.
@@ -195,10 +204,10 @@ fn pauses(member: &ExaminedMember, process: &ProcessMetrics) -> Option<String> {
     ))
 }
 
-fn stalls(seen: &Examination) -> Option<Finding> {
+fn stalls(examination: &Examination) -> Option<Finding> {
     let FlaggedMembers { members, names, evidence } =
-        FlaggedMembers::find(unsaturated(seen), |member, process| {
-            pauses(member, process).filter(|_| is_stalled(seen, member))
+        FlaggedMembers::find(unsaturated(examination), |member, process| {
+            pauses(member, process).filter(|_| is_stalled(examination, member))
         })?;
     let heartbeats = members.iter().filter_map(|member| {
         let late = member.speed.as_ref()?.late_heartbeats.in_window();
@@ -223,10 +232,10 @@ fn stalls(seen: &Examination) -> Option<Finding> {
     )
 }
 
-fn brief_pauses(seen: &Examination) -> Option<Finding> {
-    let quickest = seen.processes().filter_map(|(_, process)| process.pings.mean()).min()?;
+fn brief_pauses(examination: &Examination) -> Option<Finding> {
+    let quickest = examination.processes().filter_map(|(_, process)| process.pings.mean()).min()?;
     let FlaggedMembers { names, evidence, .. } =
-        FlaggedMembers::find(unsaturated(seen), |member, process| {
+        FlaggedMembers::find(unsaturated(examination), |member, process| {
             let (pings, mean) = (&process.pings, process.pings.mean()?);
             let late = pings.count_from(pings.shortest()? * 2 + BRIEF_PAUSE);
             (late * 4 >= pings.count().max(WITNESS_PINGS) && mean > quickest * 5).then(|| {
@@ -243,9 +252,9 @@ fn brief_pauses(seen: &Examination) -> Option<Finding> {
 }
 
 /// Warns about late answers that may come from either the member's CPU or the network.
-fn uneven_answers(seen: &Examination) -> Option<Finding> {
+fn uneven_answers(examination: &Examination) -> Option<Finding> {
     let FlaggedMembers { names, evidence, .. } =
-        FlaggedMembers::find(unsaturated(seen), |member, process| {
+        FlaggedMembers::find(unsaturated(examination), |member, process| {
             pauses(member, process).filter(|_| is_uneven(process))
         })?;
     let message =
@@ -253,11 +262,11 @@ fn uneven_answers(seen: &Examination) -> Option<Finding> {
     Some(Finding::warning("W0717", message).details(evidence).help(cpu_hint()))
 }
 
-fn late_heartbeats(seen: &Examination) -> Option<Finding> {
+fn late_heartbeats(examination: &Examination) -> Option<Finding> {
     let FlaggedMembers { members, names, evidence } =
-        FlaggedMembers::find(seen.speeds(), |member, speed| {
+        FlaggedMembers::find(examination.speeds(), |member, speed| {
             let (late, uptime) = (speed.late_heartbeats.since_start, speed.uptime_seconds?);
-            let is_explained = is_stalled(seen, member) || has_waited_for_disk(speed);
+            let is_explained = is_stalled(examination, member) || has_waited_for_disk(speed);
             (late >= LATE_HEARTBEATS.max(uptime / 600) && !is_explained)
                 .then(|| format!("{member}: {late} in {}", age(uptime)))
         })?;
@@ -276,13 +285,13 @@ fn uses_all_cores(process: &ProcessMetrics) -> bool {
     process.cores.is_some_and(|cores| process.cpu_percent >= Some(cores.saturating_mul(BUSY)))
 }
 
-fn high_use(seen: &Examination) -> Option<Finding> {
-    let is_urgent = seen.processes().any(|(_, process)| uses_all_cores(process));
+fn high_use(examination: &Examination) -> Option<Finding> {
+    let is_urgent = examination.processes().any(|(_, process)| uses_all_cores(process));
     let FlaggedMembers { members, names, evidence } =
-        FlaggedMembers::find(seen.processes(), |member, process| {
-            let is_busy = process.cpu_percent >= Some(BUSY) && !is_stalled(seen, member);
+        FlaggedMembers::find(examination.processes(), |member, process| {
+            let is_busy = process.cpu_percent >= Some(BUSY) && !is_stalled(examination, member);
             let is_high = if is_urgent { uses_all_cores(process) } else { is_busy };
-            let is_explained = has_costly_logins(process) || is_saturated(seen, member);
+            let is_explained = has_costly_logins(process) || is_saturated(examination, member);
             work(member).filter(|_| is_high && !is_explained)
         })?;
 
@@ -310,10 +319,10 @@ fn has_costly_logins(process: &ProcessMetrics) -> bool {
     process.cpu_percent.is_some_and(|used| used.min(cost) >= limit.max(used / 4))
 }
 
-fn logins(seen: &Examination) -> Option<Finding> {
-    let is_urgent = seen.processes().any(|(_, process)| has_costly_logins(process));
+fn logins(examination: &Examination) -> Option<Finding> {
+    let is_urgent = examination.processes().any(|(_, process)| has_costly_logins(process));
     let FlaggedMembers { names, evidence, .. } =
-        FlaggedMembers::find(seen.processes(), |member, process| {
+        FlaggedMembers::find(examination.processes(), |member, process| {
             work(member).filter(|_| process.per_second.logins > 1 || has_costly_logins(process))
         })?;
 

@@ -27,15 +27,15 @@ fn same_values_hint() -> Hint {
         .run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL]))
 }
 
-pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
+pub(super) fn findings(examination: &Examination) -> Vec<Finding> {
     let names: BTreeSet<_> =
-        seen.members.iter().flat_map(|member| member.settings.shared.keys()).collect();
+        examination.members.iter().flat_map(|member| member.settings.shared.keys()).collect();
     // `1`, `1h` and `60m` are the same retention.
     let names = names.into_iter().filter(|name| {
-        *name != "ETCD_AUTO_COMPACTION_RETENTION" || !retention::is_same_everywhere(seen)
+        *name != "ETCD_AUTO_COMPACTION_RETENTION" || !retention::is_same_everywhere(examination)
     });
     let differences = names.map(|name| {
-        let values = seen.members.iter().filter_map(|member| {
+        let values = examination.members.iter().filter_map(|member| {
             let value = member.settings.shared.get(name)?.as_str().to_owned();
             let doubt = if member.settings.assumed.contains(name) { " (assumed)" } else { "" };
             Some((value, format!("{member}{doubt}")))
@@ -44,11 +44,17 @@ pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
         Some(finding?.detail(SETTING_SOURCES))
     });
 
-    [early_elections(seen), quotas(seen), clocks(seen), own_clock(seen), shared_name(seen)]
-        .into_iter()
-        .chain(differences)
-        .flatten()
-        .collect()
+    [
+        early_elections(examination),
+        quotas(examination),
+        clocks(examination),
+        own_clock(examination),
+        shared_name(examination),
+    ]
+    .into_iter()
+    .chain(differences)
+    .flatten()
+    .collect()
 }
 
 /// Warns if the members have different values for `what`. `values` yields pairs of a value and a member's name.
@@ -69,9 +75,9 @@ pub(super) fn difference(
 
 /// Warns if several members have the same name, as after copying a settings file. etcd allows that, because it
 /// identifies members by id.
-fn shared_name(seen: &Examination) -> Option<Finding> {
-    seen.members.iter().find_map(|member| {
-        let alike = seen.members.iter().filter(|other| other.name == member.name);
+fn shared_name(examination: &Examination) -> Option<Finding> {
+    examination.members.iter().find_map(|member| {
+        let alike = examination.members.iter().filter(|other| other.name == member.name);
         let hosts: Vec<_> = alike.map(|other| other.host.as_str()).collect();
         let message = format!("the members on {} are all named {member}", listed(&hosts));
         let help = "give each its own `ETCD_NAME`, and keep the path of its data";
@@ -79,8 +85,8 @@ fn shared_name(seen: &Examination) -> Option<Finding> {
     })
 }
 
-fn quotas(seen: &Examination) -> Option<Finding> {
-    let quotas = seen.databases().map(|(member, database)| {
+fn quotas(examination: &Examination) -> Option<Finding> {
+    let quotas = examination.databases().map(|(member, database)| {
         let quota = database.quota_bytes.map_or("none".to_owned(), |bytes| Size(bytes).to_string());
         (quota, member.to_string())
     });
@@ -89,8 +95,8 @@ fn quotas(seen: &Examination) -> Option<Finding> {
 }
 
 /// Reports an election timeout that is too short for another member's heartbeat interval.
-fn early_elections(seen: &Examination) -> Option<Finding> {
-    let timings = seen.members.iter().filter_map(|member| {
+fn early_elections(examination: &Examination) -> Option<Finding> {
+    let timings = examination.members.iter().filter_map(|member| {
         let number = |name| SettingName::number(member.settings.shared.get(name)?.as_str());
         let (interval, timeout) =
             (number("ETCD_HEARTBEAT_INTERVAL")?, number("ETCD_ELECTION_TIMEOUT")?);
@@ -112,9 +118,9 @@ fn early_elections(seen: &Examination) -> Option<Finding> {
     })
 }
 
-fn clocks(seen: &Examination) -> Option<Finding> {
-    let (behind, least) = seen.clocks().min_by_key(|(_, seconds)| *seconds)?;
-    let (ahead, most) = seen.clocks().max_by_key(|(_, seconds)| *seconds)?;
+fn clocks(examination: &Examination) -> Option<Finding> {
+    let (behind, least) = examination.clocks().min_by_key(|(_, seconds)| *seconds)?;
+    let (ahead, most) = examination.clocks().max_by_key(|(_, seconds)| *seconds)?;
     let gap = most.abs_diff(least);
     (gap >= CLOCK_SECONDS).then(|| {
         Finding::warning(
@@ -125,8 +131,8 @@ fn clocks(seen: &Examination) -> Option<Finding> {
     })
 }
 
-fn own_clock(seen: &Examination) -> Option<Finding> {
-    let gap = seen.clocks().map(|(_, seconds)| seconds.unsigned_abs()).min()?;
+fn own_clock(examination: &Examination) -> Option<Finding> {
+    let gap = examination.clocks().map(|(_, seconds)| seconds.unsigned_abs()).min()?;
     let message = format!("the clock of this machine differs from the members' by {}", age(gap));
     (gap >= OWN_CLOCK_SECONDS).then(|| Finding::warning("W0726", message))
 }

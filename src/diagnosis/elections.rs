@@ -30,21 +30,21 @@ const URGENT: LeaderChangeThreshold =
 const NOTABLE: LeaderChangeThreshold =
     LeaderChangeThreshold { period_seconds: CHANGES * 60 * 60, in_window: 1 };
 
-pub(super) fn frequent_elections(seen: &Examination) -> Option<Finding> {
+pub(super) fn frequent_elections(examination: &Examination) -> Option<Finding> {
     let often = |rate: LeaderChangeThreshold| -> Vec<_> {
-        seen.speeds().filter(|(_, speed)| rate.is_reached(seen, speed)).collect()
+        examination.speeds().filter(|(_, speed)| rate.is_reached(examination, speed)).collect()
     };
     let is_urgent = !often(URGENT).is_empty();
     let affected = often(if is_urgent { URGENT } else { NOTABLE });
     let Some((_, most)) = affected.iter().max_by_key(|(_, speed)| speed.leader_changes.since_start)
     else {
-        return frequent_transfers(seen);
+        return frequent_transfers(examination);
     };
 
     // A member also counts a change when it finds the same leader again. The others then count none.
     let is_witness =
         |speed: &SpeedMetrics| speed.uptime_seconds.map(|uptime| uptime * 2) >= most.uptime_seconds;
-    let calm = seen.speeds().filter(|(_, speed)| {
+    let calm = examination.speeds().filter(|(_, speed)| {
         is_witness(speed) && speed.leader_changes.since_start < most.leader_changes.since_start / 2
     });
     let message = match calm.count() {
@@ -69,14 +69,14 @@ pub(super) fn frequent_elections(seen: &Examination) -> Option<Finding> {
         )
     });
     let leaders: Vec<_> =
-        seen.speeds().filter(|(_, speed)| speed.has_led).map(|(member, _)| member).collect();
+        examination.speeds().filter(|(_, speed)| speed.has_led).map(|(member, _)| member).collect();
     let leaders =
         (leaders.len() > 1).then(|| format!("{} have led during the window", listed(leaders)));
-    let late = seen.speeds().filter(|(_, speed)| speed.late_heartbeats.since_start > 0).map(|(member, speed)| {
+    let late = examination.speeds().filter(|(_, speed)| speed.late_heartbeats.since_start > 0).map(|(member, speed)| {
         let count = speed.late_heartbeats.since_start;
         format!("as the leader, {member} has sent {count} heartbeats late: its disk or its CPU has stalled")
     });
-    let LeaderChangeCounts { since_start: requested, .. } = transfers(seen);
+    let LeaderChangeCounts { since_start: requested, .. } = transfers(examination);
     let requested = (requested > 0).then(|| {
         format!("changes that a client has asked for, as with `etcdctl move-leader`: {requested}")
     });
@@ -89,9 +89,9 @@ pub(super) fn frequent_elections(seen: &Examination) -> Option<Finding> {
 }
 
 /// Warns about frequent leader transfers. They may be maintenance, but etcd does not say who requested them.
-fn frequent_transfers(seen: &Examination) -> Option<Finding> {
-    let count = transfers(seen).since_start;
-    let uptime = seen.speeds().filter_map(|(_, speed)| speed.uptime_seconds).max()?;
+fn frequent_transfers(examination: &Examination) -> Option<Finding> {
+    let count = transfers(examination).since_start;
+    let uptime = examination.speeds().filter_map(|(_, speed)| speed.uptime_seconds).max()?;
     let message = format!(
         "leadership was moved on request {count} times in {}, as in maintenance",
         age(uptime)
@@ -99,8 +99,8 @@ fn frequent_transfers(seen: &Examination) -> Option<Finding> {
     URGENT.is_average(count, uptime).then(|| Finding::warning("W0712", message))
 }
 
-fn transfers(seen: &Examination) -> LeaderChangeCounts {
-    let counters = || seen.speeds().map(|(_, speed)| &speed.leader_transfers);
+fn transfers(examination: &Examination) -> LeaderChangeCounts {
+    let counters = || examination.speeds().map(|(_, speed)| &speed.leader_transfers);
     LeaderChangeCounts {
         since_start: counters().map(|counter| counter.since_start).sum(),
         in_window: counters().map(Counter::in_window).sum(),
@@ -108,9 +108,9 @@ fn transfers(seen: &Examination) -> LeaderChangeCounts {
 }
 
 /// Estimates how many of the leader changes that `witness` has seen were caused by etcdplan.
-fn planned(seen: &Examination, witness: &SpeedMetrics) -> LeaderChangeCounts {
-    let transfers = transfers(seen);
-    match seen.last_apply {
+fn planned(examination: &Examination, witness: &SpeedMetrics) -> LeaderChangeCounts {
+    let transfers = transfers(examination);
+    match examination.last_apply {
         None => LeaderChangeCounts::default(),
         // No apply runs, so something else moves the leadership.
         Some(LastApplyStatus::Finished) if transfers.in_window > 0 => LeaderChangeCounts::default(),
@@ -119,15 +119,16 @@ fn planned(seen: &Examination, witness: &SpeedMetrics) -> LeaderChangeCounts {
             let is_younger = |speed: &SpeedMetrics| {
                 speed.uptime_seconds.map(|uptime| uptime + 1) < witness.uptime_seconds
             };
-            let forgotten: u64 = seen.speeds().map(|(_, speed)| u64::from(is_younger(speed))).sum();
+            let forgotten: u64 =
+                examination.speeds().map(|(_, speed)| u64::from(is_younger(speed))).sum();
             LeaderChangeCounts { since_start: transfers.since_start + forgotten, ..transfers }
         }
     }
 }
 
 impl LeaderChangeThreshold {
-    fn is_reached(self, seen: &Examination, speed: &SpeedMetrics) -> bool {
-        let (changes, planned) = (&speed.leader_changes, planned(seen, speed));
+    fn is_reached(self, examination: &Examination, speed: &SpeedMetrics) -> bool {
+        let (changes, planned) = (&speed.leader_changes, planned(examination, speed));
         let all = changes.since_start.saturating_sub(planned.since_start);
         changes.in_window().saturating_sub(planned.in_window) >= self.in_window
             || speed.uptime_seconds.is_some_and(|uptime| self.is_average(all, uptime))

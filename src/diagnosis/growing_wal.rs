@@ -42,13 +42,13 @@ struct LargeWal {
 /// disk's free space, and a warning otherwise.
 pub fn large_wal(
     evidence: &HostEvidence,
-    seen: &Examination,
+    examination: &Examination,
     file: Option<&Topology>,
 ) -> Option<Finding> {
     let (sites, live) = (evidence.sites().0, evidence.live.as_ref());
     let version = live.and_then(|live| live.version);
     let all: Vec<_> =
-        sites.iter().filter_map(|site| LargeWal::find(site, version, seen, file)).collect();
+        sites.iter().filter_map(|site| LargeWal::find(site, version, examination, file)).collect();
 
     let size = Size(all.iter().map(|wal| wal.bytes).max()?);
     let count = all.iter().filter_map(|wal| wal.better_count).min();
@@ -76,12 +76,12 @@ impl LargeWal {
     fn find(
         site: &MemberSite,
         version: Option<Version>,
-        seen: &Examination,
+        examination: &Examination,
         file: Option<&Topology>,
     ) -> Option<Self> {
         let facts = site.facts().ok()?;
         let (starts, member) =
-            (&facts.readiness.wal_files, site.member_id.and_then(|id| seen.member(id)));
+            (&facts.readiness.wal_files, site.member_id.and_then(|id| examination.member(id)));
         // etcd deletes files every 30 s, so a busy member often has one more than it keeps.
         let files = u64::try_from(starts.len()).ok().filter(|files| *files > KEPT_FILES + 1)?;
         let bytes = files * FILE_BYTES;

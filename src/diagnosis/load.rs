@@ -26,39 +26,48 @@ const SLOW_APPLY: Duration = Duration::from_millis(100);
 /// The minimum number of slow requests since a member's start to report. Fewer may come from a single stall.
 const MANY_SLOW_APPLIES: u64 = 20;
 
-pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
-    let delays = [false, true]
-        .map(|is_symptom| [slow_applies(seen, is_symptom), slow_reads(seen, is_symptom)]);
-    let others =
-        [backlog(seen), failed_proposals(seen), slow_watchers(seen), occasional_slow_applies(seen)];
+pub(super) fn findings(examination: &Examination) -> Vec<Finding> {
+    let delays = [false, true].map(|is_symptom| {
+        [slow_applies(examination, is_symptom), slow_reads(examination, is_symptom)]
+    });
+    let others = [
+        backlog(examination),
+        failed_proposals(examination),
+        slow_watchers(examination),
+        occasional_slow_applies(examination),
+    ];
     others.into_iter().chain(delays.into_iter().flatten()).flatten().collect()
 }
 
 /// Returns how long a member's linearizable read may take. Network latency counts twice, because a read may have to
 /// wait for the previous batch.
-pub(crate) fn read_limit(seen: &Examination, member: &ExaminedMember) -> Duration {
-    READ_LIMIT + slow_links::distance(seen, member) * 2
+pub(crate) fn read_limit(examination: &Examination, member: &ExaminedMember) -> Duration {
+    READ_LIMIT + slow_links::distance(examination, member) * 2
 }
 
 /// Returns the severity of the finding about a member's slow reads, or `None` if there is no such finding.
-pub(crate) fn read_severity(seen: &Examination, member: &ExaminedMember) -> Option<Severity> {
+pub(crate) fn read_severity(
+    examination: &Examination,
+    member: &ExaminedMember,
+) -> Option<Severity> {
     // Without a leader, the reads have failed.
-    seen.leader().filter(|_| !member.leaderless)?;
-    let is_slow = member.reads.as_ref()?.usual_wait()? > read_limit(seen, member);
-    is_slow.then(|| if has_cause(seen, member) { Severity::Warning } else { Severity::Error })
+    examination.leader().filter(|_| !member.leaderless)?;
+    let is_slow = member.reads.as_ref()?.usual_wait()? > read_limit(examination, member);
+    is_slow
+        .then(|| if has_cause(examination, member) { Severity::Warning } else { Severity::Error })
 }
 
 /// Whether a slow disk, CPU or link explains this member's delays: its own, the leader's, or those of so many members
 /// that every quorum is affected.
-fn has_cause(seen: &Examination, member: &ExaminedMember) -> bool {
-    let impaired = seen.members.iter().filter(|member| {
-        slow_disk::is_slow(seen, member)
-            || cpu::lacks_cpu(seen, member)
-            || slow_links::is_slow_to_leader(seen, member)
+fn has_cause(examination: &Examination, member: &ExaminedMember) -> bool {
+    let impaired = examination.members.iter().filter(|member| {
+        slow_disk::is_slow(examination, member)
+            || cpu::lacks_cpu(examination, member)
+            || slow_links::is_slow_to_leader(examination, member)
     });
     let impaired: Vec<_> = impaired.collect();
     impaired.iter().any(|other| other.leader || other.id == member.id)
-        || impaired.len() * 2 >= seen.members.len()
+        || impaired.len() * 2 >= examination.members.len()
 }
 
 /// Builds the finding for slow requests or reads. A symptom of another problem is only a warning, because it needs no
@@ -80,9 +89,9 @@ fn delay(
         .help(log_hint())
 }
 
-fn backlog(seen: &Examination) -> Option<Finding> {
+fn backlog(examination: &Examination) -> Option<Finding> {
     let FlaggedMembers { names, evidence, .. } = FlaggedMembers::find(
-        seen.speeds(),
+        examination.speeds(),
         |member, speed| {
             let (unapplied, pending) =
                 (speed.unapplied_entries.least(), speed.pending_proposals.least());
@@ -100,9 +109,9 @@ fn backlog(seen: &Examination) -> Option<Finding> {
     Some(finding.help(log_hint()))
 }
 
-fn failed_proposals(seen: &Examination) -> Option<Finding> {
+fn failed_proposals(examination: &Examination) -> Option<Finding> {
     let FlaggedMembers { names, evidence, .. } =
-        FlaggedMembers::find(seen.speeds(), |member, speed| {
+        FlaggedMembers::find(examination.speeds(), |member, speed| {
             let failed = &speed.failed_proposals;
             failed.keeps_rising().then(|| {
                 format!(
@@ -113,20 +122,25 @@ fn failed_proposals(seen: &Examination) -> Option<Finding> {
             })
         })?;
 
-    let most = seen.speeds().map(|(_, speed)| speed.failed_proposals.in_window()).max()?;
-    let finding =
-        finding(most > FAILURES * seen.window_seconds?, "W0713", format!("writes fail on {names}"))
-            .details(evidence)
-            .detail("a write also counts as failed if its client stops waiting")
-            .detail(format!("limit: {FAILURES} in a second (etcd's mixin)"));
+    let most = examination.speeds().map(|(_, speed)| speed.failed_proposals.in_window()).max()?;
+    let finding = finding(
+        most > FAILURES * examination.window_seconds?,
+        "W0713",
+        format!("writes fail on {names}"),
+    )
+    .details(evidence)
+    .detail("a write also counts as failed if its client stops waiting")
+    .detail(format!("limit: {FAILURES} in a second (etcd's mixin)"));
     Some(finding.help(log_hint()))
 }
 
-fn slow_applies(seen: &Examination, is_symptom: bool) -> Option<Finding> {
-    let members = seen.speeds().filter(|(member, _)| has_cause(seen, member) == is_symptom);
-    let members = members.filter(|(member, _)| !cpu::is_saturated(seen, member));
+fn slow_applies(examination: &Examination, is_symptom: bool) -> Option<Finding> {
+    let members =
+        examination.speeds().filter(|(member, _)| has_cause(examination, member) == is_symptom);
+    let members = members.filter(|(member, _)| !cpu::is_saturated(examination, member));
     let affected = FlaggedMembers::find(members, |member, speed| {
-        let (slow, of_clients) = (&speed.slow_applies, slow_applies_of_clients(seen, member)?);
+        let (slow, of_clients) =
+            (&speed.slow_applies, slow_applies_of_clients(examination, member)?);
         is_lasting(slow, of_clients).then(|| {
             format!(
                 "{member}: {of_clients} slow requests in the window, {} since its start",
@@ -142,12 +156,12 @@ fn slow_applies(seen: &Examination, is_symptom: bool) -> Option<Finding> {
 
 /// Warns about slow requests that are frequent over a member's uptime, but not in the window. A client that lists all
 /// keys every few seconds appears in a short window only once or twice.
-fn occasional_slow_applies(seen: &Examination) -> Option<Finding> {
-    let members = seen.speeds().filter(|(member, _)| !has_cause(seen, member));
+fn occasional_slow_applies(examination: &Examination) -> Option<Finding> {
+    let members = examination.speeds().filter(|(member, _)| !has_cause(examination, member));
     let FlaggedMembers { names, evidence, .. } = FlaggedMembers::find(members, |member, speed| {
         let (slow, uptime) = (&speed.slow_applies, speed.uptime_seconds?);
         let is_often = slow.since_start >= MANY_SLOW_APPLIES.max(uptime / 60);
-        (is_often && !is_lasting(slow, slow_applies_of_clients(seen, member)?))
+        (is_often && !is_lasting(slow, slow_applies_of_clients(examination, member)?))
             .then(|| format!("{member}: {} in {}", slow.since_start, age(uptime)))
     })?;
 
@@ -161,11 +175,11 @@ fn is_lasting(slow_applies: &Counter, of_clients: u64) -> bool {
 
 /// Counts a member's slow requests in the window, excluding etcdplan's own reads. Returns `None` if the counter is
 /// missing, or meaningless for this member.
-fn slow_applies_of_clients(seen: &Examination, member: &ExaminedMember) -> Option<u64> {
+fn slow_applies_of_clients(examination: &Examination, member: &ExaminedMember) -> Option<u64> {
     // etcd also counts the wait of a linearizable read. Far from the quorum, or without one, every read is slow.
-    if seen.leader().is_none()
+    if examination.leader().is_none()
         || member.leaderless
-        || slow_links::distance(seen, member) * 3 > SLOW_APPLY
+        || slow_links::distance(examination, member) * 3 > SLOW_APPLY
     {
         return None;
     }
@@ -181,9 +195,12 @@ fn own_slow_reads(reads: &ReadLatencies) -> u64 {
     reads.linearizable.count_from(limit) + reads.serializable.count_from(limit)
 }
 
-fn slow_reads(seen: &Examination, is_symptom: bool) -> Option<Finding> {
+fn slow_reads(examination: &Examination, is_symptom: bool) -> Option<Finding> {
     let severity = if is_symptom { Severity::Warning } else { Severity::Error };
-    let slow = seen.members.iter().filter(|member| read_severity(seen, member) == Some(severity));
+    let slow = examination
+        .members
+        .iter()
+        .filter(|member| read_severity(examination, member) == Some(severity));
     let waits = slow.filter_map(|member| Some((member, member.reads.as_ref()?.usual_wait()?)));
     let affected = FlaggedMembers::find(waits, |member, wait| {
         Some(format!(
@@ -199,9 +216,9 @@ fn slow_reads(seen: &Examination, is_symptom: bool) -> Option<Finding> {
     Some(delay("W0715", "linearizable reads are slow", affected, is_symptom).detail(limit))
 }
 
-fn slow_watchers(seen: &Examination) -> Option<Finding> {
+fn slow_watchers(examination: &Examination) -> Option<Finding> {
     let FlaggedMembers { names, evidence, .. } =
-        FlaggedMembers::find(seen.speeds(), |member, speed| {
+        FlaggedMembers::find(examination.speeds(), |member, speed| {
             let count = speed.slow_watchers.least();
             (count > 0).then(|| format!("{member}: at least {count} throughout the window"))
         })?;

@@ -6,8 +6,9 @@ use crate::evidence::examination::Examination;
 
 /// Warns about members that serve unauthenticated reads. This is not an error, because a firewall may be enough, and
 /// `doctor` cannot see whom it lets through.
-pub(super) fn open_to_everybody(seen: &Examination) -> Option<Finding> {
-    let urls = seen.members.iter().filter_map(|member| Some((member, member.open_url.as_ref()?)));
+pub(super) fn open_to_everybody(examination: &Examination) -> Option<Finding> {
+    let urls =
+        examination.members.iter().filter_map(|member| Some((member, member.open_url.as_ref()?)));
     let FlaggedMembers { names, evidence, .. } = FlaggedMembers::find(urls, |member, url| {
         Some(format!("{member}: `{url}` has served a read without a certificate and a password"))
     })?;

@@ -36,16 +36,22 @@ pub(super) fn clients_hint() -> Hint {
 pub(super) const FILES_HELP: &str =
     "if they need that many, raise `LimitNOFILE` in etcd's unit, or the container's `ulimit`";
 
-pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
+pub(super) fn findings(examination: &Examination) -> Vec<Finding> {
     // If another port serves the metrics, they show the cause.
-    let hanging = seen.members.iter().filter(|member| {
+    let hanging = examination.members.iter().filter(|member| {
         member.contact == Contact::Hangs && !member.process.as_ref().is_some_and(is_short_of_files)
     });
     let unserved = unserved_connections(&hanging.collect::<Vec<_>>());
-    [unserved, open_files(seen), memory(seen), watchers(seen), traffic(seen)]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        unserved,
+        open_files(examination),
+        memory(examination),
+        watchers(examination),
+        traffic(examination),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 /// Reports the given members or URLs as accepting connections without answering. Returns `None` if there are none.
@@ -70,9 +76,9 @@ fn is_short_of_files(process: &ProcessMetrics) -> bool {
         .is_some_and(|(open, limit)| lacks_files(open, limit))
 }
 
-fn open_files(seen: &Examination) -> Option<Finding> {
+fn open_files(examination: &Examination) -> Option<Finding> {
     let FlaggedMembers { names, evidence, .. } = FlaggedMembers::find(
-        seen.processes(),
+        examination.processes(),
         |member, process| {
             let (open, limit) = (process.open_files?, process.open_files_limit?);
             let usable = limit.saturating_sub(RESERVED_FILES);
@@ -91,9 +97,9 @@ fn open_files(seen: &Examination) -> Option<Finding> {
 
 /// Warns about memory use far above the database size. This is not an error, because the metrics do not show how much
 /// memory the host has.
-fn memory(seen: &Examination) -> Option<Finding> {
+fn memory(examination: &Examination) -> Option<Finding> {
     let FlaggedMembers { members, names, evidence } =
-        FlaggedMembers::find(seen.processes(), |member, process| {
+        FlaggedMembers::find(examination.processes(), |member, process| {
             let (used, file) = (process.resident_bytes?, member.database?.file_bytes);
             (used.saturating_sub(SPARE_MEMORY) / 2 > file)
                 .then(|| format!("{member}: {} for a database of {}", Size(used), Size(file)))
@@ -134,9 +140,9 @@ fn use_of_memory(process: &ProcessMetrics) -> Option<String> {
     (bytes >= process.resident_bytes? / 10).then_some(cause)
 }
 
-fn watchers(seen: &Examination) -> Option<Finding> {
+fn watchers(examination: &Examination) -> Option<Finding> {
     let FlaggedMembers { members, names, evidence } =
-        FlaggedMembers::find(seen.processes(), |member, process| {
+        FlaggedMembers::find(examination.processes(), |member, process| {
             let ProcessMetrics { watchers, watch_streams, .. } = process;
             (*watchers >= MANY_WATCHERS).then(|| {
                 format!("{member}: {watchers} watchers; streams that carry them: {watch_streams}")
@@ -150,9 +156,9 @@ fn watchers(seen: &Examination) -> Option<Finding> {
     Some(finding.help(clients_hint()))
 }
 
-fn traffic(seen: &Examination) -> Option<Finding> {
+fn traffic(examination: &Examination) -> Option<Finding> {
     let FlaggedMembers { members, names, evidence } =
-        FlaggedMembers::find(seen.processes(), |member, process| {
+        FlaggedMembers::find(examination.processes(), |member, process| {
             cpu::work(member).filter(|_| process.per_second.sent_bytes >= MUCH_TRAFFIC)
         })?;
 

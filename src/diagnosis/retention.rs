@@ -18,14 +18,16 @@ fn retention(settings: &ExaminedSettings) -> Option<CompactionRetention> {
     CompactionRetention::parse(mode, settings.auto_compaction_retention.as_ref()?.as_str())
 }
 
-pub(super) fn is_same_everywhere(seen: &Examination) -> bool {
-    seen.pairs().all(|(one, other)| retention(&one.settings) == retention(&other.settings))
+pub(super) fn is_same_everywhere(examination: &Examination) -> bool {
+    examination.pairs().all(|(one, other)| retention(&one.settings) == retention(&other.settings))
 }
 
 /// Reports a retention so long that it never takes effect. `is_urgent` says that nothing else compacts either.
-pub(super) fn endless(seen: &Examination, is_urgent: bool) -> Option<Finding> {
-    let problems =
-        seen.members.iter().map(|member| (member, harmful_settings::problems(seen, member)));
+pub(super) fn endless(examination: &Examination, is_urgent: bool) -> Option<Finding> {
+    let problems = examination
+        .members
+        .iter()
+        .map(|member| (member, harmful_settings::problems(examination, member)));
     let FlaggedMembers { names, evidence, .. } =
         FlaggedMembers::find(problems, |member, problems| {
             let endless =
@@ -42,8 +44,8 @@ pub(super) fn endless(seen: &Examination, is_urgent: bool) -> Option<Finding> {
 }
 
 /// Whether the leader would have compacted by now, if it ran with the retention that is known here.
-pub(super) fn is_overdue(seen: &Examination) -> bool {
-    let Some((leader, database)) = seen.databases().find(|(member, _)| member.leader) else {
+pub(super) fn is_overdue(examination: &Examination) -> bool {
+    let Some((leader, database)) = examination.databases().find(|(member, _)| member.leader) else {
         return false;
     };
 

@@ -71,8 +71,12 @@ impl DiskOperation {
     }
 
     /// Returns how severe this operation's latency is on a member, or `None` if it is fine.
-    pub(crate) fn severity(self, seen: &Examination, member: &ExaminedMember) -> Option<Severity> {
-        match self.verdict(seen, member) {
+    pub(crate) fn severity(
+        self,
+        examination: &Examination,
+        member: &ExaminedMember,
+    ) -> Option<Severity> {
+        match self.verdict(examination, member) {
             DiskVerdict::Fine => None,
             DiskVerdict::MissesLimit | DiskVerdict::WasSlow => Some(Severity::Warning),
             DiskVerdict::IsSlow => Some(Severity::Error),
@@ -81,18 +85,18 @@ impl DiskOperation {
 
     /// Rates this operation on a member. Members with nearly the same figures get the same verdict, even if a limit
     /// lies between them.
-    fn verdict(self, seen: &Examination, member: &ExaminedMember) -> DiskVerdict {
+    fn verdict(self, examination: &Examination, member: &ExaminedMember) -> DiskVerdict {
         let Some(own) = &member.speed else { return DiskVerdict::Fine };
 
         // CPU stalls delay some syncs, but not most of them.
         let is_of_disk = |member, speed| {
-            !cpu::is_stalled(seen, member) || self.is_usually_slow(&self.of(speed).in_window)
+            !cpu::is_stalled(examination, member) || self.is_usually_slow(&self.of(speed).in_window)
         };
         if !is_of_disk(member, own) {
             return DiskVerdict::Fine;
         }
 
-        let alike = seen.speeds().filter(|&(other, speed)| {
+        let alike = examination.speeds().filter(|&(other, speed)| {
             is_of_disk(other, speed) && self.is_about_as_slow(self.of(own), self.of(speed))
         });
         let verdict = alike
@@ -156,22 +160,22 @@ fn is_frequent(times: &Histogram, limit: Duration, least: u64) -> bool {
     slow >= least && slow > times.count() / 100
 }
 
-fn verdict(seen: &Examination, member: &ExaminedMember) -> DiskVerdict {
+fn verdict(examination: &Examination, member: &ExaminedMember) -> DiskVerdict {
     DiskOperation::ALL
-        .map(|operation| operation.verdict(seen, member))
+        .map(|operation| operation.verdict(examination, member))
         .into_iter()
         .fold(DiskVerdict::Fine, Ord::max)
 }
 
-pub(super) fn is_slow(seen: &Examination, member: &ExaminedMember) -> bool {
-    verdict(seen, member) == DiskVerdict::IsSlow || sync_hangs(seen, member)
+pub(super) fn is_slow(examination: &Examination, member: &ExaminedMember) -> bool {
+    verdict(examination, member) == DiskVerdict::IsSlow || sync_hangs(examination, member)
 }
 
 /// Whether a member seems stuck in a WAL fsync.
 ///
 /// A sync that never ends leaves no sample. It blocks the raft loop, so the member serves no reads and, unlike a
 /// partitioned member, does not report a lost leader.
-fn sync_hangs(seen: &Examination, member: &ExaminedMember) -> bool {
+fn sync_hangs(examination: &Examination, member: &ExaminedMember) -> bool {
     let Some(speed) = &member.speed else { return false };
     let serves = match &member.reads {
         Some(reads) => reads.answered() > 0,
@@ -180,19 +184,19 @@ fn sync_hangs(seen: &Examination, member: &ExaminedMember) -> bool {
     !serves
         && speed.expects_entries
         && speed.wal_fsync.in_window.count() == 0
-        && cpu::is_steady(seen, member)
-        && seen.speeds().any(|(_, other)| other.wal_fsync.in_window.count() >= RECURRING)
+        && cpu::is_steady(examination, member)
+        && examination.speeds().any(|(_, other)| other.wal_fsync.in_window.count() >= RECURRING)
 }
 
 /// Reports hung and slow disks. Members with the same verdict share one finding.
-pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
+pub(super) fn findings(examination: &Examination) -> Vec<Finding> {
     let verdicts = [DiskVerdict::IsSlow, DiskVerdict::WasSlow, DiskVerdict::MissesLimit];
-    let measured = verdicts.into_iter().filter_map(|verdict| with_verdict(seen, verdict));
-    hanging(seen).into_iter().chain(measured).collect()
+    let measured = verdicts.into_iter().filter_map(|verdict| with_verdict(examination, verdict));
+    hanging(examination).into_iter().chain(measured).collect()
 }
 
-fn hanging(seen: &Examination) -> Option<Finding> {
-    let all = seen.members.iter().map(|member| (member, member.contact));
+fn hanging(examination: &Examination) -> Option<Finding> {
+    let all = examination.members.iter().map(|member| (member, member.contact));
     let FlaggedMembers { members, names, evidence } = FlaggedMembers::find(
         all,
         |member, contact| {
@@ -200,7 +204,7 @@ fn hanging(seen: &Examination) -> Option<Finding> {
                 Contact::Blocked => {
                     "does not send its metrics, as when a compaction or a defragmentation cannot finish"
                 }
-                _ if sync_hangs(seen, member) => {
+                _ if sync_hangs(examination, member) => {
                     "has finished no WAL fsync in the window, while its peers have written"
                 }
                 _ => return None,
@@ -222,9 +226,11 @@ fn with_help<'m>(
 }
 
 /// Builds the finding for all members whose disk has this verdict.
-fn with_verdict(seen: &Examination, verdict: DiskVerdict) -> Option<Finding> {
-    let members: Vec<_> =
-        seen.speeds().filter(|(member, _)| self::verdict(seen, member) == verdict).collect();
+fn with_verdict(examination: &Examination, verdict: DiskVerdict) -> Option<Finding> {
+    let members: Vec<_> = examination
+        .speeds()
+        .filter(|(member, _)| self::verdict(examination, member) == verdict)
+        .collect();
     let [disk, is, was] = match members.len() {
         0 => return None,
         1 => ["disk", "is", "was"],
@@ -241,7 +247,7 @@ fn with_verdict(seen: &Examination, verdict: DiskVerdict) -> Option<Finding> {
     let mut finding = finding(verdict == DiskVerdict::IsSlow, "W0710", message);
     for operation in DiskOperation::ALL {
         let affected =
-            members.iter().filter(|(member, _)| operation.verdict(seen, member) == verdict);
+            members.iter().filter(|(member, _)| operation.verdict(examination, member) == verdict);
         let evidence: Vec<_> =
             affected.map(|(member, speed)| evidence(operation, member, speed)).collect();
         if !evidence.is_empty() {

@@ -33,8 +33,8 @@ pub(crate) struct MeasuredLink<'e> {
 }
 
 /// Returns one finding for all slow links, or else for links that are slow at times or far slower than the others.
-pub(super) fn slow_links(seen: &Examination) -> Option<Finding> {
-    let links = links(seen);
+pub(super) fn slow_links(examination: &Examination) -> Option<Finding> {
+    let links = links(examination);
     let quickest = links.iter().filter_map(MeasuredLink::round_trip).min().unwrap_or_default();
     let is_notable = |link: &MeasuredLink<'_>| {
         link.round_trip() > Some((link.limit() / 4).max(quickest * NOTABLE))
@@ -92,26 +92,26 @@ pub(super) fn slow_links(seen: &Examination) -> Option<Finding> {
     )
 }
 
-pub(crate) fn links(seen: &Examination) -> Vec<MeasuredLink<'_>> {
+pub(crate) fn links(examination: &Examination) -> Vec<MeasuredLink<'_>> {
     let link = |(one, other)| MeasuredLink {
         ends: [one, other],
-        by_reads: by_reads(seen, one, other).or_else(|| by_reads(seen, other, one)),
-        has_stalled_end: cpu::is_stalled(seen, one) || cpu::is_stalled(seen, other),
+        by_reads: by_reads(examination, one, other).or_else(|| by_reads(examination, other, one)),
+        has_stalled_end: cpu::is_stalled(examination, one) || cpu::is_stalled(examination, other),
     };
-    seen.pairs().map(link).collect()
+    examination.pairs().map(link).collect()
 }
 
-pub(super) fn is_slow_to_leader(seen: &Examination, member: &ExaminedMember) -> bool {
+pub(super) fn is_slow_to_leader(examination: &Examination, member: &ExaminedMember) -> bool {
     let is_its_way =
         |link: &MeasuredLink<'_>| link.ends.iter().all(|end| end.leader || end.id == member.id);
-    links(seen).iter().any(|link| is_its_way(link) && link.is_slow())
+    links(examination).iter().any(|link| is_its_way(link) && link.is_slow())
 }
 
 /// Estimates the network latency in a member's linearizable read: to the leader, and from there to a quorum.
-pub(super) fn distance(seen: &Examination, member: &ExaminedMember) -> Duration {
+pub(super) fn distance(examination: &Examination, member: &ExaminedMember) -> Duration {
     // Even the quickest read may have waited for something else, so it counts only as far as two links can explain it.
     let longest =
-        links(seen).iter().map(MeasuredLink::longest_healthy_trip).max().unwrap_or_default();
+        links(examination).iter().map(MeasuredLink::longest_healthy_trip).max().unwrap_or_default();
     let quickest = member.reads.as_ref().and_then(ReadLatencies::least_wait);
     quickest.unwrap_or_default().min(longest * 2)
 }
@@ -119,7 +119,7 @@ pub(super) fn distance(seen: &Examination, member: &ExaminedMember) -> Duration 
 /// Estimates the round trip between the leader and a follower from their read times. A follower's read waits for the
 /// same quorum as the leader's, plus one round trip.
 fn by_reads(
-    seen: &Examination,
+    examination: &Examination,
     leader: &ExaminedMember,
     follower: &ExaminedMember,
 ) -> Option<Duration> {
@@ -127,8 +127,8 @@ fn by_reads(
         let SpeedMetrics { leader_changes, unapplied_entries, .. } = member.speed.as_ref()?;
         let is_calm = leader_changes.in_window() == 0
             && unapplied_entries.least() == 0
-            && cpu::is_steady(seen, member)
-            && !slow_disk::is_slow(seen, member);
+            && cpu::is_steady(examination, member)
+            && !slow_disk::is_slow(examination, member);
         member.reads.as_ref().filter(|reads| is_calm && reads.answered() > 1)?.least_wait()
     };
 

@@ -31,23 +31,23 @@ fn free_space_hint() -> Hint {
     Hint::new("drop the history now").run(HintSubcommand::Apply.with([HintFlag::FreeSpace]))
 }
 
-pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
-    let uncompacted = uncompacted(seen);
+pub(super) fn findings(examination: &Examination) -> Vec<Finding> {
+    let uncompacted = uncompacted(examination);
     // Such a retention is the reason why the history is not compacted.
-    let endless = retention::endless(seen, uncompacted.is_some()).map(|finding| {
+    let endless = retention::endless(examination, uncompacted.is_some()).map(|finding| {
         finding.details(
             uncompacted.iter().filter_map(|history| Some(history.details.first()?.as_str())),
         )
     });
 
     let all = [
-        [long_history(seen), endless.or(uncompacted)]
+        [long_history(examination), endless.or(uncompacted)]
             .into_iter()
             .flatten()
             .max_by_key(|finding| finding.severity),
-        large_prefix(seen),
-        leases(seen),
-        free_pages(seen),
+        large_prefix(examination),
+        leases(examination),
+        free_pages(examination),
     ];
     all.into_iter().flatten().collect()
 }
@@ -94,17 +94,21 @@ impl RevisionHistory {
 }
 
 /// Reports a large history that was never compacted, or not for more than a day.
-fn uncompacted(seen: &Examination) -> Option<Finding> {
-    let newest =
-        seen.databases().map(|(_, database)| database).max_by_key(|database| database.revision);
-    let history = seen
+fn uncompacted(examination: &Examination) -> Option<Finding> {
+    let newest = examination
+        .databases()
+        .map(|(_, database)| database)
+        .max_by_key(|database| database.revision);
+    let history = examination
         .keyspace
         .as_ref()
         .map(RevisionHistory::of_snapshot)
         .or(newest.map(RevisionHistory::of_metrics))?;
 
-    let idle =
-        seen.databases().filter_map(|(_, database)| database.seconds_without_compaction).max();
+    let idle = examination
+        .databases()
+        .filter_map(|(_, database)| database.seconds_without_compaction)
+        .max();
     let last = match (history.compacted, idle.filter(|idle| *idle > COMPACTION_PERIOD)) {
         (None, _) => format!(
             "the history was never compacted, and the cluster is at revision {}",
@@ -119,7 +123,9 @@ fn uncompacted(seen: &Examination) -> Option<Finding> {
         return None;
     }
 
-    if let Some(retention) = seen.auto_compaction().filter(|_| !retention::is_overdue(seen)) {
+    if let Some(retention) =
+        examination.auto_compaction().filter(|_| !retention::is_overdue(examination))
+    {
         let message = "auto-compaction is configured, and has not compacted this history yet";
         let setting = format!(
             "its retention is `{}`, if the leader runs with the file's settings",
@@ -129,7 +135,7 @@ fn uncompacted(seen: &Examination) -> Option<Finding> {
         return Some(finding.help(free_space_hint()));
     }
 
-    let unused = seen.auto_compaction().map(|retention| {
+    let unused = examination.auto_compaction().map(|retention| {
         format!(
             "the retention `{}` has had no effect, so the leader may run without it",
             retention.as_str()
@@ -150,7 +156,7 @@ fn uncompacted(seen: &Examination) -> Option<Finding> {
     let finding = Finding::problem("W0720", "nothing compacts the history, so the database grows until it is full")
         .details([history.evidence, last])
         .details(unused.or(unseen))
-        .details(seen.keyspace.as_ref().and_then(most_history))
+        .details(examination.keyspace.as_ref().and_then(most_history))
         .detail(format!(
             "limit: {MANY_REVISIONS} old revisions, or a history that is larger than both {} and the current values (etcdplan's own)",
             Size(NOTABLE)
@@ -160,9 +166,9 @@ fn uncompacted(seen: &Examination) -> Option<Finding> {
 }
 
 /// Reports a history that takes more space than the current values.
-fn long_history(seen: &Examination) -> Option<Finding> {
-    let keys = seen.keyspace.as_ref()?;
-    let (bytes, limit) = (keys.total.history_bytes, QuotaShare::of(seen));
+fn long_history(examination: &Examination) -> Option<Finding> {
+    let keys = examination.keyspace.as_ref()?;
+    let (bytes, limit) = (keys.total.history_bytes, QuotaShare::of(examination));
     if bytes <= keys.total.live_bytes.max(NOTABLE) {
         return None;
     }
@@ -182,8 +188,8 @@ fn most_history(keys: &Keyspace) -> Option<String> {
     Some(format!("{} of the history is under `{}`", Size(usage.history_bytes), name.as_str()))
 }
 
-fn large_prefix(seen: &Examination) -> Option<Finding> {
-    let keys = seen.keyspace.as_ref()?;
+fn large_prefix(examination: &Examination) -> Option<Finding> {
+    let keys = examination.keyspace.as_ref()?;
     let all = keys.total.live_bytes;
     let NamedUsage { name, usage } =
         dominant(keys, |prefix| prefix.usage.live_bytes > (all / 2).max(NOTABLE))?;
@@ -197,7 +203,7 @@ fn large_prefix(seen: &Examination) -> Option<Finding> {
         return None;
     }
 
-    let (name, bytes, limit) = (name.as_str(), usage.live_bytes, QuotaShare::of(seen));
+    let (name, bytes, limit) = (name.as_str(), usage.live_bytes, QuotaShare::of(examination));
     let message =
         format!("`{name}` holds {} % of the data", bytes.saturating_mul(100) / all.max(1));
     // A name with escapes or an ellipsis cannot be typed.
@@ -225,9 +231,11 @@ struct QuotaShare {
 }
 
 impl QuotaShare {
-    fn of(seen: &Examination) -> Self {
-        let bytes =
-            seen.databases().filter_map(|(_, database)| Some(database.quota_bytes? / 4)).min();
+    fn of(examination: &Examination) -> Self {
+        let bytes = examination
+            .databases()
+            .filter_map(|(_, database)| Some(database.quota_bytes? / 4))
+            .min();
         let size = bytes.map_or("which is not known".to_owned(), |bytes| Size(bytes).to_string());
         Self { bytes, described: format!("limit: a quarter of the quota, {size} (etcdplan's own)") }
     }
@@ -237,11 +245,11 @@ impl QuotaShare {
     }
 }
 
-fn leases(seen: &Examination) -> Option<Finding> {
-    let leases = seen.leases.filter(|leases| leases.count >= MANY_LEASES)?;
+fn leases(examination: &Examination) -> Option<Finding> {
+    let leases = examination.leases.filter(|leases| leases.count >= MANY_LEASES)?;
     let (count, mut finding) =
         (leases.count, Finding::problem("W0722", format!("there are {leases}")));
-    if let Some(keys) = &seen.keyspace {
+    if let Some(keys) = &examination.keyspace {
         let with_lease = keys.total.keys_with_lease;
         let owner =
             dominant(keys, |prefix| prefix.usage.keys_with_lease > with_lease / 2).map(|prefix| {
@@ -263,10 +271,11 @@ fn leases(seen: &Examination) -> Option<Finding> {
     Some(finding)
 }
 
-fn free_pages(seen: &Examination) -> Option<Finding> {
+fn free_pages(examination: &Examination) -> Option<Finding> {
     let is_sparse =
         |database: DatabaseState| database.free_bytes > (database.file_bytes / 2).max(NOTABLE);
-    let sparse: Vec<_> = seen.databases().filter(|(_, database)| is_sparse(*database)).collect();
+    let sparse: Vec<_> =
+        examination.databases().filter(|(_, database)| is_sparse(*database)).collect();
     sparse.first()?;
 
     // etcd reuses free pages, but the quota counts them.

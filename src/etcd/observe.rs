@@ -227,7 +227,7 @@ fn is_late(answer: &Result<MemberAnswer, EndpointError>) -> bool {
     }
 }
 
-fn databases(answers: &ClusterAnswers, seen: &Observation) -> Databases {
+fn databases(answers: &ClusterAnswers, observation: &Observation) -> Databases {
     let database = |member: &LiveMember| {
         let MemberAnswer { status, metrics, .. } =
             answers.clients.get(member.endpoint.as_ref()?)?.as_ref().ok()?;
@@ -243,18 +243,18 @@ fn databases(answers: &ClusterAnswers, seen: &Observation) -> Databases {
         };
         Some((member.id, database))
     };
-    Databases(seen.members.iter().filter_map(database).collect())
+    Databases(observation.members.iter().filter_map(database).collect())
 }
 
 fn process_counters(
     answers: &ClusterAnswers,
-    seen: &Observation,
+    observation: &Observation,
 ) -> BTreeMap<MemberId, ProcessCounters> {
     let counters = |member: &LiveMember| {
         let answer = answers.clients.get(member.endpoint.as_ref()?)?.as_ref().ok()?;
         Some((member.id, answer.metrics.as_ref()?.process_counters()))
     };
-    seen.members.iter().filter_map(counters).collect()
+    observation.members.iter().filter_map(counters).collect()
 }
 
 /// Where to query a member next time: the URL where it answered, or else all its advertised URLs.

@@ -45,12 +45,12 @@ pub(super) fn advise_start(made: PlanResult) -> PlanResult {
 /// Returns a hint to use `apply` if `plan --restart` could not read a disk over ssh. Reading a disk needs etcdplan on
 /// the host, and only `apply` uploads it.
 pub(super) fn hint_for_unread_disks(
-    seen: &Recording,
+    recording: &Recording,
     topology: &Topology,
     request: &PlanRequest,
 ) -> Option<Hint> {
-    let asked = stopped_members::asked_for(request, &seen.live)?;
-    let remains = &seen.evidence.remains;
+    let asked = stopped_members::asked_for(request, &recording.live)?;
+    let remains = &recording.evidence.remains;
     let is_unread = |entry: &MemberSpec| {
         remains.hosts.supervised.contains(&entry.name)
             && !remains.survey.disks.contains_key(&entry.name)

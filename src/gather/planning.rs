@@ -128,7 +128,7 @@ async fn gather_and_plan(
     }
 
     let file = TopologyWithHosts { topology, hooks: &request.hooks, hosts: &*hosts };
-    let mut seen = match gather::recording(Some(file), cluster).await {
+    let mut recording = match gather::recording(Some(file), cluster).await {
         Err(why)
             if change.is_some_and(|change| change.continues_bootstrap) && is_no_answer(&why) =>
         {
@@ -138,35 +138,37 @@ async fn gather_and_plan(
         }
         Err(why) if matches!(request.task, PlanTask::Destroy) && is_no_answer(&why) => {
             let disks = hosts.inspect_disks(topology).await;
-            let mut seen = without_answer(cluster);
-            seen.evidence.checks.extend(disks.unchecked(topology, &[], "whose data is there"));
-            seen.evidence.remains.survey.disks = disks.disks();
-            seen
+            let mut recording = without_answer(cluster);
+            recording.evidence.checks.extend(disks.unchecked(topology, &[], "whose data is there"));
+            recording.evidence.remains.survey.disks = disks.disks();
+            recording
         }
         Err(why)
             if is_no_answer(&why)
                 && stopped_members::asked_for(request, &Observation::default()).is_some() =>
         {
-            let mut seen = without_answer(cluster);
-            add_remains(&mut seen, topology, cluster, hosts).await?;
+            let mut recording = without_answer(cluster);
+            add_remains(&mut recording, topology, cluster, hosts).await?;
             // Without any data, the silence itself is the likelier problem.
-            if seen.evidence.remains.survey.disks().next().is_none() {
+            if recording.evidence.remains.survey.disks().next().is_none() {
                 if !flags.is_for_apply
-                    && let Some(hint) = outage::hint_for_unread_disks(&seen, topology, request)
+                    && let Some(hint) = outage::hint_for_unread_disks(&recording, topology, request)
                 {
                     return outage::with_first_hint(
-                        Err([why, seen.evidence.checks].concat()),
+                        Err([why, recording.evidence.checks].concat()),
                         hint,
                     );
                 }
                 let help = "if the members are on other hosts, write them into the file until the cluster is back";
-                return Err([before_recovery(why, &Hint::new(help)), seen.evidence.checks].concat());
+                return Err(
+                    [before_recovery(why, &Hint::new(help)), recording.evidence.checks].concat()
+                );
             }
-            seen
+            recording
         }
-        Ok(mut seen) if stopped_members::asked_for(request, &seen.live).is_some() => {
-            add_remains(&mut seen, topology, cluster, hosts).await?;
-            seen
+        Ok(mut recording) if stopped_members::asked_for(request, &recording.live).is_some() => {
+            add_remains(&mut recording, topology, cluster, hosts).await?;
+            recording
         }
         Err(why) if is_no_answer(&why) && change.is_some() && topology.driver.reads_disks() => {
             let help = Hint::when("if its members are only stopped")
@@ -174,35 +176,37 @@ async fn gather_and_plan(
                 .run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL]));
             return Err(before_recovery(why, &help));
         }
-        seen => seen?,
+        recording => recording?,
     };
 
-    if !flags.skips_hashes && change.is_some_and(|asked| needs_hashes(asked, &seen.live)) {
-        seen.evidence.data = cluster.verify(&seen.live).await.comparison;
+    if !flags.skips_hashes && change.is_some_and(|asked| needs_hashes(asked, &recording.live)) {
+        recording.evidence.data = cluster.verify(&recording.live).await.comparison;
     }
 
     // In an outage, only a plan knows the members.
-    if reads_hosts && seen.evidence.remains.survey.disks.is_empty() && !seen.live.members.is_empty()
+    if reads_hosts
+        && recording.evidence.remains.survey.disks.is_empty()
+        && !recording.live.members.is_empty()
     {
-        seen.evidence.hosts = gather::host_facts(hosts, &seen).await;
+        recording.evidence.hosts = gather::host_facts(hosts, &recording).await;
 
         // A quorum that comes and goes with a crash loop is an outage too.
-        if let Cow::Owned(down) = repairs::with_crash_loops_down(topology, &seen, request)
+        if let Cow::Owned(down) = repairs::with_crash_loops_down(topology, &recording, request)
             && stopped_members::asked_for(request, &down.live).is_some()
         {
-            seen = down;
-            seen.evidence.hosts = None;
-            add_remains(&mut seen, topology, cluster, hosts).await?;
+            recording = down;
+            recording.evidence.hosts = None;
+            add_remains(&mut recording, topology, cluster, hosts).await?;
         }
     }
 
-    let plan = plan_and_check(topology, seen.clone(), request, flags, hosts).await;
+    let plan = plan_and_check(topology, recording.clone(), request, flags, hosts).await;
     if plan.applyable {
         return Ok(plan);
     }
 
     if !flags.is_for_apply
-        && let Some(hint) = outage::hint_for_unread_disks(&seen, topology, request)
+        && let Some(hint) = outage::hint_for_unread_disks(&recording, topology, request)
     {
         return outage::with_first_hint(Ok(plan), hint);
     }
@@ -211,7 +215,7 @@ async fn gather_and_plan(
     if let Some(repair) = repairs::only_repairs(topology, &plan.base, request)
         && plan.steps.len() > 1
     {
-        let repair = plan_and_check(topology, seen, &repair, flags, hosts).await;
+        let repair = plan_and_check(topology, recording, &repair, flags, hosts).await;
         if repair.applyable {
             return Ok(repair);
         }
@@ -223,32 +227,36 @@ async fn gather_and_plan(
 /// Makes a plan and, if the flags ask for that, checks the hosts of its steps.
 async fn plan_and_check(
     topology: &Topology,
-    mut seen: Recording,
+    mut recording: Recording,
     request: &PlanRequest,
     flags: EvidenceFlags,
     hosts: &mut impl HostOperations,
 ) -> PlanDocument {
-    let plan = make_with_advice(topology, &seen, request);
+    let plan = make_with_advice(topology, &recording, request);
     let lacks_probes = flags.checks_hosts && !topology.driver.capabilities().probes_hosts;
     let has_checks = plan.needs_run() || lacks_probes;
     if !plan.applyable || !has_checks || !(flags.reads_hosts(request) || flags.is_for_apply) {
         return plan;
     }
 
-    add_checks(&mut seen, &plan, hosts).await;
+    add_checks(&mut recording, &plan, hosts).await;
     if lacks_probes {
         let message = "settings, free space, ports and certificates were not checked: that needs the `ssh` driver";
-        seen.evidence.checks.push(Finding::warning("W0510", message));
+        recording.evidence.checks.push(Finding::warning("W0510", message));
     }
-    make_with_advice(topology, &seen, request)
+    make_with_advice(topology, &recording, request)
 }
 
-/// Checks the hosts of a preliminary `plan`, and adds the results to `seen` as evidence for the final plan.
-async fn add_checks(seen: &mut Recording, plan: &PlanDocument, hosts: &mut impl HostOperations) {
-    let (Ok(findings) | Err(findings)) = hosts.check(&plan.left_to_check(seen)).await;
-    seen.evidence.checks.extend(findings);
-    seen.evidence.hosts =
-        hosts.checked().map(|checked| checked.sites).or(seen.evidence.hosts.take());
+/// Checks the hosts of a preliminary `plan`, and adds the results to `recording` as evidence for the final plan.
+async fn add_checks(
+    recording: &mut Recording,
+    plan: &PlanDocument,
+    hosts: &mut impl HostOperations,
+) {
+    let (Ok(findings) | Err(findings)) = hosts.check(&plan.left_to_check(recording)).await;
+    recording.evidence.checks.extend(findings);
+    recording.evidence.hosts =
+        hosts.checked().map(|checked| checked.sites).or(recording.evidence.hosts.take());
 }
 
 /// Inserts `hint` before the advice to recover, so that the least destructive remedy comes first. A finding without
@@ -264,13 +272,13 @@ fn before_recovery(mut silence: Vec<Finding>, hint: &Hint) -> Vec<Finding> {
 
 /// Adds the evidence that `recover` gathers.
 async fn add_remains(
-    seen: &mut Recording,
+    recording: &mut Recording,
     topology: &Topology,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
 ) -> Result<(), Vec<Finding>> {
-    let warn = |unread| seen.evidence.checks.extend(unread);
-    seen.evidence.remains =
+    let warn = |unread| recording.evidence.checks.extend(unread);
+    recording.evidence.remains =
         Box::pin(survey(topology, RecoveryEvidence::default(), [].into(), cluster, hosts, warn))
             .await?;
     Ok(())
@@ -316,24 +324,27 @@ async fn plan_bootstrap(
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
 ) -> PlanDocument {
-    let mut seen = without_answer(cluster);
-    let plan = make(topology, &seen, request);
+    let mut recording = without_answer(cluster);
+    let plan = make(topology, &recording, request);
     if !plan.applyable {
         return plan;
     }
 
-    let recorded = seen.evidence.recorded_settings();
-    (seen.evidence.hosts, seen.evidence.listening) = tokio::join!(
+    let recorded = recording.evidence.recorded_settings();
+    (recording.evidence.hosts, recording.evidence.listening) = tokio::join!(
         hosts.facts(&plan.base, &recorded),
-        gather::listening(topology, &seen.live, cluster)
+        gather::listening(topology, &recording.live, cluster)
     );
-    if seen.evidence.hosts.is_none() || flags.is_for_apply {
-        let plan =
-            if seen.evidence.hosts.is_none() { plan } else { make(topology, &seen, request) };
-        add_checks(&mut seen, &plan, hosts).await;
+    if recording.evidence.hosts.is_none() || flags.is_for_apply {
+        let plan = if recording.evidence.hosts.is_none() {
+            plan
+        } else {
+            make(topology, &recording, request)
+        };
+        add_checks(&mut recording, &plan, hosts).await;
     }
 
-    make(topology, &seen, request)
+    make(topology, &recording, request)
 }
 
 /// Whether a plan needs the members' hashes. A run that finds a difference by hashes advises `--trust` and

@@ -48,18 +48,18 @@ pub(super) fn require(draft: &mut PlanDraft, hosts: &HostStates) {
 
 /// Records the API servers that an unfinished recovery left stopped, so that `apply` starts them. Applies only to a
 /// plan without a restore, and to members that serve at its end.
-pub(super) fn require_starts(draft: &mut PlanDraft, seen: &Recording) {
-    let sites = || seen.evidence.hosts.iter().flat_map(|sites| &sites.0);
+pub(super) fn require_starts(draft: &mut PlanDraft, recording: &Recording) {
+    let sites = || recording.evidence.hosts.iter().flat_map(|sites| &sites.0);
     let serves_other = |site: &MemberSite| {
         site.facts().is_ok_and(|facts| facts.process.is_some())
             && site.owner().is_some_and(|owner| owner.cluster != draft.goal().id)
     };
-    let is_split = sites().any(serves_other) || has_second_cluster(&seen.live);
+    let is_split = sites().any(serves_other) || has_second_cluster(&recording.live);
     if draft.is_refused() || draft.first_start_of_restored().is_some() || is_split {
         return;
     }
 
-    let mut parked = seen.evidence.remains.hosts.api_servers.clone();
+    let mut parked = recording.evidence.remains.hosts.api_servers.clone();
     parked.extend(sites().filter_map(|site| site.entry.clone().zip(site.api_server().cloned())));
     parked.retain(|member, server| server.is_stopped && serves(draft.goal(), member));
     draft.requires.start_api_servers = parked;

@@ -22,10 +22,10 @@ use crate::topology::{DataPolicy, Topology};
 /// host.
 ///
 /// Without that evidence the move is refused, because the data of a dead member may be gone.
-pub(super) fn stopped_if_data_was_seen(seen: &Recording, topology: &Topology) -> Observation {
-    let mut live = seen.live.clone();
-    for dead in dead_members_to_move(&seen.live, topology) {
-        let site = seen.evidence.hosts.as_ref().and_then(|hosts| hosts.of_member(dead.id));
+pub(super) fn stopped_if_data_was_seen(recording: &Recording, topology: &Topology) -> Observation {
+    let mut live = recording.live.clone();
+    for dead in dead_members_to_move(&recording.live, topology) {
+        let site = recording.evidence.hosts.as_ref().and_then(|hosts| hosts.of_member(dead.id));
         let own = WalOwner { member: dead.id, cluster: live.cluster_id };
         let data = site.and_then(|site| site.facts().ok()).map(|facts| &facts.data);
         if data.is_some_and(|data| data.state == DataState::Whole && data.owner == Some(own)) {
@@ -143,9 +143,9 @@ pub(crate) fn before_first_answer(plan: &PlanDocument, down: &BTreeSet<Name>) ->
 }
 
 /// Adjusts the last observation of a run when no member answers any more.
-pub(super) fn after_silence(seen: &mut Observation) {
-    seen.leader = None;
-    for member in seen.members.iter_mut().filter(|member| member.health.may_run()) {
+pub(super) fn after_silence(observation: &mut Observation) {
+    observation.leader = None;
+    for member in observation.members.iter_mut().filter(|member| member.health.may_run()) {
         (member.health, member.endpoint, member.connected) = (Health::Unknown, None, false);
     }
 }
@@ -182,11 +182,12 @@ pub(crate) fn for_step(
     plan: &Plan,
     step: &Step,
     cluster: &ClusterModel,
-    seen: &Recording,
+    recording: &Recording,
 ) -> ClusterModel {
     let mut cluster = cluster.clone();
     let going = step.member_id.filter(|_| step.op().takes_down());
-    if let Some(other) = going.and_then(|id| stand_in(&seen.evidence.broken_links, &seen.live, id))
+    if let Some(other) =
+        going.and_then(|id| stand_in(&recording.evidence.broken_links, &recording.live, id))
     {
         for (name, health) in
             [(&step.action.member, Health::Isolated), (&plan.name(other), Health::Healthy)]

@@ -36,11 +36,11 @@ pub(super) struct ImplicitRestarts<'a> {
 /// Finds each member's change, and the safest order of their steps.
 pub(super) fn propose(
     draft: &mut PlanDraft,
-    seen: &Recording,
+    recording: &Recording,
     asked: &ChangeRequest,
     restarts: ImplicitRestarts<'_>,
 ) -> Result<ProposedSteps, Vec<Finding>> {
-    draft.plan.base = assumed_health::stopped_if_data_was_seen(seen, &draft.topology);
+    draft.plan.base = assumed_health::stopped_if_data_was_seen(recording, &draft.topology);
     let first = downgrade::first_step(draft, asked.downgrade);
     if asked.reboots && first.is_some() {
         return Err(reboots::other_changes().detail("a downgrade is enabled").into());
@@ -48,7 +48,7 @@ pub(super) fn propose(
 
     let after_first = first.map(|first| downgrade::cluster_after(draft, first));
     let before_first = after_first.map(|after| mem::replace(&mut draft.plan.base, after));
-    let steps = steps_of_members(draft, seen, asked, restarts, first);
+    let steps = steps_of_members(draft, recording, asked, restarts, first);
     if let Some(base) = before_first {
         draft.plan.base = base;
     }
@@ -64,7 +64,7 @@ pub(super) fn propose(
 
     let changes_nothing = steps.is_empty();
     if !asked.omits_disarm {
-        corruption::disarm(&mut steps, draft, &seen.evidence.removed_corrupt);
+        corruption::disarm(&mut steps, draft, &recording.evidence.removed_corrupt);
     }
     let only_disarms = changes_nothing && !steps.is_empty();
     let purpose = if only_disarms { PlanPurpose::Upkeep } else { PlanPurpose::Change };
@@ -75,7 +75,7 @@ pub(super) fn propose(
 /// enables or cancels a downgrade before them, if any.
 fn steps_of_members(
     draft: &mut PlanDraft,
-    seen: &Recording,
+    recording: &Recording,
     asked: &ChangeRequest,
     restarts: ImplicitRestarts<'_>,
     first: Option<Op<'_>>,
@@ -83,28 +83,31 @@ fn steps_of_members(
     draft.plan.changes =
         diff::between(&draft.topology, &draft.base, &asked.members, restarts.drifted)?;
     if asked.reboots {
-        reboots::select(draft, seen, restarts.drifted, restarts.untried)?;
+        reboots::select(draft, recording, restarts.drifted, restarts.untried)?;
     }
     install_hook::restart_where_untried(draft, restarts.untried);
     divergence::check_consent(draft, &asked.members)?;
-    assumed_health::count_the_ends_that_stay(&mut draft.plan, &seen.evidence.broken_links);
+    assumed_health::count_the_ends_that_stay(&mut draft.plan, &recording.evidence.broken_links);
 
     // New peer URLs may repair a link. The steps are judged again in their order, with all links.
     let is_readdressed = |end: &Name| {
         let mut changes = draft.changes.iter().filter(|change| change.member == *end);
         changes.any(|change| matches!(change.kind, ChangeKind::Readdress | ChangeKind::Move))
     };
-    let mut broken_links = draft.named_links(&seen.evidence, &seen.live);
+    let mut broken_links = draft.named_links(&recording.evidence, &recording.live);
     broken_links.retain(|ends| !ends.iter().any(is_readdressed));
-    let evidence =
-        NamedEvidence { broken_links, overload: seen.live.overload(), ..draft.planned_evidence() };
+    let evidence = NamedEvidence {
+        broken_links,
+        overload: recording.live.overload(),
+        ..draft.planned_evidence()
+    };
 
     let mut graph = what_comes_first::with_first_restarts(draft, restarts.first)?;
     if first == Some(Op::CancelDowngrade) {
         downgrade::reinstall_first(&mut graph, restarts.untried);
     }
     if asked.reboots {
-        reboots::requested_first(&mut graph, &seen.evidence.reboots());
+        reboots::requested_first(&mut graph, &recording.evidence.reboots());
     }
     divergence::adapt(&mut graph, draft, &evidence.trust);
 

@@ -12,26 +12,26 @@ use crate::safety::{NamedEvidence, judge};
 
 impl PlanDocument {
     /// Converts a recording into evidence for the safety rules, with the names that this plan gives to members.
-    pub(crate) fn named_evidence(&self, seen: &Recording) -> NamedEvidence {
-        let mut live = seen.live.clone();
+    pub(crate) fn named_evidence(&self, recording: &Recording) -> NamedEvidence {
+        let mut live = recording.live.clone();
         // A busy member does not report its quota in every observation.
         for member in &mut live.members {
             member.quota = member.quota.or_else(|| self.base.member(member.id)?.quota);
         }
 
         let untried =
-            live.members.iter().filter(|member| seen.evidence.installs.of(member).is_some());
+            live.members.iter().filter(|member| recording.evidence.installs.of(member).is_some());
         NamedEvidence {
             untried_installs: untried.map(|member| self.name(member)).collect(),
             names: live.members.iter().map(|member| (member.id, self.name(member))).collect(),
-            trust: self.trust_now(&seen.evidence.data, &live),
+            trust: self.trust_now(&recording.evidence.data, &live),
             overload: live.overload(),
-            broken_links: self.named_links(&seen.evidence, &seen.live),
-            certificates: seen.evidence.certificates.clone(),
-            features: seen.evidence.features,
-            disk_with_v2_keys: seen.evidence.disk_with_v2_keys.clone(),
-            databases: Some(seen.evidence.databases.clone()),
-            next_quotas: self.next_quotas(&live, &seen.evidence),
+            broken_links: self.named_links(&recording.evidence, &recording.live),
+            certificates: recording.evidence.certificates.clone(),
+            features: recording.evidence.features,
+            disk_with_v2_keys: recording.evidence.disk_with_v2_keys.clone(),
+            databases: Some(recording.evidence.databases.clone()),
+            next_quotas: self.next_quotas(&live, &recording.evidence),
             allows_restart_outage: self.requires.restart_outage,
             wanted_version: self.topology.cluster.version,
             probes_hosts: self.topology.driver.capabilities().probes_hosts,
@@ -48,9 +48,9 @@ impl PlanDocument {
 
     /// Judges the remaining steps in advance, using the evidence of a recording. Returns the first refusal of each kind
     /// or, if there is none, the kinds of warning that the plan does not have yet.
-    pub(crate) fn judge_remaining_steps(&self, seen: &Recording) -> Vec<Finding> {
-        let mut evidence = NamedEvidence { databases: None, ..self.named_evidence(seen) };
-        let rest = self.rest(&seen.live);
+    pub(crate) fn judge_remaining_steps(&self, recording: &Recording) -> Vec<Finding> {
+        let mut evidence = NamedEvidence { databases: None, ..self.named_evidence(recording) };
+        let rest = self.rest(&recording.live);
 
         let (mut warnings, mut refusals) = (Vec::new(), Vec::new());
         for (step, before) in rest.steps.iter().zip(&rest.stages) {

@@ -54,12 +54,12 @@ pub struct Progress<'p> {
 }
 
 impl<'p> Progress<'p> {
-    /// A run that has done nothing yet, and assumes the cluster to be as `seen`.
-    pub fn new(plan: &'p PlanDocument, seen: Observation) -> Self {
+    /// A run that has done nothing yet, and assumes the cluster to be as `observation`.
+    pub fn new(plan: &'p PlanDocument, observation: Observation) -> Self {
         let (done, restarts, finished_upkeep) = Default::default();
         Self {
             plan,
-            seen,
+            seen: observation,
             done,
             restarts,
             finished_upkeep,
@@ -151,19 +151,19 @@ impl PlanDocument {
     /// Adds the members that the plan knows only from disks to an observation of the cluster that a restore replaces.
     ///
     /// A survivor lists neither a former member whose data still exists, nor a member whose addition it has missed.
-    fn with_unlisted(&self, mut seen: Observation) -> Observation {
+    fn with_unlisted(&self, mut observation: Observation) -> Observation {
         let is_replaced = self.is_recovery()
-            && seen.cluster_id == self.base.cluster_id
-            && self.goal().id != seen.cluster_id
-            && !self.has_dropped_others(seen.members.iter().map(|member| member.id));
+            && observation.cluster_id == self.base.cluster_id
+            && self.goal().id != observation.cluster_id
+            && !self.has_dropped_others(observation.members.iter().map(|member| member.id));
         let is_lacking = |member: &&LiveMember| {
             is_replaced
-                && seen.member(member.id).is_none()
-                && (seen.leader.is_none() || self.is_former(member))
+                && observation.member(member.id).is_none()
+                && (observation.leader.is_none() || self.is_former(member))
         };
 
         let lacking: Vec<_> = self.base.members.iter().filter(is_lacking).cloned().collect();
-        seen.members.extend(lacking);
-        seen
+        observation.members.extend(lacking);
+        observation
     }
 }

@@ -25,11 +25,11 @@ use crate::topology::DriverKind;
 /// impossible or unsafe.
 pub(super) fn select(
     draft: &mut PlanDraft,
-    seen: &Recording,
+    recording: &Recording,
     drifted: &BTreeSet<Name>,
     untried: &InstallRecords,
 ) -> Result<(), Vec<Finding>> {
-    let earlier = &seen.evidence.reboots();
+    let earlier = &recording.evidence.reboots();
     check_is_possible(draft)?;
     check_changes_nothing_else(draft, drifted, untried)?;
 
@@ -208,11 +208,11 @@ impl PlanDocument {
     }
 
     /// Returns the plan reduced to the steps whose hosts are checked while planning.
-    pub(crate) fn left_to_check(&self, seen: &Recording) -> Self {
+    pub(crate) fn left_to_check(&self, recording: &Recording) -> Self {
         if self.is_recovery() || self.purpose() == PlanPurpose::Destroy {
             return self.clone();
         }
-        self.rest(&seen.live).without_begun_reboots(&seen.evidence.reboots())
+        self.rest(&recording.live).without_begun_reboots(&recording.evidence.reboots())
     }
 
     /// Returns the plan without the reboots that an earlier apply has begun.

@@ -65,8 +65,8 @@ pub(crate) fn with_crash_loops_down<'r>(
 }
 
 /// Whether a member that is down gets the file's settings without `--restart`, because its own may be why it is down.
-pub(super) fn may_be_down_for_its_settings(member: &LiveMember, seen: &Recording) -> bool {
-    let Recording { live, evidence } = seen;
+pub(super) fn may_be_down_for_its_settings(member: &LiveMember, recording: &Recording) -> bool {
+    let Recording { live, evidence } = recording;
 
     // A restart is done once its member serves. If that takes several starts, only `--restart` can plan them.
     let running = live.voters().filter(|voter| voter.health.may_run()).count();
@@ -77,7 +77,7 @@ pub(super) fn may_be_down_for_its_settings(member: &LiveMember, seen: &Recording
     let was_restarted = evidence.intent.as_ref().is_some_and(|intent| {
         intent.has_restarted(member.id) || evidence.settings.has_unfinished_start(member.id)
     });
-    let has_crashed = facts_of(member, seen).is_some_and(HostFacts::has_crashed);
+    let has_crashed = facts_of(member, recording).is_some_and(HostFacts::has_crashed);
     was_restarted
         || evidence.unfinished_starts.contains_key(&member.id)
         || (has_crashed && live.standing().has_quorum())
@@ -87,17 +87,17 @@ pub(super) fn may_be_down_for_its_settings(member: &LiveMember, seen: &Recording
 /// beginning with any whose start did not succeed. An interrupted apply keeps the order that it began with.
 pub(super) fn first_to_restart(
     topology: &Topology,
-    seen: &Recording,
+    recording: &Recording,
     request: &PlanRequest,
 ) -> Vec<Name> {
     if let Some(change) = request.change().filter(|change| !change.begun_order.is_empty()) {
         return change.begun_order.clone();
     }
 
-    let mut changed = kept(topology, &seen.live);
-    changed.retain(|(_, member)| has_other_change(member, topology, seen, request));
+    let mut changed = kept(topology, &recording.live);
+    changed.retain(|(_, member)| has_other_change(member, topology, recording, request));
     changed.sort_by_key(|(_, member)| {
-        (!seen.evidence.settings.has_unfinished_start(member.id), seen.live.leads(member))
+        (!recording.evidence.settings.has_unfinished_start(member.id), recording.live.leads(member))
     });
     changed.into_iter().map(|(entry, _)| entry.name.clone()).collect()
 }
@@ -105,12 +105,12 @@ pub(super) fn first_to_restart(
 /// The members whose settings the file reverts, after an unfinished change gave them different ones.
 pub(super) fn reverted(
     draft: &PlanDraft,
-    seen: &Recording,
+    recording: &Recording,
     request: &PlanRequest,
 ) -> BTreeSet<Name> {
-    let mut members = kept(&draft.topology, &seen.live);
+    let mut members = kept(&draft.topology, &recording.live);
     members.retain(|(entry, member)| {
-        has_other_change(member, &draft.topology, seen, request)
+        has_other_change(member, &draft.topology, recording, request)
             && has_other_settings(draft, entry, member)
     });
     members.into_iter().map(|(entry, _)| entry.name.clone()).collect()
@@ -156,11 +156,11 @@ pub(super) fn postponed(members: &BTreeSet<Name>) -> Option<Finding> {
 }
 
 /// A warning for each member that counts as down because of its crash loop.
-pub(super) fn crash_loop_warnings(draft: &PlanDraft, seen: &Recording) -> Vec<Finding> {
+pub(super) fn crash_loop_warnings(draft: &PlanDraft, recording: &Recording) -> Vec<Finding> {
     let mut warnings = Vec::new();
     for member in draft.base.members.iter().filter(|member| !member.health.may_run()) {
         // A member that fails during its startup never looks healthy, so there is nothing to explain.
-        if let Some(crash_loop) = facts_of(member, seen).and_then(HostFacts::crash_loop)
+        if let Some(crash_loop) = facts_of(member, recording).and_then(HostFacts::crash_loop)
             && !crash_loop.last.is_failed_start()
         {
             let message = format!("{member} is in a crash loop, so it counts as down");
@@ -174,11 +174,11 @@ pub(super) fn crash_loop_warnings(draft: &PlanDraft, seen: &Recording) -> Vec<Fi
 /// only if it `is_accepted` by the planner.
 pub(super) fn add_hint(
     draft: &mut PlanDraft,
-    seen: &Recording,
+    recording: &Recording,
     request: &PlanRequest,
     is_accepted: impl FnOnce(&HintCommand) -> bool,
 ) {
-    let Some(hint) = hint_for_dead_members(draft, seen, request) else { return };
+    let Some(hint) = hint_for_dead_members(draft, recording, request) else { return };
     if !hint.command().is_none_or(is_accepted) {
         return;
     }
@@ -191,18 +191,18 @@ pub(super) fn add_hint(
 
 fn hint_for_dead_members(
     draft: &PlanDraft,
-    seen: &Recording,
+    recording: &Recording,
     request: &PlanRequest,
 ) -> Option<Hint> {
     let change = request.change().filter(|change| !change.reboots)?;
-    if !seen.live.standing().has_quorum() || !change.members.replace.is_empty() {
+    if !recording.live.standing().has_quorum() || !change.members.replace.is_empty() {
         return None;
     }
 
-    let mut dead = kept(&draft.topology, &seen.live);
+    let mut dead = kept(&draft.topology, &recording.live);
     dead.retain(|(entry, it)| it.health == Health::Dead && has_other_settings(draft, entry, it));
 
-    if only_repairs(&draft.topology, &seen.live, request).is_some() {
+    if only_repairs(&draft.topology, &recording.live, request).is_some() {
         let mut kinds = draft.changes.iter().map(|change| change.kind);
         let has_edit = !dead.is_empty()
             || kinds.any(|kind| !matches!(kind, ChangeKind::Keep | ChangeKind::Restart));
@@ -256,10 +256,10 @@ impl PlanDocument {
 fn has_other_change(
     member: &LiveMember,
     topology: &Topology,
-    seen: &Recording,
+    recording: &Recording,
     request: &PlanRequest,
 ) -> bool {
-    let given = seen.evidence.unfinished_starts.get(&member.id);
+    let given = recording.evidence.unfinished_starts.get(&member.id);
     given.is_some_and(|given| *given != file_digest(topology, request.extras_digest().as_deref()))
 }
 
@@ -267,8 +267,8 @@ fn has_other_settings(plan: &PlanDocument, entry: &MemberSpec, member: &LiveMemb
     plan.settings_base().is_some_and(|base| !base.changes(Some(member.id), entry).is_empty())
 }
 
-fn facts_of<'r>(member: &LiveMember, seen: &'r Recording) -> Option<&'r HostFacts> {
-    seen.evidence.hosts.as_ref()?.facts_of_member(member.id)
+fn facts_of<'r>(member: &LiveMember, recording: &'r Recording) -> Option<&'r HostFacts> {
+    recording.evidence.hosts.as_ref()?.facts_of_member(member.id)
 }
 
 /// Pairs the entries of the file with the live members that they match. Empty if the pairing fails.

@@ -10,13 +10,17 @@ use crate::topology::Topology;
 ///
 /// The cluster must have fewer than three voters before and after the change: a larger cluster may inherit the policy,
 /// and be small only temporarily.
-pub(super) fn is_allowed(topology: &Topology, seen: &Recording, request: &PlanRequest) -> bool {
-    let begun = seen.evidence.intent.iter().map(|intent| &intent.base);
+pub(super) fn is_allowed(
+    topology: &Topology,
+    recording: &Recording,
+    request: &PlanRequest,
+) -> bool {
+    let begun = recording.evidence.intent.iter().map(|intent| &intent.base);
     request.allows_restart_outage
         && !request.allow_outage
         && request.change().is_some_and(|change| !change.reboots)
         && topology.voters().count() < 3
-        && begun.chain([&seen.live]).all(|cluster| cluster.voters().count() < 3)
+        && begun.chain([&recording.live]).all(|cluster| cluster.voters().count() < 3)
 }
 
 /// Whether a restart in the plan suspends the quorum. Only then do the plan and its id include the permission.

@@ -67,13 +67,13 @@ pub(crate) struct DoctorReport {
 }
 
 /// Diagnoses an examination and renders it as an HTML page, without the findings of `status`.
-pub fn checkup_page(name: &str, time: &str, seen: Examination) -> String {
-    DoctorReport::new(name, time, diagnose(&seen), seen).html()
+pub fn checkup_page(name: &str, time: &str, examination: Examination) -> String {
+    DoctorReport::new(name, time, diagnose(&examination), examination).html()
 }
 
 /// Diagnoses an examination and renders it as non-verbose text, without the findings of `status`.
-pub fn checkup_text(name: &str, time: &str, seen: Examination) -> String {
-    DoctorReport::new(name, time, diagnose(&seen), seen).text(Depth::Normal)
+pub fn checkup_text(name: &str, time: &str, examination: Examination) -> String {
+    DoctorReport::new(name, time, diagnose(&examination), examination).text(Depth::Normal)
 }
 
 /// Returns a preliminary summary of one observation, or `None` if all members are healthy. It gives no advice, because
@@ -113,7 +113,7 @@ impl DoctorReport {
     pub(crate) fn of_cluster(
         name: Option<&str>,
         status: &ClusterStatus,
-        seen: Examination,
+        examination: Examination,
         explained: &[MemberId],
     ) -> Self {
         let live = &status.live;
@@ -130,7 +130,7 @@ impl DoctorReport {
         findings.extend(urgent_bugs.into_iter().chain(warnings.into_iter().map(as_error)));
         findings.extend(notes.into_iter().cloned());
 
-        let mut judged = seen.clone();
+        let mut judged = examination.clone();
         judged.members.retain(|member| !explained.contains(&member.id));
         findings.extend(diagnose(&judged).into_iter().chain(bugs));
 
@@ -139,7 +139,7 @@ impl DoctorReport {
             cluster_id: Some(live.cluster_id),
 
             standing: Some(live.standing()),
-            ..Self::new(&subject, &live.observed_at, findings, seen)
+            ..Self::new(&subject, &live.observed_at, findings, examination)
         }
     }
 
@@ -202,11 +202,11 @@ impl DoctorReport {
     }
 
     /// Builds the result for a backup file. `alarms` are those that a restore would bring back.
-    pub(crate) fn of_backup(file: &str, alarms: Vec<Finding>, seen: Examination) -> Self {
-        Self::new(file, &now(), [diagnose(&seen), alarms].concat(), seen)
+    pub(crate) fn of_backup(file: &str, alarms: Vec<Finding>, examination: Examination) -> Self {
+        Self::new(file, &now(), [diagnose(&examination), alarms].concat(), examination)
     }
 
-    fn new(subject: &str, time: &str, all: Vec<Finding>, seen: Examination) -> Self {
+    fn new(subject: &str, time: &str, all: Vec<Finding>, examination: Examination) -> Self {
         let (findings, warnings) = all.into_iter().partition(needs_action);
         let (subject, observed_at) = (code(subject).into(), time.to_owned());
         Self {
@@ -215,7 +215,7 @@ impl DoctorReport {
             observed_at,
             findings,
             warnings,
-            seen,
+            seen: examination,
             ..Self::default()
         }
     }

@@ -16,11 +16,12 @@ pub(super) struct ConvertedMembers(pub BTreeSet<MemberId>);
 impl ConvertedMembers {
     /// Records the answering members as converted once the cluster version has dropped. Clears the set after the
     /// downgrade.
-    pub(super) fn note(&mut self, seen: &Observation) {
-        if seen.version.and_then(|cluster| downgraded_from(cluster, seen)).is_some() {
-            let answering = seen.members.iter().filter(|member| member.version.is_some());
+    pub(super) fn note(&mut self, observation: &Observation) {
+        if observation.version.and_then(|cluster| downgraded_from(cluster, observation)).is_some() {
+            let answering = observation.members.iter().filter(|member| member.version.is_some());
             self.0.extend(answering.map(|member| member.id));
-        } else if seen.leader.is_some() && !seen.disturbances.contains_key(&Disturbance::Downgrade)
+        } else if observation.leader.is_some()
+            && !observation.disturbances.contains_key(&Disturbance::Downgrade)
         {
             self.0.clear();
         }
@@ -31,9 +32,9 @@ impl ConvertedMembers {
         &self,
         older: Version,
         member: &LiveMember,
-        seen: &Observation,
+        observation: &Observation,
     ) -> Option<Finding> {
-        let newer = downgraded_from(older, seen)?;
+        let newer = downgraded_from(older, observation)?;
         if member.version.is_some() || member.name.is_none() || self.0.contains(&member.id) {
             return None;
         }
@@ -53,8 +54,8 @@ impl ConvertedMembers {
 }
 
 /// The newer version that some member still runs, if a downgrade to the `older` one is enabled.
-fn downgraded_from(older: Version, seen: &Observation) -> Option<Version> {
-    seen.disturbances.get(&Disturbance::Downgrade)?;
-    let newest = seen.members.iter().filter_map(|member| member.version).max()?;
+fn downgraded_from(older: Version, observation: &Observation) -> Option<Version> {
+    observation.disturbances.get(&Disturbance::Downgrade)?;
+    let newest = observation.members.iter().filter_map(|member| member.version).max()?;
     older.is_minor_before(newest).then_some(newest)
 }

@@ -174,17 +174,17 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 }
 
 impl<T> ExpiringEvidence<T> {
-    fn new(value: T, seen: &Observation, now: Duration) -> Self {
-        Self { value, gathered_at: now, processes: processes(seen) }
+    fn new(value: T, observation: &Observation, now: Duration) -> Self {
+        Self { value, gathered_at: now, processes: processes(observation) }
     }
 
-    fn is_current(&self, lasts: Duration, seen: &Observation, now: Duration) -> bool {
-        now.saturating_sub(self.gathered_at) <= lasts && self.processes == processes(seen)
+    fn is_current(&self, lasts: Duration, observation: &Observation, now: Duration) -> bool {
+        now.saturating_sub(self.gathered_at) <= lasts && self.processes == processes(observation)
     }
 }
 
-fn processes(seen: &Observation) -> BTreeMap<MemberId, ProcessFingerprint> {
-    let healthy = seen.members.iter().filter(|member| member.health == Health::Healthy);
+fn processes(observation: &Observation) -> BTreeMap<MemberId, ProcessFingerprint> {
+    let healthy = observation.members.iter().filter(|member| member.health == Health::Healthy);
     healthy
         .map(|member| {
             (member.id, ProcessFingerprint { role: member.role, started_at: member.started_at })

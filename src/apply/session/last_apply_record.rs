@@ -65,8 +65,8 @@ pub(super) enum ApplyRecordStatus {
 impl RecordState {
     /// Whether the record must be read, for the first time or again. Without a quorum, the run may have read an
     /// outdated record, and had no lock to keep it from changing.
-    pub(super) fn must_be_read(&self, seen: &Observation) -> bool {
-        let is_newer = seen.last_apply.is_some() && seen.last_apply != self.read;
+    pub(super) fn must_be_read(&self, observation: &Observation) -> bool {
+        let is_newer = observation.last_apply.is_some() && observation.last_apply != self.read;
         self.status == ApplyRecordStatus::Unread
             || (self.status == ApplyRecordStatus::Other && is_newer)
     }
@@ -75,22 +75,28 @@ impl RecordState {
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Reads the records of earlier runs from the cluster, and inherits the progress of an interrupted run of this
     /// change.
-    pub(super) async fn read_intent(&mut self, seen: &Observation) -> Result<(), Finding> {
+    pub(super) async fn read_intent(&mut self, observation: &Observation) -> Result<(), Finding> {
         if self.plan.hooks().program(Hook::AfterStart).is_some() {
-            self.chores.hooks.out_of_service.extend(out_of_service::read(&*self.etcd, seen).await);
+            self.chores
+                .hooks
+                .out_of_service
+                .extend(out_of_service::read(&*self.etcd, observation).await);
         }
-        self.chores.installs.records = installs::read(&*self.etcd, seen).await.unwrap_or_default();
+        self.chores.installs.records =
+            installs::read(&*self.etcd, observation).await.unwrap_or_default();
 
-        let (earlier, own) =
-            (last_apply::intent(&*self.etcd, seen).await?, self.plan.intent(Restarted::default()));
+        let (earlier, own) = (
+            last_apply::intent(&*self.etcd, observation).await?,
+            self.plan.intent(Restarted::default()),
+        );
         let mut continues_reboots = false;
         if self.plan.reboots_hosts() {
-            let reboots = last_apply::reboots(&*self.etcd, seen).await?;
+            let reboots = last_apply::reboots(&*self.etcd, observation).await?;
             continues_reboots = !reboots.0.is_empty();
             self.inherit_reboots(reboots);
         } else if let Some(earlier) = earlier.as_ref().filter(|intent| intent.is_same_change(&own))
         {
-            self.progress.inherit(earlier, seen);
+            self.progress.inherit(earlier, observation);
             self.chores.prepared.hashed.clone_from(&earlier.hashed);
         }
 
@@ -107,11 +113,11 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let begun = earlier.iter().flat_map(|intent| intent.continued_by(&scope));
         self.record.continued = begun.filter(|begun| **begun != scope).cloned().collect();
 
-        self.read_settings(seen).await;
-        self.record.read.clone_from(&seen.last_apply);
+        self.read_settings(observation).await;
+        self.record.read.clone_from(&observation.last_apply);
         self.record.earlier_change =
-            last_apply::change(&*self.etcd, seen).await.unwrap_or_default();
-        self.inherit_changed_members(earlier.as_ref(), &own, seen);
+            last_apply::change(&*self.etcd, observation).await.unwrap_or_default();
+        self.inherit_changed_members(earlier.as_ref(), &own, observation);
 
         let changes_no_member =
             own.is_upkeep() || (own.steps.is_empty() && self.plan.leaves_earlier_work());
@@ -125,17 +131,18 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             && !self.plan.has_step(|op| op.replaces_cluster() || needs_intent(op));
         self.record.suspended = earlier.clone().filter(|intent| {
             let has_work_left = intent.steps.iter().any(|step| needs_intent(step.op()))
-                || self.leaves_restarts_of(intent, seen);
+                || self.leaves_restarts_of(intent, observation);
             only_starts && has_work_left
         });
 
         // The start of an only voter is all that was left of its restart.
         let is_restart = |it: &Intent| it.steps.last().is_some_and(|it| it.op().restarts());
-        let ends_restart = only_starts && seen.members.len() == 1 && earlier.iter().any(is_restart);
+        let ends_restart =
+            only_starts && observation.members.len() == 1 && earlier.iter().any(is_restart);
         let is_begun = continues_reboots
             || ends_restart
             || earlier.is_some_and(|intent| intent.has_same_steps(&own))
-            || seen
+            || observation
                 .last_apply
                 .iter()
                 .any(|last| !last.finished && last.plan_id.as_str() == self.plan.plan_id);
@@ -145,9 +152,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     }
 
     /// Whether an earlier apply has yet to restart a member that this plan leaves alone, and no other record shows that.
-    fn leaves_restarts_of(&self, earlier: &Intent, seen: &Observation) -> bool {
+    fn leaves_restarts_of(&self, earlier: &Intent, observation: &Observation) -> bool {
         earlier.with_new_settings.is_empty()
-            && earlier.remaining(seen).iter().any(|step| {
+            && earlier.remaining(observation).iter().any(|step| {
                 step.action.op().restarts()
                     && self.plan.steps_of(&step.action.member).next().is_none()
             })
@@ -158,10 +165,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         &mut self,
         earlier: Option<&Intent>,
         own: &Intent,
-        seen: &Observation,
+        observation: &Observation,
     ) {
         let change = self.record.earlier_change.as_ref();
-        for member in &seen.members {
+        for member in &observation.members {
             let is_same_file = match (change.and_then(|it| it.unfinished_start(member)), earlier) {
                 (Some(start), _) => start.topology == self.plan.scope().file,
                 // Releases before 0.6 record only their restarts.

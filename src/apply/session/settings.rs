@@ -47,7 +47,7 @@ impl SettingsState {
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Reads the settings record from the cluster. If that fails, the run continues with the plan's copy or with none,
     /// which costs extra restarts at worst.
-    pub(super) async fn read_settings(&mut self, seen: &Observation) {
+    pub(super) async fn read_settings(&mut self, observation: &Observation) {
         let planned = || {
             let base = self.plan.settings_base().cloned().unwrap_or_default();
             SettingsRecord {
@@ -56,7 +56,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 ..SettingsRecord::default()
             }
         };
-        let stored = last_apply::settings(&*self.etcd, seen).await.unwrap_or_else(|_| planned());
+        let stored =
+            last_apply::settings(&*self.etcd, observation).await.unwrap_or_else(|_| planned());
 
         // The survivor of a recovery in place keeps its ids, but may have missed the last writes of the record.
         let mut current = stored.clone();
@@ -68,9 +69,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             current.note_installer(&checked.sites);
         }
 
-        let is_overtaken = seen.last_apply.as_ref().is_some_and(|last| {
+        let is_overtaken = observation.last_apply.as_ref().is_some_and(|last| {
             let is_later = match self.plan.new_cluster() {
-                Some(new) => new == seen.cluster_id && !stored.given.0.is_empty(),
+                Some(new) => new == observation.cluster_id && !stored.given.0.is_empty(),
                 None => Some(last.raft_index) > self.flags.disks.last_index,
             };
             self.history.has_acted && is_later && last.plan_id.as_str() != self.plan.plan_id

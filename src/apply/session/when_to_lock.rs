@@ -222,7 +222,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
 /// Whether there is a leader, and every voter follows it. An isolated voter does not count towards the quorum, but it
 /// still follows its leader, so the lock can be written.
-fn all_follow(seen: &Observation) -> bool {
-    seen.leader.is_some()
-        && seen.voters().all(|voter| matches!(voter.health, Health::Healthy | Health::Isolated))
+fn all_follow(observation: &Observation) -> bool {
+    observation.leader.is_some()
+        && observation
+            .voters()
+            .all(|voter| matches!(voter.health, Health::Healthy | Health::Isolated))
 }

@@ -39,10 +39,12 @@ struct DeferredWrite {
 
 impl DeferredWrites {
     /// Reads a cluster's deferred writes, and skips those that are ahead of its raft log.
-    pub(crate) fn load(etcd: &impl Etcd, seen: &Observation) -> Self {
-        let text = etcd.read_deferred(seen.cluster_id);
+    pub(crate) fn load(etcd: &impl Etcd, observation: &Observation) -> Self {
+        let text = etcd.read_deferred(observation.cluster_id);
         let mut all: Self = text.and_then(|text| json::read(&text).ok()).unwrap_or_default();
-        all.0.retain(|_, write| seen.leader.is_none() || write.raft_index <= seen.raft_index);
+        all.0.retain(|_, write| {
+            observation.leader.is_none() || write.raft_index <= observation.raft_index
+        });
         all
     }
 
@@ -62,40 +64,40 @@ impl DeferredWrites {
         Some(&self.0.get(key)?.value)
     }
 
-    fn store(&self, etcd: &impl Etcd, seen: &Observation) -> Result<(), Finding> {
+    fn store(&self, etcd: &impl Etcd, observation: &Observation) -> Result<(), Finding> {
         let text = (!self.0.is_empty()).then(|| json::write(self));
-        etcd.write_deferred(seen.cluster_id, text.as_deref())
+        etcd.write_deferred(observation.cluster_id, text.as_deref())
     }
 }
 
 /// Keeps a write for later. `present` is the value that the key has in the cluster.
 pub(super) fn add(
     etcd: &impl Etcd,
-    seen: &Observation,
+    observation: &Observation,
     key: &str,
     value: String,
     present: Option<&[u8]>,
 ) -> Result<(), Finding> {
-    let mut all = DeferredWrites::load(etcd, seen);
+    let mut all = DeferredWrites::load(etcd, observation);
     all.0.insert(
         key.to_owned(),
-        DeferredWrite { value, replaces: present.map(sha256), raft_index: seen.raft_index },
+        DeferredWrite { value, replaces: present.map(sha256), raft_index: observation.raft_index },
     );
-    all.store(etcd, seen)
+    all.store(etcd, observation)
 }
 
 /// Removes a deferred write. A failure is ignored: the leftover write is outdated or repeats a hook, which hooks must
 /// allow.
-pub(super) fn remove(etcd: &impl Etcd, seen: &Observation, key: &str) {
-    let mut all = DeferredWrites::load(etcd, seen);
+pub(super) fn remove(etcd: &impl Etcd, observation: &Observation, key: &str) {
+    let mut all = DeferredWrites::load(etcd, observation);
     if all.0.remove(key).is_some() {
-        let _ = all.store(etcd, seen);
+        let _ = all.store(etcd, observation);
     }
 }
 
 /// Sends the deferred writes to the cluster. On a failure, the rest stay deferred, and the error is etcd's message.
-pub(crate) async fn flush(etcd: &impl Etcd, seen: &Observation) -> Result<(), String> {
-    let all = DeferredWrites::load(etcd, seen);
+pub(crate) async fn flush(etcd: &impl Etcd, observation: &Observation) -> Result<(), String> {
+    let all = DeferredWrites::load(etcd, observation);
     for key in all.keys() {
         let present = etcd.read_keys(Keys::One(key), true).await?.remove(key);
         if let Some(value) = all.value(key, present.as_deref()) {
@@ -105,7 +107,7 @@ pub(crate) async fn flush(etcd: &impl Etcd, seen: &Observation) -> Result<(), St
             // may have wrong.
             continue;
         }
-        remove(etcd, seen, key);
+        remove(etcd, observation, key);
     }
     Ok(())
 }

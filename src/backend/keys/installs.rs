@@ -12,12 +12,15 @@ const PREFIX: &str = "etcdplan/install/";
 ///
 /// An alarm or missing permissions may hide them. That must not block a repair, so the error is a warning. Without a
 /// leader nothing is read: no hook runs then, and the request would only prolong the outage.
-pub(crate) async fn read(etcd: &impl Etcd, seen: &Observation) -> Result<InstallRecords, Finding> {
-    if seen.leader.is_none() {
+pub(crate) async fn read(
+    etcd: &impl Etcd,
+    observation: &Observation,
+) -> Result<InstallRecords, Finding> {
+    if observation.leader.is_none() {
         return Ok(InstallRecords::default());
     }
 
-    let found = etcd.read_keys(Keys::Below(PREFIX), seen.standing().has_quorum()).await;
+    let found = etcd.read_keys(Keys::Below(PREFIX), observation.standing().has_quorum()).await;
     let found = found.map_err(|why| {
         let message =
             "it is unknown whether the `install` hook has left a different etcd version on a host";

@@ -95,7 +95,7 @@ pub(crate) async fn write(
     etcd: &impl Etcd,
     holder: &str,
     plan_id: &str,
-    seen: &Observation,
+    observation: &Observation,
     state: ApplyStateToRecord<'_>,
     settings: &SettingsRecord,
     change: Option<LastChange>,
@@ -105,9 +105,9 @@ pub(crate) async fn write(
         ApplyStateToRecord::Finished(outline) => (true, None, outline.map(Into::into)),
     };
     let outcome = ApplyOutcome { finished_at: finished.then(|| etcd.date().into()), summary };
-    let raft_index = seen.raft_index.unwrap_or_default();
+    let raft_index = observation.raft_index.unwrap_or_default();
     let apply = LastApply { plan_id: plan_id.into(), by: holder.into(), raft_index, finished };
-    let settings = settings_to_store(settings, seen);
+    let settings = settings_to_store(settings, observation);
 
     // Serializing strings and numbers cannot fail.
     let record =
@@ -116,8 +116,8 @@ pub(crate) async fn write(
 
     let Err(failure) = etcd.write_key(LAST_APPLY_KEY, &record).await.map_err(key_unavailable)
     else {
-        deferred::remove(etcd, seen, LAST_APPLY_KEY);
-        forget_noted_starts(etcd, seen);
+        deferred::remove(etcd, observation, LAST_APPLY_KEY);
+        forget_noted_starts(etcd, observation);
         return Ok(RecordDestination::InCluster);
     };
 
@@ -125,10 +125,10 @@ pub(crate) async fn write(
     let has_reboots = intent.is_some_and(|intent| !intent.reboots.0.is_empty());
     if failure.code == code::ALARM_BLOCKS_WRITE
         && !has_reboots
-        && let Ok(present) = in_cluster(etcd, seen).await
+        && let Ok(present) = in_cluster(etcd, observation).await
     {
-        deferred::add(etcd, seen, LAST_APPLY_KEY, record, present.as_deref())?;
-        forget_noted_starts(etcd, seen);
+        deferred::add(etcd, observation, LAST_APPLY_KEY, record, present.as_deref())?;
+        forget_noted_starts(etcd, observation);
         return Ok(RecordDestination::Deferred);
     }
 
@@ -136,72 +136,88 @@ pub(crate) async fn write(
 }
 
 /// Puts this machine's deferred record into an observation, unless the cluster is known to have a newer record.
-pub(crate) async fn with_deferred(etcd: &impl Etcd, mut seen: Observation) -> Observation {
-    let deferred = DeferredWrites::load(etcd, &seen);
-    let Some(waiting) = deferred.last_value(LAST_APPLY_KEY) else { return seen };
-    let Ok(waiting) = json::read::<LastApply>(waiting) else { return seen };
+pub(crate) async fn with_deferred(etcd: &impl Etcd, mut observation: Observation) -> Observation {
+    let deferred = DeferredWrites::load(etcd, &observation);
+    let Some(waiting) = deferred.last_value(LAST_APPLY_KEY) else { return observation };
+    let Ok(waiting) = json::read::<LastApply>(waiting) else { return observation };
 
-    let counts = match in_cluster(etcd, &seen).await {
+    let counts = match in_cluster(etcd, &observation).await {
         Ok(present) => deferred.value(LAST_APPLY_KEY, present.as_deref()).is_some(),
-        Err(_) => seen.last_apply.iter().all(|last| last.raft_index < waiting.raft_index),
+        Err(_) => observation.last_apply.iter().all(|last| last.raft_index < waiting.raft_index),
     };
     if counts {
-        seen.last_apply = Some(waiting);
+        observation.last_apply = Some(waiting);
     }
-    seen
+    observation
 }
 
 /// Reads the newest record, from the cluster or from this machine's deferred writes. The error is etcd's message.
-async fn read(etcd: &impl Etcd, seen: &Observation) -> Result<Option<Vec<u8>>, String> {
-    let present = in_cluster(etcd, seen).await?;
-    Ok(DeferredWrites::load(etcd, seen)
+async fn read(etcd: &impl Etcd, observation: &Observation) -> Result<Option<Vec<u8>>, String> {
+    let present = in_cluster(etcd, observation).await?;
+    Ok(DeferredWrites::load(etcd, observation)
         .value(LAST_APPLY_KEY, present.as_deref())
         .map(Vec::from)
         .or(present))
 }
 
 /// Reads the record from the cluster, ignoring deferred writes.
-async fn in_cluster(etcd: &impl Etcd, seen: &Observation) -> Result<Option<Vec<u8>>, String> {
-    let mut found = etcd.read_keys(Keys::One(LAST_APPLY_KEY), seen.standing().has_quorum()).await?;
+async fn in_cluster(
+    etcd: &impl Etcd,
+    observation: &Observation,
+) -> Result<Option<Vec<u8>>, String> {
+    let mut found =
+        etcd.read_keys(Keys::One(LAST_APPLY_KEY), observation.standing().has_quorum()).await?;
     Ok(found.remove(LAST_APPLY_KEY))
 }
 
 /// Returns the intent of the unfinished apply that an observation has found. An intent in an unknown format is ignored.
 pub(crate) async fn intent(
     etcd: &impl Etcd,
-    seen: &Observation,
+    observation: &Observation,
 ) -> Result<Option<Intent>, Finding> {
-    if seen.last_apply.as_ref().is_none_or(|last| last.finished) {
+    if observation.last_apply.as_ref().is_none_or(|last| last.finished) {
         return Ok(None);
     }
 
-    match read_intent(etcd, seen).await {
+    match read_intent(etcd, observation).await {
         // The CORRUPT alarm also blocks reads, and must not block its own remedy.
-        Err(_) if DeferredWrites::load(etcd, seen).last_value(LAST_APPLY_KEY).is_some() => Ok(None),
+        Err(_) if DeferredWrites::load(etcd, observation).last_value(LAST_APPLY_KEY).is_some() => {
+            Ok(None)
+        }
         intent => intent,
     }
 }
 
 /// Returns the intent of the unfinished apply, or of the unfinished restore that has created this cluster.
-pub(crate) async fn intent_or_restore(etcd: &impl Etcd, seen: &Observation) -> Option<Intent> {
-    seen.last_apply.as_ref().filter(|last| !last.finished)?;
+pub(crate) async fn intent_or_restore(
+    etcd: &impl Etcd,
+    observation: &Observation,
+) -> Option<Intent> {
+    observation.last_apply.as_ref().filter(|last| !last.finished)?;
     let intent =
-        serde_json::from_slice::<IntentPart>(&read(etcd, seen).await.ok()??).ok()?.intent?;
+        serde_json::from_slice::<IntentPart>(&read(etcd, observation).await.ok()??).ok()?.intent?;
 
-    let creates_it = |op| matches!(op, Op::Restore { cluster, .. } if cluster == seen.cluster_id);
-    let is_own = intent.base.cluster_id == seen.cluster_id
+    let creates_it =
+        |op| matches!(op, Op::Restore { cluster, .. } if cluster == observation.cluster_id);
+    let is_own = intent.base.cluster_id == observation.cluster_id
         || intent.steps.iter().any(|step| creates_it(step.op()));
     is_own.then_some(intent)
 }
 
 /// Reads the reboots of an unfinished apply. The key is always read, because an observation lacks the record if it
 /// asked a member that was just going down.
-pub(crate) async fn reboots(etcd: &impl Etcd, seen: &Observation) -> Result<Reboots, Finding> {
-    Ok(read_intent(etcd, seen).await?.map(|intent| intent.reboots).unwrap_or_default())
+pub(crate) async fn reboots(
+    etcd: &impl Etcd,
+    observation: &Observation,
+) -> Result<Reboots, Finding> {
+    Ok(read_intent(etcd, observation).await?.map(|intent| intent.reboots).unwrap_or_default())
 }
 
-async fn read_intent(etcd: &impl Etcd, seen: &Observation) -> Result<Option<Intent>, Finding> {
-    let found = read(etcd, seen).await.map_err(|message| {
+async fn read_intent(
+    etcd: &impl Etcd,
+    observation: &Observation,
+) -> Result<Option<Intent>, Finding> {
+    let found = read(etcd, observation).await.map_err(|message| {
         Finding::not_yet("E0443", "cannot read the record of the unfinished apply")
             .detail(message)
             .help("run the same command again")
@@ -211,27 +227,27 @@ async fn read_intent(etcd: &impl Etcd, seen: &Observation) -> Result<Option<Inte
     // A restored cluster still has the record of the cluster that was backed up, so compare the cluster ids.
     Ok(record
         .and_then(|record| record.intent)
-        .filter(|intent| intent.base.cluster_id == seen.cluster_id))
+        .filter(|intent| intent.base.cluster_id == observation.cluster_id))
 }
 
 /// Returns the record of the last change. The error is etcd's message.
 pub(crate) async fn change(
     etcd: &impl Etcd,
-    seen: &Observation,
+    observation: &Observation,
 ) -> Result<Option<LastChange>, String> {
     // Do not prolong an outage by requesting a key that the observation did not find.
-    if seen.leader.is_none() && seen.last_apply.is_none() {
+    if observation.leader.is_none() && observation.last_apply.is_none() {
         return Ok(None);
     }
 
-    let record = read(etcd, seen).await?;
+    let record = read(etcd, observation).await?;
     Ok(record.and_then(|value| serde_json::from_slice::<ChangePart>(&value).ok()?.change))
 }
 
 /// Reads the end time and summary of the last apply, if it finished. They are only displayed, so errors are ignored.
-pub(crate) async fn outcome(etcd: &impl Etcd, seen: &Observation) -> Option<ApplyOutcome> {
-    seen.last_apply.as_ref().filter(|last| last.finished)?;
-    serde_json::from_slice(&read(etcd, seen).await.ok()??).ok()
+pub(crate) async fn outcome(etcd: &impl Etcd, observation: &Observation) -> Option<ApplyOutcome> {
+    observation.last_apply.as_ref().filter(|last| last.finished)?;
+    serde_json::from_slice(&read(etcd, observation).await.ok()??).ok()
 }
 
 /// Marks the last change as not finished, if it is this plan's. The error is etcd's message.
@@ -252,29 +268,33 @@ pub(crate) async fn reopen_change(etcd: &impl Etcd, plan_id: &str) -> Result<(),
 /// Replaces only the settings in the record, so that its apply stays unfinished. The error is etcd's message.
 pub(crate) async fn write_settings(
     etcd: &impl Etcd,
-    seen: &Observation,
+    observation: &Observation,
     settings: &SettingsRecord,
 ) -> Result<(), String> {
-    let found = in_cluster(etcd, seen).await?.and_then(|it| serde_json::from_slice(&it).ok());
+    let found =
+        in_cluster(etcd, observation).await?.and_then(|it| serde_json::from_slice(&it).ok());
     let Some(Value::Object(mut record)) = found else {
         return Err(format!("`{LAST_APPLY_KEY}` is missing or damaged"));
     };
 
-    record.insert("settings".into(), serde_json::json!(settings_to_store(settings, seen)));
+    record.insert("settings".into(), serde_json::json!(settings_to_store(settings, observation)));
     etcd.write_key(LAST_APPLY_KEY, &Value::Object(record).to_string()).await?;
-    forget_noted_starts(etcd, seen);
+    forget_noted_starts(etcd, observation);
     Ok(())
 }
 
 /// Builds the settings part of the record for the members that still exist. Returns `None` if there is nothing to
 /// store.
-fn settings_to_store(settings: &SettingsRecord, seen: &Observation) -> Option<LastApplySettings> {
+fn settings_to_store(
+    settings: &SettingsRecord,
+    observation: &Observation,
+) -> Option<LastApplySettings> {
     let SettingsRecord { given: mut members, mut originals, is_managed_by_kubespray: kubespray } =
         settings.clone();
-    members.0.retain(|id, _| seen.member(*id).is_some());
+    members.0.retain(|id, _| observation.member(*id).is_some());
     originals.retain(|id, key| members.contains(id, key));
     (kubespray || !members.0.is_empty()).then_some(LastApplySettings {
-        cluster: seen.cluster_id,
+        cluster: observation.cluster_id,
         members,
         originals,
         kubespray,
@@ -284,14 +304,14 @@ fn settings_to_store(settings: &SettingsRecord, seen: &Observation) -> Option<La
 /// Reads the settings that the members were last given. A record that was restored from a backup is ignored.
 pub(crate) async fn settings(
     etcd: &impl Etcd,
-    seen: &Observation,
+    observation: &Observation,
 ) -> Result<SettingsRecord, UnreadKeys> {
     // Do not prolong an outage by requesting a key that the observation did not find.
-    if seen.leader.is_none() && seen.last_apply.is_none() {
+    if observation.leader.is_none() && observation.last_apply.is_none() {
         return Ok(SettingsRecord::default());
     }
 
-    let found = match read(etcd, seen).await {
+    let found = match read(etcd, observation).await {
         Ok(found) => found,
         Err(why) if is_auth_error(&why) => return Err(UnreadKeys::Denied(why.into())),
         Err(why) => return Err(UnreadKeys::Failed(why.into())),
@@ -302,17 +322,17 @@ pub(crate) async fn settings(
         UnreadKeys::Failed(format!("`{LAST_APPLY_KEY}` is damaged: {why}").into())
     })?;
 
-    let settings =
-        settings.filter(|settings| settings.cluster == seen.cluster_id && !has_new_log(seen));
+    let settings = settings
+        .filter(|settings| settings.cluster == observation.cluster_id && !has_new_log(observation));
     let mut record = settings.map(SettingsRecord::from).unwrap_or_default();
 
     // A run on another machine cannot know of the starts whose record is deferred here.
-    if let Some(waiting) = DeferredWrites::load(etcd, seen).last_value(LAST_APPLY_KEY)
+    if let Some(waiting) = DeferredWrites::load(etcd, observation).last_value(LAST_APPLY_KEY)
         && let Ok(SettingsPart { settings: Some(waiting) }) = json::read(waiting)
     {
         add_unrecorded_starts(&mut record, &waiting.into());
     }
-    add_unrecorded_starts(&mut record, &noted_starts(etcd, seen));
+    add_unrecorded_starts(&mut record, &noted_starts(etcd, observation));
 
     Ok(record)
 }
@@ -333,30 +353,30 @@ fn add_unrecorded_starts(record: &mut SettingsRecord, starts: &SettingsRecord) {
 /// Notes on this machine that a member may get the settings of its entry, although no record can be written.
 pub(crate) fn note_start(
     etcd: &impl Etcd,
-    seen: &Observation,
+    observation: &Observation,
     id: MemberId,
     entry: &MemberSpec,
     originals: &SettingValues,
 ) -> Result<(), Finding> {
-    let earlier = noted_starts(etcd, seen);
+    let earlier = noted_starts(etcd, observation);
     let mut starts = earlier.clone();
     starts.add_originals(id, originals);
     starts.given.confirm(id, entry);
     starts.given.forget_what_differs(&earlier.given);
 
     if starts.originals != earlier.originals {
-        deferred::add(etcd, seen, START_ORIGINALS, json::write(&starts.originals), None)?;
+        deferred::add(etcd, observation, START_ORIGINALS, json::write(&starts.originals), None)?;
     }
-    deferred::add(etcd, seen, STARTS, json::write(&starts.given), None)
+    deferred::add(etcd, observation, STARTS, json::write(&starts.given), None)
 }
 
-pub(crate) fn has_noted_starts(etcd: &impl Etcd, seen: &Observation) -> bool {
-    noted_starts(etcd, seen).given.0.values().any(|settings| !settings.is_empty())
+pub(crate) fn has_noted_starts(etcd: &impl Etcd, observation: &Observation) -> bool {
+    noted_starts(etcd, observation).given.0.values().any(|settings| !settings.is_empty())
 }
 
 /// Reads the settings that `note_start` saved on this machine.
-fn noted_starts(etcd: &impl Etcd, seen: &Observation) -> SettingsRecord {
-    let deferred = DeferredWrites::load(etcd, seen);
+fn noted_starts(etcd: &impl Etcd, observation: &Observation) -> SettingsRecord {
+    let deferred = DeferredWrites::load(etcd, observation);
     let given = deferred.last_value(STARTS).and_then(|text| json::read(text).ok());
     let originals = deferred.last_value(START_ORIGINALS).and_then(|text| json::read(text).ok());
     SettingsRecord {
@@ -366,13 +386,14 @@ fn noted_starts(etcd: &impl Etcd, seen: &Observation) -> SettingsRecord {
     }
 }
 
-fn forget_noted_starts(etcd: &impl Etcd, seen: &Observation) {
-    deferred::remove(etcd, seen, STARTS);
-    deferred::remove(etcd, seen, START_ORIGINALS);
+fn forget_noted_starts(etcd: &impl Etcd, observation: &Observation) {
+    deferred::remove(etcd, observation, STARTS);
+    deferred::remove(etcd, observation, START_ORIGINALS);
 }
 
 /// Whether the raft index is lower than at the last apply. A manual restore can keep the old ids, but starts a new log.
-fn has_new_log(seen: &Observation) -> bool {
-    let indexes = seen.leader.and(seen.raft_index).zip(seen.last_apply.as_ref());
+fn has_new_log(observation: &Observation) -> bool {
+    let indexes =
+        observation.leader.and(observation.raft_index).zip(observation.last_apply.as_ref());
     indexes.is_some_and(|(now, last)| now < last.raft_index)
 }

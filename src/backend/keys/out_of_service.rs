@@ -17,9 +17,9 @@ const PREFIX: &str = "etcdplan/out-of-service/";
 ///
 /// A read error, as from an alarm or missing permissions, is ignored: it must not block a repair, and a later apply
 /// still finds the keys.
-pub(crate) async fn read(etcd: &impl Etcd, seen: &Observation) -> BTreeSet<MemberId> {
-    let found = etcd.read_keys(Keys::Below(PREFIX), seen.standing().has_quorum()).await;
-    let (found, waiting) = (found.unwrap_or_default(), DeferredWrites::load(etcd, seen));
+pub(crate) async fn read(etcd: &impl Etcd, observation: &Observation) -> BTreeSet<MemberId> {
+    let found = etcd.read_keys(Keys::Below(PREFIX), observation.standing().has_quorum()).await;
+    let (found, waiting) = (found.unwrap_or_default(), DeferredWrites::load(etcd, observation));
     let keys = found.keys().map(String::as_str).chain(waiting.keys());
     keys.filter_map(|key| key.strip_prefix(PREFIX)?.parse().ok()).collect()
 }
@@ -30,14 +30,18 @@ pub(crate) async fn write(etcd: &impl Etcd, member: MemberId) -> Result<(), Stri
 }
 
 /// Records a member as out of service on this machine, for when the cluster rejects the write.
-pub(crate) fn defer(etcd: &impl Etcd, seen: &Observation, member: MemberId) -> Result<(), Finding> {
-    deferred::add(etcd, seen, &format!("{PREFIX}{member}"), etcd.holder(), None)
+pub(crate) fn defer(
+    etcd: &impl Etcd,
+    observation: &Observation,
+    member: MemberId,
+) -> Result<(), Finding> {
+    deferred::add(etcd, observation, &format!("{PREFIX}{member}"), etcd.holder(), None)
 }
 
 /// Deletes a member's record, both here and in the cluster. If this fails, the next apply runs the hook once more,
 /// which hooks must allow.
-pub(crate) async fn delete(etcd: &impl Etcd, seen: &Observation, member: MemberId) {
+pub(crate) async fn delete(etcd: &impl Etcd, observation: &Observation, member: MemberId) {
     let key = format!("{PREFIX}{member}");
-    deferred::remove(etcd, seen, &key);
+    deferred::remove(etcd, observation, &key);
     let _ = etcd.delete_key(&key).await;
 }

@@ -11,31 +11,31 @@ use crate::cluster::quorum::Standing;
 use crate::etcd::alarms::named_member;
 
 impl ClusterView<'_> {
-    pub(super) fn disturbances(&self, seen: &Observation) -> BTreeMap<Disturbance, Text> {
+    pub(super) fn disturbances(&self, observation: &Observation) -> BTreeMap<Disturbance, Text> {
         // The CORRUPT alarm names no member if etcd cannot determine which members have the correct data.
-        let sound = seen.voters().filter(|voter| voter.health != Health::Corrupt).count();
-        let is_clear = Standing { healthy: sound, ..seen.standing() }.has_quorum()
+        let sound = observation.voters().filter(|voter| voter.health != Health::Corrupt).count();
+        let is_clear = Standing { healthy: sound, ..observation.standing() }.has_quorum()
             && !self.raised_for("CORRUPT").contains(&None);
         let corrupt = if is_clear { Disturbance::Corrupt } else { Disturbance::Inconsistent };
 
         let all = [
-            (Disturbance::NoSpace, self.alarm("NOSPACE", seen)),
-            (corrupt, self.alarm("CORRUPT", seen)),
+            (Disturbance::NoSpace, self.alarm("NOSPACE", observation)),
+            (corrupt, self.alarm("CORRUPT", observation)),
             (Disturbance::Downgrade, self.downgrade()),
-            (Disturbance::Election, self.election(seen)),
+            (Disturbance::Election, self.election(observation)),
         ];
         let all = all.into_iter().filter_map(|(kind, evidence)| Some((kind, evidence?)));
-        let all = all.chain(self.lists_that_differ(seen));
+        let all = all.chain(self.lists_that_differ(observation));
         all.map(|(kind, evidence)| (kind, evidence.into())).collect()
     }
 
-    fn alarm(&self, alarm: &str, seen: &Observation) -> Option<String> {
+    fn alarm(&self, alarm: &str, observation: &Observation) -> Option<String> {
         let unknown = || {
             "an unnamed member (etcd may show which one only to users with the `root` role)"
                 .to_owned()
         };
         let members = self.raised_for(alarm);
-        let members = members.iter().map(|id| id.map_or_else(unknown, |id| name(seen, id)));
+        let members = members.iter().map(|id| id.map_or_else(unknown, |id| name(observation, id)));
         (members.len() > 0).then(|| format!("the alarm is active for {}", join(members)))
     }
 
@@ -58,22 +58,27 @@ impl ClusterView<'_> {
     }
 
     /// Detects an election: members disagree on the leader, or some have none although a quorum answers.
-    fn election(&self, seen: &Observation) -> Option<String> {
+    fn election(&self, observation: &Observation) -> Option<String> {
         let views: BTreeSet<_> = self.followed().map(|view| (view.leader, view.term)).collect();
         if views.len() > 1 {
             return Some(join(self.followed().map(|FollowedLeader { member, leader, term }| {
-                format!("{} follows {} in term {term}", name(seen, member), name(seen, leader))
+                format!(
+                    "{} follows {} in term {term}",
+                    name(observation, member),
+                    name(observation, leader)
+                )
             })));
         }
 
-        let answering = seen.voters().filter(|voter| voter.endpoint.is_some()).count();
-        let standing = Standing { healthy: answering, ..seen.standing() };
+        let answering = observation.voters().filter(|voter| voter.endpoint.is_some()).count();
+        let standing = Standing { healthy: answering, ..observation.standing() };
         // Some members learn of a new leader before others do.
-        let is_leaderless = seen.voters().any(|voter| voter.health == Health::Leaderless);
-        let is_led = seen.leader.is_some() && (seen.standing().has_quorum() || !is_leaderless);
+        let is_leaderless = observation.voters().any(|voter| voter.health == Health::Leaderless);
+        let is_led =
+            observation.leader.is_some() && (observation.standing().has_quorum() || !is_leaderless);
         // Without a backlog, the reads may have failed because an election began after the members had named their leader.
-        let is_overloaded = seen.overload().is_some()
-            && seen.voters().any(|voter| voter.is_too_slow() && self.backlog(voter.id) > 0);
+        let is_overloaded = observation.overload().is_some()
+            && observation.voters().any(|voter| voter.is_too_slow() && self.backlog(voter.id) > 0);
 
         let voters = standing.voters;
         (!is_led && !is_overloaded && standing.has_quorum())
@@ -84,13 +89,13 @@ impl ClusterView<'_> {
     ///
     /// Normally there is only one, unless a change is in progress. There are two clusters if each list has
     /// its own leader, or if two processes claim the same member id.
-    fn lists_that_differ(&self, seen: &Observation) -> Option<(Disturbance, String)> {
-        if let Some(both) = self.two_processes(seen) {
+    fn lists_that_differ(&self, observation: &Observation) -> Option<(Disturbance, String)> {
+        if let Some(both) = self.two_processes(observation) {
             return Some((Disturbance::SecondCluster, both));
         }
 
         let mut lists: BTreeMap<Vec<_>, MemberList> = BTreeMap::new();
-        for (url, answer) in self.lists(seen) {
+        for (url, answer) in self.lists(observation) {
             let members = by_id(&answer.members);
             let key = members.iter().copied().map(membership);
             let list = lists.entry(key.collect()).or_default();
@@ -115,20 +120,20 @@ impl ClusterView<'_> {
     }
 
     /// Finds two processes that claim to be the same member. Each of them then has a cluster of its own.
-    fn two_processes(&self, seen: &Observation) -> Option<String> {
+    fn two_processes(&self, observation: &Observation) -> Option<String> {
         let mut processes = BTreeMap::new();
-        self.lists(seen).find_map(|(url, answer)| {
+        self.lists(observation).find_map(|(url, answer)| {
             let id = answer.from.member_id;
             let (other, first) = *processes.entry(id).or_insert((url, answer));
-            let member = name(seen, MemberId(id));
+            let member = name(observation, MemberId(id));
             let both = format!("`{other}` and `{url}` are two processes of {member}");
             are_two_processes(first, answer).then_some(both)
         })
     }
 
     /// The answers that contain a member list of this cluster, with their URLs.
-    fn lists(&self, seen: &Observation) -> impl Iterator<Item = (&Url, &MemberAnswer)> {
-        let cluster = seen.cluster_id.0;
+    fn lists(&self, observation: &Observation) -> impl Iterator<Item = (&Url, &MemberAnswer)> {
+        let cluster = observation.cluster_id.0;
         answered(self.answers).filter(move |(_, answer)| {
             answer.from.cluster_id == cluster && !answer.members.is_empty()
         })
@@ -153,8 +158,8 @@ fn are_two_processes(one: &MemberAnswer, other: &MemberAnswer) -> bool {
     started_at(one).zip(started_at(other)).is_some_and(|(a, b)| a != b) || own(one) != own(other)
 }
 
-fn name(seen: &Observation, id: MemberId) -> String {
-    seen.member(id).map_or_else(|| format!("{id} (not a member)"), ToString::to_string)
+fn name(observation: &Observation, id: MemberId) -> String {
+    observation.member(id).map_or_else(|| format!("{id} (not a member)"), ToString::to_string)
 }
 
 fn join(parts: impl IntoIterator<Item = String>) -> String {

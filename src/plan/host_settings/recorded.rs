@@ -24,37 +24,37 @@ use crate::topology::Topology;
 /// is off, the task starts no member, or the record could not be read.
 pub(crate) fn record(
     topology: &Topology,
-    seen: &Recording,
+    recording: &Recording,
     request: &PlanRequest,
 ) -> Option<SettingsBase> {
     let may_start = !matches!(request.task, PlanTask::Upkeep(_) | PlanTask::Destroy);
-    if !request.syncs_settings || !may_start || seen.evidence.unread_keys.is_some() {
+    if !request.syncs_settings || !may_start || recording.evidence.unread_keys.is_some() {
         return None;
     }
 
-    let mut base = seen.evidence.recorded_settings();
+    let mut base = recording.evidence.recorded_settings();
     if let Some((intent, pairing)) =
-        seen.evidence.intent.as_ref().zip(pair(topology, &seen.live).ok())
+        recording.evidence.intent.as_ref().zip(pair(topology, &recording.live).ok())
     {
         for (entry, live) in pairing.kept {
             base.given.recall_listeners(live.id, entry, &intent.settings, &intent.listeners);
         }
     }
 
-    reverts::decide(&mut base, topology, seen, request);
+    reverts::decide(&mut base, topology, recording, request);
     Some(base)
 }
 
 /// Adds the recorded settings to the draft. With `policy.syncSettings`, every plan that may start a member shows the
 /// settings that it changes, and records them.
-pub(crate) fn add_record(draft: &mut PlanDraft, seen: &Recording, request: &PlanRequest) {
-    draft.requires.sync_settings = record(&draft.topology, seen, request);
+pub(crate) fn add_record(draft: &mut PlanDraft, recording: &Recording, request: &PlanRequest) {
+    draft.requires.sync_settings = record(&draft.topology, recording, request);
 }
 
 /// Returns the members to restart because their settings differ from the file, according to the record or the hosts.
 pub(crate) fn drifted(
     draft: &mut PlanDraft,
-    seen: &Recording,
+    recording: &Recording,
     request: &PlanRequest,
     on_hosts: &SettingsSync,
 ) -> Result<BTreeSet<Name>, Vec<Finding>> {
@@ -64,9 +64,10 @@ pub(crate) fn drifted(
             begun.clone()
         }
         // The intent's record already includes what the hosts showed when that apply began.
-        Some(begun) => &compare(draft, seen, request, &SettingsSync::default())? & begun,
+        Some(begun) => &compare(draft, recording, request, &SettingsSync::default())? & begun,
         None => {
-            &compare(draft, seen, request, on_hosts)? | &on_hosts.restarts.keys().cloned().collect()
+            &compare(draft, recording, request, on_hosts)?
+                | &on_hosts.restarts.keys().cloned().collect()
         }
     })
 }
@@ -75,7 +76,7 @@ pub(crate) fn drifted(
 /// differs from the file.
 fn compare(
     draft: &mut PlanDraft,
-    seen: &Recording,
+    recording: &Recording,
     request: &PlanRequest,
     on_hosts: &SettingsSync,
 ) -> Result<BTreeSet<Name>, Vec<Finding>> {
@@ -85,11 +86,11 @@ fn compare(
         return Ok(restarts);
     }
 
-    if let Some(unread) = &seen.evidence.unread_keys {
+    if let Some(unread) = &recording.evidence.unread_keys {
         // The record must not block the repair of a cluster that serves no keys.
         let alarms = [Disturbance::Corrupt, Disturbance::Inconsistent];
-        let is_corrupt = alarms.iter().any(|alarm| seen.live.disturbances.contains_key(alarm));
-        if seen.live.serves() && !is_corrupt {
+        let is_corrupt = alarms.iter().any(|alarm| recording.live.disturbances.contains_key(alarm));
+        if recording.live.serves() && !is_corrupt {
             return Err(unread.refusal().into());
         }
         let message = "the cluster serves no keys, so the settings were not compared";
@@ -99,13 +100,13 @@ fn compare(
 
     let mut base = draft.requires.sync_settings.take().unwrap_or_default();
     let is_refresh = on_hosts.mode == DriftMode::Refresh;
-    for (entry, live) in pair(&draft.topology, &seen.live)?.kept {
+    for (entry, live) in pair(&draft.topology, &recording.live)?.kept {
         let differs = |base: &SettingsBase| !base.changes(Some(live.id), entry).is_empty();
         // Without a record, only the host can show a difference.
         let is_left_to_host = is_refresh && !base.given.0.contains_key(&live.id);
 
         correct_quota(&mut base.given, live);
-        if seen.evidence.databases.get(live).is_some_and(|database| database.has_no_quota)
+        if recording.evidence.databases.get(live).is_some_and(|database| database.has_no_quota)
             && entry.host.env.get(QUOTA).is_some_and(|it| quota_setting(Some(it)).is_some())
         {
             let key = &SettingName::named(QUOTA);
@@ -116,7 +117,7 @@ fn compare(
         }
 
         if on_hosts.matching.contains(&live.id) && differs(&base) {
-            reverts::add_found_originals(&mut base, live.id, entry, &draft.topology, seen);
+            reverts::add_found_originals(&mut base, live.id, entry, &draft.topology, recording);
             base.mark_found(live.id, entry);
         }
         if let Some(drifted) = on_hosts.restarts.get(&entry.name).filter(|_| is_refresh) {
@@ -124,7 +125,7 @@ fn compare(
             base.given.disprove(live.id, &entry, drifted);
         }
 
-        let may_restart = live.health.may_run() || may_be_down_for_its_settings(live, seen);
+        let may_restart = live.health.may_run() || may_be_down_for_its_settings(live, recording);
         if differs(&base) && !is_left_to_host && may_restart {
             restarts.insert(entry.name.clone());
         }

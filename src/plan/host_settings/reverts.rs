@@ -33,7 +33,7 @@ pub(crate) fn keeps_originals(topology: &Topology) -> bool {
 pub(super) fn decide(
     base: &mut SettingsBase,
     topology: &Topology,
-    seen: &Recording,
+    recording: &Recording,
     request: &PlanRequest,
 ) {
     if !keeps_originals(topology) {
@@ -42,11 +42,11 @@ pub(super) fn decide(
     }
 
     let reads_hosts = request.refreshes || request.change().is_some_and(|it| it.sync_settings);
-    let sites = seen.evidence.hosts.as_ref().filter(|_| reads_hosts);
+    let sites = recording.evidence.hosts.as_ref().filter(|_| reads_hosts);
     for entry in &topology.members {
-        for member in seen.live.members.iter().filter(|member| fits(entry, member)) {
+        for member in recording.live.members.iter().filter(|member| fits(entry, member)) {
             let probed = sites.and_then(|sites| probed_settings(sites, member.id));
-            let host = probed.as_ref().or(seen.evidence.local_settings.get(&member.id));
+            let host = probed.as_ref().or(recording.evidence.local_settings.get(&member.id));
             MemberReverts { id: member.id, entry, request }.decide(base, host);
         }
     }
@@ -55,14 +55,14 @@ pub(super) fn decide(
 /// Decides the reverts of a recovery from the hosts alone, because the record is stored in the cluster that is down.
 pub(in crate::plan) fn decide_in_outage(
     draft: &mut PlanDraft,
-    seen: &Recording,
+    recording: &Recording,
     request: &PlanRequest,
 ) {
     if !draft.is_recovery() || !request.syncs_settings || !keeps_originals(&draft.topology) {
         return;
     }
 
-    let remains = &seen.evidence.remains;
+    let remains = &recording.evidence.remains;
     let mut base = draft.settings_base().cloned().unwrap_or_default();
     let mut kept = Vec::new();
     for step in draft.steps.iter().filter(|step| step.op().applies_settings()) {
@@ -83,8 +83,11 @@ pub(in crate::plan) fn decide_in_outage(
             && let Some(original) = quota_setting(base.restored(id, entry).get(quota))
             && quota_setting(Some(current)).is_none_or(|current| original < current)
         {
-            let own =
-                draft.size_at(step, remains.survey.live.as_ref().unwrap_or(&seen.live), remains);
+            let own = draft.size_at(
+                step,
+                remains.survey.live.as_ref().unwrap_or(&recording.live),
+                remains,
+            );
             let mut all = remains.databases.values().filter_map(|it| it.db_size).chain(own);
             if own.is_none() || all.any(|size| size >= original) {
                 base.kept_quotas.insert(id, current.clone());
@@ -113,9 +116,9 @@ pub(super) fn add_found_originals(
     id: MemberId,
     entry: &MemberSpec,
     topology: &Topology,
-    seen: &Recording,
+    recording: &Recording,
 ) {
-    let host = seen.evidence.hosts.as_ref().and_then(|sites| probed_settings(sites, id));
+    let host = recording.evidence.hosts.as_ref().and_then(|sites| probed_settings(sites, id));
     let Some(host) = host.filter(|_| keeps_originals(topology)) else { return };
 
     let managed = base.managed(id, entry);
@@ -157,17 +160,17 @@ pub(crate) fn cleanup_jobs(plan: &PlanDocument) -> Vec<Job> {
 /// Warns of the dropped settings that stay in effect, because the file has also dropped the policy that reverts them.
 pub(in crate::plan) fn without_policy(
     plan: &PlanDocument,
-    seen: &Recording,
+    recording: &Recording,
     request: &PlanRequest,
 ) -> Option<Finding> {
     if request.syncs_settings || request.change().is_none() {
         return None;
     }
 
-    let record = seen.evidence.recorded_settings();
+    let record = recording.evidence.recorded_settings();
     let mut kept = BTreeSet::new();
     for entry in &plan.topology.members {
-        for member in seen.live.members.iter().filter(|member| fits(entry, member)) {
+        for member in recording.live.members.iter().filter(|member| fits(entry, member)) {
             for key in record.dropped(member.id, entry) {
                 let original = record.originals.get(member.id, &key);
                 if original.is_some() && !key.is_same(original, record.given.get(member.id, &key)) {

@@ -73,24 +73,27 @@ impl SettingsSync {
     /// on.
     pub(crate) fn new(
         topology: &Topology,
-        seen: &Recording,
+        recording: &Recording,
         record: &SettingsBase,
         request: &PlanRequest,
     ) -> Self {
         let Some(change) = request.change() else { return Self::default() };
         let mode = match (change.sync_settings, request.refreshes) {
             (true, _) => DriftMode::Sync,
-            (false, true) if seen.evidence.hosts.is_some() && seen.live.standing().has_quorum() => {
+            (false, true)
+                if recording.evidence.hosts.is_some() && recording.live.standing().has_quorum() =>
+            {
                 DriftMode::Refresh
             }
             (false, _) => DriftMode::Report,
         };
 
-        let (mut sync, intent) = (Self { mode, ..Self::default() }, seen.evidence.intent.as_ref());
+        let (mut sync, intent) =
+            (Self { mode, ..Self::default() }, recording.evidence.intent.as_ref());
         let begun = intent.map(Intent::restarts).unwrap_or_default();
-        for site in seen.evidence.hosts.iter().flat_map(|hosts| &hosts.0) {
+        for site in recording.evidence.hosts.iter().flat_map(|hosts| &hosts.0) {
             let entry = site.entry.as_ref().and_then(|name| topology.member(name));
-            let live = site.member_id.and_then(|id| seen.live.member(id));
+            let live = site.member_id.and_then(|id| recording.live.member(id));
             let (Some(entry), Some(live)) = (entry, live) else { continue };
             let entry = record.with_reverts(live.id, entry);
             let (closed, was_restarted) =
@@ -98,7 +101,7 @@ impl SettingsSync {
             sync.compare(
                 &ComparedMember { entry, closed, live, site, was_restarted },
                 topology,
-                &seen.live,
+                &recording.live,
             );
         }
 
@@ -247,8 +250,8 @@ impl SettingsSync {
 }
 
 /// Returns the members that an unfinished apply of this file restarts, or `None` if there is no such apply.
-pub(crate) fn begun_restarts(topology: &Topology, seen: &Recording) -> Option<BTreeSet<Name>> {
-    let intent = seen.evidence.intent.as_ref().filter(|intent| !intent.is_upkeep())?;
+pub(crate) fn begun_restarts(topology: &Topology, recording: &Recording) -> Option<BTreeSet<Name>> {
+    let intent = recording.evidence.intent.as_ref().filter(|intent| !intent.is_upkeep())?;
     (intent.topology_digest == json::digest(topology)).then(|| intent.restarts())
 }
 

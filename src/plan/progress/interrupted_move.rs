@@ -130,9 +130,9 @@ pub(crate) fn moves_only_voter(plan: &Plan) -> bool {
 }
 
 /// The record that the only voter's new host keeps for the next run: the last observation, and the intent.
-pub(crate) fn outage_record(plan: &PlanDocument, seen: &Observation) -> Recording {
+pub(crate) fn outage_record(plan: &PlanDocument, observation: &Observation) -> Recording {
     let intent = Some(plan.intent(Restarted::default()));
-    let live = Observation { last_apply: None, ..seen.clone() };
+    let live = Observation { last_apply: None, ..observation.clone() };
     Recording { live, evidence: Evidence { intent, ..Evidence::default() } }
 }
 

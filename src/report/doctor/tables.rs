@@ -48,20 +48,20 @@ impl LatencyPercentiles {
 
 impl LatencyRow {
     /// Returns all measured latencies, grouped by kind so that members can be compared.
-    pub(super) fn all(seen: &Examination) -> Vec<Self> {
+    pub(super) fn all(examination: &Examination) -> Vec<Self> {
         let mut all = Vec::new();
         for operation in DiskOperation::ALL {
-            all.extend(seen.speeds().map(|(member, speed)| Self {
+            all.extend(examination.speeds().map(|(member, speed)| Self {
                 kind: operation.name(),
                 subject: code(member),
                 now: LatencyPercentiles::new(&operation.of(speed).in_window),
                 since_start: LatencyPercentiles::new(&operation.of(speed).since_start),
                 limit: operation.limit(),
-                severity: operation.severity(seen, member),
+                severity: operation.severity(examination, member),
             }));
         }
 
-        all.extend(links(seen).iter().filter_map(|link| {
+        all.extend(links(examination).iter().filter_map(|link| {
             Some(Self {
                 kind: "round trip",
                 subject: link.ends.map(code).join("–"),
@@ -72,7 +72,7 @@ impl LatencyRow {
             })
         }));
 
-        all.extend(seen.members.iter().filter_map(|member| {
+        all.extend(examination.members.iter().filter_map(|member| {
             Some(Self {
                 kind: "linearizable read",
                 subject: code(member),
@@ -81,8 +81,8 @@ impl LatencyRow {
                     p99: None,
                 }),
                 since_start: None,
-                limit: read_limit(seen, member),
-                severity: read_severity(seen, member),
+                limit: read_limit(examination, member),
+                severity: read_severity(examination, member),
             })
         }));
 
@@ -110,25 +110,29 @@ impl LatencyRow {
 }
 
 /// Selects the tables to print: all with `-v`, and otherwise those relevant to a problem or to a backup.
-pub(super) fn chosen(seen: &Examination, problems: &[Finding], depth: Depth) -> Vec<Section> {
+pub(super) fn chosen(
+    examination: &Examination,
+    problems: &[Finding],
+    depth: Depth,
+) -> Vec<Section> {
     let is_verbose = depth == Depth::Verbose;
     let bears_on = |codes: &[&str]| {
         is_verbose || problems.iter().any(|problem| codes.iter().any(|code| problem.code == *code))
     };
 
-    let mut tables = vec![latencies(seen, depth)];
-    tables.extend(bears_on(&["W0713", "W0716"]).then(|| events(seen)));
-    tables.extend(bears_on(&["W0717", "W0718", "W0719"]).then(|| processes(seen)));
+    let mut tables = vec![latencies(examination, depth)];
+    tables.extend(bears_on(&["W0713", "W0716"]).then(|| events(examination)));
+    tables.extend(bears_on(&["W0717", "W0718", "W0719"]).then(|| processes(examination)));
 
     // `status` reports a full or nearly full database, and the prefixes show what fills it.
     let is_filling = !problems.is_empty()
-        && seen.databases().any(|(_, database)| {
+        && examination.databases().any(|(_, database)| {
             database.quota_bytes.is_some_and(|quota| database.file_bytes > quota / 2)
         });
-    tables.extend((is_filling || bears_on(&["W0723"])).then(|| databases(seen)));
+    tables.extend((is_filling || bears_on(&["W0723"])).then(|| databases(examination)));
 
-    if let Some(keys) = &seen.keyspace {
-        let is_backup = seen.members.is_empty();
+    if let Some(keys) = &examination.keyspace {
+        let is_backup = examination.members.is_empty();
         tables.extend(
             (is_backup || is_filling || bears_on(&["W0720", "W0721"]))
                 .then(|| prefixes(keys, depth)),
@@ -141,9 +145,9 @@ pub(super) fn chosen(seen: &Examination, problems: &[Finding], depth: Depth) -> 
     tables
 }
 
-fn latencies(seen: &Examination, depth: Depth) -> Section {
+fn latencies(examination: &Examination, depth: Depth) -> Section {
     let mut rows = Vec::new();
-    for group in LatencyRow::all(seen).chunk_by(|one, next| one.kind == next.kind) {
+    for group in LatencyRow::all(examination).chunk_by(|one, next| one.kind == next.kind) {
         if depth == Depth::Normal
             && group.iter().all(|timing| timing.severity != Some(Severity::Error))
         {
@@ -163,8 +167,8 @@ fn latencies(seen: &Examination, depth: Depth) -> Section {
     Section::table("Latency: median / p99", &["kind", "member"], &numbers, rows)
 }
 
-pub(super) fn processes(seen: &Examination) -> Section {
-    let rows = seen.processes().map(|(member, process)| {
+pub(super) fn processes(examination: &Examination) -> Section {
+    let rows = examination.processes().map(|(member, process)| {
         let files = process.open_files.zip(process.open_files_limit);
         let cells = [
             code(member).into(),
@@ -182,9 +186,9 @@ pub(super) fn processes(seen: &Examination) -> Section {
     Section::table("Processes", &["member"], &numbers, rows)
 }
 
-pub(super) fn events(seen: &Examination) -> Section {
+pub(super) fn events(examination: &Examination) -> Section {
     let both = |counter: &Counter| format!("{} / {}", counter.in_window(), counter.since_start);
-    let rows = seen.speeds().map(|(member, speed)| {
+    let rows = examination.speeds().map(|(member, speed)| {
         let cells = [
             code(member) + if member.leader { " (leader)" } else { "" },
             speed.uptime_seconds.map_or("-".to_owned(), age),
@@ -201,8 +205,8 @@ pub(super) fn events(seen: &Examination) -> Section {
     Section::table("Load: in the window / since start", &["member"], &numbers, rows)
 }
 
-pub(super) fn databases(seen: &Examination) -> Section {
-    let rows = seen.databases().map(|(member, database)| {
+pub(super) fn databases(examination: &Examination) -> Section {
+    let rows = examination.databases().map(|(member, database)| {
         let cells = [
             code(member),
             Size(database.file_bytes).to_string(),
@@ -268,16 +272,16 @@ pub(super) fn most_rewritten_keys(keys: &Keyspace, depth: Depth) -> Section {
 }
 
 /// Returns closing sentences about the measurement window, the snapshot, the leases and auto-compaction.
-pub(super) fn summary(seen: &Examination) -> Vec<Text> {
-    let window = seen.window_seconds.map(|seconds| format!("The window was {seconds} s."));
-    let snapshot = seen.keyspace.as_ref().map(|keys| {
+pub(super) fn summary(examination: &Examination) -> Vec<Text> {
+    let window = examination.window_seconds.map(|seconds| format!("The window was {seconds} s."));
+    let snapshot = examination.keyspace.as_ref().map(|keys| {
         let compacted = keys.compacted_revision.map_or("never compacted".to_owned(), |at| format!("compacted to {at}"));
         let (source, size, free) = (code(keys.source.as_str()), Size(keys.file_bytes), Size(keys.free_bytes));
         format!("The keys are those of {source} at revision {}, {compacted}. The snapshot is {size}, of which {free} are free.", keys.revision)
     });
 
-    let leases = seen.leases.map(|leases| {
-        let unused = seen
+    let leases = examination.leases.map(|leases| {
+        let unused = examination
             .keyspace
             .as_ref()
             .map(|keys| keys.leases_without_keys)
@@ -286,7 +290,7 @@ pub(super) fn summary(seen: &Examination) -> Vec<Text> {
         format!("The database has {leases}{}.", unused.unwrap_or_default())
     });
 
-    let retention = seen.auto_compaction();
+    let retention = examination.auto_compaction();
     let retention = retention.map(|value| {
         format!("Auto-compaction is configured with a retention of {}.", code(value.as_str()))
     });

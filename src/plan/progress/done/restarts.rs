@@ -30,16 +30,17 @@ impl RestartTracker {
         &mut self,
         earlier: &Intent,
         plan: &Plan,
-        seen: &Observation,
+        observation: &Observation,
     ) -> Vec<Action> {
         let mut proven = Vec::new();
         let Restarted { done, asked } = &earlier.restarted;
         // While a member is down for its move, no restart can be repeated, and the move must not wait for one.
         let moves = plan.steps.iter().filter(|step| matches!(step.op(), Op::MoveData { .. }));
-        let is_moving =
-            moves.filter_map(|step| seen.member(step.member_id?)).any(|it| !it.health.may_run());
+        let is_moving = moves
+            .filter_map(|step| observation.member(step.member_id?))
+            .any(|it| !it.health.may_run());
 
-        for (step, live) in restarts(plan, seen) {
+        for (step, live) in restarts(plan, observation) {
             let is_proven = match (done.get(&live.id), asked.get(&live.id)) {
                 (Some(new), _) => is_moving || may_be(*new, live),
                 (None, Some(old)) => {
@@ -47,7 +48,8 @@ impl RestartTracker {
                 }
                 (None, None) => false,
             };
-            if is_proven && live.health.may_run() && (is_moving || !has_expired(live, seen)) {
+            if is_proven && live.health.may_run() && (is_moving || !has_expired(live, observation))
+            {
                 self.0.done.insert(live.id, live.started_at);
                 proven.push(step.action.clone());
             }
@@ -63,8 +65,8 @@ impl RestartTracker {
 
     /// Records the process that an action replaces, once a driver has performed the action or the operator has its
     /// script.
-    pub(crate) fn asked(&mut self, action: &Action, plan: &Plan, seen: &Observation) {
-        for (_, live) in restarts(plan, seen).filter(|(step, _)| step.action == *action) {
+    pub(crate) fn asked(&mut self, action: &Action, plan: &Plan, observation: &Observation) {
+        for (_, live) in restarts(plan, observation).filter(|(step, _)| step.action == *action) {
             let planned = || plan.base.member(live.id)?.started_at;
             self.0.asked.extend(live.started_at.or_else(planned).map(|old| (live.id, old)));
         }
@@ -87,11 +89,11 @@ impl RestartTracker {
         &mut self,
         cluster: &ClusterModel,
         plan: &Plan,
-        seen: &Observation,
+        observation: &Observation,
         done: &[Action],
     ) {
         let finished = reported(plan, done).filter(|step| cluster.satisfies(&step.action));
-        for live in finished.filter_map(|step| seen.member(step.member_id?)) {
+        for live in finished.filter_map(|step| observation.member(step.member_id?)) {
             self.0.asked.remove(&live.id);
             self.0.done.entry(live.id).or_insert(live.started_at);
         }
@@ -106,10 +108,10 @@ fn reported<'p>(plan: &'p Plan, done: &[Action]) -> impl Iterator<Item = &'p Ste
 /// The restarts of a plan, each with its live member.
 fn restarts<'p, 's>(
     plan: &'p Plan,
-    seen: &'s Observation,
+    observation: &'s Observation,
 ) -> impl Iterator<Item = (&'p Step, &'s LiveMember)> {
     let steps = plan.steps.iter().filter(|step| step.op().restarts());
-    steps.filter_map(|step| Some((step, seen.member(step.member_id?)?)))
+    steps.filter_map(|step| Some((step, observation.member(step.member_id?)?)))
 }
 
 /// Whether the member's process may be the one that started at this time.
@@ -126,8 +128,8 @@ fn shows_old_settings(plan: &Plan, step: &Step, live: &LiveMember) -> bool {
         || quota.zip(live.quota).is_some_and(|(wanted, has)| wanted != 0 && wanted != has.0)
 }
 
-fn has_expired(live: &LiveMember, seen: &Observation) -> bool {
-    let now = humantime::parse_rfc3339(&seen.observed_at)
+fn has_expired(live: &LiveMember, observation: &Observation) -> bool {
+    let now = humantime::parse_rfc3339(&observation.observed_at)
         .ok()
         .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
     now.zip(live.started_at)

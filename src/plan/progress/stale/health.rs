@@ -75,9 +75,9 @@ pub(crate) fn check_lost_members(
 
 /// Refuses the plan if a dead member that was to start with new settings has come back with its old ones. Starting it
 /// would do nothing.
-pub(crate) fn check_starts(plan: &Plan, seen: &Observation) -> Result<(), Finding> {
+pub(crate) fn check_starts(plan: &Plan, observation: &Observation) -> Result<(), Finding> {
     for change in &plan.changes {
-        let live = change.member_id.and_then(|id| seen.member(id));
+        let live = change.member_id.and_then(|id| observation.member(id));
         let (Some(live), Some(entry)) = (live, plan.wanted(change)) else { continue };
         let is_start = |step: &Step| matches!(step.op(), Op::Start { .. });
         let gets_settings =
