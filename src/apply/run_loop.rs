@@ -77,7 +77,7 @@ pub async fn run_plan(
         world.note(Event::Look(run.done(), standing))?;
 
         let has_quorum = standing.is_some_and(Standing::has_quorum);
-        let chores = match &next {
+        let auxiliary = match &next {
             Next::Act(action) => world.get_ready(action).await,
             Next::End(Ok(_)) => world.get_ready_to_end().await,
             Next::End(Err(why)) if has_quorum && is_stop_by_until(why) => {
@@ -85,8 +85,8 @@ pub async fn run_plan(
             }
             Next::End(Err(_)) | Next::Wait(..) => Ok(AfterAuxiliaryTasks::Ready),
         };
-        has_watched = chores == Ok(AfterAuxiliaryTasks::Watched);
-        match chores {
+        has_watched = auxiliary == Ok(AfterAuxiliaryTasks::Watched);
+        match auxiliary {
             Ok(AfterAuxiliaryTasks::Ready) => {}
             Ok(AfterAuxiliaryTasks::Watched) => continue,
             Ok(AfterAuxiliaryTasks::ObserveAgain) => {

@@ -1,12 +1,12 @@
 //! One run of a plan, with all that surrounds its actions: the lock, the intent, the evidence, the preparations and the
-//! hooks. `run/` says which action comes next, and `chores.rs` what is due before it.
+//! hooks. `run/` says which action comes next, and `auxiliary_tasks.rs` what is due before it.
 
 mod abandoned_restore;
 pub(crate) mod aftermath;
 mod api_servers;
+mod auxiliary_tasks;
 mod canaries;
 mod changed_members;
-mod chores;
 pub(super) mod deadline;
 mod dispatch;
 mod downgrade_conversions;
@@ -52,7 +52,7 @@ use crate::plan::progress::Progress;
 
 use abandoned_restore::StoppedMembers;
 use aftermath::Aftermath;
-use chores::{AuxiliaryTaskState, RunPhase};
+use auxiliary_tasks::{AuxiliaryTaskState, RunPhase};
 use deadline::{Deadline, RunLimits};
 use failed_start::WatchedStart;
 use last_apply_record::{ApplyRecordStatus, RecordState};
@@ -121,7 +121,7 @@ pub async fn run_session<B: Backend>(
         backend,
         operator,
         progress: Progress { finished_at, crashing, ..Progress::new(plan, seen) },
-        chores: AuxiliaryTaskState {
+        auxiliary: AuxiliaryTaskState {
             prepared: CompletedPreparations::new(flags.skips_hashes),
             ..AuxiliaryTaskState::default()
         },
@@ -130,16 +130,16 @@ pub async fn run_session<B: Backend>(
     };
 
     session.history.stopped.since = session.backend.earlier_stops();
-    session.chores.api_servers.known = session.backend.hosts().control_plane();
+    session.auxiliary.api_servers.known = session.backend.hosts().control_plane();
     let shown = plan.as_checked(Vec::new(), checked);
-    session.chores.changed.canaries = shown.canaries().into_iter().cloned().collect();
+    session.auxiliary.changed.canaries = shown.canaries().into_iter().cloned().collect();
 
     let result = Box::pin(session.run(options)).await;
 
     let mut aftermath = Box::pin(session.aftermath(result.is_err())).await;
     aftermath.reach = session.change_reach(result.is_ok() || aftermath.standing.is_some());
     aftermath.warnings.append(&mut session.history.unverified);
-    aftermath.warnings.extend(session.chores.api_servers.left_to_do());
+    aftermath.warnings.extend(session.auxiliary.api_servers.left_to_do());
 
     let mut found = session
         .history
@@ -150,7 +150,7 @@ pub async fn run_session<B: Backend>(
         found.remove(&Disturbance::NoSpace);
     }
 
-    let tracked = session.chores.changed.tracked.into_iter();
+    let tracked = session.auxiliary.changed.tracked.into_iter();
     let processes = tracked.map(|(id, member)| (id, member.process)).collect();
     RunEnd { result, found, has_acted: session.history.has_acted, aftermath, processes }
 }
@@ -165,7 +165,7 @@ struct ApplySession<'a, B: Backend, O> {
     limits: RunLimits,
     lock: RunLock<B::Etcd>,
     progress: Progress<'a>,
-    chores: AuxiliaryTaskState,
+    auxiliary: AuxiliaryTaskState,
     record: RecordState,
     history: RunHistory,
 }
@@ -224,7 +224,7 @@ impl<B: Backend, O: Operator + Send> RunEnvironment for ApplySession<'_, B, O> {
         let evidence = seen.live.members.iter().filter_map(model::evidence).collect();
         let look = Look { since, cluster, evidence, interrupts: *self.limits.interrupts.borrow() };
 
-        let failed_member = self.chores.changed.failed.clone();
+        let failed_member = self.auxiliary.changed.failed.clone();
         self.count_watch_time();
         RunObservation {
             look,
@@ -238,19 +238,19 @@ impl<B: Backend, O: Operator + Send> RunEnvironment for ApplySession<'_, B, O> {
     }
 
     async fn get_ready(&mut self, action: &Action) -> Result<AfterAuxiliaryTasks, Finding> {
-        self.do_chores(RunPhase::BeforeAction(action)).await
+        self.do_auxiliary_tasks(RunPhase::BeforeAction(action)).await
     }
 
     async fn get_ready_to_end(&mut self) -> Result<AfterAuxiliaryTasks, Finding> {
-        let changed = &self.chores.changed;
+        let changed = &self.auxiliary.changed;
         if self.plan.is_recovery() || (changed.tracked.is_empty() && changed.inherited.is_empty()) {
             return Ok(AfterAuxiliaryTasks::Ready);
         }
-        self.do_chores(RunPhase::BeforeSuccess).await
+        self.do_auxiliary_tasks(RunPhase::BeforeSuccess).await
     }
 
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {
-        self.chores.evidence.forget_start();
+        self.auxiliary.evidence.forget_start();
         self.stop_watching_start();
         self.begin_start(action)?;
         self.expect_effect_on_process(action);
@@ -338,7 +338,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         let mut end = run_plan(self.plan, options, self).await;
         // The run may have gone on to finish a move, and have failed there too.
-        if let (Err(findings), Some(failed)) = (&mut end, &self.chores.changed.failed)
+        if let (Err(findings), Some(failed)) = (&mut end, &self.auxiliary.changed.failed)
             && !findings.contains(&failed.why)
         {
             findings.retain(|finding| finding.code != code::STOPPED_AS_ASKED);

@@ -11,7 +11,7 @@ mod main_cause;
 mod membership;
 mod next_start;
 mod place;
-mod prospect;
+mod projected_cluster;
 mod remedy;
 mod split;
 mod unused_data;

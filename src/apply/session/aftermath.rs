@@ -117,7 +117,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             let name = self.plan.name(member);
             member.health == Health::Healthy
                 && !self.progress.crashing.contains(&name)
-                && !self.chores.changed.has_failed(&name)
+                && !self.auxiliary.changed.has_failed(&name)
                 && self.plan.steps_of(&name).all(|step| step.op().is_upkeep())
         };
 

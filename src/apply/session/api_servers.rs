@@ -1,4 +1,4 @@
-//! Stops, starts and waits for Kubernetes' API servers during a run. `chores.rs` decides when.
+//! Stops, starts and waits for Kubernetes' API servers during a run. `auxiliary_tasks.rs` decides when.
 //!
 //! A recovery stops and starts them. Only their hosts record that, so a run that continues repeats both, which is safe.
 //! Any other plan takes no member down while an API server that was ready is not. Its intent records which ones were.
@@ -84,7 +84,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         for paused in &all {
             self.show_and_journal(format!("stopping the API server on `{}`", paused.host))?;
             // A stop whose answer is lost may have worked.
-            self.chores.api_servers.note(*paused, true);
+            self.auxiliary.api_servers.note(*paused, true);
         }
 
         let (hosts, etcd) = (self.backend.hosts(), &*self.etcd);
@@ -94,8 +94,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         });
         let results = join_all(stops).await;
 
-        // After a suspension this chore is due again, and first confirms the lock.
-        self.chores.api_servers.has_stopped = results.iter().all(Option::is_some);
+        // After a suspension this task is due again, and first confirms the lock.
+        self.auxiliary.api_servers.has_stopped = results.iter().all(Option::is_some);
         for (paused, result) in all.iter().zip(results) {
             let Some(Err(why)) = result else { continue };
             let message = format!("the API server on `{}` was not stopped", paused.host);
@@ -104,7 +104,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 Finding::warning("W0572", message).detail(why.message).details(why.details);
             let restart = paused.server.restart_command("kube-apiserver*");
             let help = format!("it may serve outdated objects, so restart it: `{restart}`");
-            self.chores.api_servers.warnings.push(warning.help(help));
+            self.auxiliary.api_servers.warnings.push(warning.help(help));
         }
         Ok(())
     }
@@ -116,25 +116,25 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     ) -> Result<(), Finding> {
         Box::pin(self.confirm_lock()).await?;
         let PausedApiServer { host, server, .. } = paused;
-        self.chores.api_servers.started.insert(host.to_owned());
+        self.auxiliary.api_servers.started.insert(host.to_owned());
 
         match self.backend.hosts().start_api_server(host, server).await {
             Ok(true) => {
                 self.history.has_acted = true;
-                self.chores.api_servers.note(paused, false);
+                self.auxiliary.api_servers.note(paused, false);
                 self.show_and_journal(format!("started the API server on `{host}`"))?;
             }
             // It runs already, or the operator has moved its manifest elsewhere.
             Ok(false) => {
-                self.chores
+                self.auxiliary
                     .api_servers
                     .known
                     .api_servers
                     .retain(|at, it| at != host || !it.is_stopped);
             }
             Err(why) => {
-                self.chores.api_servers.note(paused, true);
-                self.chores.api_servers.warnings.push(why.into_warning());
+                self.auxiliary.api_servers.note(paused, true);
+                self.auxiliary.api_servers.warnings.push(why.into_warning());
             }
         }
         Ok(())
@@ -145,7 +145,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     pub(super) async fn await_api_servers_before(&mut self, action: Action) -> Result<(), Finding> {
         let own = self.progress.member(&action).map(|it| self.plan.topology.place_of(it).host);
         self.await_api_servers(own.as_deref(), self.limits.step_timeout).await?;
-        self.chores.api_servers.ready_for = Some(action);
+        self.auxiliary.api_servers.ready_for = Some(action);
         Ok(())
     }
 
@@ -163,7 +163,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
 
         while let Some(due) =
-            self.chores.api_servers.next_start(&self.progress, self.history.steps_done)
+            self.auxiliary.api_servers.next_start(&self.progress, self.history.steps_done)
             && !self.limits.is_aborted()
             && (is_complete || !self.lock.may_be_lost())
         {
@@ -172,7 +172,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         if is_complete && let Some(paused) = self.plan.paused_api_servers().next() {
             self.end_recovery(paused.server).await
-        } else if is_complete && !self.chores.api_servers.were_ready.is_empty() {
+        } else if is_complete && !self.auxiliary.api_servers.were_ready.is_empty() {
             self.await_api_servers(None, self.limits.step_timeout).await
         } else {
             Ok(())
@@ -181,7 +181,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Checks that a recovery has started all API servers again, waits for them, and warns about outdated controllers.
     async fn end_recovery(&mut self, server: &ApiServer) -> Result<(), Finding> {
-        let state = &mut self.chores.api_servers;
+        let state = &mut self.auxiliary.api_servers;
         let is_stopped = |host| {
             !state.started.contains(host)
                 || state.known.api_servers.get(host).is_some_and(|it| it.is_stopped)
@@ -198,7 +198,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         let waited =
             self.await_api_servers(None, self.limits.step_timeout.min(START_TIMEOUT)).await;
-        let warnings = &mut self.chores.api_servers.warnings;
+        let warnings = &mut self.auxiliary.api_servers.warnings;
         warnings.extend(waited.err().map(Finding::into_warning));
 
         // Backing out keeps the old data. A plan that adds members is the rest of a restore.
@@ -231,7 +231,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             for host in late.difference(&awaited) {
                 self.show(format!("waiting for the API server on `{host}` to be ready"));
             }
-            for host in &(&awaited - &late) & &self.chores.api_servers.were_ready {
+            for host in &(&awaited - &late) & &self.auxiliary.api_servers.were_ready {
                 let time = TimeSpan::rounded(waited);
                 self.show(format!("the API server on `{host}` is ready after {time}"));
             }
@@ -255,7 +255,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     async fn late_api_servers(&mut self) -> BTreeSet<String> {
         let voters = self.progress.seen.members.iter().filter(|it| it.role == Role::Voter);
         let serving = voters.filter(|member| member.health == Health::Healthy);
-        let known = &self.chores.api_servers.known.api_servers;
+        let known = &self.auxiliary.api_servers.known.api_servers;
         let servers =
             serving.filter_map(|it| known.get_key_value(&self.plan.topology.place_of(it).host));
         let hosts = self.backend.hosts();
@@ -265,7 +265,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         let mut late = BTreeSet::new();
         for (host, answer) in BTreeMap::from_iter(join_all(answers).await) {
-            let state = &mut self.chores.api_servers;
+            let state = &mut self.auxiliary.api_servers;
             let is_starting = answer == ApiReadiness::NotReady && state.started.contains(&host);
             if answer == ApiReadiness::Ready {
                 state.were_ready.insert(host);

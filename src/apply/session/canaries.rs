@@ -214,20 +214,20 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
 
         let required = TimeSpan(self.plan.min_healthy_time());
-        if self.chores.watch_timer.spent.saturating_sub(healthy_for) > self.limits.step_timeout {
+        if self.auxiliary.watch_timer.spent.saturating_sub(healthy_for) > self.limits.step_timeout {
             let failure = Finding::error(
                 code::UNSTABLE,
                 format!("{member} did not stay healthy after its start"),
             )
             .details(member.reason.clone())
-            .detail(format!("waited for {}", TimeSpan::rounded(self.chores.watch_timer.spent)));
+            .detail(format!("waited for {}", TimeSpan::rounded(self.auxiliary.watch_timer.spent)));
             return Err(self.fail_member(&member, failure));
         }
 
         let role = if kind == WatchKind::Leader { " as the leader" } else { "" };
         let watch = (member.id, kind);
         if kind != WatchKind::Unanswered
-            && self.chores.watch_timer.announced.replace(watch) != Some(watch)
+            && self.auxiliary.watch_timer.announced.replace(watch) != Some(watch)
         {
             self.show_and_journal(format!("watching {member}{role} for {required}"))?;
             // This spares the member a second restart if the run is killed now. The next action reports a failure.
@@ -246,16 +246,16 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             Finding::not_yet(code::UNSTABLE, format!("Watching {member}{role}: {status}"));
         self.operator.show(Event::Wait(&[countdown]));
 
-        self.chores.watch_timer.pause_began = Some(self.now());
+        self.auxiliary.watch_timer.pause_began = Some(self.now());
         self.rest(INTERVAL).await;
         Ok(())
     }
 
     /// Counts the pause and the observation that has just followed it towards the watch, and not towards `--timeout`.
     pub(super) fn count_watch_time(&mut self) {
-        let Some(began) = self.chores.watch_timer.pause_began.take() else { return };
+        let Some(began) = self.auxiliary.watch_timer.pause_began.take() else { return };
         let took = self.now().saturating_sub(began);
-        self.chores.watch_timer.spent += took;
+        self.auxiliary.watch_timer.spent += took;
         self.limits.deadline.extend(took);
     }
 }

@@ -83,7 +83,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Stops tracking the member of an action that ends its process, and expects the new process of a start.
     pub(super) fn expect_effect_on_process(&mut self, action: &Action) {
         let Some(id) = self.progress.member(action).map(|member| member.id) else { return };
-        let (changed, op) = (&mut self.chores.changed, action.op());
+        let (changed, op) = (&mut self.auxiliary.changed, action.op());
         if op.is_upkeep() || self.plan.is_recovery() {
             return;
         }
@@ -103,7 +103,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Accepts a new process for every member on the host of a hook that may install a package, and so restart etcd.
     pub(super) fn expect_restart_by_hook(&mut self, member: MemberId, host: &str) {
         self.record.started.insert(member);
-        self.chores.changed.tracked.retain(|_, tracked| tracked.process.job.place().host != host);
+        self.auxiliary
+            .changed
+            .tracked
+            .retain(|_, tracked| tracked.process.job.place().host != host);
     }
 
     /// Begins to track a member in the process that the last observation showed.
@@ -118,7 +121,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let process = ServingProcess::identify(job, member, self.backend).await;
         let (write_check, healthy, healthy_as_leader) = Default::default();
         let tracked = TrackedMember { process, write_check, healthy, healthy_as_leader };
-        self.chores.changed.tracked.insert(member.id, tracked);
+        self.auxiliary.changed.tracked.insert(member.id, tracked);
     }
 
     /// Updates the tracked members from the observation that `began` at this time.
@@ -130,7 +133,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         self.track_new_processes().await;
 
         let (live, now, required) = (&self.progress.seen, self.now(), self.plan.min_healthy_time());
-        let changed = &mut self.chores.changed;
+        let changed = &mut self.auxiliary.changed;
         for member in &live.members {
             let Some(tracked) = changed.tracked.get_mut(&member.id) else { continue };
             let status = tracked.process.check(member, self.backend).await;
@@ -158,19 +161,19 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     pub(super) fn fail_member(&mut self, member: &LiveMember, why: Finding) -> Finding {
         let name = self.plan.name(member);
         let why = with_remedies(why, &name, self.plan, &self.progress.seen);
-        self.chores.changed.failed = Some(FailedMember { name, why: why.clone() });
+        self.auxiliary.changed.failed = Some(FailedMember { name, why: why.clone() });
         why
     }
 
     /// Begins to track each member that this run has started and that is now healthy.
     async fn track_new_processes(&mut self) {
-        for start in self.chores.changed.starting.clone() {
+        for start in self.auxiliary.changed.starting.clone() {
             if self.progress.done.contains(&start)
                 && let Some(member) = self.progress.member(&start).cloned()
                 && member.health == Health::Healthy
                 && self.progress.cluster().satisfies(&start)
             {
-                self.chores.changed.starting.retain(|other| *other != start);
+                self.auxiliary.changed.starting.retain(|other| *other != start);
                 self.track(&member).await;
             }
         }

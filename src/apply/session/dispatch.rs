@@ -1,7 +1,7 @@
 //! Dispatches each action and each auxiliary task to the code that performs it.
 
 use super::ApplySession;
-use super::chores::{self, AuxiliaryTask, RunPhase};
+use super::auxiliary_tasks::{self, AuxiliaryTask, RunPhase};
 use crate::apply::operator::Operator;
 use crate::apply::run_loop::AfterAuxiliaryTasks;
 use crate::backend::{Backend, Etcd as _, EtcdCall};
@@ -11,31 +11,31 @@ use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
 
 impl<'p, B: Backend, O: Operator + Send> ApplySession<'p, B, O> {
-    pub(super) fn next_chore(&self, phase: RunPhase<'_>) -> Option<AuxiliaryTask<'p>> {
-        chores::next(&self.progress, &self.chores, self.history.steps_done, phase)
+    pub(super) fn next_auxiliary_task(&self, phase: RunPhase<'_>) -> Option<AuxiliaryTask<'p>> {
+        auxiliary_tasks::next(&self.progress, &self.auxiliary, self.history.steps_done, phase)
     }
 
     /// Performs auxiliary tasks until one of them outdates the last observation, or none is left.
-    pub(super) async fn do_chores(
+    pub(super) async fn do_auxiliary_tasks(
         &mut self,
         phase: RunPhase<'_>,
     ) -> Result<AfterAuxiliaryTasks, Finding> {
-        while let Some(chore) = self.next_chore(phase) {
-            let after = Box::pin(self.do_chore(chore)).await?;
+        while let Some(task) = self.next_auxiliary_task(phase) {
+            let after = Box::pin(self.do_auxiliary_task(task)).await?;
             if after != AfterAuxiliaryTasks::Ready {
                 return Ok(after);
             }
         }
-        self.chores.watch_timer = <_>::default();
+        self.auxiliary.watch_timer = <_>::default();
         Ok(AfterAuxiliaryTasks::Ready)
     }
 
     /// Performs an auxiliary task, and returns whether the cluster must be observed again.
-    pub(super) async fn do_chore(
+    pub(super) async fn do_auxiliary_task(
         &mut self,
-        chore: AuxiliaryTask<'_>,
+        task: AuxiliaryTask<'_>,
     ) -> Result<AfterAuxiliaryTasks, Finding> {
-        match chore {
+        match task {
             AuxiliaryTask::ForgetInstall { host } => self.forget_install(&host).await,
             AuxiliaryTask::ForgetRemoved(member) => self.record_in_service(member).await,
             AuxiliaryTask::Track(member) => self.track(&member).await,
@@ -71,20 +71,20 @@ impl<'p, B: Backend, O: Operator + Send> ApplySession<'p, B, O> {
         Ok(AfterAuxiliaryTasks::ObserveAgain)
     }
 
-    pub(super) fn has_last_chore(&self) -> bool {
-        self.next_chore(RunPhase::Ended).is_some()
+    pub(super) fn has_final_task(&self) -> bool {
+        self.next_auxiliary_task(RunPhase::Ended).is_some()
     }
 
-    pub(super) async fn do_last_chores(&mut self) -> Result<(), Finding> {
-        while let Some(chore) = self.next_chore(RunPhase::Ended) {
-            Box::pin(self.do_chore(chore)).await?;
+    pub(super) async fn do_final_tasks(&mut self) -> Result<(), Finding> {
+        while let Some(task) = self.next_auxiliary_task(RunPhase::Ended) {
+            Box::pin(self.do_auxiliary_task(task)).await?;
         }
         Ok(())
     }
 
     async fn pause(&mut self, action: Action) -> Result<AfterAuxiliaryTasks, Finding> {
         let has_waited = self.operator.pause(&action).await?;
-        self.chores.allowed = Some(action);
+        self.auxiliary.allowed = Some(action);
         Ok(if has_waited { AfterAuxiliaryTasks::ObserveAgain } else { AfterAuxiliaryTasks::Ready })
     }
 

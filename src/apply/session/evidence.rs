@@ -105,21 +105,21 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             self.compare_data().await;
         }
         let (seen, now) = (&self.progress.seen, self.etcd.now());
-        self.chores.evidence.for_start.take_if(|start| !start.is_current(MAX_AGE, seen, now));
+        self.auxiliary.evidence.for_start.take_if(|start| !start.is_current(MAX_AGE, seen, now));
     }
 
     /// The last observation with its evidence.
     pub(super) fn recording(&self) -> Recording {
-        let for_start = self.chores.evidence.for_start.as_ref();
+        let for_start = self.auxiliary.evidence.for_start.as_ref();
         let evidence = Evidence {
-            data: self.chores.evidence.comparison(),
+            data: self.auxiliary.evidence.comparison(),
             databases: self.etcd.databases(),
             broken_links: self.etcd.broken_links(),
             certificates: for_start
                 .map(|start| start.value.certificates.clone())
                 .unwrap_or_default(),
-            features: self.chores.evidence.features(),
-            installs: self.chores.installs.records.unproven(&self.progress.seen),
+            features: self.auxiliary.evidence.features(),
+            installs: self.auxiliary.installs.records.unproven(&self.progress.seen),
             quotas_on_hosts: self.backend.hosts().next_quotas(),
             ..Evidence::default()
         };
@@ -129,12 +129,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Keeps the comparison of the members' data current, and says once what it could not check.
     async fn compare_data(&mut self) {
         let (cluster, seen) = (&self.etcd, &self.progress.seen);
-        let data = self.chores.evidence.data.as_ref();
+        let data = self.auxiliary.evidence.data.as_ref();
         if data.is_some_and(|data| data.is_current(COMPARISON_LASTS, seen, cluster.now())) {
             return;
         }
 
-        let before = self.chores.evidence.comparison();
+        let before = self.auxiliary.evidence.comparison();
         // A difference that only the hashes revealed would be missed by a comparison of revisions.
         let now = if before.groups.is_empty() {
             cluster.compare(seen).await
@@ -154,7 +154,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     }
 
     pub(super) fn keep_comparison(&mut self, data: Comparison) {
-        self.chores.evidence.data =
+        self.auxiliary.evidence.data =
             Some(ExpiringEvidence::new(data, &self.progress.seen, self.etcd.now()));
     }
 
@@ -169,7 +169,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
 
         let answers = StartEvidence { action: questions.action, certificates, features };
-        self.chores.evidence.for_start = Some(ExpiringEvidence::new(answers, seen, cluster.now()));
+        self.auxiliary.evidence.for_start =
+            Some(ExpiringEvidence::new(answers, seen, cluster.now()));
     }
 }
 

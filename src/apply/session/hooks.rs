@@ -1,4 +1,4 @@
-//! How a run calls the hooks. `chores.rs` says when each is due.
+//! How a run calls the hooks. `auxiliary_tasks.rs` says when each is due.
 //!
 //! A member is recorded as out of service in the cluster before anything is done to it, and until `afterStart` has
 //! succeeded. So a run that is killed leaves that hook to the next one.
@@ -33,17 +33,17 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let (plan, name) = (self.plan, self.plan.name(member));
         let step = plan.steps_with(Hook::AfterStart).find(|step| step.action.member == name);
         self.call_hook(Hook::AfterStart, step, member).await?;
-        self.chores.changed.restart_clocks(member.id);
+        self.auxiliary.changed.restart_clocks(member.id);
 
         Box::pin(self.confirm_lock()).await?;
         self.check_is_not_overtaken().await?;
-        self.chores.hooks.called.remove(&(Hook::BeforeStop, member.id));
+        self.auxiliary.hooks.called.remove(&(Hook::BeforeStop, member.id));
         self.record_in_service(member.id).await;
         Ok(())
     }
 
     pub(super) async fn record_in_service(&mut self, member: MemberId) {
-        self.chores.hooks.out_of_service.remove(&member);
+        self.auxiliary.hooks.out_of_service.remove(&member);
         out_of_service::delete(&*self.etcd, &self.progress.seen, member).await;
     }
 
@@ -51,8 +51,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// is left to do.
     pub(super) async fn end_hooks(&mut self, failure: Option<&mut Finding>) -> Result<(), Finding> {
         let has_after_start = self.plan.hooks().program(Hook::AfterStart).is_some();
-        let has_last_chore = failure.is_none() && self.has_last_chore();
-        if !has_after_start && self.chores.installs.records.0.is_empty() && !has_last_chore {
+        let has_final_task = failure.is_none() && self.has_final_task();
+        if !has_after_start && self.auxiliary.installs.records.0.is_empty() && !has_final_task {
             return Ok(());
         }
 
@@ -74,7 +74,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             self.put_back_after_failed_start(failure).await;
         }
 
-        let returned = if is_seen { self.do_last_chores().await } else { Ok(()) };
+        let returned = if is_seen { self.do_final_tasks().await } else { Ok(()) };
         self.name_untried_installs();
         let overdue = self.name_out_of_service();
         returned?;
@@ -93,7 +93,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// `afterStart`.
     fn name_out_of_service(&mut self) -> Option<LiveMember> {
         let seen = &self.progress.seen;
-        let left = || self.chores.hooks.out_of_service.iter().filter_map(|id| seen.member(*id));
+        let left = || self.auxiliary.hooks.out_of_service.iter().filter_map(|id| seen.member(*id));
         for member in left() {
             let line = format!(
                 "{member} is out of service until an apply finds it healthy, and runs `afterStart`"
@@ -115,8 +115,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         &mut self,
         member: &LiveMember,
     ) -> Result<(), Finding> {
-        self.chores.hooks.out_of_service.insert(member.id);
-        self.chores.hooks.called.remove(&(Hook::AfterStart, member.id));
+        self.auxiliary.hooks.out_of_service.insert(member.id);
+        self.auxiliary.hooks.called.remove(&(Hook::AfterStart, member.id));
 
         // Without a leader, the write would fail.
         if self.progress.seen.leader.is_none() {
@@ -138,7 +138,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         step: Option<&Step>,
         member: &LiveMember,
     ) -> Result<(), Finding> {
-        self.chores.hooks.called.insert((hook, member.id));
+        self.auxiliary.hooks.called.insert((hook, member.id));
         let start = Job::start_of(self.plan, step, member, &self.progress.seen);
         self.run_hook(&HookCall { hook, version: None, start }, member).await
     }

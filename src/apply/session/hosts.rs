@@ -73,7 +73,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     }
 
     fn reason_to_keep_data(&self, member: MemberId) -> Option<&'static str> {
-        if self.chores.prepared.keeps_data_of(self.plan, member) {
+        if self.auxiliary.prepared.keeps_data_of(self.plan, member) {
             return Some("gave no hash, so its data is renamed; `--no-verify` would wipe it");
         }
         let is_kept = self.plan.renames_unseen_data_of(member)

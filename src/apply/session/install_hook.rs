@@ -48,7 +48,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         member: &LiveMember,
         version: Version,
     ) -> Result<(), Finding> {
-        self.chores.installs.called.insert(step.action.member.clone());
+        self.auxiliary.installs.called.insert(step.action.member.clone());
         let Some(job) = Job::for_step(self.plan, step, &self.progress.seen) else { return Ok(()) };
         let at = &InstallTarget { step, member, job };
         self.record_install(version, at).await?;
@@ -74,10 +74,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     pub(super) async fn put_back_after_failed_start(&mut self, failure: &mut Finding) {
         let (plan, seen) = (self.plan, self.progress.seen.clone());
         let is_untried = |step: &&Step| {
-            let install = step
-                .member_id
-                .and_then(|id| self.chores.installs.records.unproven(&seen).of(seen.member(id)?));
-            self.chores.installs.called.contains(&step.action.member)
+            let install = step.member_id.and_then(|id| {
+                self.auxiliary.installs.records.unproven(&seen).of(seen.member(id)?)
+            });
+            self.auxiliary.installs.called.contains(&step.action.member)
                 && install
                     .is_some_and(|install| Some(install.version) == plan.version_to_install(step))
         };
@@ -95,7 +95,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     }
 
     pub(super) async fn forget_install(&mut self, host: &str) {
-        self.chores.installs.records.0.remove(host);
+        self.auxiliary.installs.records.0.remove(host);
         installs::delete(&*self.etcd, host).await;
     }
 
@@ -103,7 +103,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// it.
     pub(super) fn name_untried_installs(&mut self) {
         let seen = &self.progress.seen;
-        let warnings = self.chores.installs.records.unproven(seen).warnings(&seen.members);
+        let warnings = self.auxiliary.installs.records.unproven(seen).warnings(&seen.members);
         for warning in warnings.into_iter().filter(|warning| !self.plan.findings.contains(warning))
         {
             let line = format!("{}: `etcdplan explain {}`", warning.message.as_str(), warning.code);
@@ -123,7 +123,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let InstallTarget { member, job, .. } = at;
         let (host, install) = (&job.place().host, InstallRecord::new(version, member));
         let is_marked =
-            self.chores.installs.records.unproven(&self.progress.seen).of(member).is_some();
+            self.auxiliary.installs.records.unproven(&self.progress.seen).of(member).is_some();
 
         if let Err(why) = installs::write(&*self.etcd, host, install).await
             && member.health.may_run()
@@ -142,7 +142,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 .help("run the same command again"));
         }
 
-        self.chores.installs.records.0.insert(host.clone(), install);
+        self.auxiliary.installs.records.0.insert(host.clone(), install);
         Ok(())
     }
 

@@ -77,12 +77,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// change.
     pub(super) async fn read_intent(&mut self, observation: &Observation) -> Result<(), Finding> {
         if self.plan.hooks().program(Hook::AfterStart).is_some() {
-            self.chores
+            self.auxiliary
                 .hooks
                 .out_of_service
                 .extend(out_of_service::read(&*self.etcd, observation).await);
         }
-        self.chores.installs.records =
+        self.auxiliary.installs.records =
             installs::read(&*self.etcd, observation).await.unwrap_or_default();
 
         let (earlier, own) = (
@@ -97,16 +97,16 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         } else if let Some(earlier) = earlier.as_ref().filter(|intent| intent.is_same_change(&own))
         {
             self.progress.inherit(earlier, observation);
-            self.chores.prepared.hashed.clone_from(&earlier.hashed);
+            self.auxiliary.prepared.hashed.clone_from(&earlier.hashed);
         }
 
-        self.chores.conversions.0.extend(earlier.iter().flat_map(|intent| &intent.converted));
+        self.auxiliary.conversions.0.extend(earlier.iter().flat_map(|intent| &intent.converted));
         // Another file or kind of plan may be the repair of an API server, and must not wait for it.
         if let Some(earlier) = &earlier
             && earlier.topology_digest == own.topology_digest
             && earlier.is_upkeep() == own.is_upkeep()
         {
-            self.chores.api_servers.were_ready.extend(earlier.ready_api_servers.iter().cloned());
+            self.auxiliary.api_servers.were_ready.extend(earlier.ready_api_servers.iter().cloned());
         }
 
         let scope = self.plan.scope();
@@ -178,7 +178,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 (None, _) => continue,
             };
             let file = if is_same_file { StartedWith::SameFile } else { StartedWith::OtherFile };
-            self.chores.changed.inherited.insert(member.id, file);
+            self.auxiliary.changed.inherited.insert(member.id, file);
         }
     }
 
@@ -186,7 +186,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     fn successful_restarts(&self) -> Restarted {
         let mut restarts = self.progress.restarts.done();
         for member in &self.progress.seen.members {
-            if self.chores.changed.has_failed(&self.plan.name(member)) {
+            if self.auxiliary.changed.has_failed(&self.plan.name(member)) {
                 restarts.done.remove(&member.id);
             }
         }
@@ -197,13 +197,13 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// fail.
     pub(super) async fn record_intent(&mut self) -> Result<(), Finding> {
         self.confirm_starts();
-        let hashed = self.chores.prepared.hashed.clone();
+        let hashed = self.auxiliary.prepared.hashed.clone();
         let intent = Intent {
             hashed,
-            converted: self.chores.conversions.0.clone(),
+            converted: self.auxiliary.conversions.0.clone(),
             scopes: self.record.continued.iter().cloned().chain([self.plan.scope()]).collect(),
-            reboots: self.chores.reboots.record.clone(),
-            ready_api_servers: self.chores.api_servers.were_ready.clone(),
+            reboots: self.auxiliary.reboots.record.clone(),
+            ready_api_servers: self.auxiliary.api_servers.were_ready.clone(),
             replace: self.flags.replace.clone(),
             ..self.plan.intent(self.successful_restarts())
         };
@@ -223,7 +223,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         match self.write_record(ApplyStateToRecord::Begun(Some(&intent))).await {
             Ok(()) => {
                 self.record.status = written;
-                self.chores.reboots.stored = intent.reboots;
+                self.auxiliary.reboots.stored = intent.reboots;
             }
             // A run that could write the lock must be able to write this record too, unless an alarm has been raised
             // since. The plan may be the remedy for that alarm.

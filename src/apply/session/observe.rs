@@ -58,7 +58,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
 
         if let Ok(seen) = &look {
-            self.chores.conversions.note(seen);
+            self.auxiliary.conversions.note(seen);
             self.history.members_at_start.get_or_insert_with(|| seen.members.clone());
             if seen.leader.is_some() {
                 let found = || seen.disturbances.keys().copied().collect();

@@ -17,7 +17,7 @@ use crate::plan::preparation::Preparation;
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Performs a preparation. A preparation changes no member, so the first Ctrl-C ends it, and the run with it.
     pub(super) async fn prepare(&mut self, preparation: &Preparation) -> Result<(), Finding> {
-        self.chores.prepared.mark_done(preparation);
+        self.auxiliary.prepared.mark_done(preparation);
         let (mut interrupts, deadline, clock) =
             (self.limits.interrupts.clone(), self.limits.deadline, Arc::clone(&self.etcd));
         let work = async {
@@ -79,7 +79,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let seen = &self.progress.seen;
         let verified = self.etcd.verify(seen).await;
         self.operator.show(Event::Output(&verified.verdict(seen).into()));
-        self.chores.prepared.record_hashes(self.plan, &verified, seen)?;
+        self.auxiliary.prepared.record_hashes(self.plan, &verified, seen)?;
         self.keep_comparison(verified.comparison);
         Ok(())
     }

@@ -54,12 +54,12 @@ impl RebootState {
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Takes over the reboots that an unfinished apply has begun, whatever its file and its flags were.
     pub(super) fn inherit_reboots(&mut self, earlier: Reboots) {
-        self.chores.reboots.record = self.plan.due_reboots();
+        self.auxiliary.reboots.record = self.plan.due_reboots();
         for (member, reboot) in earlier.0 {
             match reboot {
                 HostRebootState::Due => {}
                 HostRebootState::Requested { .. } => {
-                    self.chores.reboots.record.0.insert(member, reboot);
+                    self.auxiliary.reboots.record.0.insert(member, reboot);
                 }
                 HostRebootState::Done => self.note_boot(member),
             }
@@ -93,9 +93,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         step: &Step,
         member: &LiveMember,
     ) -> Result<(), Finding> {
-        let is_requested = self.chores.reboots.record.is_requested(member.id);
+        let is_requested = self.auxiliary.reboots.record.is_requested(member.id);
         match self.check_host(step, member).await {
-            Ok(boot) => drop(self.chores.reboots.checked.insert(member.id, boot)),
+            Ok(boot) => drop(self.auxiliary.reboots.checked.insert(member.id, boot)),
             Err(_) if is_requested && self.may_have_gone_down(member).await => {}
             Err(obstacle) => {
                 let detail = format!("the host of {member} was not rebooted");
@@ -115,14 +115,14 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             ));
         };
 
-        if !self.chores.reboots.record.has_begun(member.id) {
+        if !self.auxiliary.reboots.record.has_begun(member.id) {
             self.record_request(&member).await?;
             self.confirm_lock().await?;
         }
 
         // Otherwise the host has booted, and the step waits for something else, such as the planned version.
         let Some(HostRebootState::Requested { boot, .. }) =
-            self.chores.reboots.record.0.get(&member.id).cloned()
+            self.auxiliary.reboots.record.0.get(&member.id).cloned()
         else {
             return Ok(());
         };
@@ -148,7 +148,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             }
         }
 
-        self.chores.reboots.accepted.insert(member.id);
+        self.auxiliary.reboots.accepted.insert(member.id);
         Ok(())
     }
 
@@ -178,14 +178,14 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Whether a requested reboot has happened. Returns *not yet* while it is under way, or may be.
     async fn has_just_booted(&mut self, member: &LiveMember) -> Result<bool, Finding> {
         let Some(HostRebootState::Requested { boot, started_at }) =
-            self.chores.reboots.record.0.get(&member.id).cloned()
+            self.auxiliary.reboots.record.0.get(&member.id).cloned()
         else {
             return Ok(false);
         };
 
         let not_back = awaited(format!("{member} has not come back from its reboot"), member);
         let not_down = awaited(format!("the host of {member} has not gone down yet"), member);
-        let is_accepted = self.chores.reboots.accepted.contains(&member.id);
+        let is_accepted = self.auxiliary.reboots.accepted.contains(&member.id);
         let is_dated = started_at.is_some() && member.started_at.is_some();
         let is_old = is_dated && is_same_start(started_at, member.started_at);
 
@@ -212,7 +212,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     }
 
     fn note_boot(&mut self, member: MemberId) {
-        self.chores.reboots.record.0.insert(member, HostRebootState::Done);
+        self.auxiliary.reboots.record.0.insert(member, HostRebootState::Done);
         self.progress.done.extend(self.plan.reboot_of(member).map(|step| step.action.clone()));
     }
 
@@ -234,23 +234,23 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     }
 
     async fn record_request(&mut self, member: &LiveMember) -> Result<(), Finding> {
-        let boot = self.chores.reboots.checked.get(&member.id).cloned().flatten();
+        let boot = self.auxiliary.reboots.checked.get(&member.id).cloned().flatten();
         if boot.is_none() && member.started_at.is_none() {
             return Err(no_start_time(member));
         }
 
         let request = HostRebootState::Requested { boot, started_at: member.started_at };
-        self.chores.reboots.record.0.insert(member.id, request);
+        self.auxiliary.reboots.record.0.insert(member.id, request);
         let recorded = self.record_reboots().await;
         if recorded.is_err() {
-            self.chores.reboots.record.0.insert(member.id, HostRebootState::Due);
+            self.auxiliary.reboots.record.0.insert(member.id, HostRebootState::Due);
         }
         recorded
     }
 
     pub(super) async fn record_reboots(&mut self) -> Result<(), Finding> {
         self.record_intent().await?;
-        if self.chores.reboots.is_stored() {
+        if self.auxiliary.reboots.is_stored() {
             return Ok(());
         }
         Err(Finding::refusal(code::REBOOT_UNRECORDED, "the cluster cannot record a reboot")
@@ -277,14 +277,14 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Returns the boot id that a member's host had when its pending reboot was requested.
     fn boot_to_end(&self, member: &LiveMember) -> Option<&BootId> {
-        match self.chores.reboots.record.0.get(&member.id)? {
+        match self.auxiliary.reboots.record.0.get(&member.id)? {
             HostRebootState::Requested { boot, .. } => boot.as_ref(),
             HostRebootState::Due | HostRebootState::Done => None,
         }
     }
 
     fn recorded_members(&self) -> Vec<LiveMember> {
-        let ids = self.chores.reboots.record.0.keys();
+        let ids = self.auxiliary.reboots.record.0.keys();
         ids.filter_map(|id| self.progress.seen.member(*id).cloned()).collect()
     }
 

@@ -118,7 +118,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             {
                 // In an outage, the start may have come before the record could be read.
                 self.record.settings.begin_start(id, &entry);
-                if self.chores.changed.has_failed(&step.action.member) {
+                if self.auxiliary.changed.has_failed(&step.action.member) {
                     // The start did not succeed after all, so both a retry and a revert must restart this member.
                     let keys =
                         self.plan.changed_settings(step).into_iter().map(|it| it.key).collect();

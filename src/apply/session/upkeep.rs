@@ -20,8 +20,11 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let cluster_name = plan.topology.cluster.name.replace('/', "_");
         let file = folder.join(format!("{cluster_name}-{}.db", plan.plan_id));
 
-        let divergence =
-            plan.requires().divergence.clone().or(self.chores.evidence.comparison().by_majority());
+        let divergence = plan.requires().divergence.clone().or(self
+            .auxiliary
+            .evidence
+            .comparison()
+            .by_majority());
         let sources = divergence.map_or_else(|| seen.clone(), |found| found.backup_sources(seen));
 
         let saving = self.etcd.call(action, EtcdCall::Backup(&file), &sources);
@@ -79,7 +82,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     ///
     /// The leader ends a downgrade to its own version by itself. A request to 3.5 times out although it takes effect.
     pub(super) async fn end_unseen_downgrade(&mut self, cancel: &Action, version: Version) {
-        self.chores.has_awaited_downgrade = true;
+        self.auxiliary.has_awaited_downgrade = true;
         if !self.etcd.wait_for_end_of_downgrade(version).await
             && self.call(cancel, EtcdCall::CancelDowngrade).await.is_err()
         {

@@ -52,7 +52,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             }
         };
 
-        if let Some(tracked) = self.chores.changed.tracked.get_mut(&member.id) {
+        if let Some(tracked) = self.auxiliary.changed.tracked.get_mut(&member.id) {
             tracked.write_check = state;
         }
         Ok(())

@@ -5,7 +5,7 @@ mod commands;
 
 use serde::Serialize;
 
-use super::prospect::ProjectedCluster;
+use super::projected_cluster::ProjectedCluster;
 use super::{DiagnosedHost, MemberFault, OutageContext};
 use crate::base::finding::{Finding, code};
 use crate::base::help::{HOW_TO_REPORT, Hint, HintFlag};
@@ -62,7 +62,7 @@ pub(super) type HostFaultSlice<'a> = [(&'a DiagnosedHost<'a>, MemberFault)];
 pub(super) struct RemedyPlanner<'a> {
     outage: &'a OutageContext<'a>,
     all: &'a HostFaultSlice<'a>,
-    prospect: ProjectedCluster,
+    projected: ProjectedCluster,
     way_back: QuorumRemedy,
     /// The edits that the topology file needs before any command is run.
     edits: Vec<Hint>,
@@ -70,11 +70,12 @@ pub(super) struct RemedyPlanner<'a> {
 
 impl<'a> RemedyPlanner<'a> {
     pub(super) fn new(outage: &'a OutageContext<'a>, all: &'a HostFaultSlice<'a>) -> Self {
-        let mut prospect = ProjectedCluster::new(outage, all);
-        let mut edits = prospect.add_entries_of_members(outage);
-        edits.extend(prospect.allow_even_voters(outage));
+        let mut projected = ProjectedCluster::new(outage, all);
+        let mut edits = projected.add_entries_of_members(outage);
+        edits.extend(projected.allow_even_voters(outage));
 
-        let mut remedies = Self { outage, all, prospect, way_back: QuorumRemedy::HasQuorum, edits };
+        let mut remedies =
+            Self { outage, all, projected, way_back: QuorumRemedy::HasQuorum, edits };
         if !outage.has_quorum() {
             remedies.way_back = remedies.find_way_back();
         }
@@ -259,7 +260,7 @@ impl<'a> RemedyPlanner<'a> {
     fn find_way_back(&self) -> QuorumRemedy {
         let startable: Vec<_> = self.startable().collect();
         let is_of_recovery = |it: &Finding| code::RECOVERY_REFUSALS.contains(&&*it.code);
-        let obstacles = || self.prospect.obstacles(&apply(HintFlag::Restart, &startable));
+        let obstacles = || self.projected.obstacles(&apply(HintFlag::Restart, &startable));
         if !startable.is_empty() && !obstacles().iter().any(is_of_recovery) {
             return QuorumRemedy::Starts;
         }
@@ -270,7 +271,7 @@ impl<'a> RemedyPlanner<'a> {
                 && fault.is_none_or(|(_, fault)| fault.runs)
         };
         let healthy = self.outage.places.iter().filter(runs).count();
-        let standing = Standing { healthy, ..self.prospect.live.standing() };
+        let standing = Standing { healthy, ..self.projected.live.standing() };
         if standing.has_quorum() { QuorumRemedy::Repairs } else { QuorumRemedy::Recovery }
     }
 

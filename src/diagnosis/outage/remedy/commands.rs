@@ -10,7 +10,7 @@ use crate::base::help::{Hint, HintCommand, HintFlag, HintMembers, HintSubcommand
 use crate::base::text::Text;
 use crate::base::url::Scheme;
 use crate::diagnosis::listed;
-use crate::diagnosis::outage::prospect::ProjectedCluster;
+use crate::diagnosis::outage::projected_cluster::ProjectedCluster;
 use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
 use crate::evidence::certificates::AFTER_THE_CA;
 use crate::plan::start_obstacles::FailureCause;
@@ -153,7 +153,7 @@ impl RemedyPlanner<'_> {
         let in_file = place.entry(self.outage.file.topology).map(|entry| &entry.peer_urls);
         let urls = in_file.or(place.member.as_ref().map(|member| &member.peer_urls));
         let is_plain = urls.into_iter().flatten().any(|url| url.scheme() == Some(Scheme::Http));
-        is_plain && place.is_unstarted() && self.prospect.live.has_tls_peers()
+        is_plain && place.is_unstarted() && self.projected.live.has_tls_peers()
     }
 
     /// Adds a hint to restart running members whose fault may need it. A restart that the planner refuses is left out
@@ -178,8 +178,8 @@ impl RemedyPlanner<'_> {
             ),
         };
 
-        if help.command().is_none_or(|restart| self.prospect.obstacles(restart).is_empty()) {
-            then(finding, &self.prospect, help);
+        if help.command().is_none_or(|restart| self.projected.obstacles(restart).is_empty()) {
+            then(finding, &self.projected, help);
         }
     }
 
@@ -200,9 +200,9 @@ impl RemedyPlanner<'_> {
         }
 
         if first.repairs.is_empty()
-            && self.prospect.obstacles(&apply(HintFlag::Restart, &ready)).is_empty()
+            && self.projected.obstacles(&apply(HintFlag::Restart, &ready)).is_empty()
         {
-            return then(finding, &self.prospect, help(&ready));
+            return then(finding, &self.projected, help(&ready));
         }
 
         let is_told = |one: &(&DiagnosedHost<'_>, MemberFault)| {
@@ -212,7 +212,7 @@ impl RemedyPlanner<'_> {
         let names: Vec<_> = waits_for.map(|(place, _)| &place.name).collect();
         let after = (!names.is_empty()).then(|| format!("after the repair of {}", listed(names)));
         let all = help(&self.startable().collect::<Vec<_>>());
-        then(finding, &self.prospect, Hint { conditions: after.into_iter().collect(), ..all });
+        then(finding, &self.projected, Hint { conditions: after.into_iter().collect(), ..all });
     }
 
     fn add_recovery(&self, finding: &mut Finding, first: &MemberFault) {
@@ -220,28 +220,28 @@ impl RemedyPlanner<'_> {
             return;
         }
 
-        if self.prospect.obstacles(&HintSubcommand::Recover.into()).is_empty()
+        if self.projected.obstacles(&HintSubcommand::Recover.into()).is_empty()
             && first.cause != FailureCause::UnseenHost
         {
             return then(
                 finding,
-                &self.prospect,
+                &self.projected,
                 Hint::new("plan the recovery").run(HintSubcommand::Recover),
             );
         }
 
         let command =
-            HintSubcommand::Recover.with(self.prospect.without_data().iter().map(HintFlag::lost));
+            HintSubcommand::Recover.with(self.projected.without_data().iter().map(HintFlag::lost));
         let unseen = self.all.iter().filter(|(_, fault)| fault.cause == FailureCause::UnseenHost);
         let unseen: Vec<_> = unseen.map(|(place, _)| &place.name).collect();
         if unseen.is_empty() {
             let hint = Hint::new("plan the recovery, without the members whose data was not found");
-            return then(finding, &self.prospect, hint.run(command));
+            return then(finding, &self.projected, hint.run(command));
         }
 
         finding.help.push(format!("power the host of {} on, if you can", listed(&unseen)).into());
         let hint = Hint::when(format!("only if you have lost {} permanently", them(&unseen)));
-        self.prospect.offer(finding, hint.say("plan a recovery").run(command));
+        self.projected.offer(finding, hint.say("plan a recovery").run(command));
     }
 
     /// Offers to cancel an unfinished join, because a member that was added by mistake can be removed without loss.
@@ -354,20 +354,20 @@ impl RemedyPlanner<'_> {
             is_last && !fault.runs && (can_come_back(place, fault) || place.seen.is_none())
         };
         if self.way_back == QuorumRemedy::HasQuorum && !self.all.iter().any(returns) {
-            return self.prospect.clone();
+            return self.projected.clone();
         }
 
         let is_back = |one: &&(&DiagnosedHost<'_>, MemberFault)| one.1.runs || returns(one);
         let lost = self.all.iter().filter(|one| !is_back(one));
         let lost: Vec<_> = lost.filter_map(|(place, _)| Some(place.member.as_ref()?.id)).collect();
-        self.prospect.clone().with_quorum(&lost)
+        self.projected.clone().with_quorum(&lost)
     }
 }
 
 /// Appends a hint as the next step of a remedy, after the planner has checked its command.
-fn then(finding: &mut Finding, prospect: &ProjectedCluster, hint: Hint) {
+fn then(finding: &mut Finding, projected: &ProjectedCluster, hint: Hint) {
     let hint = if finding.help.is_empty() { hint } else { hint.next() };
-    prospect.offer(finding, hint);
+    projected.offer(finding, hint);
 }
 
 /// Builds an `apply` command with `flag` for each of the faults' members.

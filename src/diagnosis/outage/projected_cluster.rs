@@ -59,7 +59,7 @@ impl ProjectedCluster {
             member_id: place.member.as_ref().map(|member| member.id),
             ..place.site.clone()
         };
-        let mut prospect = Self {
+        let mut projected = Self {
             topology,
             request: outage.file.request.clone(),
             live: Observation { members: outage.members.clone(), ..live },
@@ -70,14 +70,14 @@ impl ProjectedCluster {
             settled: Vec::new(),
         };
 
-        prospect.hosts.0.iter_mut().filter_map(facts_mut).for_each(|facts| facts.forced_in = None);
+        projected.hosts.0.iter_mut().filter_map(facts_mut).for_each(|facts| facts.forced_in = None);
         for (place, fault) in faults {
-            prospect.repair(place, fault);
+            projected.repair(place, fault);
             if let Some(member) = outage.on_host(place).filter(|_| !fault.repairs.is_empty()) {
-                prospect.settled.extend(member.certain_obstacles().map(|it| it.finding.message));
+                projected.settled.extend(member.certain_obstacles().map(|it| it.finding.message));
             }
         }
-        prospect
+        projected
     }
 
     /// Assumes a restored quorum: marks the `lost` members dead and all other started members healthy, and picks a

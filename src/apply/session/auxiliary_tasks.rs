@@ -1,10 +1,10 @@
-//! The auxiliary tasks (chores) around a step, as one ordered list. Choosing one is pure; `Session::do_chore` performs
+//! The auxiliary tasks around a step, as one ordered list. Choosing one is pure; `do_auxiliary_task` performs
 //! it.
 //!
 //! ```text
-//! observe -> Run::next: the action is safe -> chores::next -> none is due -> act
+//! observe -> Run::next: the action is safe -> auxiliary_tasks::next -> none is due -> act
 //!    ^                                             |
-//!    └──────────────── do the chore <──────────────┘
+//!    └──────────────── do the task <───────────────┘
 //! ```
 
 use crate::apply::session::api_servers::ApiServerState;
