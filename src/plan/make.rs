@@ -52,25 +52,44 @@ fn make_with_drift(
     let record = recorded::record(topology, recording, request).unwrap_or_default();
     let sync = SettingsSync::new(topology, recording, &record, request);
 
-    let with_drift_of = |members: BTreeSet<Name>| {
-        let less = sync.only(&members)?;
-        let mut plan = make_with(topology, recording, request, &less);
+    // Resuming must not restart more members than the interrupted apply would have.
+    if let Some(members) = begun_restarts(topology, recording)
+        && let Some(plan) = make_with_drift_on(members, topology, recording, request, &sync)
+    {
+        return plan;
+    }
 
-        // A restart corrects drift whatever its reason, so the plan and its id must cover that.
-        let restarted = plan.steps.iter().filter(|step| step.op().restarts());
-        let members = restarted.map(|step| step.action.member.clone()).chain(members).collect();
-        let more = sync.only(&members)?;
-        if more.restarts != less.restarts {
-            plan = make_with(topology, recording, request, &more);
-        }
-        (plan.applyable && plan.needs_run()).then_some(plan)
-    };
+    let plan = make_with(topology, recording, request, &sync);
+    if plan.applyable {
+        return plan;
+    }
 
-    // Restarts for drift must not widen an unfinished change, or cause an unrelated change to be refused.
-    begun_restarts(topology, recording).and_then(with_drift_of).unwrap_or_else(|| {
-        let plan = make_with(topology, recording, request, &sync);
-        if plan.applyable { plan } else { with_drift_of(BTreeSet::new()).unwrap_or(plan) }
-    })
+    // Drift must not block an unrelated change, so retry without the extra restarts.
+    make_with_drift_on(BTreeSet::new(), topology, recording, request, &sync).unwrap_or(plan)
+}
+
+/// Makes a plan that corrects drift only on `members`, and on the members that it restarts anyway.
+///
+/// Returns `None` if that leaves no restart out, or if the plan is refused or has nothing to do.
+fn make_with_drift_on(
+    mut members: BTreeSet<Name>,
+    topology: &Topology,
+    recording: &Recording,
+    request: &PlanRequest,
+    sync: &SettingsSync,
+) -> Option<PlanDocument> {
+    let selected = sync.only(&members)?;
+    let mut plan = make_with(topology, recording, request, &selected);
+
+    // A restart corrects drift whatever its reason, so the plan and its id must cover that.
+    let restarts = plan.steps.iter().filter(|step| step.op().restarts());
+    members.extend(restarts.map(|step| step.action.member.clone()));
+    let widened = sync.only(&members)?;
+    if widened.restarts != selected.restarts {
+        plan = make_with(topology, recording, request, &widened);
+    }
+
+    (plan.applyable && plan.needs_run()).then_some(plan)
 }
 
 /// Makes one complete plan, which corrects the drift that `sync` selects.
@@ -97,7 +116,7 @@ fn make_with(
     warn(&mut draft, recording);
     add_requirements(&mut draft, recording, request);
     add_notices(&mut draft, recording, request, notice);
-    judge(&mut draft, recording, request, sync);
+    check_steps_and_hosts(&mut draft, recording, request, sync);
     draft.seal()
 }
 
@@ -205,7 +224,12 @@ fn add_notices(
 }
 
 /// Checks the steps against the rule book and the hosts.
-fn judge(draft: &mut PlanDraft, recording: &Recording, request: &PlanRequest, sync: &SettingsSync) {
+fn check_steps_and_hosts(
+    draft: &mut PlanDraft,
+    recording: &Recording,
+    request: &PlanRequest,
+    sync: &SettingsSync,
+) {
     let hosts = recording.evidence.hosts.clone();
     let review =
         hosts.as_ref().map(|hosts| preflight::review(&draft.left_to_check(recording), hosts, None));
