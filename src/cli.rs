@@ -33,7 +33,7 @@ mod status;
 mod unfinished;
 mod validate;
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::process::ExitCode;
 use std::{env, fs};
 
@@ -68,32 +68,40 @@ pub fn main() -> ExitCode {
 
     let ended = match (default_file, matches.and_then(|matches| Cli::from_arg_matches(&matches))) {
         (Err(why), _) => Err(why.into()),
-        (Ok(default_file), Ok(cli)) => {
-            console::use_colour(cli.color);
-            console.is_quiet = cli.quiet;
-            console.can_ask &= !cli.no_input;
-            let log = bug_report::start_log();
-            console.can_redraw &= !cli.quiet && !debug_log::is_on();
-            console.reports_json = cli.command.fails_in_json();
-
-            if !cli.quiet && (console.can_redraw || !console.reports_json) {
-                activity::display(console.can_redraw);
-            }
-            if let Some(file) = default_file {
-                console.note(format!("Using `{}`.", file.display()));
-            }
-            console.report(guesses::surprising_path(&cli.command).as_slice());
-
-            if cli.command.reads_cluster() {
-                activity::begin("Reading the cluster");
-            }
-            log.map_err(Vec::from).and_then(|()| run(&cli.command, console))
-        }
+        (Ok(default_file), Ok(cli)) => set_up_and_run(&cli, default_file.as_deref(), &mut console),
         (_, Err(error)) => help(&error, &typed, console),
     };
 
     activity::set(None);
     ExitCode::from(ended.unwrap_or_else(|findings| console.fail(&findings)).code())
+}
+
+/// Applies the global flags to the console, and runs the command.
+fn set_up_and_run(
+    cli: &Cli,
+    default_file: Option<&OsStr>,
+    console: &mut Console,
+) -> Result<Exit, Vec<Finding>> {
+    console::use_colour(cli.color);
+    console.is_quiet = cli.quiet;
+    console.can_ask &= !cli.no_input;
+    let log = bug_report::start_log();
+    console.can_redraw &= !cli.quiet && !debug_log::is_on();
+    console.reports_json = cli.command.fails_in_json();
+
+    if !cli.quiet && (console.can_redraw || !console.reports_json) {
+        activity::display(console.can_redraw);
+    }
+    if let Some(file) = default_file {
+        console.note(format!("Using `{}`.", file.display()));
+    }
+    console.report(guesses::surprising_path(&cli.command).as_slice());
+
+    if cli.command.reads_cluster() {
+        activity::begin("Reading the cluster");
+    }
+    log?;
+    run(&cli.command, *console)
 }
 
 /// Prints the help that was asked for, or returns what is wrong with the command line.
