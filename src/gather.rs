@@ -37,31 +37,27 @@ pub(crate) struct TopologyWithHosts<'a, H> {
     pub hosts: &'a H,
 }
 
-/// Observes the cluster, and gathers the evidence that every plan needs. Host names are resolved too, because two names
-/// may point to one machine.
+/// Observes the cluster, and gathers the evidence that every plan needs.
 pub(crate) async fn recording(
     file: Option<TopologyWithHosts<'_, impl HostOperations>>,
     cluster: &impl Etcd,
 ) -> Result<Recording, Vec<Finding>> {
-    let wanted = file.as_ref();
+    let file = file.as_ref();
+    let topology = file.map(|file| file.topology);
     let began = cluster.now();
-    let live = match look(cluster).await {
+    let mut live = match look(cluster).await {
         Ok(live) => live,
         Err(why) => {
-            let why = explain_silence(why, wanted.map(|wanted| wanted.topology), cluster).await;
-            return look_during_move(wanted.map(|wanted| wanted.hosts), why).await;
+            let why = explain_silence(why, topology, cluster).await;
+            return look_during_move(file.map(|file| file.hosts), why).await;
         }
     };
 
-    let certificates = cluster.certificates(
-        &live,
-        wanted.map(|wanted| wanted.topology),
-        cluster.now().saturating_sub(began),
-    );
+    let certificates = cluster.certificates(&live, topology, cluster.now().saturating_sub(began));
     // A driver that probes the hosts sees their listeners, and names the programs.
-    let unprobed = wanted.filter(|wanted| !wanted.topology.driver.capabilities().probes_hosts);
+    let unprobed = file.filter(|file| !file.topology.driver.capabilities().probes_hosts);
     let listening =
-        OptionFuture::from(unprobed.map(|wanted| listening(wanted.topology, &live, cluster)));
+        OptionFuture::from(unprobed.map(|file| listening(file.topology, &live, cluster)));
     let (certificates, data, listening, installs, settings) = tokio::join!(
         certificates,
         cluster.compare(&live),
@@ -70,12 +66,12 @@ pub(crate) async fn recording(
         Box::pin(last_apply::settings(cluster, &live))
     );
 
-    let has_hook = |hook| wanted.is_some_and(|wanted| wanted.hooks.program(hook).is_some());
-    let unread = installs.as_ref().err().filter(|_| has_hook(Hook::Install));
+    let has_hook = |hook| file.is_some_and(|file| file.hooks.program(hook).is_some());
+    let unread_installs = if has_hook(Hook::Install) { installs.as_ref().err() } else { None };
     let unread_keys = settings.as_ref().err().cloned();
     let SettingsRecord { given, originals, is_managed_by_kubespray } = settings.unwrap_or_default();
     let evidence = Evidence {
-        checks: unread.into_iter().cloned().collect(),
+        checks: unread_installs.into_iter().cloned().collect(),
         databases: cluster.databases(),
         broken_links: cluster.broken_links(),
         data,
@@ -88,21 +84,35 @@ pub(crate) async fn recording(
         settings: given,
         originals,
         is_managed_by_kubespray,
-        local_settings: wanted.map(|file| local_settings(file, &live)).unwrap_or_default(),
+        local_settings: file.map(|file| local_settings(file, &live)).unwrap_or_default(),
         unfinished_starts: unfinished_starts(cluster, &live).await,
         out_of_service: if has_hook(Hook::AfterStart) {
             out_of_service::read(cluster, &live).await
         } else {
             BTreeSet::new()
         },
-        features: match wanted.and_then(|wanted| wanted.topology.cluster.version) {
+        features: match file.and_then(|file| file.topology.cluster.version) {
             Some(version) => cluster.features(&live, version).await,
             None => Features::default(),
         },
         ..Evidence::default()
     };
 
-    let entries = wanted.iter().flat_map(|wanted| &wanted.topology.members);
+    resolve_host_names(&mut live, topology, cluster).await;
+    let mut now = Recording { live, evidence };
+    if let Some(file) = file.filter(|file| interrupted_move::needs_hosts(&now, file.topology)) {
+        now.evidence.hosts = host_facts(file.hosts, &now).await;
+    }
+    Ok(now)
+}
+
+/// Adds the addresses of all host names to an observation, because two names may point to one machine.
+async fn resolve_host_names(
+    live: &mut Observation,
+    topology: Option<&Topology>,
+    cluster: &impl Etcd,
+) {
+    let entries = topology.into_iter().flat_map(|topology| &topology.members);
     let entries = entries.flat_map(|member| [&member.peer_urls, &member.client_urls]);
     let urls = live.members.iter().flat_map(|member| [&member.peer_urls, &member.client_urls]);
     let names: BTreeSet<_> = urls.chain(entries).flatten().map(Url::canonical_host).collect();
@@ -111,13 +121,7 @@ pub(crate) async fn recording(
         let found = cluster.resolve(&name).await?;
         Some((name, found))
     }));
-    let addresses = answers.await.into_iter().flatten().collect();
-
-    let mut now = Recording { live: Observation { addresses, ..live }, evidence };
-    if let Some(file) = wanted.filter(|file| interrupted_move::needs_hosts(&now, file.topology)) {
-        now.evidence.hosts = host_facts(file.hosts, &now).await;
-    }
-    Ok(now)
+    live.addresses = answers.await.into_iter().flatten().collect();
 }
 
 /// The settings of the members that run on this machine.
