@@ -3,7 +3,7 @@
 //! People review one document, `apply` performs that document, and every output is made from it. `make.rs` makes
 //! every kind of plan, and `progress/` says how far one has come.
 //!
-//! [`Plan`] is released, so it cannot get new fields. The engine works on `Document`, which adds the rest.
+//! [`Plan`] is released, so it cannot get new fields. The engine works on `PlanDocument`, which adds the rest.
 
 pub(crate) mod advice;
 pub(crate) mod api_servers;

@@ -189,7 +189,7 @@ impl Journal {
         })
     }
 
-    /// Records work that is not an action of the plan.
+    /// Appends a timestamped line of free text, such as that a hook runs or that a host is rebooting.
     pub(crate) fn remark(&mut self, text: &str) -> Result<(), Finding> {
         self.append(&JournalRemark { at: now(), text: text.to_owned(), falls_short: false })
     }

@@ -215,7 +215,7 @@ fn add_duplicates(all: &mut [FleetClusterStatus], files: &[&FleetFile], fleet: &
     }
 }
 
-/// Checks the status's hints against the planner, if it has any.
+/// Plans each command that the status's hints suggest, to check that it would be accepted.
 fn with_checked_advice(mut status: ClusterStatus, file: Option<&LoadedTopology>) -> ClusterStatus {
     if status.findings.iter().chain(&status.warnings).any(|finding| !finding.help.is_empty()) {
         let live = &status.live.clone();

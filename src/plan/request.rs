@@ -12,7 +12,7 @@ use crate::plan::Source;
 use crate::plan::diff::Requests;
 use crate::topology::{Hooks, SshAccess};
 
-/// The command line of `plan`, `apply -f` or `recover`.
+/// What `plan`, `apply -f` or `recover` asks of the planner: the flags, and the file's settings that `Topology` lacks.
 #[derive(Clone, Debug, Default)]
 pub struct PlanRequest {
     /// The kind of plan, with its flags.

@@ -17,7 +17,7 @@ pub(super) enum StepFallback {
     MoveLeaderToTrusted,
     /// Starts the member on its old host if copying its data fails. See `Run::action_for`.
     UndoMove,
-    /// Renames the data instead of deleting it, if it cannot be verified. See `Prepared::keeps_data_of`.
+    /// Renames the data instead of deleting it, if it cannot be verified. See `CompletedPreparations::keeps_data_of`.
     RenameData,
     /// Renames data that is known to be unverifiable, unless the host is short of space. See
     /// `plan/wipe_or_keep_data.rs`.

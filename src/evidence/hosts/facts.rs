@@ -137,8 +137,8 @@ pub(crate) struct RunningEtcd {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Relocation {
     pub differences: Vec<LocationMismatch>,
-    /// The facts of the file's location, as a new member would find it. Data that leaves with the old member does not
-    /// count.
+    /// The host as a new member would find it at the location that the topology file gives. Data that leaves with the
+    /// old member does not count.
     pub destination: HostFacts,
 }
 

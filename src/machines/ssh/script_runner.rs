@@ -164,7 +164,7 @@ impl RunningScript {
         self.shell.read(buffer, most, self.limit).await.map_err(|broken| self.explain(broken))
     }
 
-    /// Passes each further line of output to `on_line`, until the script has succeeded.
+    /// Passes each remaining line of output to `on_line` until the script ends. Returns an error if it fails.
     pub(super) async fn finish(mut self, mut on_line: impl FnMut(String)) -> Result<(), Finding> {
         while let Some(line) =
             self.shell.line(self.limit).await.map_err(|broken| self.explain(broken))?

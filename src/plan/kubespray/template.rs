@@ -60,7 +60,7 @@ const IF_TRACING: &[(&str, &str)] = &[
     ),
 ];
 
-/// Whether kubespray generates a setting that needs no variable, or that matters only at a member's first start.
+/// Whether a setting needs no inventory variable: kubespray sets it itself, or it matters only at a first start.
 pub(super) fn is_generated(key: &SettingName) -> bool {
     key.as_str().starts_with("ETCD_INITIAL_CLUSTER")
         || key.as_str() == "ETCD_PROXY"

@@ -12,8 +12,8 @@ use crate::plan::purpose::PlanPurpose;
 impl Progress<'_> {
     /// Refuses a plan that has finished, or is older than the last apply, unless all its steps are done.
     ///
-    /// That apply is assumed to have done the steps that etcd does not show. Restarts and upkeep leave no lasting
-    /// trace at all, so they count as done only if that apply had this plan.
+    /// For such a plan, steps whose effect etcd cannot report are assumed done. Restarts, reboots, compactions and
+    /// defragmentations are assumed done only if the last apply ran this same plan.
     pub(crate) fn check_age(&mut self, cluster: ClusterModel) -> Result<ClusterModel, Finding> {
         let plan = self.plan;
         let last = self.seen.last_apply.as_ref();
