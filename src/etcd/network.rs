@@ -178,7 +178,7 @@ async fn open_directly(url: &Url, wait: Duration) -> Result<Box<dyn ByteStream>,
             Ok(Ok(stream)) => return Ok(Box::new(stream)),
             // On the local network, the kernel gives up on a host that is off after three seconds.
             Ok(Err(error)) if error.kind() != ErrorKind::HostUnreachable => {
-                port = PortState::Closed
+                port = PortState::Closed;
             }
             Ok(Err(_)) | Err(_) => {}
         }

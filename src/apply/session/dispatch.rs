@@ -54,18 +54,18 @@ impl<'p, B: Backend, O: Operator + Send> ApplySession<'p, B, O> {
                 self.end_unseen_downgrade(&step.action, version).await;
             }
             AuxiliaryTask::Install(step, member, version) => {
-                self.install(step, &member, version).await?
+                self.install(step, &member, version).await?;
             }
             AuxiliaryTask::Refuse(refusal) => return Err(refusal),
             AuxiliaryTask::RecordReboots => self.record_reboots().await?,
             AuxiliaryTask::RecordOutOfService(member) => {
-                self.record_out_of_service(&member).await?
+                self.record_out_of_service(&member).await?;
             }
             AuxiliaryTask::RunHook(hook, step, member) => {
-                self.call_hook(hook, Some(step), &member).await?
+                self.call_hook(hook, Some(step), &member).await?;
             }
             AuxiliaryTask::CheckHost(step, member) => {
-                self.check_before_reboot(step, &member).await?
+                self.check_before_reboot(step, &member).await?;
             }
         }
         Ok(AfterAuxiliaryTasks::ObserveAgain)

@@ -59,7 +59,7 @@ impl Specifiers<'_> {
             match self.value(letter) {
                 Some(value) if value.is_empty() => chars.push(TracedChar::new(NOTHING, whole)),
                 Some(value) => {
-                    chars.extend(value.chars().map(|c| TracedChar::new(c, whole.clone())))
+                    chars.extend(value.chars().map(|c| TracedChar::new(c, whole.clone())));
                 }
                 None => chars.push(TracedChar::unknown("an unknown `%` specifier", whole)),
             }

@@ -207,7 +207,7 @@ impl SettingsSync {
                     ),
                 ),
                 DriftMode::Refresh | DriftMode::Report => {
-                    self.leave(member, unread.help(WITHOUT_HOSTS))
+                    self.leave(member, unread.help(WITHOUT_HOSTS));
                 }
             }
         } else if drift.from_file.is_empty() {

@@ -35,7 +35,7 @@ fn a_member_must_come_back_as_it_is() {
     assert_eq!(of_unit(|bed| bed.host(3).readiness.version = "3.5.31".parse().ok()), "E0512");
     assert_eq!(of_unit(|bed| edit(bed, &SettingName::NAME, "default")), "E0563 W0515");
     let elsewhere = |bed: &mut Bed| {
-        edit(bed, &SettingName::named("ETCD_LISTEN_PEER_URLS"), "https://10.0.0.3:1")
+        edit(bed, &SettingName::named("ETCD_LISTEN_PEER_URLS"), "https://10.0.0.3:1");
     };
     assert_eq!(of_unit(elsewhere), "E0563 W0516");
     let in_config_file = |bed: &mut Bed| {

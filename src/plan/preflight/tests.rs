@@ -64,7 +64,9 @@ const OF_ANY_START: [Fault; 24] = [
         });
     },
     |bed, at| {
-        drop(bed.host(at).readiness.reach.insert("10.0.0.1:2380".into(), PeerReachability::Refused))
+        drop(
+            bed.host(at).readiness.reach.insert("10.0.0.1:2380".into(), PeerReachability::Refused),
+        );
     },
     |bed, at| {
         let failed = PeerReachability::Failed("timed out".into());

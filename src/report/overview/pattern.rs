@@ -213,7 +213,7 @@ impl ReportPattern {
         let continues_list = [", ", " and "].contains(&words.trim_matches('`'));
         match (self.0.last_mut(), name) {
             (Some(PatternPiece::Gaps(list)), PatternPiece::Gaps(next)) if continues_list => {
-                list.extend(next)
+                list.extend(next);
             }
             (_, name) => self.0.extend([PatternPiece::Words(words.to_owned()), name]),
         }

@@ -6,8 +6,8 @@ use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::config::{SettingName, SettingValues};
 use crate::evidence::hosts::{
-    Certificate, CheckedKeyPair, FileState, HostFacts, HostReadiness, PeerReachability,
-    RunningEtcd, Supervisor, image_version,
+    Certificate, CheckedKeyPair, FileState, HostFacts, HostReadiness, ListeningSocket,
+    PeerReachability, RunningEtcd, Supervisor, image_version,
 };
 use crate::evidence::secret_values;
 use crate::machines::script::guard_variables;
@@ -62,6 +62,11 @@ impl HostInventory<'_> {
         wanted: &StartSettings,
         peers: &BTreeSet<&str>,
     ) -> Result<(), Finding> {
+        use ReadinessQuestion::{
+            Account, Architecture, Dependents, Doubt, FileSystems, Images, Links, Mentions,
+            NextBoot, PublicKey, Reach, Restorer, Space, TrialStart, Validation,
+        };
+
         let values = wanted.effective(facts);
         let of_program = self.program_questions(facts, own, wanted).await?;
         let edited = own.map_or(Ok(Vec::new()), |own| {
@@ -73,15 +78,14 @@ impl HostInventory<'_> {
 
         let mut questions = questions(facts, own, peers);
         questions.extend(of_program);
-        questions.extend(validation.map(|question| (ReadinessQuestion::Validation, question)));
+        questions.extend(validation.map(|question| (Validation, question)));
         let paths = file_questions(facts, &values);
         for (path, question) in &paths {
             questions.push((ReadinessQuestion::File(path.clone()), question.clone()));
         }
         let pairs = key_pairs(&values, &facts.supervisor);
         for (_, key) in &pairs {
-            questions
-                .push((ReadinessQuestion::PublicKey(key.clone()), question("public_key", [key])));
+            questions.push((PublicKey(key.clone()), question("public_key", [key])));
         }
         questions
             .extend(applicable([(ReadinessQuestion::Selinux, selinux::of_start(facts, &values))]));
@@ -93,40 +97,29 @@ impl HostInventory<'_> {
         let compared = pairs.into_iter().filter_map(|(certificate, key)| {
             let matches = key_pair::matches(
                 answer(ReadinessQuestion::File(certificate.clone())),
-                answer(ReadinessQuestion::PublicKey(key.clone())),
+                answer(PublicKey(key.clone())),
             )?;
             Some(CheckedKeyPair { certificate, key, matches })
         });
 
-        facts.boot = self.boot_facts(facts, answer(ReadinessQuestion::NextBoot));
+        facts.boot = self.boot_facts(facts, answer(NextBoot));
         facts.unknown_starter_hint =
-            Some(answer(ReadinessQuestion::Doubt).0.clone()).filter(|doubt| !doubt.is_empty());
-        facts.forced_in = facts
-            .forced_in
-            .take()
-            .or_else(|| parse::forced_in(answer(ReadinessQuestion::Mentions)));
+            Some(answer(Doubt).0.clone()).filter(|doubt| !doubt.is_empty());
+        facts.forced_in = facts.forced_in.take().or_else(|| parse::forced_in(answer(Mentions)));
         if let Some(own) = own {
-            own.add_consumer_answer(facts, answer(ReadinessQuestion::Validation));
+            own.add_consumer_answer(facts, answer(Validation));
         }
 
-        let (account, space, version) = (
-            answer(ReadinessQuestion::Account),
-            answer(ReadinessQuestion::Space),
-            answer(ReadinessQuestion::Version),
-        );
+        let (account, space) = (answer(Account), answer(Space));
+        let version = answer(ReadinessQuestion::Version);
         let tried_image = facts.supervisor.container().and(values.get(&SettingName::IMAGE));
-        let ports: Vec<_> = LISTENERS
-            .iter()
-            .flat_map(|key| urls(&values, key).to_vec())
-            .map(|url| url.port())
-            .collect();
         let kib = |name| {
             space
                 .all(name)
                 .filter_map(|line| line.split_whitespace().next()?.parse::<u64>().ok())
                 .sum()
         };
-        let file_systems = disks::file_systems(answer(ReadinessQuestion::FileSystems));
+        let file_systems = disks::file_systems(answer(FileSystems));
 
         facts.readiness = HostReadiness {
             time: self.time,
@@ -136,29 +129,18 @@ impl HostInventory<'_> {
             ),
             tried_image: tried_image.cloned(),
             rejection: version.0.lines().find(|line| is_rejection(line)).map(str::to_owned),
-            rejected_settings: trial_start::rejection(
-                &answer(ReadinessQuestion::TrialStart).0,
-                &values,
-            ),
-            images: listed(answer(ReadinessQuestion::Images), &values),
-            helper_architecture: answer(ReadinessQuestion::Architecture)
-                .0
-                .lines()
-                .next()
-                .map(str::to_owned),
-            lacks_etcdutl: answer(ReadinessQuestion::Restorer).get("missing").is_some(),
-            dependents: answer(ReadinessQuestion::Dependents)
+            rejected_settings: trial_start::rejection(&answer(TrialStart).0, &values),
+            images: listed(answer(Images), &values),
+            helper_architecture: answer(Architecture).0.lines().next().map(str::to_owned),
+            lacks_etcdutl: answer(Restorer).get("missing").is_some(),
+            dependents: answer(Dependents)
                 .0
                 .lines()
                 .filter(|unit| !unit.ends_with(".target"))
                 .map(str::to_owned)
                 .collect(),
             has_made_up_user: account.get("made-up").is_some(),
-            links: answer(ReadinessQuestion::Links)
-                .records("path")
-                .iter()
-                .filter_map(link)
-                .collect(),
+            links: answer(Links).records("path").iter().filter_map(link).collect(),
             lacks_account: account.get("missing").is_some(),
             used_kib: kib("du"),
             wal_kib: kib("wal"),
@@ -177,15 +159,24 @@ impl HostInventory<'_> {
                     Some((path.clone(), file(answer(ReadinessQuestion::File(path)), account)?))
                 })
                 .collect(),
-            listeners: self
-                .listeners
-                .iter()
-                .filter(|listener| ports.contains(&Some(listener.port)))
-                .cloned()
-                .collect(),
-            reach: reached(answer(ReadinessQuestion::Reach), peers, own),
+            listeners: self.sockets_on_ports_of(&values),
+            reach: reached(answer(Reach), peers, own),
         };
         Ok(())
+    }
+
+    /// Returns the sockets that already listen on a port in these settings.
+    fn sockets_on_ports_of(&self, values: &SettingValues) -> Vec<ListeningSocket> {
+        let ports: Vec<_> = LISTENERS
+            .iter()
+            .flat_map(|key| urls(values, key).to_vec())
+            .map(|url| url.port())
+            .collect();
+        self.listeners
+            .iter()
+            .filter(|listener| ports.contains(&Some(listener.port)))
+            .cloned()
+            .collect()
     }
 
     /// Builds the questions about the etcd that will start: its version, a trial start, and the available images. For a
