@@ -7,11 +7,11 @@ pub(crate) mod access;
 mod deserialize;
 mod driver;
 mod extends;
+mod extra_keys;
 mod findings;
 pub(crate) mod hooks;
 mod load;
 mod members;
-mod older_keys;
 mod parse;
 mod paste_errors;
 mod paths;
@@ -37,13 +37,13 @@ use crate::cluster::observation::{LiveMember, Observation};
 pub(crate) use access::SshAccess;
 pub use driver::{Driver, DriverKind, Exec, Process, Ssh};
 pub(crate) use extends::merged_values;
+pub(crate) use extra_keys::ExtraPolicy;
 pub(crate) use hooks::{Hook, Hooks};
 pub use load::{Loaded, load};
 pub(crate) use load::{
     TopologyContents, TopologyFile, check_policy, errors_in, load_file, load_values, not_a_cluster,
 };
 pub use members::{DataPolicy, Host, HostDefaults, MemberSpec, SettingsPolicy};
-pub(crate) use older_keys::ExtraPolicy;
 pub(crate) use paths::{SharedFiles, is_yaml};
 pub use policy::{MinCanLose, Policy, ZoneSpread};
 pub use reserved_variables::identity;

@@ -335,7 +335,7 @@ pub(super) fn request(
         reboots,
         trust: requests.trust.clone(),
         downgrade: requests.downgrade,
-        sync_settings: flags.sync_settings,
+        has_sync_flag: flags.sync_settings,
         continues_bootstrap: requests.bootstrap,
         ..ChangeRequest::default()
     };

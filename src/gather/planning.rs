@@ -41,7 +41,7 @@ impl EvidenceFlags {
     fn reads_hosts(self, request: &PlanRequest) -> bool {
         self.checks_hosts
             || request.refreshes
-            || request.change().is_some_and(|it| it.sync_settings)
+            || request.change().is_some_and(|it| it.has_sync_flag)
     }
 }
 
@@ -114,8 +114,8 @@ async fn gather_and_plan(
 ) -> Result<PlanDocument, Vec<Finding>> {
     let probes_hosts = topology.driver.capabilities().probes_hosts;
     let change = request.change();
-    let syncs_settings = change.is_some_and(|change| change.sync_settings);
-    if syncs_settings && !probes_hosts {
+    let has_sync_flag = change.is_some_and(|change| change.has_sync_flag);
+    if has_sync_flag && !probes_hosts {
         return Err(needs_ssh("--sync-settings").into());
     }
     if request.refreshes && !probes_hosts {
@@ -224,7 +224,9 @@ async fn gather_and_plan(
     Ok(plan)
 }
 
-/// Makes a plan and, if the flags ask for that, checks the hosts of its steps.
+/// Makes a plan. If the flags ask for it, checks the hosts of its steps and plans again with the results.
+///
+/// The check also tells the `ssh` driver which settings the run may write.
 async fn plan_and_check(
     topology: &Topology,
     mut recording: Recording,

@@ -25,7 +25,7 @@ pub struct PlanRequest {
     pub allow_outage: bool,
     /// Whether the file sets `policy.onFailedJoin: remove`. `Topology` has no field for this.
     pub removes_failed_joins: bool,
-    /// Whether the file sets `policy.syncSettings`.
+    /// Whether the file sets `policy.syncSettings`, or `policy.refresh`, which implies it.
     pub syncs_settings: bool,
     /// Whether the file sets `policy.allowOutage`.
     pub allows_restart_outage: bool,
@@ -73,7 +73,7 @@ pub struct ChangeRequest {
     /// Whether `--downgrade` allows a return to the previous minor version.
     pub downgrade: bool,
     /// Whether `--sync-settings` was given: members whose settings differ from the file are restarted.
-    pub sync_settings: bool,
+    pub has_sync_flag: bool,
     /// Whether `--bootstrap` was given. If a cluster answers, the plan may only finish that bootstrap.
     pub continues_bootstrap: bool,
     /// The plan must not have a `disarm` step, which formats 1 and 2 lack. The removal of a corrupt member then disarms

@@ -6,8 +6,8 @@ use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::topology::extra_keys::{add_property, remove, report_misspelt, take_word};
 use crate::topology::findings::TopologyFindings;
-use crate::topology::older_keys::{add_property, remove, report_misspelt, take_word};
 
 const VIA: [&str; 2] = ["direct", "ssh"];
 const CREDENTIALS: [&str; 2] = ["local", "host"];

@@ -9,7 +9,7 @@ use strum::{Display, IntoStaticStr};
 
 use crate::base::spelling::nearest;
 use crate::topology::findings::TopologyFindings;
-use crate::topology::{deserialize, older_keys};
+use crate::topology::{deserialize, extra_keys};
 
 /// Programs that run where etcdplan runs. Each is an argument list, run without a shell. Plans store them
 /// in `requires`.
@@ -105,5 +105,5 @@ pub(super) fn add_to_schema(schema: &mut Schema) {
     let mut hooks = schema_for!(Hooks);
     hooks.remove("$schema");
     hooks.remove("title");
-    older_keys::add_property(schema, "hooks", hooks.into());
+    extra_keys::add_property(schema, "hooks", hooks.into());
 }

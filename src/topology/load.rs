@@ -11,7 +11,7 @@ use crate::topology::parse::{self, ParsedFile};
 use crate::topology::paths::SharedFiles;
 use crate::topology::source::SourceText;
 use crate::topology::{
-    ExtraPolicy, Hooks, SshAccess, Topology, access, deserialize, hooks, older_keys, paste_errors,
+    ExtraPolicy, Hooks, SshAccess, Topology, access, deserialize, extra_keys, hooks, paste_errors,
     validate,
 };
 
@@ -216,7 +216,7 @@ fn validated(
     mut findings: TopologyFindings,
 ) -> Result<TopologyFile, Vec<Finding>> {
     validate::no_nul("", &values, &mut findings);
-    let extra_policy = older_keys::take(&mut values, &mut findings);
+    let extra_policy = extra_keys::take(&mut values, &mut findings);
     let hooks = hooks::take(&mut values, &mut findings);
     let access = access::take(&mut values, &mut findings);
     let topology = read(values, &access, &mut findings);

@@ -3,7 +3,7 @@
 use schemars::{Schema, schema_for};
 use serde_json::{Value, json};
 
-use crate::topology::{Topology, older_keys};
+use crate::topology::{Topology, extra_keys};
 
 /// The schema locations of the mappings that `extends` merges key by key.
 const MERGED: [&str; 9] = [
@@ -30,7 +30,7 @@ pub fn file_schema() -> Schema {
 
     let about = "A file whose settings this file inherits; relative to this file.";
     let extends = json!({ "description": about, "type": "string", "minLength": 1 });
-    older_keys::add_property(&mut schema, "extends", extends);
+    extra_keys::add_property(&mut schema, "extends", extends);
 
     let has = |key: &str| json!({ "required": [key] });
     let is_named = json!({

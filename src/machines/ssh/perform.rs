@@ -103,7 +103,7 @@ impl SshDriver {
     }
 
     pub(in crate::machines) async fn check_installed(&self, restart: &Job) -> Result<(), Finding> {
-        self.check_start(restart, &mut self.probe(restart).await?).await.map(drop)
+        self.checked_changes(restart, &mut self.probe(restart).await?).await.map(drop)
     }
 
     pub(in crate::machines) async fn check_started(&self, start: &Job) -> Result<(), Finding> {
@@ -153,17 +153,21 @@ impl SshDriver {
     /// Runs a read-only script and returns its output, or `None` if it failed.
     pub(in crate::machines) async fn read_output(&self, script: &Script) -> Option<String> {
         let mut output = String::new();
-        self.client.run_read_only(script, &mut |line| output.extend([&line, "\n"])).await.ok()?;
+        self.client
+            .run_keeping_cache(script, &mut |line| output.extend([&line, "\n"]))
+            .await
+            .ok()?;
         Some(output)
     }
 
+    /// Probes the host, renders its settings files, and runs the script. A cluster's first member needs two passes.
     async fn perform_once(&self, job: &Job, say: &mut Say<'_>) -> Result<(), Finding> {
         let mut probed = self.probe(job).await?;
         let mut host = self.provide_restore_tools(job, &probed, say).await?;
 
         let gets_settings = job.starts() && !self.restarts_on_old_host(job);
         if gets_settings {
-            let changes = self.check_start(job, &mut probed).await?;
+            let changes = self.checked_changes(job, &mut probed).await?;
             // Rebuild the inputs, because the check may have added facts about a container.
             host = ScriptInputs::probed(job, &probed.facts);
             if let Some(originals) = self.originals.get(&job.member) {
@@ -200,7 +204,7 @@ impl SshDriver {
             return script.await;
         };
 
-        let check = async { self.check_start(next, &mut self.probe(next).await?).await };
+        let check = async { self.checked_changes(next, &mut self.probe(next).await?).await };
         // The script is polled first, because starting it clears the cache.
         match select(Box::pin(script), Box::pin(check)).await {
             Either::Right((_, script)) => script.await,
@@ -224,7 +228,7 @@ impl SshDriver {
     }
 
     /// Checks the host again, and returns the approved changes of settings that are not written yet.
-    async fn check_start(
+    async fn checked_changes(
         &self,
         job: &Job,
         probed: &mut ProbedHost<'_>,
@@ -284,6 +288,7 @@ impl SshDriver {
     }
 
     /// Waits for the old process to exit, and fails if the host's settings then differ from the topology file.
+    /// The session's `await_settings` then waits for the new process, and compares again.
     async fn verify_settings(&self, job: &Job, old_pid: Option<u32>) -> Result<(), Finding> {
         let is_old = |facts: &HostFacts| {
             old_pid.is_some() && facts.process.as_ref().map(|process| process.pid) == old_pid

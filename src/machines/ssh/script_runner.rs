@@ -71,11 +71,11 @@ impl SshClient {
         on_line: &mut (dyn FnMut(String) + Send),
     ) -> Result<(), Finding> {
         self.recent.forget();
-        self.run_read_only(script, on_line).await
+        self.run_keeping_cache(script, on_line).await
     }
 
-    /// Like `run`, but keeps the cached probe answers, because the script changes nothing.
-    pub(super) async fn run_read_only(
+    /// Like `run`, but keeps the cached probe answers. Call it directly only for a script that changes nothing.
+    pub(super) async fn run_keeping_cache(
         &self,
         script: &Script,
         on_line: &mut (dyn FnMut(String) + Send),

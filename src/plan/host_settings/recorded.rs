@@ -65,6 +65,7 @@ pub(crate) fn drifted(
         }
         // The intent's record already includes what the hosts showed when that apply began.
         Some(begun) => &compare(draft, recording, request, &SettingsSync::default())? & begun,
+        // A new apply restarts each member whose record or host differs from the file.
         None => {
             &compare(draft, recording, request, on_hosts)?
                 | &on_hosts.restarts.keys().cloned().collect()

@@ -41,7 +41,7 @@ pub(super) fn decide(
         return;
     }
 
-    let reads_hosts = request.refreshes || request.change().is_some_and(|it| it.sync_settings);
+    let reads_hosts = request.refreshes || request.change().is_some_and(|it| it.has_sync_flag);
     let sites = recording.evidence.hosts.as_ref().filter(|_| reads_hosts);
     for entry in &topology.members {
         for member in recording.live.members.iter().filter(|member| fits(entry, member)) {

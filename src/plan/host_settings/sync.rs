@@ -78,7 +78,7 @@ impl SettingsSync {
         request: &PlanRequest,
     ) -> Self {
         let Some(change) = request.change() else { return Self::default() };
-        let mode = match (change.sync_settings, request.refreshes) {
+        let mode = match (change.has_sync_flag, request.refreshes) {
             (true, _) => DriftMode::Sync,
             (false, true)
                 if recording.evidence.hosts.is_some() && recording.live.standing().has_quorum() =>

@@ -95,7 +95,7 @@ fn a_pod_gets_time_to_catch_up_and_its_new_version_by_tag() {
 #[test]
 fn sync_restarts_each_member_that_differs_now_or_at_its_next_start() {
     let mut bed = Bed::new("m1 m2 m3");
-    let task = PlanTask::Change(ChangeRequest { sync_settings: true, ..ChangeRequest::default() });
+    let task = PlanTask::Change(ChangeRequest { has_sync_flag: true, ..ChangeRequest::default() });
     let request = PlanRequest { task, ..PlanRequest::default() };
     let restarts = |bed: &Bed| {
         let sync =
