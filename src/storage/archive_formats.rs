@@ -7,7 +7,6 @@ use std::path::Path;
 use flate2::read::MultiGzDecoder;
 use zip::ZipArchive;
 
-use super::backup::has_key_bucket;
 use super::bbolt::BoltDatabase;
 use crate::base::finding::Finding;
 
@@ -254,7 +253,7 @@ impl ArchiveListing {
 fn is_v2_copy(start: &[u8]) -> io::Result<bool> {
     let mut file = tempfile::tempfile()?;
     file.write_all(start)?;
-    Ok(BoltDatabase::from_file(&file).is_ok_and(|database| !has_key_bucket(&database)))
+    Ok(BoltDatabase::from_file(&file).is_ok_and(|database| !database.has_key_bucket()))
 }
 
 fn is_log(name: &str) -> bool {

@@ -99,7 +99,7 @@ pub(crate) fn members_in_database(data_dir: &Path) -> io::Result<Vec<ListedMembe
 
 /// Refuses a database without the bucket for keys, on which a restore fails. `etcdctl backup` writes such a database.
 pub(super) fn check_is_restorable(database: &BoltDatabase, path: &Path) -> Result<(), Finding> {
-    if has_key_bucket(database) {
+    if database.has_key_bucket() {
         return Ok(());
     }
 
@@ -107,10 +107,6 @@ pub(super) fn check_is_restorable(database: &BoltDatabase, path: &Path) -> Resul
     Err(Finding::refusal("E0479", message)
         .detail("it may be a v2 backup, or the database of a different program")
         .help("use a snapshot instead, such as `snapshot.db` in a backup directory of kubespray"))
-}
-
-pub(super) fn has_key_bucket(database: &BoltDatabase) -> bool {
-    database.bucket_names().iter().any(|name| name == b"key")
 }
 
 /// Appends the digest with which etcd ends a snapshot.

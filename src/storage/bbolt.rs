@@ -154,6 +154,11 @@ impl BoltDatabase {
         self.entries(self.page(self.root)).map(|(name, _)| name).collect()
     }
 
+    /// Whether the database has the bucket for v3 keys. A v2 copy does not.
+    pub(super) fn has_key_bucket(&self) -> bool {
+        self.bucket_names().iter().any(|name| name == b"key")
+    }
+
     /// Returns the index of the last log entry applied to the database.
     pub(super) fn index(&self) -> u64 {
         self.number(b"consistent_index").unwrap_or_default()

@@ -5,7 +5,6 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf, absolute};
 
 use super::archive_formats::{ArchiveFormat, KUBESPRAY_SNAPSHOT, UnpackError};
-use super::backup::has_key_bucket;
 use super::bbolt::BoltDatabase;
 use super::scratch::PrivateFolder;
 use super::{entries, unreadable};
@@ -78,7 +77,7 @@ fn sole_snapshot(directory: &Path) -> Result<PathBuf, Finding> {
     let mut databases = entries(directory).map_err(unreadable(directory))?;
     databases.push(directory.join("member/snap/db"));
     databases.retain(|path| {
-        path.is_file() && BoltDatabase::open(path).is_ok_and(|it| has_key_bucket(&it))
+        path.is_file() && BoltDatabase::open(path).is_ok_and(|it| it.has_key_bucket())
     });
 
     if snapshot.is_file() && databases.iter().all(|path| *path == snapshot) {
