@@ -69,7 +69,7 @@ pub use steps::title;
 pub use text::text;
 pub(crate) use view::{Format1View, GraphStep, PlanOrFailure, PlanView, of_file};
 
-// Re-exported at the path that earlier releases had.
+// The path of earlier releases.
 pub use crate::compat::reporting::report;
 
 /// The content of a report, independent of the output format.
