@@ -8,7 +8,7 @@ permissions: {}
 
 jobs:
   test:
-    uses: ./.github/workflows/test.yml
+    uses: ./.github/workflows/test.yml # zizmor: ignore[self-repository] a reusable workflow comes from the same commit
     permissions:
       contents: read
 
