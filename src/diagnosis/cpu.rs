@@ -79,10 +79,9 @@ fn slow_requests(member: &ExaminedMember) -> Option<String> {
 }
 
 fn expensive_requests(examination: &Examination) -> Option<Finding> {
+    let saturated = examination.processes().filter(|(member, _)| is_saturated(examination, member));
     let FlaggedMembers { members, names, evidence } =
-        FlaggedMembers::find(examination.processes(), |member, _| {
-            slow_requests(member).filter(|_| is_saturated(examination, member))
-        })?;
+        FlaggedMembers::find(saturated, |member, _| slow_requests(member))?;
 
     let message = format!("expensive requests use all the CPU that etcd gets on {names}");
     let finding = Finding::problem("W0714", message).details(evidence);
@@ -205,10 +204,8 @@ fn pauses(member: &ExaminedMember, process: &ProcessMetrics) -> Option<String> {
 }
 
 fn stalls(examination: &Examination) -> Option<Finding> {
-    let FlaggedMembers { members, names, evidence } =
-        FlaggedMembers::find(unsaturated(examination), |member, process| {
-            pauses(member, process).filter(|_| is_stalled(examination, member))
-        })?;
+    let stalled = unsaturated(examination).filter(|(member, _)| is_stalled(examination, member));
+    let FlaggedMembers { members, names, evidence } = FlaggedMembers::find(stalled, pauses)?;
     let heartbeats = members.iter().filter_map(|member| {
         let late = member.speed.as_ref()?.late_heartbeats.in_window();
         (late > 0).then(|| format!("heartbeats that {member} has sent late in the window: {late}"))
@@ -253,10 +250,9 @@ fn brief_pauses(examination: &Examination) -> Option<Finding> {
 
 /// Warns about late answers that may come from either the member's CPU or the network.
 fn uneven_answers(examination: &Examination) -> Option<Finding> {
-    let FlaggedMembers { names, evidence, .. } =
-        FlaggedMembers::find(unsaturated(examination), |member, process| {
-            pauses(member, process).filter(|_| is_uneven(process))
-        })?;
+    let uneven = unsaturated(examination).filter(|(_, process)| is_uneven(process));
+    let FlaggedMembers { names, evidence, .. } = FlaggedMembers::find(uneven, pauses)?;
+
     let message =
         format!("answers of {names} are often late: the cause is a CPU, or the network from here");
     Some(Finding::warning("W0717", message).details(evidence).help(cpu_hint()))
@@ -287,13 +283,14 @@ fn uses_all_cores(process: &ProcessMetrics) -> bool {
 
 fn high_use(examination: &Examination) -> Option<Finding> {
     let is_urgent = examination.processes().any(|(_, process)| uses_all_cores(process));
+    let busy = examination.processes().filter(|(member, process)| {
+        let is_busy = process.cpu_percent >= Some(BUSY) && !is_stalled(examination, member);
+        let is_high = if is_urgent { uses_all_cores(process) } else { is_busy };
+        let is_explained = has_costly_logins(process) || is_saturated(examination, member);
+        is_high && !is_explained
+    });
     let FlaggedMembers { members, names, evidence } =
-        FlaggedMembers::find(examination.processes(), |member, process| {
-            let is_busy = process.cpu_percent >= Some(BUSY) && !is_stalled(examination, member);
-            let is_high = if is_urgent { uses_all_cores(process) } else { is_busy };
-            let is_explained = has_costly_logins(process) || is_saturated(examination, member);
-            work(member).filter(|_| is_high && !is_explained)
-        })?;
+        FlaggedMembers::find(busy, |member, _| work(member))?;
 
     let processes = members.iter().filter_map(|member| member.process.as_ref());
     let message = match client_load(processes.max_by_key(|process| process.cpu_percent)?) {
@@ -307,7 +304,9 @@ fn high_use(examination: &Examination) -> Option<Finding> {
         .details(evidence)
         .details(slow.clone())
         .detail(format!("limit: {BUSY} % of the cores that etcd may use (etcdplan's own)"));
-    finding.help.extend((!slow.is_empty()).then(|| log_hint().into()));
+    if !slow.is_empty() {
+        finding.help.push(log_hint().into());
+    }
     Some(finding.help("reduce that load, or give etcd more cores"))
 }
 
@@ -321,10 +320,11 @@ fn has_costly_logins(process: &ProcessMetrics) -> bool {
 
 fn logins(examination: &Examination) -> Option<Finding> {
     let is_urgent = examination.processes().any(|(_, process)| has_costly_logins(process));
+    let affected = examination
+        .processes()
+        .filter(|(_, process)| process.per_second.logins > 1 || has_costly_logins(process));
     let FlaggedMembers { names, evidence, .. } =
-        FlaggedMembers::find(examination.processes(), |member, process| {
-            work(member).filter(|_| process.per_second.logins > 1 || has_costly_logins(process))
-        })?;
+        FlaggedMembers::find(affected, |member, _| work(member))?;
 
     let finding = finding(is_urgent, "W0718", format!("frequent logins take CPU time on {names}"))
         .details(evidence)

@@ -51,10 +51,15 @@ pub(crate) fn read_severity(
     member: &ExaminedMember,
 ) -> Option<Severity> {
     // Without a leader, the reads have failed.
-    examination.leader().filter(|_| !member.leaderless)?;
-    let is_slow = member.reads.as_ref()?.usual_wait()? > read_limit(examination, member);
-    is_slow
-        .then(|| if has_cause(examination, member) { Severity::Warning } else { Severity::Error })
+    if examination.leader().is_none() || member.leaderless {
+        return None;
+    }
+
+    let wait = member.reads.as_ref()?.usual_wait()?;
+    if wait <= read_limit(examination, member) {
+        return None;
+    }
+    Some(if has_cause(examination, member) { Severity::Warning } else { Severity::Error })
 }
 
 /// Whether a slow disk, CPU or link explains this member's delays: its own, the leader's, or those of so many members

@@ -157,9 +157,13 @@ impl HostEvidence {
     /// This applies if no member answers: only the file's hosts are read then, but such a member still counts towards
     /// the quorum.
     fn with_unread_joins(&self, topology: &Topology) -> Self {
+        if self.live.is_some() {
+            return self.clone();
+        }
+
         let histories = self.reports.iter().filter_map(|report| report.site.history());
         let newest = histories.max_by_key(|it| (it.removed.len(), it.revision, it.members.len()));
-        let listed = newest.filter(|_| self.live.is_none()).map_or(&[][..], |it| &it.members);
+        let listed = newest.map_or(&[][..], |it| &it.members);
         let unread = listed.iter().filter(|member| {
             member.name.is_none()
                 && listed.iter().any(|other| other.name.is_some())
@@ -169,9 +173,9 @@ impl HostEvidence {
         let reports = unread.map(|member| {
             let host = member.peer_urls.first_host().to_owned();
             let why = Finding::error("E0510", format!("`{host}` was not read: the file lacks it"));
-            let seen = SiteProbeResult::Failure(why.into());
+            let failure = SiteProbeResult::Failure(why.into());
             HostReport {
-                site: MemberSite { host, entry: None, member_id: Some(member.id), seen },
+                site: MemberSite { host, entry: None, member_id: Some(member.id), seen: failure },
                 last_start: None,
             }
         });
@@ -204,7 +208,7 @@ type HostFaults<'a> = Vec<(&'a DiagnosedHost<'a>, MemberFault)>;
 impl<'a> OutageContext<'a> {
     /// Decides which cluster the hosts should belong to, and which host has the reference data.
     fn new(evidence: &'a HostEvidence, file: RemedyPlanInput<'a>) -> Self {
-        let (live, topology) = (evidence.live.as_ref(), file.topology);
+        let topology = file.topology;
         let sites = || evidence.reports.iter().map(|report| &report.site);
 
         // After `force-new-cluster`, a copy answers in the name of the member whose data it has.
@@ -215,7 +219,7 @@ impl<'a> OutageContext<'a> {
                     other.is_home_of_its_data(topology) && other.owner() == site.owner()
                 })
         };
-        let live = live.filter(|_| !sites().any(is_impostor));
+        let live = if sites().any(is_impostor) { None } else { evidence.live.as_ref() };
 
         let mut owners: Vec<_> = sites().filter_map(|site| site.data()?.owner).collect();
         let named = live.map(|live| live.cluster_id).or(topology.cluster.id);
@@ -282,7 +286,7 @@ impl<'a> OutageContext<'a> {
             let member = place.member.clone()?;
             let has_ended = (member.health == Health::Healthy || live.is_none())
                 && !place.is_unstarted()
-                && place.seen.is_some_and(|(facts, last)| {
+                && place.probed.is_some_and(|(facts, last)| {
                     last.state.has_ended() && facts.process.is_none() && !facts.data.is_guess
                 });
             Some(if has_ended { LiveMember { health: Health::Dead, ..member } } else { member })
@@ -336,14 +340,13 @@ impl<'a> OutageContext<'a> {
             return Some(difference);
         }
 
-        let Some((_, last)) = place.seen else {
+        let Some((_, last)) = place.probed else {
             let is_silent = |it: &LiveMember| it.endpoint.is_none() && !it.is_heard_of();
+            if !place.member.iter().any(is_silent) {
+                return None;
+            }
             let evidence = vec![place.site.facts().err()?.message.clone()];
-            return place
-                .member
-                .iter()
-                .any(is_silent)
-                .then(|| MemberFault::new(FailureCause::UnseenHost, evidence));
+            return Some(MemberFault::new(FailureCause::UnseenHost, evidence));
         };
         if place.is_unstarted() && last.state != EtcdProcessState::Failed {
             return None;
@@ -352,7 +355,7 @@ impl<'a> OutageContext<'a> {
         let mut fault = self.on_host(place)?.fault();
         let was_forced_out = || {
             let is_forced =
-                |other: &DiagnosedHost<'_>| other.seen.is_some_and(|(it, _)| it.is_forced());
+                |other: &DiagnosedHost<'_>| other.probed.is_some_and(|(it, _)| it.is_forced());
             self.places.iter().any(|other| other.site.has_removed(place.site) || is_forced(other))
         };
         let is_copied = place.member.iter().any(|member| member.is_impersonated(&self.members));
@@ -374,7 +377,7 @@ impl<'a> OutageContext<'a> {
             FailureCause::Removed if was_forced_out() => fault.cause = FailureCause::Stopped,
             // The DNS name of a lost host may have been deleted with the host.
             FailureCause::Names
-                if self.places.iter().any(|it| it.member.is_some() && it.seen.is_none()) =>
+                if self.places.iter().any(|it| it.member.is_some() && it.probed.is_none()) =>
             {
                 fault.is_from_facts = false;
             }
@@ -386,12 +389,18 @@ impl<'a> OutageContext<'a> {
             _ => {}
         }
 
-        self.rejected_by_peers(place).filter(|_| fault.is_vague()).or(Some(fault))
+        if fault.is_vague()
+            && let Some(rejection) = self.rejected_by_peers(place)
+        {
+            return Some(rejection);
+        }
+        Some(fault)
     }
 
     /// Collects what is known about a host's member. Returns `None` if the host was not read, or has no member.
     fn on_host<'s>(&'s self, place: &DiagnosedHost<'a>) -> Option<MemberOnHost<'s>> {
-        let ((facts, last_start), topology) = (place.seen?, self.file.topology);
+        let (facts, last_start) = place.probed?;
+        let topology = self.file.topology;
         let (entry, member) = (place.entry(topology), place.member.clone()?);
         let at = entry.map_or_else(|| topology.place_of(&member), MemberSpec::place);
         let listed = self.members.iter().map(|it| (it.to_string().into(), it.peer_urls.clone()));
@@ -411,7 +420,7 @@ impl<'a> OutageContext<'a> {
             other.site != place.site && other.runs() && (other.serves() || !self.has_quorum())
         };
         let peers = self.places.iter().filter(is_witness);
-        let peers = peers.filter_map(|other| Some((other.name.clone(), other.seen?.0))).collect();
+        let peers = peers.filter_map(|other| Some((other.name.clone(), other.probed?.0))).collect();
         Some(MemberOnHost { topology, members: &self.members, job, facts, last_start, peers })
     }
 }

@@ -157,10 +157,11 @@ fn watchers(examination: &Examination) -> Option<Finding> {
 }
 
 fn traffic(examination: &Examination) -> Option<Finding> {
+    let busy = examination
+        .processes()
+        .filter(|(_, process)| process.per_second.sent_bytes >= MUCH_TRAFFIC);
     let FlaggedMembers { members, names, evidence } =
-        FlaggedMembers::find(examination.processes(), |member, process| {
-            cpu::work(member).filter(|_| process.per_second.sent_bytes >= MUCH_TRAFFIC)
-        })?;
+        FlaggedMembers::find(busy, |member, _| cpu::work(member))?;
 
     let bytes = Size(sum(&members, |process| process.per_second.sent_bytes));
     let message = format!("clients read {bytes} a second from {names}");

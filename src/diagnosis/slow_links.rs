@@ -123,6 +123,10 @@ fn by_reads(
     leader: &ExaminedMember,
     follower: &ExaminedMember,
 ) -> Option<Duration> {
+    if !leader.leader {
+        return None;
+    }
+
     let wait = |member: &ExaminedMember| {
         let SpeedMetrics { leader_changes, unapplied_entries, .. } = member.speed.as_ref()?;
         let is_calm = leader_changes.in_window() == 0
@@ -132,7 +136,7 @@ fn by_reads(
         member.reads.as_ref().filter(|reads| is_calm && reads.answered() > 1)?.least_wait()
     };
 
-    let of_leader = wait(leader).filter(|_| leader.leader)?;
+    let of_leader = wait(leader)?;
     let extra = wait(follower)?.saturating_sub(of_leader);
     // etcd batches reads, so under load even the fastest read includes a wait for the previous batch.
     let has_readers = follower.process.as_ref().is_some_and(|process| process.per_second.reads > 0);
@@ -222,7 +226,8 @@ impl MeasuredLink<'_> {
     }
 
     fn evidence(&self) -> Option<String> {
-        let ([one, other], time) = (self.ends, self.round_trip()?);
+        let [one, other] = self.ends;
+        let time = self.round_trip()?;
         let source = if self.by_reads == Some(time) {
             "now, measured with reads:"
         } else {
@@ -230,13 +235,12 @@ impl MeasuredLink<'_> {
         };
 
         let longest = self.probes().filter_map(|times| times.since_start.longest()).max();
-        let longest = longest.filter(|_| !self.is_slow() && self.was_slow());
-        let longest =
-            longest.map(|time| format!("; the slowest probe took over {}", latency(time)));
-        Some(format!(
-            "round trip between {one} and {other} {source} {}{}",
-            latency(time),
-            longest.unwrap_or_default()
-        ))
+        let slowest = match longest {
+            Some(longest) if !self.is_slow() && self.was_slow() => {
+                format!("; the slowest probe took over {}", latency(longest))
+            }
+            _ => String::new(),
+        };
+        Some(format!("round trip between {one} and {other} {source} {}{slowest}", latency(time)))
     }
 }

@@ -123,8 +123,8 @@ fn uncompacted(examination: &Examination) -> Option<Finding> {
         return None;
     }
 
-    if let Some(retention) =
-        examination.auto_compaction().filter(|_| !retention::is_overdue(examination))
+    if let Some(retention) = examination.auto_compaction()
+        && !retention::is_overdue(examination)
     {
         let message = "auto-compaction is configured, and has not compacted this history yet";
         let setting = format!(

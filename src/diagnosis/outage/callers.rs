@@ -36,7 +36,7 @@ impl OutageContext<'_> {
         called.dedup_by_key(|place| &place.name);
 
         let stop =
-            match called.first()?.seen?.0.supervisor.starter() {
+            match called.first()?.probed?.0.supervisor.starter() {
                 Some(EtcdStarter::Manifest(file)) => Hint::default()
                     .run_on_host(shell_words::join(["sudo", "mv", &file, "/root/old-etcd.yaml"])),
                 Some(starter) => starter.how_to_disable(),
@@ -71,7 +71,7 @@ impl OutageContext<'_> {
         let mut lines = Vec::new();
         for (place, callers) in self.callers().filter(|(place, _)| place.serves()) {
             // The API server has a finding of its own.
-            let is_told = place.seen.is_some_and(|(it, _)| it.api_certificate_fault().is_some());
+            let is_told = place.probed.is_some_and(|(it, _)| it.api_certificate_fault().is_some());
             let others =
                 callers.rejected.iter().filter(|(host, _)| !(is_told && is_localhost(host)));
             lines.extend(others.map(|(host, why)| {
@@ -92,12 +92,12 @@ impl OutageContext<'_> {
     fn callers(&self) -> impl Iterator<Item = (&DiagnosedHost<'_>, &RejectedCallers)> {
         let own =
             self.places.iter().filter(|it| it.site.owner().map(|it| it.cluster) == self.cluster);
-        own.filter_map(|place| Some((place, &place.seen?.1.callers)))
+        own.filter_map(|place| Some((place, &place.probed?.1.callers)))
     }
 
     /// Whether an address is localhost, or belongs to a member's host.
     fn is_of_member(&self, address: &str) -> bool {
-        let machines = self.callers().filter_map(|(place, _)| Some(&place.seen?.0.machine));
+        let machines = self.callers().filter_map(|(place, _)| Some(&place.probed?.0.machine));
         let on_hosts = machines.flat_map(|machine| machine.addresses.values().flatten().cloned());
         let listed = self.members.iter().flat_map(|it| &it.peer_urls).map(Url::canonical_host);
         is_localhost(address) || on_hosts.chain(listed).any(|own| own == address)

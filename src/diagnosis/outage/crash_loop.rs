@@ -11,7 +11,7 @@ impl OutageContext<'_> {
     pub(super) fn report_crash_loops(&self, faults: &mut HostFaults<'_>) -> Vec<Finding> {
         let mut findings = Vec::new();
         for place in &self.places {
-            let Some((facts, _)) = place.seen else { continue };
+            let Some((facts, _)) = place.probed else { continue };
             let Some(crash_loop) = facts.crash_loop() else { continue };
 
             if let Some((_, fault)) = faults.iter_mut().find(|(other, _)| other.site == place.site)

@@ -29,11 +29,13 @@ pub(super) fn describe_last_exit(
 ) -> Vec<String> {
     let LastStart { state, seconds, log, .. } = last;
     let named = cause_in(log).filter(|(logged, _)| *logged == cause || log.is_fatal);
-    let message = named.map(|(_, message)| message).or_else(|| {
-        last_errors(log)
-            .next()
-            .filter(|_| cause == FailureCause::Unknown || *state == EtcdProcessState::Failed)
-    });
+    let message = match named {
+        Some((_, message)) => Some(message),
+        None if cause == FailureCause::Unknown || *state == EtcdProcessState::Failed => {
+            last_errors(log).next()
+        }
+        None => None,
+    };
 
     let what = match state {
         EtcdProcessState::Running if message.is_some() => "is running, and has logged".to_owned(),
@@ -59,15 +61,17 @@ pub(super) fn describe_last_exit(
         other => format!("`{}`", other.name().unwrap_or("etcd")),
     };
 
-    let when =
-        seconds.filter(|_| state.has_ended()).map(|seconds| format!(" {} ago", age(seconds)));
+    let when = match *seconds {
+        Some(seconds) if state.has_ended() => format!(" {} ago", age(seconds)),
+        _ => String::new(),
+    };
     let guess = match state {
         EtcdProcessState::Killed { signal: 9 } => ", by a person or for lack of memory",
         EtcdProcessState::Vanished => ", as after a kill or for lack of memory",
         _ => "",
     };
     let reason = message.map(|message| format!(": {}", quoted(message))).unwrap_or_default();
-    let first = format!("{supervisor} {what}{}{guess}{reason}", when.unwrap_or_default());
+    let first = format!("{supervisor} {what}{when}{guess}{reason}");
 
     let earlier =
         last_errors(log).filter(|other| cause == FailureCause::Unknown && Some(*other) != message);
@@ -77,7 +81,7 @@ pub(super) fn describe_last_exit(
 
 impl DiagnosedHost<'_> {
     pub(super) fn describe_last_exit(&self, cause: FailureCause) -> Vec<Text> {
-        let lines = self.seen.map(|(facts, last)| describe_last_exit(facts, last, cause));
+        let lines = self.probed.map(|(facts, last)| describe_last_exit(facts, last, cause));
         lines.iter().flatten().map(|line| self.at_host(line)).collect()
     }
 }
@@ -87,7 +91,7 @@ impl OutageContext<'_> {
     pub(super) fn words_of_peers(&self, place: &DiagnosedHost<'_>) -> Vec<Text> {
         let mut all: Vec<_> = self.complaints_about(place).collect();
         // A refused connection adds nothing if the process is known to have ended.
-        let has_ended = place.seen.is_some_and(|(_, last)| last.state.has_ended());
+        let has_ended = place.probed.is_some_and(|(_, last)| last.state.has_ended());
         all.retain(|(_, it)| !(has_ended && it.text.as_str().ends_with("connection refused")));
 
         all.sort_by_key(|(_, complaint)| complaint.text.clone());
@@ -100,6 +104,10 @@ impl OutageContext<'_> {
     ///
     /// etcd also checks the address that a peer connects from, and only the rejecting side logs that.
     pub(super) fn rejected_by_peers(&self, place: &DiagnosedHost<'_>) -> Option<MemberFault> {
+        if !place.runs() {
+            return None;
+        }
+
         let is_rejection = |(_, complaint): &(_, &LogComplaint)| {
             let text = complaint.text.as_str();
             let is_for_name = ["certificate is valid for", "does not match any of"];
@@ -107,8 +115,7 @@ impl OutageContext<'_> {
                 && text.contains("rejected connection")
                 && is_for_name.iter().any(|words| text.contains(words))
         };
-        let (peer, complaint) =
-            self.complaints_about(place).find(is_rejection).filter(|_| place.runs())?;
+        let (peer, complaint) = self.complaints_about(place).find(is_rejection)?;
 
         let evidence = vec![
             format!("its peers reject the peer certificate of {}", place.name).into(),
@@ -135,7 +142,7 @@ impl OutageContext<'_> {
         let names: Vec<_> = ids.chain(hosts).collect();
 
         let peers = self.places.iter().filter(move |peer| peer.site != place.site && peer.runs());
-        let all = peers.filter_map(|peer| Some((peer, &peer.seen?.1.log.complaints)));
+        let all = peers.filter_map(|peer| Some((peer, &peer.probed?.1.log.complaints)));
         all.flat_map(|(peer, complaints)| complaints.iter().map(move |it| (peer, it)))
             .filter(move |(_, complaint)| names.iter().any(|name| complaint.about.contains(name)))
     }

@@ -52,8 +52,10 @@ impl MemberOnHost<'_> {
             fault.cause,
             FailureCause::Stopped | FailureCause::Killed | FailureCause::Unknown
         );
-        let timeout = self.start_timeout().filter(|_| !self.last_start.log.is_fatal);
-        if let Some(timeout) = timeout.filter(|_| is_unexplained) {
+        if is_unexplained
+            && !self.last_start.log.is_fatal
+            && let Some(timeout) = self.start_timeout()
+        {
             return MemberFault { runs, ..timeout.into() };
         }
 
@@ -69,8 +71,11 @@ impl MemberOnHost<'_> {
     /// Detects an etcd that was started manually, without the member's settings or as another user. Its lock on the
     /// database makes each start by the supervisor fail as if the data were damaged.
     fn stray_process_fault(&self) -> Option<MemberFault> {
-        let supervisor = self.facts.supervisor.name().filter(|_| self.facts.stored.is_some())?;
-        let pid = self.facts.process.as_ref().filter(|process| !process.is_supervised)?.pid;
+        let supervisor = self.facts.supervisor.name()?;
+        let process = self.facts.process.as_ref()?;
+        if process.is_supervised || self.facts.stored.is_none() {
+            return None;
+        }
 
         // With the member's settings, it may only be waiting for a quorum.
         let answers = self.job.live.iter().any(|live| live.endpoint.is_some());
@@ -79,6 +84,7 @@ impl MemberOnHost<'_> {
             return None;
         }
 
+        let pid = process.pid;
         let path = &self.facts.data.path;
         let evidence = format!(
             "process {pid} was started manually, outside of `{supervisor}`, and uses `{path}`"
@@ -89,7 +95,8 @@ impl MemberOnHost<'_> {
         let mut facts =
             HostFacts { process: None, supervisor_runs_other_data: false, ..self.facts.clone() };
         facts.readiness.listeners.retain(|listener| listener.pid != Some(pid));
-        let (job, peers) = (self.job.clone(), self.peers.clone());
+        let job = self.job.clone();
+        let peers = self.peers.clone();
         let left = MemberOnHost { facts: &facts, job, peers, ..*self }.certain_obstacles();
         Some(left.filter(|it| it.cause != FailureCause::Unsupported).fold(fault, MemberFault::and))
     }
@@ -354,7 +361,8 @@ impl MemberOnHost<'_> {
     ///
     /// The checks before a start miss this, because they expect connections to the member to be refused.
     fn listener_fault(&self) -> Option<MemberFault> {
-        let (facts, member) = (self.facts, self.job.live.as_ref()?);
+        let facts = self.facts;
+        let member = self.job.live.as_ref()?;
         let own = || facts.readiness.listeners.iter().filter(|listener| facts.is_own(listener));
         if facts.process.is_none() || own().next().is_none() {
             return None;
@@ -374,17 +382,20 @@ impl MemberOnHost<'_> {
             attempts.any(|how| how == Some(&PeerReachability::Refused))
         };
 
-        let refused = member.peer_urls.iter().find(is_refused);
-        let client = member.client_urls.first().filter(|_| member.endpoint.is_none());
-        for (url, setting) in
-            [(refused, "ETCD_LISTEN_PEER_URLS"), (client, "ETCD_LISTEN_CLIENT_URLS")]
-        {
-            let Some(url) = url.filter(is_unheard) else { continue };
+        let missing_listener = |url: &Url, setting: &str| {
             let evidence = self.at_host(&format!("etcd does not listen on `{url}`"));
-            let fault = MemberFault::new(FailureCause::Address, vec![evidence]);
-            return Some(
-                fault.repaired_by(Hint::new(format!("add that URL to `{setting}`")).on_host()),
-            );
+            MemberFault::new(FailureCause::Address, vec![evidence])
+                .repaired_by(Hint::new(format!("add that URL to `{setting}`")).on_host())
+        };
+
+        let refused = member.peer_urls.iter().find(is_refused);
+        if let Some(url) = refused.filter(is_unheard) {
+            return Some(missing_listener(url, "ETCD_LISTEN_PEER_URLS"));
+        }
+        if member.endpoint.is_none()
+            && let Some(url) = member.client_urls.first().filter(is_unheard)
+        {
+            return Some(missing_listener(url, "ETCD_LISTEN_CLIENT_URLS"));
         }
 
         let evidence = self

@@ -23,7 +23,7 @@ impl OutageContext<'_> {
     /// Returns a fault if the member list, the host's settings and its data disagree. Returns `None` if they agree, or
     /// if the host has nothing to do with the cluster yet.
     pub(super) fn difference(&self, place: &DiagnosedHost<'_>) -> Option<MemberFault> {
-        let Some((facts, last)) = place.seen else { return self.never_reached(place) };
+        let Some((facts, last)) = place.probed else { return self.never_reached(place) };
         let mut fault = if let Some(fault) = self.foreign_data(place, facts) {
             fault
         } else if place.member.is_none() {
@@ -37,7 +37,9 @@ impl OutageContext<'_> {
         };
 
         let mut is_explained = true;
-        if let Some(member) = place.member.as_ref().filter(|_| place.is_unstarted()) {
+        if place.is_unstarted()
+            && let Some(member) = &place.member
+        {
             let wrong = self.wrong_first_start(place, facts, fault.cause);
             is_explained = !wrong.is_empty();
             fault.evidence.insert(0, was_added(member));
@@ -45,12 +47,12 @@ impl OutageContext<'_> {
         }
 
         if !fault.has_foreign_data() && last.state == EtcdProcessState::Failed {
-            fault.evidence.extend(place.describe_last_exit(if is_explained {
-                fault.cause
+            if is_explained {
+                fault.evidence.extend(place.describe_last_exit(fault.cause));
             } else {
-                FailureCause::Unknown
-            }));
-            fault.evidence.extend(self.words_of_peers(place).into_iter().filter(|_| !is_explained));
+                fault.evidence.extend(place.describe_last_exit(FailureCause::Unknown));
+                fault.evidence.extend(self.words_of_peers(place));
+            }
         }
         Some(fault)
     }
@@ -155,7 +157,7 @@ impl OutageContext<'_> {
     /// a new cluster are empty too, but the file has no id for that cluster yet.
     fn has_begun_again(&self, place: &DiagnosedHost<'_>) -> bool {
         let is_named = self.file.exists && self.file.topology.cluster.id.is_some();
-        let may_have_writes = |other: &DiagnosedHost<'_>| match other.seen {
+        let may_have_writes = |other: &DiagnosedHost<'_>| match other.probed {
             Some(_) => other.site.history().is_some_and(|history| !history.has_no_write()),
             None => is_named,
         };
@@ -166,13 +168,14 @@ impl OutageContext<'_> {
 
     /// Whether a member was removed from the cluster. Without a quorum, the reference host's database decides.
     fn is_removed(&self, member: MemberId) -> bool {
-        match self.live.filter(|_| self.has_quorum()) {
-            Some(live) => live.member(member).is_none(),
-            None => self
-                .anchor
-                .and_then(|it| it.history())
-                .is_some_and(|it| it.removed.contains(&member)),
+        if self.has_quorum()
+            && let Some(live) = self.live
+        {
+            return live.member(member).is_none();
         }
+
+        let history = self.anchor.and_then(|it| it.history());
+        history.is_some_and(|it| it.removed.contains(&member))
     }
 
     /// Whether the serving members lack this host's last write.
@@ -188,26 +191,38 @@ impl OutageContext<'_> {
 
     /// The member whose data this host has, if that member also has it on its own host.
     fn original(&self, place: &DiagnosedHost<'_>, owner: MemberId) -> Option<&Name> {
+        if place.member.as_ref().is_some_and(|member| member.id == owner) {
+            return None;
+        }
+
         let is_home = |other: &&DiagnosedHost<'_>| {
             !other.site.is_same_place_as(place.site)
                 && other.member.as_ref().is_some_and(|member| member.id == owner)
                 && other.site.owner().is_some_and(|it| it.member == owner)
         };
-        let is_copy = place.member.as_ref().is_none_or(|member| member.id != owner);
-        Some(&self.places.iter().find(is_home).filter(|_| is_copy)?.name)
+        Some(&self.places.iter().find(is_home)?.name)
     }
 
     /// Detects an etcd that tried to join this cluster without `member add`. A typo in that command is reported for the
     /// added member instead.
     fn not_added(&self, place: &DiagnosedHost<'_>, facts: &HostFacts) -> Option<MemberFault> {
-        let has_typo = self.places.iter().any(|other| other.is_unstarted() && other.seen.is_none());
-        let evidence = self.unknown_address(place, facts).filter(|_| !has_typo)?;
+        let has_typo =
+            self.places.iter().any(|other| other.is_unstarted() && other.probed.is_none());
+        if has_typo {
+            return None;
+        }
+
+        let evidence = self.unknown_address(place, facts)?;
         Some(MemberFault::new(FailureCause::NotAdded, vec![evidence]))
     }
 
     /// Returns the fault of a member that was added but has never started, and whose host could not be read.
     fn never_reached(&self, place: &DiagnosedHost<'_>) -> Option<MemberFault> {
-        let member = place.member.as_ref().filter(|_| place.is_unstarted())?;
+        if !place.is_unstarted() {
+            return None;
+        }
+
+        let member = place.member.as_ref()?;
         let mut evidence = vec![was_added(member)];
         evidence.extend(place.site.facts().err().map(|why| why.message.clone()));
         evidence.extend(self.waiting_to_be_added().map(|(_, line)| line));
@@ -218,12 +233,12 @@ impl OutageContext<'_> {
     pub(super) fn waiting_to_be_added(&self) -> impl Iterator<Item = (&DiagnosedHost<'_>, Text)> {
         self.places
             .iter()
-            .filter_map(|place| Some((place, self.unknown_address(place, place.seen?.0)?)))
+            .filter_map(|place| Some((place, self.unknown_address(place, place.probed?.0)?)))
     }
 
     /// Returns a line of evidence if the host's etcd failed to join this cluster, and is not in the member list.
     fn unknown_address(&self, place: &DiagnosedHost<'_>, facts: &HostFacts) -> Option<Text> {
-        let has_failed = place.seen?.1.state == EtcdProcessState::Failed;
+        let has_failed = place.probed?.1.state == EtcdProcessState::Failed;
         let is_known = |url: &_| self.members.iter().any(|member| member.peer_urls.contains(url));
         let own = urls(&facts.settings()?, &SettingName::PEER_URLS);
         let is_for_us = first_members(facts).iter().any(is_known);
@@ -235,7 +250,7 @@ impl OutageContext<'_> {
     pub(super) fn never_clustered(&self) -> Option<Finding> {
         let [member] = &self.members[..] else { return None };
         let place = self.places.iter().find(|place| place.serves())?;
-        let (facts, _) = place.seen?;
+        let (facts, _) = place.probed?;
         let (own, _) = place.own_urls()?;
         let peers: Urls = first_members(facts)
             .into_iter()
@@ -259,19 +274,22 @@ impl OutageContext<'_> {
     /// a topology file and with an even number of voters, which is rarely intended.
     pub(super) fn missing_member(&self) -> Option<Finding> {
         let is_even = self.live?.standing().voters.is_multiple_of(2);
-        let hosts = self.places.iter().filter_map(|place| Some((place, place.seen?.0)));
-        let named = hosts.flat_map(|(place, facts)| {
+        if self.file.exists || !is_even {
+            return None;
+        }
+
+        let hosts = self.places.iter().filter_map(|place| Some((place, place.probed?.0)));
+        let mut named = hosts.flat_map(|(place, facts)| {
             first_members(facts).into_iter().map(move |url| (place, url))
         });
 
         let is_read = |url: &Url| {
             self.members.iter().any(|it| it.peer_urls.iter().any(|own| own.host() == url.host()))
-                || self.places.iter().filter_map(|it| it.seen).any(|(it, _)| {
+                || self.places.iter().filter_map(|it| it.probed).any(|(it, _)| {
                     it.machine.addresses.values().flatten().any(|own| own == url.host())
                 })
         };
-        let (place, url) =
-            named.filter(|_| is_even && !self.file.exists).find(|(_, url)| !is_read(url))?;
+        let (place, url) = named.find(|(_, url)| !is_read(url))?;
 
         let message = format!(
             "the settings of {} also name `{url}`, which is not a member, and whose host was not read",
@@ -289,9 +307,11 @@ impl OutageContext<'_> {
         facts: &HostFacts,
         cause: FailureCause,
     ) -> Vec<Text> {
-        let Some(stored) = facts.stored.as_ref().filter(|_| cause != FailureCause::OldData) else {
+        if cause == FailureCause::OldData {
             return Vec::new();
-        };
+        }
+        let Some(stored) = &facts.stored else { return Vec::new() };
+
         let first = first_members(facts);
         if first.is_empty() {
             return vec![place.at_host("etcd is not set up to join yet")];
@@ -326,9 +346,9 @@ impl OutageContext<'_> {
             [(&listed - &first, "lacks"), (&first - &listed, "has no member's URL in")]
         {
             let urls: Urls = urls.into_iter().collect();
-            lines.extend(
-                (!urls.is_empty()).then(|| format!("`{key}` in `{}` {what} `{urls}`", file(&key))),
-            );
+            if !urls.is_empty() {
+                lines.push(format!("`{key}` in `{}` {what} `{urls}`", file(&key)));
+            }
         }
 
         lines.iter().map(|line| place.at_host(line)).collect()
@@ -376,14 +396,14 @@ fn likely_new_address<'a>(
 impl DiagnosedHost<'_> {
     /// Returns the advertised peer and client URLs in the host's settings.
     pub(super) fn own_urls(&self) -> Option<(Urls, Urls)> {
-        let settings = self.seen?.0.settings()?;
+        let settings = self.probed?.0.settings()?;
         Some((urls(&settings, &SettingName::PEER_URLS), advertised_client_urls(&settings)))
     }
 
     /// If the host has lost the address on which its member listens, returns the peer and client URLs at its likely new
     /// address.
     pub(super) fn urls_at_new_address(&self) -> Option<(Urls, Urls)> {
-        let (facts, _) = self.seen?;
+        let (facts, _) = self.probed?;
         let (peers, clients) = self.own_urls()?;
         let old = peers.first_host();
         let listeners = urls(&facts.settings()?, &SettingName::LISTEN_PEER_URLS);
@@ -408,7 +428,8 @@ impl DiagnosedHost<'_> {
     /// This happens if `member update` had a typo or was skipped after an address change, and after a restore without
     /// flags, which lists the member at localhost.
     fn other_address(&self) -> Option<MemberFault> {
-        let (facts, member) = (self.seen?.0, self.member.as_ref()?);
+        let (facts, _) = self.probed?;
+        let member = self.member.as_ref()?;
         facts.data.owner.filter(|owner| owner.member == member.id)?;
         let ((own, clients), listed) = (self.own_urls()?, &member.peer_urls);
 

@@ -19,7 +19,10 @@ impl OutageContext<'_> {
     /// Returns the risks on the given hosts. Members whose restart would fail for the same cause share one finding,
     /// with a line for each.
     pub(super) fn risks(&self, places: &[&DiagnosedHost<'_>]) -> Vec<Finding> {
-        let (mut findings, mut certain, mut full) = (Vec::new(), Vec::new(), Vec::new());
+        let mut findings = Vec::new();
+        let mut certain = Vec::new();
+        let mut full = Vec::new();
+
         // The ports of a member in a crash loop open and close during the probes, which looks like a firewall.
         let has_crash_loop = self.places.iter().any(|place| place.crash_loop().is_some());
         for place in places {
@@ -30,7 +33,10 @@ impl OutageContext<'_> {
                 findings.push(Finding { severity, ..unchecked(why) });
             }
 
-            let Some(member) = self.on_host(place).filter(|_| place.runs()) else { continue };
+            if !place.runs() {
+                continue;
+            }
+            let Some(member) = self.on_host(place) else { continue };
             let lacking = member.lack_of_room();
             for obstacle in
                 member.obstacles_to_a_boot().into_iter().chain(self.installed_version(place))
@@ -77,7 +83,8 @@ impl OutageContext<'_> {
 
     /// Checks the etcd version that the member would run after a restart.
     fn installed_version(&self, place: &DiagnosedHost<'_>) -> Option<StartObstacle> {
-        let ((facts, _), member) = (place.seen?, place.member.as_ref()?);
+        let (facts, _) = place.probed?;
+        let member = place.member.as_ref()?;
         let finding =
             check_next_version(&place.site.host, facts, member, self.live?, self.file.topology)?;
         // Without a file, nobody has pinned a version.
@@ -90,19 +97,23 @@ impl OutageContext<'_> {
     /// etcdplan's own tunnel ends on the member's host, so it bypasses firewalls. A firewall that blocks all client
     /// ports counts as intentional.
     fn closed_client_port(&self, place: &DiagnosedHost<'_>) -> Option<Finding> {
-        place.member.as_ref().filter(|member| !member.is_impersonated(&self.members))?;
+        let member = place.member.as_ref()?;
+        if member.is_impersonated(&self.members) {
+            return None;
+        }
 
         let attempts = |to: &DiagnosedHost<'_>| -> Vec<&PeerReachability> {
             let url = to.member.as_ref().and_then(|member| member.client_urls.first());
-            let hosts = self.places.iter().filter_map(|from| Some(&from.seen?.0.readiness.reach));
+            let hosts = self.places.iter().filter_map(|from| Some(&from.probed?.0.readiness.reach));
             hosts.filter_map(|reach| reach.get(url?.authority())).collect()
         };
         let is_open = |to: &DiagnosedHost<'_>| attempts(to).contains(&&PeerReachability::Connected);
-        let how = *attempts(place)
-            .first()
-            .filter(|_| !is_open(place) && self.places.iter().any(is_open))?;
+        if is_open(place) || !self.places.iter().any(is_open) {
+            return None;
+        }
 
-        let to = place.member.as_ref()?.client_urls.first()?.authority();
+        let how = *attempts(place).first()?;
+        let to = member.client_urls.first()?.authority();
         let message = format!(
             "{} is running, but a firewall or the network may keep its clients out",
             place.name
@@ -125,8 +136,10 @@ impl MemberOnHost<'_> {
     fn obstacles_to_a_boot(&self) -> Vec<StartObstacle> {
         let mut found = self.obstacles(StartTrigger::AfterBoot);
         let is_hidden = self.facts.data.is_guess || self.facts.supervisor.name().is_none();
-        for obstacle in found.iter_mut().filter(|_| is_hidden) {
-            obstacle.cause = FailureCause::Unsupported;
+        if is_hidden {
+            for obstacle in &mut found {
+                obstacle.cause = FailureCause::Unsupported;
+            }
         }
         found.extend(self.start_timeout());
         found
@@ -154,11 +167,16 @@ impl MemberOnHost<'_> {
     /// segments, and a disk that is 95 % full soon has none.
     fn lack_of_room(&self) -> Option<Text> {
         let data = &self.facts.data;
-        [&data.path].into_iter().chain(&data.wal_dir).filter(|_| !data.is_guess).find_map(|path| {
+        if data.is_guess {
+            return None;
+        }
+
+        [&data.path].into_iter().chain(&data.wal_dir).find_map(|path| {
             let disk = self.facts.readiness.file_systems.get(path)?;
             let limit = (disk.size_kib.unwrap_or_default() / 20).clamp(WAL_KIB, AMPLE_KIB);
             let free = Size(disk.free_kib.filter(|free| *free < limit)? << 10);
-            let (point, limit) = (&disk.mount_point, Size(limit << 10));
+            let point = &disk.mount_point;
+            let limit = Size(limit << 10);
             Some(self.at_host(&format!("{free} are free in `{point}`, and the limit is {limit}")))
         })
     }

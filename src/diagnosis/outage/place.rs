@@ -16,7 +16,7 @@ pub(super) struct DiagnosedHost<'a> {
     /// file.
     pub member: Option<LiveMember>,
     /// The host's facts and etcd's last start there, if the host was read.
-    pub seen: Option<(&'a HostFacts, &'a LastStart)>,
+    pub probed: Option<(&'a HostFacts, &'a LastStart)>,
 }
 
 impl<'a> DiagnosedHost<'a> {
@@ -50,7 +50,7 @@ impl<'a> DiagnosedHost<'a> {
         let name = name.or_else(|| Some(member.as_ref()?.to_string().into()));
         let name = name.unwrap_or_else(|| site.host.as_str().into());
 
-        Self { site, name, member, seen: facts.zip(report.last_start.as_ref()) }
+        Self { site, name, member, probed: facts.zip(report.last_start.as_ref()) }
     }
 
     /// Merges hosts that were read twice, because the file and the member list have different addresses for one member.
@@ -59,10 +59,10 @@ impl<'a> DiagnosedHost<'a> {
         {
             let is_its_entry = |place: &&mut Self| {
                 let owner = place.site.owner().map(|owner| owner.member);
-                let is_join = listed.is_unstarted() && listed.seen.is_some() && owner.is_none();
+                let is_join = listed.is_unstarted() && listed.probed.is_some() && owner.is_none();
                 place.member.is_none()
                     && (is_join || owner.is_some_and(|owner| Some(owner) == listed.site.member_id))
-                    && (listed.seen.is_none() || listed.site.is_same_place_as(place.site))
+                    && (listed.probed.is_none() || listed.site.is_same_place_as(place.site))
             };
             match places.iter_mut().find(is_its_entry) {
                 Some(entry) => entry.member = listed.member,
@@ -76,11 +76,11 @@ impl<'a> DiagnosedHost<'a> {
     }
 
     pub(super) fn runs(&self) -> bool {
-        self.seen.is_some_and(|(_, last)| !last.state.has_ended())
+        self.probed.is_some_and(|(_, last)| !last.state.has_ended())
     }
 
     pub(super) fn crash_loop(&self) -> Option<CrashLoop> {
-        self.seen?.0.crash_loop()
+        self.probed?.0.crash_loop()
     }
 
     pub(super) fn serves(&self) -> bool {
@@ -90,7 +90,7 @@ impl<'a> DiagnosedHost<'a> {
     /// Returns a hint to delete `force-new-cluster` if the host's settings have it. Any later start would drop the
     /// other members.
     pub(super) fn end_of_force(&self) -> Option<Text> {
-        let (file, host) = (self.seen?.0.forced_in.as_ref()?, &self.site.host);
+        let (file, host) = (self.probed?.0.forced_in.as_ref()?, &self.site.host);
         Some(format!("delete `force-new-cluster` from `{file}` on `{host}`").into())
     }
 

@@ -73,7 +73,9 @@ impl ProjectedCluster {
         projected.hosts.0.iter_mut().filter_map(facts_mut).for_each(|facts| facts.forced_in = None);
         for (place, fault) in faults {
             projected.repair(place, fault);
-            if let Some(member) = outage.on_host(place).filter(|_| !fault.repairs.is_empty()) {
+            if !fault.repairs.is_empty()
+                && let Some(member) = outage.on_host(place)
+            {
                 projected.settled.extend(member.certain_obstacles().map(|it| it.finding.message));
             }
         }
@@ -86,14 +88,20 @@ impl ProjectedCluster {
         let listed = self.live.members.clone();
         for member in self.live.members.iter_mut().filter(|it| it.health != Health::Unstarted) {
             let entry = self.topology.members.iter().find(|it| it.peer_urls == member.peer_urls);
-            if let Some(own) = entry.filter(|_| member.is_impersonated(&listed)) {
-                (member.name, member.client_urls) =
-                    (Some(own.name.clone()), own.client_urls.clone());
+            if let Some(own) = entry
+                && member.is_impersonated(&listed)
+            {
+                member.name = Some(own.name.clone());
+                member.client_urls.clone_from(&own.client_urls);
             }
 
-            let is_back = !lost.contains(&member.id);
-            member.health = if is_back { Health::Healthy } else { Health::Dead };
-            member.endpoint = member.client_urls.first().filter(|_| is_back).cloned();
+            if lost.contains(&member.id) {
+                member.health = Health::Dead;
+                member.endpoint = None;
+            } else {
+                member.health = Health::Healthy;
+                member.endpoint = member.client_urls.first().cloned();
+            }
         }
 
         let leader = self.live.voters().find(|it| it.endpoint.is_some()).map(|it| it.id);
@@ -324,7 +332,7 @@ fn new_entry(
     member: &LiveMember,
     place: Option<&DiagnosedHost<'_>>,
 ) -> MemberSpec {
-    let settings = &place.and_then(|place| place.seen?.0.settings()).unwrap_or_default();
+    let settings = &place.and_then(|place| place.probed?.0.settings()).unwrap_or_default();
     let unpublished = UnpublishedMember { member, listed: &outage.members, settings };
     let published = Some(member.client_urls.clone()).filter(|urls| !urls.is_empty());
     let name = member.name.clone().or_else(|| unpublished.name_on_host());

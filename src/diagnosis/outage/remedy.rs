@@ -100,8 +100,9 @@ impl<'a> RemedyPlanner<'a> {
                 self.add_way_to_lost_writes(&mut incident.finding, &group);
             }
 
-            let is_unknown = incident.cause == FailureCause::Unknown;
-            incident.finding.help.extend(is_unknown.then(|| HOW_TO_REPORT.into()));
+            if incident.cause == FailureCause::Unknown {
+                incident.finding.help.push(HOW_TO_REPORT.into());
+            }
             Some(incident)
         };
 
@@ -109,9 +110,11 @@ impl<'a> RemedyPlanner<'a> {
         if !self.outage.is_contested {
             self.move_stops_forward(&mut all);
             // The commands were planned for the cluster on the disks.
-            let named = self.outage.file.topology.cluster.id.filter(|_| self.outage.file.exists);
-            let found = self.outage.cluster.filter(|id| named.is_some_and(|named| named != *id));
-            if let Some((first, id)) = all.first_mut().zip(found) {
+            if self.outage.file.exists
+                && let Some(id) = self.outage.cluster
+                && self.outage.file.topology.cluster.id.is_some_and(|named| named != id)
+                && let Some(first) = all.first_mut()
+            {
                 first.finding.help.insert(0, Hint::new_cluster_id(id).into());
             }
         }
@@ -125,7 +128,7 @@ impl<'a> RemedyPlanner<'a> {
             "a restore or destroy may still be running elsewhere: ask your team first".into(),
         );
 
-        let unread = self.outage.places.iter().filter(|place| place.seen.is_none());
+        let unread = self.outage.places.iter().filter(|place| place.probed.is_none());
         let hosts: Vec<_> = unread.map(|place| format!("`{}`", place.site.host)).collect();
         if !hosts.is_empty() {
             finding
@@ -158,7 +161,7 @@ impl<'a> RemedyPlanner<'a> {
 
         // The last change of members has the command, which must not depend on a host that may come back.
         let order = |one: &(&DiagnosedHost<'_>, MemberFault)| {
-            (changes(one) && one.0.seen.is_some(), kind(one).0)
+            (changes(one) && one.0.probed.is_some(), kind(one).0)
         };
         groups.sort_by_key(|group| group.first().map(order));
         groups
@@ -292,7 +295,7 @@ fn has_data(place: &DiagnosedHost<'_>, fault: &MemberFault) -> bool {
         facts.data.state == DataState::Whole && owner == place.member.as_ref().map(|it| it.id)
     };
     let is_spoilt = matches!(fault.cause, FailureCause::MissingData | FailureCause::DamagedData);
-    !is_spoilt && !fault.has_foreign_data() && place.seen.is_some_and(is_own)
+    !is_spoilt && !fault.has_foreign_data() && place.probed.is_some_and(is_own)
 }
 
 /// Whether the member can serve again on its own data, possibly after a repair. A repair may bring missing data back,
@@ -308,7 +311,7 @@ fn can_come_back(place: &DiagnosedHost<'_>, fault: &MemberFault) -> bool {
             has_data(place, fault)
                 || fault.runs
                 || !fault.repairs.is_empty()
-                || place.seen.is_some_and(|(it, _)| it.data.is_guess)
+                || place.probed.is_some_and(|(it, _)| it.data.is_guess)
         }
     }
 }

@@ -54,7 +54,7 @@ impl<'a> OutageContext<'a> {
         );
 
         let forced = self.places.iter().filter_map(|place| {
-            let file = place.seen?.0.forced_in.as_ref()?;
+            let file = place.probed?.0.forced_in.as_ref()?;
             Some(place.at_host(&format!("`force-new-cluster` is set in `{file}`")))
         });
         let evidence = strangers.iter().filter_map(|(_, fault)| fault.evidence.first().cloned());
@@ -140,7 +140,10 @@ impl<'a> OutageContext<'a> {
     /// their obstacles.
     fn way_to_keep(&'a self, side: &SplitSide<'a>, faults: &HostFaultSlice<'a>) -> Finding {
         let newest = side.sites().into_iter().max_by_key(|it| it.history().map(|it| it.revision));
-        let other = newest.filter(|_| !side.is_ours).map(|anchor| self.as_seen_from(anchor));
+        let other = match newest {
+            Some(anchor) if !side.is_ours => Some(self.as_seen_from(anchor)),
+            _ => None,
+        };
         let other_faults = other.as_ref().map(|outage| outage.faults().0);
         let outage = other.as_ref().unwrap_or(self);
         let mut faults = other_faults.unwrap_or_else(|| faults.to_vec());
@@ -149,14 +152,18 @@ impl<'a> OutageContext<'a> {
         let mut way =
             RemedyPlanner::new(outage, &faults).as_one(Finding::problem(code::MEMBER_DOWN, ""));
 
-        let id =
-            outage.cluster.filter(|id| self.file.topology.cluster.id.is_some_and(|it| it != *id));
-        let edit = id.filter(|_| self.file.exists).map(|id| {
-            Hint::new(format!("set `cluster.id` in the file to `{id}`")).edits_file().into()
-        });
-        let unforced = outage.places.iter().filter_map(DiagnosedHost::end_of_force).chain(edit);
-        let unforced: Vec<_> = unforced.filter(|help| !way.help.contains(help)).collect();
-        way.help.splice(0..0, unforced);
+        let mut preparations: Vec<_> =
+            outage.places.iter().filter_map(DiagnosedHost::end_of_force).collect();
+        if self.file.exists
+            && let Some(id) = outage.cluster
+            && self.file.topology.cluster.id.is_some_and(|named| named != id)
+        {
+            let edit = Hint::new(format!("set `cluster.id` in the file to `{id}`")).edits_file();
+            preparations.push(edit.into());
+        }
+
+        preparations.retain(|help| !way.help.contains(help));
+        way.help.splice(0..0, preparations);
         way
     }
 }

@@ -18,7 +18,8 @@ impl OutageContext<'_> {
         let current = self.file.evidence.databases.0.values().map(|it| it.revision).max();
         let mut found = Vec::new();
         for place in &self.places {
-            found.extend(place.seen.iter().flat_map(|it| &it.1.unused_data).map(|it| (place, it)));
+            found
+                .extend(place.probed.iter().flat_map(|it| &it.1.unused_data).map(|it| (place, it)));
         }
         found.retain(|(_, it)| it.has_other_history || current.is_some_and(|at| at < it.revision));
 

@@ -22,9 +22,10 @@ pub(super) fn by_hand(faults: &HostFaultSlice<'_>) -> Vec<Text> {
 
 /// Returns the hints to stop etcd on a host with foreign data, and to rename that data if necessary.
 fn keep_down(place: &DiagnosedHost<'_>, fault: &MemberFault) -> Vec<Text> {
-    let Some((facts, last)) = place.seen.filter(|_| fault.has_foreign_data()) else {
+    if !fault.has_foreign_data() {
         return Vec::new();
-    };
+    }
+    let Some((facts, last)) = place.probed else { return Vec::new() };
 
     let host = &place.site.host;
     let stop = match facts.supervisor.starter() {
@@ -35,6 +36,9 @@ fn keep_down(place: &DiagnosedHost<'_>, fault: &MemberFault) -> Vec<Text> {
         None if last.state.has_ended() => Hint::new("keep etcd stopped").on_host(),
         None => Hint::new("stop etcd").on_host(),
     };
+    if !fault.needs_rename {
+        return vec![stop.into()];
+    }
 
     let suffix = match fault.cause {
         FailureCause::CopiedData => "copied",
@@ -42,6 +46,5 @@ fn keep_down(place: &DiagnosedHost<'_>, fault: &MemberFault) -> Vec<Text> {
         FailureCause::Removed | FailureCause::OldData => "removed",
         _ => "of-another-cluster",
     };
-    let rename = facts.data.rename_hint(suffix);
-    [stop].into_iter().chain(fault.needs_rename.then_some(rename)).map(Text::from).collect()
+    vec![stop.into(), facts.data.rename_hint(suffix).into()]
 }

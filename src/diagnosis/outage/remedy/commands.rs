@@ -32,8 +32,10 @@ impl RemedyPlanner<'_> {
 
         let is_edited =
             finding.hints().any(|hint| self.edits.iter().any(|edit| edit.words == hint.words));
-        for edit in self.edits.iter().filter(|_| !is_edited) {
-            then(finding, &later, edit.clone());
+        if !is_edited {
+            for edit in &self.edits {
+                then(finding, &later, edit.clone());
+            }
         }
 
         match self.way_back {
@@ -55,7 +57,7 @@ impl RemedyPlanner<'_> {
                     Hint::new(format!("correct the member list{once}")).run(HintSubcommand::Apply),
                 );
             }
-            _ if place.seen.is_none() && place.is_unstarted() => {
+            _ if place.probed.is_none() && place.is_unstarted() => {
                 finding.help.push("if that address is right, make its host reachable".into());
                 self.add_removal(
                     finding,
@@ -66,9 +68,11 @@ impl RemedyPlanner<'_> {
             _ if self.would_join_without_tls(place) => {
                 self.add_removal(finding, group, Hint::when("because its peer URL lacks TLS"));
             }
-            _ if place.seen.is_none() => {
+            _ if place.probed.is_none() => {
                 let is_last = self.is_last_change(group);
-                finding.help.extend(self.hosts_of_joins().filter(|_| is_last));
+                if is_last {
+                    finding.help.extend(self.hosts_of_joins());
+                }
                 let edit = "power the host on; if it is gone permanently, put a new host into its entry in `members`";
                 let hint = if is_last {
                     // Only the operator knows the new host.
@@ -114,7 +118,7 @@ impl RemedyPlanner<'_> {
         }
 
         let mut all: Vec<_> = self.all.iter().filter(|one| changes(one)).collect();
-        all.retain(|(it, _)| it.seen.is_some() && it.member.is_some() && !it.is_unstarted());
+        all.retain(|(it, _)| it.probed.is_some() && it.member.is_some() && !it.is_unstarted());
         // The hints of earlier incidents have already added these entries.
         for (place, _) in &all {
             later.add_entry(self.outage, place);
@@ -131,7 +135,7 @@ impl RemedyPlanner<'_> {
             .places
             .iter()
             .filter(|it| self.outage.file.exists && it.site.entry.is_some());
-        places.filter(|place| place.member.is_none() && place.seen.is_none()).map(|place| {
+        places.filter(|place| place.member.is_none() && place.probed.is_none()).map(|place| {
             format!("power the host of {} on, because the file lets it join", place.name).into()
         })
     }
@@ -247,7 +251,7 @@ impl RemedyPlanner<'_> {
     /// Offers to cancel an unfinished join, because a member that was added by mistake can be removed without loss.
     pub(super) fn add_way_back_from_join(&self, finding: &mut Finding, group: &HostFaultSlice<'_>) {
         let is_new = |(place, fault): &(&DiagnosedHost<'_>, MemberFault)| {
-            place.seen.is_some()
+            place.probed.is_some()
                 && matches!(fault.cause, FailureCause::NotJoined | FailureCause::OwnCluster)
                 && !self.would_join_without_tls(place)
         };
@@ -351,7 +355,7 @@ impl RemedyPlanner<'_> {
     /// are back.
     fn with_quorum(&self, is_last: bool) -> ProjectedCluster {
         let returns = |(place, fault): &(&DiagnosedHost<'_>, MemberFault)| {
-            is_last && !fault.runs && (can_come_back(place, fault) || place.seen.is_none())
+            is_last && !fault.runs && (can_come_back(place, fault) || place.probed.is_none())
         };
         if self.way_back == QuorumRemedy::HasQuorum && !self.all.iter().any(returns) {
             return self.projected.clone();
