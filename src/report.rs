@@ -211,11 +211,11 @@ impl Section {
     /// Returns a copy without the remark rows, and the remarks that belong to each remaining row.
     fn split_remarks(&self) -> (Self, Vec<Vec<Text>>) {
         let has_standings = self.rows.iter().any(|row| row.standing.is_some());
-        let (mut rows, mut remarks) = (Vec::new(), Vec::<Vec<_>>::new());
+        let mut rows = Vec::new();
+        let mut remarks = Vec::<Vec<_>>::new();
         for row in &self.rows {
-            if let Some(own) =
-                remarks.last_mut().filter(|_| has_standings && row.standing.is_none())
-            {
+            let is_remark = has_standings && row.standing.is_none();
+            if is_remark && let Some(own) = remarks.last_mut() {
                 own.extend(row.cells.last().map(|cell| cell.text.clone()));
             } else {
                 rows.push(row.clone());

@@ -188,8 +188,13 @@ impl TopologyFileWriter {
     /// Writes a member's entry, with a comment and a warning if any value is guessed.
     fn member(&mut self, unpublished: UnpublishedMember<'_>) {
         let member = unpublished.member;
-        let on_host = unpublished.client_urls_on_host().filter(|_| member.client_urls.is_empty());
-        let clients = self.own(on_host.as_ref().unwrap_or(&member.client_urls));
+        let clients = if member.client_urls.is_empty()
+            && let Some(on_host) = unpublished.client_urls_on_host()
+        {
+            self.own(&on_host)
+        } else {
+            self.own(&member.client_urls)
+        };
         let corrected = unpublished.corrected_peer_urls();
         let peers = self.own(corrected.as_ref().unwrap_or(&member.peer_urls));
         let known_name = member.name.clone().or_else(|| unpublished.name_on_host());

@@ -63,7 +63,7 @@ pub(crate) struct DoctorReport {
     #[serde(skip)]
     pub unanswered: Option<Vec<Finding>>,
     #[serde(flatten)]
-    seen: Examination,
+    examination: Examination,
 }
 
 /// Diagnoses an examination and renders it as an HTML page, without the findings of `status`.
@@ -151,9 +151,9 @@ impl DoctorReport {
         verdict: HostVerdict,
     ) -> Self {
         let findings = verdict.incidents.iter().map(|incident| incident.finding.clone()).collect();
-        let mut seen = Examination::default();
-        seen.skip("speed and space", "no member answers");
-        Self { unanswered: Some(why), ..Self::new(name, &now(), findings, seen) }
+        let mut examination = Examination::default();
+        examination.skip("speed and space", "no member answers");
+        Self { unanswered: Some(why), ..Self::new(name, &now(), findings, examination) }
             .with_hosts(evidence, verdict)
     }
 
@@ -191,11 +191,11 @@ impl DoctorReport {
     ) {
         let hosts = self.hosts.as_ref().map(HostEvidence::sites);
         let evidence = Evidence { hosts, ..status.evidence() };
-        let seen = &Recording { live: status.live.clone(), evidence };
+        let recording = &Recording { live: status.live.clone(), evidence };
         for findings in [&mut self.findings, &mut self.warnings] {
             check_advice(
                 findings,
-                HintChecker { topology, seen, request, is_refused: false },
+                HintChecker { topology, seen: recording, request, is_refused: false },
                 &self.causes,
             );
         }
@@ -215,7 +215,7 @@ impl DoctorReport {
             observed_at,
             findings,
             warnings,
-            seen: examination,
+            examination,
             ..Self::default()
         }
     }
@@ -240,7 +240,7 @@ impl DoctorReport {
             }
         }
 
-        let tables = tables::chosen(&self.seen, &self.findings, depth);
+        let tables = tables::chosen(&self.examination, &self.findings, depth);
         blocks.extend(tables.iter().map(|table| text::table(table, Depth::Normal)));
 
         let gaps: Vec<_> =
@@ -249,12 +249,12 @@ impl DoctorReport {
             blocks.push([vec![paint(STRONG, "Not measured")], gaps].concat());
         }
 
-        let summary = match self.seen.window_seconds.filter(|_| depth == Depth::Normal) {
-            Some(seconds) => {
-                let members = counted(self.seen.speeds().count(), "member");
+        let summary = match self.examination.window_seconds {
+            Some(seconds) if depth == Depth::Normal => {
+                let members = counted(self.examination.speeds().count(), "member");
                 vec![format!("Measured {members} for {seconds} s. `-v` shows all figures, and the notes in full.").into()]
             }
-            None => tables::summary(&self.seen),
+            _ => tables::summary(&self.examination),
         };
         blocks.push(summary.iter().flat_map(|line| paragraph("", PLAIN, line)).collect());
 
@@ -364,7 +364,7 @@ impl DoctorReport {
     }
 
     fn not_measured(&self, depth: Depth) -> impl Iterator<Item = Text> {
-        let gaps = self.seen.not_measured.iter();
+        let gaps = self.examination.not_measured.iter();
         let gaps = gaps.filter(move |gap| depth == Depth::Verbose || !gap.is_routine);
         gaps.map(|NotMeasured { what, reason, .. }| {
             format!("{}: {}", what.as_str(), reason.as_str()).into()

@@ -41,11 +41,14 @@ impl<'p> SideEffectWriter<'p> {
 
     /// Returns the lines to show below a step in the table, and collects its footnotes.
     pub(super) fn lines(&mut self, step: &Step) -> Vec<Text> {
-        let (mut lines, mut follows_short) = (Vec::<String>::new(), false);
+        let mut lines = Vec::<String>::new();
+        let mut follows_short = false;
         for StepSideEffect { short, words, footnote } in
             self.of_step(step, settings::at_step(self.plan, step))
         {
-            if let Some(footnote) = footnote.filter(|_| self.depth == Depth::Normal) {
+            if self.depth == Depth::Normal
+                && let Some(footnote) = footnote
+            {
                 self.footnotes.insert(footnote);
                 continue;
             }
@@ -202,14 +205,17 @@ impl<'p> SideEffectWriter<'p> {
     /// Notes that a start enables a disabled unit. Only an existing member on its own host gets the note, because it is
     /// expected for a new one.
     fn enabled_unit(&self, step: &Step) -> Option<StepSideEffect> {
-        let live =
-            self.plan.base.member(step.member_id?).filter(|_| step.op().applies_settings())?;
+        let live = self.plan.base.member(step.member_id?)?;
+        if !step.op().applies_settings() || live.name.is_none() {
+            return None;
+        }
+
         let site = self
             .plan
             .sites()?
             .of_entry(&step.action.member)
             .filter(|site| site.member_id == Some(live.id))?;
-        let facts = site.facts().ok().filter(|_| live.name.is_some())?;
+        let facts = site.facts().ok()?;
         let unit = facts
             .unit_to_stop()
             .filter(|unit| facts.boot.disabled_units.iter().any(|it| it == unit))?;

@@ -232,8 +232,10 @@ fn table_row(row: &Row, is_signed: bool, (place, remarks): (usize, &[Text])) -> 
         if cell.is_alarming {
             text = format!("**{text}**");
         }
-        for remark in remarks.iter().filter(|_| index == place) {
-            text.extend(["<br>· ", &inline(remark)]);
+        if index == place {
+            for remark in remarks {
+                text.extend(["<br>· ", &inline(remark)]);
+            }
         }
         text
     });

@@ -21,8 +21,7 @@ pub(super) const TITLE: &str = "Members";
 /// The members before and after the plan.
 pub(super) fn members(plan: &PlanDocument) -> Section {
     let AffectedMembers { joining, changing, leaving } = plan.turnover();
-    let exist = plan.purpose() != PlanPurpose::Bootstrap;
-    let existing = plan.base.members.iter().filter(|_| exist).map(|live| {
+    let existing = plan.base.members.iter().map(|live| {
         let name = plan.name(live);
         let sign = if leaving.contains(&name) {
             Sign::Remove
@@ -43,7 +42,11 @@ pub(super) fn members(plan: &PlanDocument) -> Section {
         Some((name.to_string(), Row::new(Sign::Add, cells)))
     });
 
-    let mut rows: Vec<_> = existing.chain(joining).collect();
+    let mut rows: Vec<_> = if plan.purpose() == PlanPurpose::Bootstrap {
+        joining.collect()
+    } else {
+        existing.chain(joining).collect()
+    };
     // The shorter name first: m2 before m10.
     rows.sort_by_cached_key(|(name, row)| (name.len(), name.clone(), row.sign));
 
@@ -107,10 +110,14 @@ pub(super) fn versions(plan: &Plan) -> Option<Section> {
 
 /// Returns the diff of the cluster's client URLs, if the plan changes them.
 pub(super) fn endpoints(plan: &Plan) -> Option<Section> {
+    if plan.steps.is_empty() {
+        return None;
+    }
+
     let (added, removed) = plan.endpoints();
     let row = |sign| move |url| Row::new(sign, [code(url)]);
     let rows = removed.iter().map(row(Sign::Remove)).chain(added.iter().map(row(Sign::Add)));
-    Section::diff("Client endpoints", rows).filter(|_| !plan.steps.is_empty())
+    Section::diff("Client endpoints", rows)
 }
 
 /// The lines of the file that differ, for members that stay.

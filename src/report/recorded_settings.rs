@@ -59,7 +59,11 @@ fn lacks_record(plan: &PlanDocument, step: &Step) -> bool {
 /// Returns notes on the comparison: which settings are recorded, reverted or left alone, and which secrets cannot be
 /// compared.
 pub(super) fn notes(plan: &PlanDocument) -> Vec<Text> {
-    let Some(base) = plan.settings_base().filter(|_| plan.applyable) else { return Vec::new() };
+    if !plan.applyable {
+        return Vec::new();
+    }
+    let Some(base) = plan.settings_base() else { return Vec::new() };
+
     let mut notes = Vec::new();
     if let Some(members) = list(base.found.iter().filter_map(|id| plan.base.member(*id)).map(code))
     {
@@ -69,10 +73,10 @@ pub(super) fn notes(plan: &PlanDocument) -> Vec<Text> {
     notes.extend(left_alone(plan, base));
 
     // A host shows whether it has a secret.
-    let settings =
-        plan.topology.members.iter().filter(|_| plan.sites().is_none()).flat_map(settings_of);
-    if let Some(secrets) =
-        list(settings.filter(|(_, value)| value == WITHHELD).map(|(key, _)| code(key)))
+    let settings = plan.topology.members.iter().flat_map(settings_of);
+    let secrets = settings.filter(|(_, value)| value == WITHHELD).map(|(key, _)| code(key));
+    if plan.sites().is_none()
+        && let Some(secrets) = list(secrets)
     {
         notes.push(format!("Secret values are not recorded, so `policy.syncSettings` cannot notice a changed secret: {secrets}."));
     }

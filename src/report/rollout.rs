@@ -83,11 +83,13 @@ impl RolloutResultRow {
 
     /// Describes the drift or problem of a cluster that does not block the rollout.
     fn drift(&self) -> Option<String> {
-        let differs = self
-            .differs
-            .then(|| "it differs from its file, and no reviewed change is pending".to_owned());
-        let what = differs.or_else(|| self.trouble.as_ref().map(words));
-        what.filter(|_| self.verdict.is_settled())
+        if !self.verdict.is_settled() {
+            return None;
+        }
+        if self.differs {
+            return Some("it differs from its file, and no reviewed change is pending".to_owned());
+        }
+        self.trouble.as_ref().map(words)
     }
 }
 

@@ -97,8 +97,10 @@ impl PastRun {
 pub(crate) fn action_line(plan: Option<&PlanDocument>, action: &Action) -> String {
     let of_step = |plan: &PlanDocument| {
         let step = plan.steps.iter().find(|step| step.action.as_saved() == *action)?;
-        let verb = verb(step).filter(|_| step.op().restarts());
-        Some(verb.map_or_else(|| bare(&title(plan, step)), |verb| clause(plan, verb, &[step])))
+        Some(match verb(step) {
+            Some(verb) if step.op().restarts() => clause(plan, verb, &[step]),
+            _ => bare(&title(plan, step)),
+        })
     };
 
     match action.op() {

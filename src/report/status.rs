@@ -148,13 +148,13 @@ impl ClusterStatus {
         hosts: Option<(MemberSites, &mut HostVerdict)>,
     ) {
         let (hosts, verdict) = hosts.unzip();
-        let seen =
+        let recording =
             &Recording { live: self.live.clone(), evidence: Evidence { hosts, ..self.evidence() } };
         let (incidents, risks) = verdict.map(|it| (it.incidents.as_slice(), &mut it.risks)).unzip();
         for findings in [&mut self.findings, &mut self.warnings].into_iter().chain(risks) {
             check_advice(
                 findings,
-                HintChecker { topology, seen, request, is_refused: false },
+                HintChecker { topology, seen: recording, request, is_refused: false },
                 incidents.unwrap_or_default(),
             );
         }
@@ -176,7 +176,9 @@ impl ClusterStatus {
         let explained = verdict.explained.iter().filter_map(|id| live.member(*id));
         let mut guesses: Vec<_> = explained.clone().map(|member| down(live, member)).collect();
         let is_explained = |url| explained.clone().any(|member| member.client_urls.contains(url));
-        guesses.extend(live.another_cluster().filter(|_| live.strangers.keys().all(is_explained)));
+        if live.strangers.keys().all(is_explained) {
+            guesses.extend(live.another_cluster());
+        }
         for found in [&mut self.findings, &mut self.warnings] {
             found.retain(|finding| !guesses.contains(finding));
         }

@@ -120,9 +120,9 @@ fn is_in_urls(plan: &Plan, step: &Step, host: &str) -> bool {
 fn sizes(plan: &Plan, live: Option<&LiveMember>, expected: Option<Size>) -> Option<String> {
     let size = live?.db_size?;
     let compacts = plan.steps.iter().any(|step| matches!(step.op(), Op::Compact { .. }));
-    Some(match expected.filter(|_| !compacts) {
-        Some(in_use) => format!(" ({size}, {in_use} in use)"),
-        None => format!(" ({size})"),
+    Some(match expected {
+        Some(in_use) if !compacts => format!(" ({size}, {in_use} in use)"),
+        _ => format!(" ({size})"),
     })
 }
 

@@ -24,8 +24,11 @@ pub(super) const CAUTION: Ink = AnsiColor::Yellow.on_default().bold();
 /// Renders a report for a terminal, at the given level of detail.
 pub fn text(report: &Report, depth: Depth) -> String {
     let mut page = vec![paint(STRONG, &bare(&report.subject))];
-    let facts = report.facts.iter().skip(1).filter(|_| depth == Depth::Verbose);
-    page.extend(facts.map(|(name, fact)| paint(FAINT, &format!("  {name} {}", fact.as_str()))));
+    if depth == Depth::Verbose {
+        for (name, fact) in report.facts.iter().skip(1) {
+            page.push(paint(FAINT, &format!("  {name} {}", fact.as_str())));
+        }
+    }
 
     for section in report.sections.iter().filter(|section| section.depth <= depth) {
         page.push(String::new());
@@ -57,7 +60,8 @@ pub(super) fn table(section: &Section, depth: Depth) -> Vec<String> {
     // The title shares the line of the headings if it fits, and goes above them otherwise.
     let headings: String = rows.next().into_iter().flatten().collect();
     let room = 2 + headings.len() - headings.trim_start().len();
-    let (title, headings) = (paint(STRONG, section.title), headings.trim_start());
+    let title = paint(STRONG, section.title);
+    let headings = headings.trim_start();
     let mut lines = match room.checked_sub(section.title.len()) {
         _ if headings.is_empty() => vec![title],
         Some(space @ 2..) => vec![format!("{title}{}{headings}", " ".repeat(space))],
@@ -67,8 +71,9 @@ pub(super) fn table(section: &Section, depth: Depth) -> Vec<String> {
     for ((row, cells), remarks) in section.rows.iter().zip(rows).zip(remarks) {
         lines.extend(cells.iter().map(|line| format!("  {line}")));
         lines.extend(remarks.iter().flat_map(|remark| paragraph(BELOW_ROW, PLAIN, remark)));
-        let reasons = row.reasons.iter().filter(|_| depth == Depth::Verbose);
-        lines.extend(reasons.flat_map(|reason| paragraph(BELOW_ROW, FAINT, reason)));
+        if depth == Depth::Verbose {
+            lines.extend(row.reasons.iter().flat_map(|reason| paragraph(BELOW_ROW, FAINT, reason)));
+        }
     }
     lines
 }

@@ -139,14 +139,21 @@ impl TopologyFileWriter {
 
 /// The fields of `host` that a member needs. Values that its settings show are omitted, so that they cannot go stale.
 fn needs(facts: &HostFacts) -> BTreeSet<(&'static str, &str)> {
-    let unit = facts.unit_to_stop().filter(|unit| *unit != "etcd.service");
+    let mut fields = BTreeSet::new();
+    if let Some(unit) = facts.unit_to_stop()
+        && unit != "etcd.service"
+    {
+        fields.insert(("unit", unit));
+    }
+
     let is_hidden = facts.stored.is_none() && !facts.data.is_guess;
-    let fields = [
-        ("unit", unit),
-        ("dataDir", is_hidden.then_some(&*facts.data.path)),
-        ("walDir", facts.data.wal_dir.as_deref().filter(|_| is_hidden)),
-    ];
-    fields.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
+    if is_hidden {
+        fields.insert(("dataDir", &*facts.data.path));
+        if let Some(wal_dir) = facts.data.wal_dir.as_deref() {
+            fields.insert(("walDir", wal_dir));
+        }
+    }
+    fields
 }
 
 fn shared_needs(hosts: &MemberSites) -> BTreeSet<(&'static str, &str)> {

@@ -57,12 +57,14 @@ impl HostEnv {
 
                 let is_of_go =
                     name.starts_with("GO") && name.bytes().all(|it| it.is_ascii_uppercase());
-                let is_plain = |value: &&String| {
-                    !is_placeholder(value) && !is_secret(name, value) && !value.contains("${")
-                };
-                let value = value.as_ref().filter(is_plain).filter(|_| key.is_known() || is_of_go);
-                let value = value.filter(|value| !was_edited(key, value, member, hosts));
-                let value = value.ok_or_else(|| not_repeated(name))?;
+                let is_accepted = key.is_known() || is_of_go;
+                let Some(value) = value else { return Err(not_repeated(name)) };
+                let is_plain =
+                    !is_placeholder(value) && !is_secret(name, value) && !value.contains("${");
+                if !is_accepted || !is_plain || was_edited(key, value, member, hosts) {
+                    return Err(not_repeated(name));
+                }
+
                 variables.insert((name.to_owned(), value.clone()));
             }
         }
@@ -88,10 +90,15 @@ fn written_on_host(
 /// Whether a setting's current value differs from the recorded one. Copying the record would undo that edit.
 fn was_edited(key: &SettingName, recorded: &str, member: &LiveMember, hosts: &MemberSites) -> bool {
     let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
-    let on_host = facts.and_then(HostFacts::settings).filter(|_| key.is_known());
-    let quota = member.quota.filter(|_| key.as_str() == QUOTA && recorded != "0");
-    on_host.is_some_and(|values| !key.is_same(values.get(key).map(String::as_str), Some(recorded)))
-        || quota.is_some_and(|quota| Some(quota.0) != SettingName::number(recorded))
+    if key.is_known()
+        && let Some(on_host) = facts.and_then(HostFacts::settings)
+        && !key.is_same(on_host.get(key).map(String::as_str), Some(recorded))
+    {
+        return true;
+    }
+
+    let sets_quota = key.as_str() == QUOTA && recorded != "0";
+    sets_quota && member.quota.is_some_and(|quota| Some(quota.0) != SettingName::number(recorded))
 }
 
 fn not_repeated(name: &str) -> Finding {

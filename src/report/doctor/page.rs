@@ -20,16 +20,20 @@ const SPAN: f64 = 100.0;
 
 impl DoctorReport {
     pub(crate) fn html(&self) -> String {
-        let (seen, headline) = (&self.seen, self.headline());
-        let lists = seen.keyspace.iter().flat_map(|keys| {
+        let examination = &self.examination;
+        let headline = self.headline();
+        let lists = examination.keyspace.iter().flat_map(|keys| {
             [
                 tables::largest_keys(keys, Depth::Verbose),
                 tables::most_rewritten_keys(keys, Depth::Verbose),
             ]
         });
-        let lists =
-            lists.chain([tables::processes(seen), tables::events(seen), tables::databases(seen)]);
-        let timings = LatencyRow::all(seen);
+        let lists = lists.chain([
+            tables::processes(examination),
+            tables::events(examination),
+            tables::databases(examination),
+        ]);
+        let timings = LatencyRow::all(examination);
 
         let body = html! {
             header {
@@ -39,15 +43,15 @@ impl DoctorReport {
             main {
                 @for problem in self.problems() { (html::finding("Problem: ", problem)) }
                 @if !timings.is_empty() { (latencies(&timings)) }
-                @if let Some(keys) = &seen.keyspace { (space(keys)) }
+                @if let Some(keys) = &examination.keyspace { (space(keys)) }
                 @for note in &self.warnings { (html::finding("Note: ", note)) }
                 @for list in lists.filter(|list| !list.rows.is_empty()) { div.scrolls { (section(&list)) } }
-                @if !seen.not_measured.is_empty() {
+                @if !examination.not_measured.is_empty() {
                     section { h2 { "Not measured" } @for line in self.not_measured(Depth::Verbose) { p { (inline(&line)) } } }
                 }
             }
             footer {
-                @for line in tables::summary(seen) { p { (inline(&line)) } }
+                @for line in tables::summary(examination) { p { (inline(&line)) } }
                 span { "seen " code { (self.observed_at) } }
             }
         };

@@ -92,9 +92,11 @@ impl LatencyRow {
     /// Returns the severity to show for one of a row's two figures. Only the slower figure, and any above the limit,
     /// gets one.
     pub(super) fn severity_of(&self, times: LatencyPercentiles) -> Option<Severity> {
+        let severity = self.severity?;
         let slower =
             self.now.into_iter().chain(self.since_start).map(LatencyPercentiles::end).max();
-        self.severity.filter(|_| times.end() > self.limit || Some(times.end()) == slower)
+        let stands_out = times.end() > self.limit || Some(times.end()) == slower;
+        stands_out.then_some(severity)
     }
 
     /// Formats the median and the 99th percentile as a cell, such as `0.5 / 1.9 ms`.
@@ -102,7 +104,10 @@ impl LatencyRow {
         let Some(times) = times else { return "-".into() };
         let mut text = latency(times.median);
         if let Some(high) = times.p99.map(latency) {
-            let low = text.strip_suffix(" ms").filter(|_| high.ends_with(" ms")).unwrap_or(&text);
+            let low = match text.strip_suffix(" ms") {
+                Some(number) if high.ends_with(" ms") => number,
+                _ => text.as_str(),
+            };
             text = format!("{low} / {high}");
         }
         Cell { text: text.into(), is_alarming: self.severity_of(times) == Some(Severity::Error) }

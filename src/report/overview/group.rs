@@ -25,13 +25,17 @@ struct SharedFinding<'c> {
 impl ClusterGroup {
     /// Groups the clusters, in the order of each group's first cluster.
     pub(super) fn all(clusters: Vec<OverviewCluster>) -> Vec<Self> {
-        let (mut groups, mut known) = (Vec::<Self>::new(), BTreeMap::new());
+        let mut groups = Vec::<Self>::new();
+        let mut known = BTreeMap::new();
         for cluster in clusters {
             let OverviewCluster { report, names, outcome, .. } = &cluster;
             let plan = names.plan(report);
             // For a failed, refused or unhealthy cluster, the findings are the result, so they must match too.
-            let reasons = report.findings.iter().filter(|_| *outcome < PlanningOutcome::Changes);
-            let reasons: BTreeSet<_> = reasons.map(|finding| names.finding(finding)).collect();
+            let reasons: BTreeSet<_> = if *outcome < PlanningOutcome::Changes {
+                report.findings.iter().map(|finding| names.finding(finding)).collect()
+            } else {
+                BTreeSet::new()
+            };
 
             let index =
                 *known.entry((cluster.rank(), plan.clone(), reasons)).or_insert(groups.len());

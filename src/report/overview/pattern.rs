@@ -129,9 +129,10 @@ impl ClusterSpecificNames {
             let mut pattern = self.row(row, lists_members);
             pattern.0.extend(remarks.iter().flat_map(|remark| self.line(remark.as_str()).0));
             let begins_block = lists_members || (row.sign == Sign::Same && pattern.has_gaps());
-            match blocks.last_mut().filter(|_| !begins_block) {
-                Some(block) => block.0.extend(pattern.0),
-                None => blocks.push(pattern),
+            if !begins_block && let Some(block) = blocks.last_mut() {
+                block.0.extend(pattern.0);
+            } else {
+                blocks.push(pattern);
             }
         }
 

@@ -62,12 +62,12 @@ impl HostStatus {
 
     /// The report of a cluster that does not answer.
     pub(crate) fn report(hosts: &[Self]) -> Report {
-        let seen = hosts.iter().filter(|host| host.failure.is_none()).count();
+        let reached = hosts.iter().filter(|host| host.failure.is_none()).count();
         let running = hosts.iter().filter(|host| host.is_running == Some(true)).count();
         Report {
             subject: "No members are responding".into(),
             facts: Vec::new(),
-            headline: format!("Hosts seen: {seen}, with a running etcd: {running}.").into(),
+            headline: format!("Hosts seen: {reached}, with a running etcd: {running}.").into(),
             notes: Vec::new(),
             findings: Vec::new(),
             sections: Vec::from_iter(section(hosts)),
