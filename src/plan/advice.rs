@@ -48,20 +48,22 @@ pub(crate) struct HintChecker<'a> {
 /// of refusals.
 pub fn make_with_advice(
     topology: &Topology,
-    seen: &Recording,
+    recording: &Recording,
     request: &PlanRequest,
 ) -> PlanDocument {
     // This is not part of `make`, because a diagnosis calls `make` for a cluster whose crashes it assumes to be over.
-    let seen = &*repairs::with_crash_loops_down(topology, seen, request);
-    let plan = make(topology, seen, request);
+    let recording = &*repairs::with_crash_loops_down(topology, recording, request);
+    let plan = make(topology, recording, request);
     if plan.applyable || matches!(request.task, PlanTask::Bootstrap | PlanTask::Destroy) {
         return plan;
     }
 
     let mut draft = PlanDraft::of(plan);
-    let advisor = HintChecker { topology, seen, request, is_refused: true };
+    let advisor = HintChecker { topology, seen: recording, request, is_refused: true };
     advisor.check(&mut draft.plan.findings, is_refusal);
-    repairs::add_hint(&mut draft, seen, request, |command| advisor.obstacles(command).is_empty());
+    repairs::add_hint(&mut draft, recording, request, |command| {
+        advisor.obstacles(command).is_empty()
+    });
     draft.seal()
 }
 
@@ -99,9 +101,14 @@ impl PlanDocument {
             allow_outage: self.limits.allow_outage,
             ..PlanRequest::with_policy_of(self)
         };
-        let (topology, seen) = (&self.topology, &live.clone().into());
-        HintChecker { topology, seen, request: &request, is_refused: true }
-            .check(findings, is_refusal);
+        let recording = &live.clone().into();
+        HintChecker {
+            topology: &self.topology,
+            seen: recording,
+            request: &request,
+            is_refused: true,
+        }
+        .check(findings, is_refusal);
     }
 }
 
@@ -147,10 +154,10 @@ impl HintChecker<'_> {
     fn add_checked(self, finding: &mut Finding, hint: Hint, shown: &[Text], depth: usize) {
         let is_addition = hint.command().is_some_and(|command| command.verb.is_none());
         let hint = hint.fitted(|flags| self.is_refused && offer::accepts(self.request, flags));
-        let Some(command) = hint.command().filter(|_| hint.check == HintCheckStatus::Pending)
-        else {
+        if hint.check != HintCheckStatus::Pending {
             return add_once(&mut finding.help, hint);
-        };
+        }
+        let Some(command) = hint.command() else { return add_once(&mut finding.help, hint) };
 
         let planned = HintRequest::new(command, self).and_then(|it| Some((self.plan(&it)?, it)));
         let Some((plan, offer)) = planned else {
@@ -238,24 +245,26 @@ impl HintChecker<'_> {
             Some(remains)
         };
 
-        let seen = if let PlanTask::Recover { .. } = offer.request.task {
+        let recording = if let PlanTask::Recover { .. } = offer.request.task {
             let (remains, hosts) = (remains()?, evidence.hosts.clone());
             Recording { evidence: Evidence { hosts, remains, ..<_>::default() }, ..<_>::default() }
         } else {
             let live = live.cloned().unwrap_or_default();
-            let mut seen = Recording { live, evidence: evidence.clone() };
-            match stopped_members::asked_for(&offer.request, &seen.live) {
-                Some(_) if self.topology.driver.reads_disks() => seen.evidence.remains = remains()?,
-                Some(_) => seen.evidence.remains.survey.disks.clear(),
-                None if seen.live.members.is_empty() => return None,
+            let mut recording = Recording { live, evidence: evidence.clone() };
+            match stopped_members::asked_for(&offer.request, &recording.live) {
+                Some(_) if self.topology.driver.reads_disks() => {
+                    recording.evidence.remains = remains()?;
+                }
+                Some(_) => recording.evidence.remains.survey.disks.clear(),
+                None if recording.live.members.is_empty() => return None,
                 None => {}
             }
-            seen
+            recording
         };
 
         let entries = &self.topology.members;
         let has_urls = !entries.is_empty() && entries.iter().all(|it| !it.peer_urls.is_empty());
-        has_urls.then(|| make(self.topology, &seen, &offer.request))
+        has_urls.then(|| make(self.topology, &recording, &offer.request))
     }
 
     /// Returns the plan's refusals, except those that may only be caused by missing evidence.

@@ -130,8 +130,8 @@ pub(super) fn count_the_ends_that_stay(plan: &mut Plan, links: &[BrokenLink]) {
 /// Returns the observation that a run assumes until the cluster first answers. The hosts have shown that the members in
 /// `down` serve nobody.
 pub(crate) fn before_first_answer(plan: &PlanDocument, down: &BTreeSet<Name>) -> Observation {
-    let mut seen = plan.base.clone();
-    for member in seen.members.iter_mut().filter(|member| member.health.may_run()) {
+    let mut observation = plan.base.clone();
+    for member in observation.members.iter_mut().filter(|member| member.health.may_run()) {
         if down.contains(&plan.name(member)) {
             member.health = Health::Dead;
         } else if plan.ends_cluster(plan.base.cluster_id) {
@@ -139,7 +139,7 @@ pub(crate) fn before_first_answer(plan: &PlanDocument, down: &BTreeSet<Name>) ->
             member.health = Health::Unknown;
         }
     }
-    seen
+    observation
 }
 
 /// Adjusts the last observation of a run when no member answers any more.
@@ -185,9 +185,9 @@ pub(crate) fn for_step(
     recording: &Recording,
 ) -> ClusterModel {
     let mut cluster = cluster.clone();
-    let going = step.member_id.filter(|_| step.op().takes_down());
-    if let Some(other) =
-        going.and_then(|id| stand_in(&recording.evidence.broken_links, &recording.live, id))
+    if step.op().takes_down()
+        && let Some(id) = step.member_id
+        && let Some(other) = stand_in(&recording.evidence.broken_links, &recording.live, id)
     {
         for (name, health) in
             [(&step.action.member, Health::Isolated), (&plan.name(other), Health::Healthy)]

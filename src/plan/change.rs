@@ -46,12 +46,16 @@ pub(super) fn propose(
         return Err(reboots::other_changes().detail("a downgrade is enabled").into());
     }
 
-    let after_first = first.map(|first| downgrade::cluster_after(draft, first));
-    let before_first = after_first.map(|after| mem::replace(&mut draft.plan.base, after));
-    let steps = steps_of_members(draft, recording, asked, restarts, first);
-    if let Some(base) = before_first {
-        draft.plan.base = base;
-    }
+    let steps = if let Some(op) = first {
+        // The members change in the cluster that the first step leaves behind.
+        let after_first = downgrade::cluster_after(draft, op);
+        let before_first = mem::replace(&mut draft.plan.base, after_first);
+        let steps = steps_of_members(draft, recording, asked, restarts, first);
+        draft.plan.base = before_first;
+        steps
+    } else {
+        steps_of_members(draft, recording, asked, restarts, None)
+    };
 
     let mut steps = steps
         .map_err(|refusals| downgrade::members_first(draft, refusals))
@@ -89,19 +93,7 @@ fn steps_of_members(
     divergence::check_consent(draft, &asked.members)?;
     assumed_health::count_the_ends_that_stay(&mut draft.plan, &recording.evidence.broken_links);
 
-    // New peer URLs may repair a link. The steps are judged again in their order, with all links.
-    let is_readdressed = |end: &Name| {
-        let mut changes = draft.changes.iter().filter(|change| change.member == *end);
-        changes.any(|change| matches!(change.kind, ChangeKind::Readdress | ChangeKind::Move))
-    };
-    let mut broken_links = draft.named_links(&recording.evidence, &recording.live);
-    broken_links.retain(|ends| !ends.iter().any(is_readdressed));
-    let evidence = NamedEvidence {
-        broken_links,
-        overload: recording.live.overload(),
-        ..draft.planned_evidence()
-    };
-
+    let evidence = evidence_for_ordering(draft, recording);
     let mut graph = what_comes_first::with_first_restarts(draft, restarts.first)?;
     if first == Some(Op::CancelDowngrade) {
         downgrade::reinstall_first(&mut graph, restarts.untried);
@@ -123,6 +115,19 @@ fn steps_of_members(
     Ok(steps)
 }
 
+/// Returns the evidence against which the search for an order judges each step.
+fn evidence_for_ordering(draft: &PlanDraft, recording: &Recording) -> NamedEvidence {
+    // New peer URLs may repair a link. The steps are judged again in their order, with all links.
+    let is_readdressed = |end: &Name| {
+        let mut changes = draft.changes.iter().filter(|change| change.member == *end);
+        changes.any(|change| matches!(change.kind, ChangeKind::Readdress | ChangeKind::Move))
+    };
+    let mut broken_links = draft.named_links(&recording.evidence, &recording.live);
+    broken_links.retain(|ends| !ends.iter().any(is_readdressed));
+
+    NamedEvidence { broken_links, overload: recording.live.overload(), ..draft.planned_evidence() }
+}
+
 /// Corrects refusals that describe an outage which only the plan's own steps would cause.
 ///
 /// Without a quorum, a refusal for an election becomes one for the lost quorum, because waiting would not help. With a
@@ -130,7 +135,9 @@ fn steps_of_members(
 fn without_future_outage(draft: &PlanDraft, mut refusals: Vec<Finding>) -> Vec<Finding> {
     if let Some(lost) = draft.base_model().lost_quorum() {
         let election = Disturbance::Election.finding().code;
-        refusals.iter_mut().filter(|it| it.code == election).for_each(|it| *it = lost.clone());
+        for refusal in refusals.iter_mut().filter(|it| it.code == election) {
+            refusal.clone_from(&lost);
+        }
     } else if refusals.iter().any(|it| !code::NO_QUORUM.contains(&&*it.code)) {
         refusals.retain(|it| !code::NO_QUORUM.contains(&&*it.code));
     }

@@ -125,7 +125,9 @@ pub(crate) fn offer_bootstrap(mut why: Vec<Finding>, topology: &Topology) -> Vec
         finding.code == code::NO_ANSWER
             && finding.hints().any(|hint| hint.runs(HintSubcommand::Recover))
     });
-    if let Some(silence) = silence.filter(|_| is_not_pinned(topology).is_ok()) {
+    if let Some(silence) = silence
+        && is_not_pinned(topology).is_ok()
+    {
         let help = Hint::when("if this is a new cluster")
             .say("create it")
             .run(HintSubcommand::Apply.with([HintFlag::Bootstrap]));

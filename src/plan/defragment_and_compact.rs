@@ -72,8 +72,7 @@ fn changes_left_out(plan: &Plan) -> Option<Finding> {
 /// Returns a `Keep` change for each live member, under its current name even if the file renames it.
 fn keep_all_members(plan: &Plan) -> Vec<Change> {
     let keep = |live: &LiveMember| {
-        let namesakes = plan.base.members.iter().filter(|other| other.name == live.name);
-        let name = live.name.clone().filter(|_| namesakes.count() == 1);
+        let name = unique_name(plan, live).cloned();
         Change {
             kind: ChangeKind::Keep,
             member: name.clone().unwrap_or_else(|| live.id.to_string().into()),
@@ -85,6 +84,13 @@ fn keep_all_members(plan: &Plan) -> Vec<Change> {
     let mut changes: Vec<_> = plan.base.members.iter().map(keep).collect();
     changes.sort_by_key(|change| change.member.clone());
     changes
+}
+
+/// Returns the member's name, unless another member has the same name.
+fn unique_name<'a>(plan: &Plan, live: &'a LiveMember) -> Option<&'a Name> {
+    let name = live.name.as_ref()?;
+    let namesakes = plan.base.members.iter().filter(|other| other.name == live.name);
+    (namesakes.count() == 1).then_some(name)
 }
 
 struct UpkeepPlanner<'a> {
@@ -257,8 +263,14 @@ impl UpkeepPlanner<'_> {
     fn warnings(&self) -> Vec<Finding> {
         let names_members =
             matches!(self.request, UpkeepRequest::Defragment { members: Some(_), .. });
-        let left_out = self.left_out().filter(|_| !names_members);
-        [left_out, self.skipped(), self.unchecked()].into_iter().flatten().collect()
+
+        let mut warnings = Vec::new();
+        if !names_members {
+            warnings.extend(self.left_out());
+        }
+        warnings.extend(self.skipped());
+        warnings.extend(self.unchecked());
+        warnings
     }
 
     /// Warns of the members that `--if-free` skips.

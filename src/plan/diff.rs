@@ -91,10 +91,13 @@ pub(crate) fn between(
 ) -> Result<Vec<Change>, Vec<Finding>> {
     let change =
         |kind: ChangeKind, reason, wanted: Option<&MemberSpec>, old: Option<&LiveMember>| {
-            let leaving = old.filter(|_| kind.removes()).map(|old| own_name(old, topology, live));
-            let (entry, reason) = (wanted.map(|spec| spec.name.clone()), Cow::Borrowed(reason));
-            let member = leaving.or_else(|| entry.clone()).unwrap_or_default();
-            Change { kind, member, member_id: old.map(|old| old.id), entry, reason }
+            let entry = wanted.map(|spec| spec.name.clone());
+            let member = match old {
+                Some(leaving) if kind.removes() => own_name(leaving, topology, live),
+                _ => entry.clone().unwrap_or_default(),
+            };
+            let member_id = old.map(|old| old.id);
+            Change { kind, member, member_id, entry, reason: Cow::Borrowed(reason) }
         };
 
     let Pairing { kept, missing, mut surplus } = pair(topology, live)?;
@@ -107,8 +110,10 @@ pub(crate) fn between(
             _ => live.machine_at(old, &wanted.peer_urls, &wanted.client_urls),
         };
         let (kind, reason) = difference(wanted, old, topology, machine, asked, drifted);
-        let refusal = refuse(wanted, old, kind, machine);
-        refusals.extend(refusal.or_else(|| refuse_version(&wanted.name, old, topology, live)));
+        match refuse(wanted, old, kind, machine) {
+            Some(refusal) => refusals.push(refusal),
+            None => refusals.extend(refuse_version(&wanted.name, old, topology, live)),
+        }
         changes.push(change(kind, reason, Some(wanted), Some(old)));
 
         // If the new member has already joined, the old one with the same name only needs removing.
@@ -126,10 +131,9 @@ pub(crate) fn between(
 
         // A member that is new or was down runs beside the old one for a while. If a running member stays, its own refusal
         // says the same.
-        let beside = old.filter(|_| !keeps_a_version);
-        refusals.extend(
-            beside.and_then(|old| refuse_version(&old.to_string().into(), old, topology, live)),
-        );
+        if !keeps_a_version && let Some(old) = old {
+            refusals.extend(refuse_version(&old.to_string().into(), old, topology, live));
+        }
         changes.push(change(kind, reason, wanted, old));
     }
 
@@ -145,26 +149,34 @@ fn refuse_version(
     topology: &Topology,
     live: &Observation,
 ) -> Option<Finding> {
-    let (from, to) = (old.version?, topology.cluster.version?);
-    let is_back = live.version.is_some_and(|cluster| goes_back(cluster, from, to));
+    let from = old.version?;
+    let to = topology.cluster.version?;
+    if live.version.is_some_and(|cluster| goes_back(cluster, from, to)) {
+        return None;
+    }
+
     // `--downgrade` would not help while another member is two minor versions away. That member's refusal has the right
     // hint.
     let mut running = live.members.iter().filter_map(|member| member.version);
-    let is_second = can_downgrade(from, to) && running.any(|other| !other.is_beside(to));
-    unreachable_version(name, from, to).filter(|_| !is_back && !is_second)
+    if can_downgrade(from, to) && running.any(|other| !other.is_beside(to)) {
+        return None;
+    }
+
+    unreachable_version(name, from, to)
 }
 
 /// Refuses a new member whose peer URL is another member's address under a different host name.
 fn place_is_taken(change: &Change, topology: &Topology, live: &Observation) -> Option<Finding> {
-    let wanted = topology.member(change.entry.as_ref()?).filter(|_| change.arrives())?;
-    let others = topology.members.iter().filter(|other| other.name != wanted.name);
-    let urls = live
-        .members
-        .iter()
-        .map(|member| &member.peer_urls)
-        .chain(others.map(|entry| &entry.peer_urls));
+    if !change.arrives() {
+        return None;
+    }
 
-    let (new, taken) = urls.flatten().find_map(|taken| {
+    let wanted = topology.member(change.entry.as_ref()?)?;
+    let others = topology.members.iter().filter(|other| other.name != wanted.name);
+    let urls_in_cluster = live.members.iter().flat_map(|member| &member.peer_urls);
+    let urls_in_file = others.flat_map(|entry| &entry.peer_urls);
+
+    let (new, taken) = urls_in_cluster.chain(urls_in_file).find_map(|taken| {
         let is_alias = |new: &&Url| {
             let is_one_host = live.compare_hosts([*new], [taken]) == Machine::Same;
             is_one_host && new.port() == taken.port() && !new.is_at(taken)
@@ -199,8 +211,10 @@ pub(crate) fn own_name(old: &LiveMember, topology: &Topology, live: &Observation
     let wanted = topology.members.iter().map(|wanted| &wanted.name);
     let others = live.members.iter().filter(|other| other.id != old.id);
     let mut taken = wanted.chain(others.filter_map(|other| other.name.as_ref()));
-    let unique = old.name.as_ref().filter(|name| !taken.any(|taken| taken == *name));
-    unique.cloned().unwrap_or_else(|| old.id.to_string().into())
+    match &old.name {
+        Some(name) if !taken.any(|taken| taken == name) => name.clone(),
+        _ => old.id.to_string().into(),
+    }
 }
 
 impl Change {

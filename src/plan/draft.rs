@@ -82,10 +82,14 @@ impl PlanDraft {
         }
         self.derive_fields();
 
+        let mut findings = Vec::new();
         // Upkeep ends with the members that it began with.
-        let floor = missed_floor(&self.first_stage(), self.goal(), &self.limits)
-            .filter(|_| self.purpose() != PlanPurpose::Upkeep);
-        let warnings = permit(floor.into_iter().chain(invalid_settings::refusals(self)).collect())?;
+        if self.purpose() != PlanPurpose::Upkeep {
+            findings.extend(missed_floor(&self.first_stage(), self.goal(), &self.limits));
+        }
+        findings.extend(invalid_settings::refusals(self));
+
+        let warnings = permit(findings)?;
         self.warn(warnings);
         Ok(())
     }

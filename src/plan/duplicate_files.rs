@@ -78,7 +78,12 @@ impl ClusterIdentity {
 }
 
 fn address(url: &Url) -> Option<String> {
+    if url.is_socket() {
+        return None;
+    }
+
+    let port = url.port()?;
     let host = url.canonical_host();
     let host = if host.contains(':') { format!("[{host}]") } else { host };
-    url.port().filter(|_| !url.is_socket()).map(|port| format!("{host}:{port}"))
+    Some(format!("{host}:{port}"))
 }

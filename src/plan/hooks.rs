@@ -43,16 +43,16 @@ pub(super) fn require(draft: &mut PlanDraft, hooks: &Hooks, evidence: &Evidence)
         return;
     }
 
-    let waiting =
-        draft.base.members.iter().filter(|member| evidence.out_of_service.contains(&member.id));
-    let waiting = waiting.filter(|_| hooks.program(Hook::AfterStart).is_some()).map(|member| {
-        Finding::warning(
-            code::OUT_OF_SERVICE,
-            format!("an apply has not run the `afterStart` hook for {member} yet"),
-        )
-        .detail("`apply` runs it once that member is healthy, even if there are no changes")
-    });
-    let waiting: Vec<_> = waiting.collect();
+    let has_after_start = hooks.program(Hook::AfterStart).is_some();
+    let mut waiting = Vec::new();
+    for member in &draft.base.members {
+        if has_after_start && evidence.out_of_service.contains(&member.id) {
+            let message = format!("an apply has not run the `afterStart` hook for {member} yet");
+            let detail =
+                "`apply` runs it once that member is healthy, even if there are no changes";
+            waiting.push(Finding::warning(code::OUT_OF_SERVICE, message).detail(detail));
+        }
+    }
 
     let reinstalls = |step: &Step| step.op().starts() && !evidence.installs.0.is_empty();
     let has_work = draft

@@ -37,11 +37,15 @@ pub(super) fn keeping_addresses(
     ];
 
     for (key, listeners, advertised, before) in sides {
+        if !guessed.contains(&key) {
+            continue;
+        }
+
         let names = advertised.iter().filter_map(|url| live.addresses.get(&url.canonical_host()));
         let kept = names
             .flatten()
             .find(|address| before.iter().any(|url| url.canonical_host() == **address));
-        if let Some(address) = kept.filter(|_| guessed.contains(&key)) {
+        if let Some(address) = kept {
             let narrow =
                 |url: &Url| if url.is_wildcard() { url.on_host(address) } else { url.clone() };
             *listeners = listeners.iter().map(narrow).collect();
@@ -59,7 +63,7 @@ pub(super) fn listens_everywhere(member: &Name) -> Finding {
 pub(super) fn listens_wider(plan: &Plan, change: &Change) -> Option<Finding> {
     let entry = plan.wanted(change).filter(|entry| entry.guessed_listeners().next().is_some())?;
     plan.steps_of(&entry.name).find(|step| step.op().starts())?;
-    let kept = plan.live(change).filter(|_| !change.arrives());
+    let kept = if change.arrives() { None } else { plan.live(change) };
     match plan.topology.driver.kind {
         DriverKind::Ssh => return None,
         // The script for a unit keeps the address that it listens on, or says that it cannot.

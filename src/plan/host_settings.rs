@@ -67,7 +67,7 @@ impl StartSettings {
         secret_values::withhold(&mut values);
         translate_directories(&mut values, facts);
 
-        let model = model.filter(|_| job.arrives());
+        let model = if job.arrives() { model } else { None };
         let inherited = match model {
             Some(model) => {
                 model.reverting(&job.managed.dropped, &SettingValues::new()).inherited(facts)

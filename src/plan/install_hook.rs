@@ -86,10 +86,14 @@ impl PlanDocument {
     /// For a step that downgrades, returns the version that the `install` hook reinstalls if the older one fails.
     pub(crate) fn version_to_put_back(&self, step: &Step) -> Option<Version> {
         let older = self.version_to_install(step)?;
-        // A member that an earlier attempt at the downgrade has left down does not say what it ran.
-        let newest = || self.base.members.iter().filter_map(|member| member.version).max();
-        let runs = self.base.member(step.member_id?)?.version;
-        let newer = runs.or_else(|| newest().filter(|_| self.is_downgrading()))?;
+        let newer = match self.base.member(step.member_id?)?.version {
+            Some(running) => running,
+            // A member that an earlier attempt at the downgrade has left down does not say what it ran.
+            None if self.is_downgrading() => {
+                self.base.members.iter().filter_map(|member| member.version).max()?
+            }
+            None => return None,
+        };
         older.is_minor_before(newer).then_some(newer)
     }
 

@@ -300,7 +300,10 @@ impl Job {
     pub(crate) fn put_aside_removed(&self, owner: WalOwner, live: &Observation) -> Option<Self> {
         // Only a quorum knows all members.
         let is_removed = live.standing().has_quorum() && live.member(owner.member).is_none();
-        self.put_aside_before_join(owner).filter(|_| is_removed)
+        if !is_removed {
+            return None;
+        }
+        self.put_aside_before_join(owner)
     }
 
     /// Like `put_aside_removed`, for an `owner` that is already known not to be a member. Data of another cluster is
@@ -328,14 +331,17 @@ impl Job {
     pub(crate) fn quarantine_suffix(&self) -> Option<String> {
         let Op::PutAside { cluster, .. } = self.op() else { return None };
         let is_quarantine = !self.replaces_cluster() && self.cluster == Some(cluster);
-        self.live.as_ref().filter(|_| is_quarantine).map(|live| format!("differs-{}", live.id))
+        let live = self.live.as_ref()?;
+        is_quarantine.then(|| format!("differs-{}", live.id))
     }
 
     /// The member and cluster ids as encoded in the WAL: fields 1 and 2 of `Metadata` in etcd's
     /// `etcdserver.proto`. Empty if they are not known yet.
     pub(crate) fn ids(&self) -> Vec<u8> {
-        let mut member = self.live.as_ref().map(|live| live.id.0);
-        let mut cluster = self.cluster.filter(|_| member.is_some());
+        let (mut member, mut cluster) = match &self.live {
+            Some(live) => (Some(live.id.0), self.cluster),
+            None => (None, None),
+        };
         if let Op::PutAside { cluster: lost, .. } = self.op()
             && self.quarantine_suffix().is_none()
             // After a restore in place, the new members have that cluster id too.
@@ -448,7 +454,10 @@ fn with_listeners(entry: MemberSpec, plan: &PlanDocument, member: Option<MemberI
 
 /// Adds the cluster token to the entry of a bootstrap's first member. etcd derives the ids from that token.
 fn with_token(mut entry: MemberSpec, plan: &PlanDocument, step: &Step) -> MemberSpec {
-    let token = plan.bootstrap_token().filter(|_| step.member_id.is_some());
-    entry.host.env.extend(token.map(|token| ("ETCD_INITIAL_CLUSTER_TOKEN".to_owned(), token)));
+    if step.member_id.is_some()
+        && let Some(token) = plan.bootstrap_token()
+    {
+        entry.host.env.insert("ETCD_INITIAL_CLUSTER_TOKEN".to_owned(), token);
+    }
     entry
 }

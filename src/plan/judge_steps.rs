@@ -52,7 +52,8 @@ impl PlanDocument {
         let mut evidence = NamedEvidence { databases: None, ..self.named_evidence(recording) };
         let rest = self.rest(&recording.live);
 
-        let (mut warnings, mut refusals) = (Vec::new(), Vec::new());
+        let mut warnings = Vec::new();
+        let mut refusals = Vec::new();
         for (step, before) in rest.steps.iter().zip(&rest.stages) {
             match judge(before, &step.action, &evidence, &self.limits) {
                 Ok(found) => warnings.extend(found),

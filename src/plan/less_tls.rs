@@ -78,8 +78,10 @@ pub(super) fn in_file(
         let of_peers = job.is_new() || (is_all && !is_recorded && plan.base.members.len() > 1);
 
         let present = |member: &LiveMember| {
-            let entry = plan.topology.member(&plan.name(member)).filter(|_| of_peers);
-            let mut values = entry.map(settings_of).unwrap_or_default();
+            let mut values = match plan.topology.member(&plan.name(member)) {
+                Some(entry) if of_peers => settings_of(entry),
+                _ => SettingValues::new(),
+            };
             let recorded = record.0.get(&member.id).into_iter().flatten();
             values.extend(recorded.filter_map(|(key, value)| Some((key.clone(), value.clone()?))));
             // A file would not turn off a check that is already off, so without a record the check counts as on.
@@ -91,15 +93,19 @@ pub(super) fn in_file(
             with_urls(values, member)
         };
 
-        // The member's own URLs are known, and limit the protections that it can have had.
-        let own = job.live.as_ref().filter(|_| of_peers && !job.is_new());
         let mut before: Vec<_> = models(plan, job, of_peers).into_iter().map(present).collect();
-        if let Some(own) = own {
+        // The member's own URLs are known, and limit the protections that it can have had.
+        if of_peers
+            && !job.is_new()
+            && let Some(own) = &job.live
+        {
             before = before.into_iter().map(|values| with_urls(values, own)).collect();
         }
 
-        let kept = before.first().filter(|_| !is_all);
-        let mut after = kept.cloned().unwrap_or_default();
+        let mut after = match before.first() {
+            Some(kept) if !is_all => kept.clone(),
+            _ => SettingValues::new(),
+        };
         let is_known = |key: &SettingName| before.iter().any(|values| values.contains_key(key));
         let planned =
             job.settings().into_iter().map(|(name, it)| (SettingName::from_variable(&name), it));

@@ -37,24 +37,25 @@ pub(crate) fn find_safest(
     plan: &Plan,
     evidence: &NamedEvidence,
 ) -> Result<Order, Vec<Finding>> {
-    let (base, limits, voters) = (plan.base_model(), plan.limits, plan.topology.voters().count());
-    // No order can tolerate more failures than the final cluster does.
-    let highest = Standing { voters, healthy: voters }.can_lose();
-    let floors = (0..=highest).map(Some).filter(|floor| *floor > limits.min_can_lose);
+    let base = plan.base_model();
+    let limits = plan.limits;
     let classes = classes(graph, plan, &evidence.trust);
 
+    // No order can tolerate more failures than the final cluster does.
+    let voters = plan.topology.voters().count();
+    let highest = Standing { voters, healthy: voters }.can_lose();
+    let higher_floors = (0..=highest).map(Some).filter(|floor| *floor > limits.min_can_lose);
+
     let mut safest = None;
-    for min_can_lose in [limits.min_can_lose].into_iter().chain(floors) {
-        let limits = Limits { min_can_lose, ..limits };
-        let (dead_ends, farthest, obstacles) = Default::default();
+    for min_can_lose in [limits.min_can_lose].into_iter().chain(higher_floors) {
         let mut search = OrderSearch {
             graph,
             classes: &classes,
-            limits,
+            limits: Limits { min_can_lose, ..limits },
             evidence,
-            dead_ends,
-            farthest,
-            obstacles,
+            dead_ends: BTreeSet::new(),
+            farthest: 0,
+            obstacles: Vec::new(),
         };
         let Some(order) = search.finish(&base, &BTreeSet::new()) else {
             return safest.ok_or(search.obstacles);
@@ -72,12 +73,14 @@ pub(crate) fn find_safest(
 
 /// Returns the lowest number of healthy voters at the start of an order, or after any of its steps.
 fn fewest_healthy_voters(base: &ClusterModel, order: &Order) -> usize {
-    let steps = order.iter().flat_map(|(_, steps)| steps);
-    let counts = steps.scan(base.clone(), |cluster, step| {
-        *cluster = cluster.after(&step.action).ok()?;
-        Some(cluster.standing().healthy)
-    });
-    counts.fold(base.standing().healthy, usize::min)
+    let mut cluster = base.clone();
+    let mut fewest = cluster.standing().healthy;
+    for step in order.iter().flat_map(|(_, steps)| steps) {
+        let Ok(after) = cluster.after(&step.action) else { break };
+        cluster = after;
+        fewest = fewest.min(cluster.standing().healthy);
+    }
+    fewest
 }
 
 /// The number of dead ends after which the search gives up. Over hundreds of clusters, no successful search hit more
@@ -164,7 +167,8 @@ impl OrderSearch<'_> {
             return None;
         }
 
-        let (mut obstacles, mut tried) = (Vec::new(), BTreeSet::new());
+        let mut obstacles = Vec::new();
+        let mut tried = BTreeSet::new();
         for next in self.graph.node_indices().filter(|next| !done.contains(next)) {
             let mut before = self.graph.neighbors_directed(next, Incoming);
             let is_free = before.all(|before| done.contains(&before));
@@ -184,13 +188,19 @@ impl OrderSearch<'_> {
             }
         }
 
+        self.record_dead_end(done, obstacles);
+        None
+    }
+
+    /// Remembers that no order continues from `done`. The obstacles of the deepest dead end are kept for the refusal.
+    fn record_dead_end(&mut self, done: &BTreeSet<NodeIndex>, mut obstacles: Vec<Finding>) {
         if self.obstacles.is_empty() || self.farthest < done.len() {
             let mut reported = BTreeSet::new();
             obstacles.retain(|finding| reported.insert(finding.code.clone()));
-            (self.farthest, self.obstacles) = (done.len(), obstacles);
+            self.farthest = done.len();
+            self.obstacles = obstacles;
         }
         self.dead_ends.insert(done.clone());
-        None
     }
 
     /// The steps of a node, including any leadership transfer, and the resulting cluster.
@@ -203,18 +213,19 @@ impl OrderSearch<'_> {
         let left = self.graph.node_indices().filter(|node| !done.contains(node));
         let later: Vec<_> = left.flat_map(|node| &self.graph[node].steps).collect();
 
-        let (mut steps, mut cluster) = (Vec::new(), cluster.clone());
+        let mut steps = Vec::new();
+        let mut cluster = cluster.clone();
         for step in &self.graph[node].steps {
             let later = later.iter().map(|later| &later.action);
-            let first = self.evidence.leader_move_before(&cluster, &step.action, later);
+            let leader_move = self.evidence.leader_move_before(&cluster, &step.action, later);
             let reason = if cluster.leads(&step.action.member) {
                 "the leader is about to go down"
             } else {
                 "the leader's data differs"
             };
-            let first = first.map(|action| Step::new(action, reason));
+            let leader_move = leader_move.map(|action| Step::new(action, reason));
 
-            for step in first.into_iter().chain([step.clone()]) {
+            for step in leader_move.into_iter().chain([step.clone()]) {
                 judge(&cluster, &step.action, self.evidence, &self.limits)?;
                 cluster = cluster.after(&step.action)?;
                 steps.push(step);

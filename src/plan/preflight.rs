@@ -149,11 +149,18 @@ pub(crate) fn review(
         };
 
         if !changes.is_empty() && plan.topology.host.settings == SettingsPolicy::Write {
-            let contained =
-                reviewer.facts(job).ok().filter(|facts| facts.supervisor.mounts().is_some());
-            let data_dir = contained.filter(|_| job.is_new()).map(|facts| facts.data.path.clone());
-            let (member, host) = (job.member.clone(), job.place().host.clone());
-            review.settings.push(MemberChanges { member, host, data_dir, changes });
+            let data_dir = match reviewer.facts(job) {
+                Ok(facts) if job.is_new() && facts.supervisor.mounts().is_some() => {
+                    Some(facts.data.path.clone())
+                }
+                _ => None,
+            };
+            review.settings.push(MemberChanges {
+                member: job.member.clone(),
+                host: job.place().host.clone(),
+                data_dir,
+                changes,
+            });
         }
     }
 
@@ -224,8 +231,10 @@ impl HostFacts {
     /// Returns the facts of the location that the job uses. A new member starts at the file's location, wherever the
     /// old one has run.
     fn for_job(&self, job: &Job) -> &Self {
-        let relocation = self.relocation.as_ref().filter(|_| job.starts() && job.is_new());
-        relocation.map_or(self, |relocation| &relocation.destination)
+        match &self.relocation {
+            Some(relocation) if job.starts() && job.is_new() => &relocation.destination,
+            _ => self,
+        }
     }
 }
 
@@ -257,8 +266,11 @@ impl PreflightChecker<'_> {
     ///
     /// A dead member's disk may be the last copy of the original cluster, if a second one has replaced it.
     fn of_logs(&self) -> Result<(), Finding> {
-        let sites = self.hosts.0.iter().filter(|_| self.jobs.iter().any(Job::targets_dead_member));
-        same_beginning(sites.filter_map(|site| {
+        if !self.jobs.iter().any(Job::targets_dead_member) {
+            return Ok(());
+        }
+
+        same_beginning(self.hosts.0.iter().filter_map(|site| {
             let data = &site.facts().ok()?.data;
             Some((
                 data.owner?.cluster,
@@ -280,15 +292,27 @@ impl PreflightChecker<'_> {
             })
         };
 
-        let findings = last.flat_map(|job| match self.facts(job) {
-            Ok(facts) => [
-                self.of_broken_disk(job, facts, comes_back(job))
-                    .or_else(|| start_obstacles::stays_down(job, facts, self.plan.purpose())),
-                start_obstacles::compose_would_start(job, facts).filter(|_| !comes_back(job)),
-            ],
-            Err(why) => [Some(unchecked(&why)), None],
-        });
-        findings.flatten().collect()
+        let mut findings = Vec::new();
+        for job in last {
+            let facts = match self.facts(job) {
+                Ok(facts) => facts,
+                Err(why) => {
+                    findings.push(unchecked(&why));
+                    continue;
+                }
+            };
+
+            match self.of_broken_disk(job, facts, comes_back(job)) {
+                Some(broken_disk) => findings.push(broken_disk),
+                None => {
+                    findings.extend(start_obstacles::stays_down(job, facts, self.plan.purpose()));
+                }
+            }
+            if !comes_back(job) {
+                findings.extend(start_obstacles::compose_would_start(job, facts));
+            }
+        }
+        findings
     }
 
     /// Reports a broken disk that blocks a stop. For a member that only leaves, this is a warning, because the disk may
@@ -310,7 +334,11 @@ impl PreflightChecker<'_> {
     /// Refuses a start at a different location from the one in use, unless the member is new and that location is
     /// empty.
     fn of_relocation(&self, start: &Job) -> Option<Finding> {
-        let site = self.hosts.of_job(start).filter(|_| !self.plan.reboots_hosts())?;
+        if self.plan.reboots_hosts() {
+            return None;
+        }
+
+        let site = self.hosts.of_job(start)?;
         let relocation = site.facts().ok()?.relocation.as_ref()?;
         if start.is_new() {
             return relocation.occupied(&site.host, &start.member);
@@ -328,9 +356,12 @@ impl PreflightChecker<'_> {
         PreflightResult { findings, quotas, originals, setting_problems, .. }: &mut PreflightResult,
     ) -> Vec<SettingChange> {
         let Self { plan, hosts, .. } = self;
-        let entry = job.entry.as_ref().filter(|_| job.arrives());
-        let model = entry
-            .and_then(|entry| SettingsSource::choose(entry, &plan.topology, &plan.base, hosts));
+        let model = match &job.entry {
+            Some(entry) if job.arrives() => {
+                SettingsSource::choose(entry, &plan.topology, &plan.base, hosts)
+            }
+            _ => None,
+        };
         let mut wanted = StartSettings::new(job, facts, model.as_ref());
         wanted.restore_startup_probe(job, facts, hosts);
         if reverts::keeps_originals(&plan.topology) {
@@ -342,8 +373,8 @@ impl PreflightChecker<'_> {
         if plan.reboots_hosts() {
             (values, changes) = (facts.settings().unwrap_or_default(), Vec::new());
             findings.extend(self.of_reboot(job, facts));
-        } else if let Some(approved) =
-            approved.filter(|_| plan.topology.host.settings == SettingsPolicy::Write)
+        } else if plan.topology.host.settings == SettingsPolicy::Write
+            && let Some(approved) = approved
         {
             let own = approved.iter().find(|settings| settings.member == job.member);
             let own = own.map(|settings| settings.changes.as_slice()).unwrap_or_default();
@@ -355,8 +386,11 @@ impl PreflightChecker<'_> {
             }
         }
 
-        let quota = facts.stored.as_ref().and_then(|_| quota_setting(values.get(QUOTA)));
-        quotas.extend(quota.map(|quota| (job.member.clone(), quota)));
+        if facts.stored.is_some()
+            && let Some(quota) = quota_setting(values.get(QUOTA))
+        {
+            quotas.insert(job.member.clone(), quota);
+        }
 
         // A member that is down or cut off may be the very reason for this start.
         let is_well = |site: &&MemberSite| match plan.purpose() {
@@ -372,15 +406,14 @@ impl PreflightChecker<'_> {
         let sites = hosts.0.iter().filter(is_well);
         let peers: Vec<_> = sites.filter_map(|site| Some(&site.facts().ok()?.readiness)).collect();
 
-        let (topology, members) = (&plan.topology, &plan.base.members);
         let start = StartContext {
             occasion: if plan.reboots_hosts() {
                 StartTrigger::AfterBoot
             } else {
                 StartTrigger::AsPlanned
             },
-            topology,
-            members,
+            topology: &plan.topology,
+            members: &plan.base.members,
             job,
             facts,
             values: &values,
@@ -396,12 +429,14 @@ impl PreflightChecker<'_> {
         }
 
         setting_problems.add(&job.member, start_obstacles::tolerated_problems(&start));
-        findings.extend(
-            self.facts(job).ok().and_then(|now| start_obstacles::would_not_join(&start, now)),
-        );
+        if let Ok(now) = self.facts(job) {
+            findings.extend(start_obstacles::would_not_join(&start, now));
+        }
         findings.extend(less_tls::on_hosts(plan, hosts, job, &values));
         findings.extend(start_obstacles::peers_accept(&start, &self.peers_at(job)));
-        findings.extend(model.and_then(|model| start_obstacles::unlike_its_peer(&start, &model)));
+        if let Some(model) = &model {
+            findings.extend(start_obstacles::unlike_its_peer(&start, model));
+        }
 
         changes
     }

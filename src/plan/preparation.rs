@@ -214,7 +214,11 @@ impl Plan {
     /// The new host of a member, if this action leads up to its streamed move and the member still serves. The copy
     /// waits until leadership has moved, so a change of leader does not count.
     fn copy_ahead_to(&self, action: &Action, live: &Observation) -> Option<&str> {
-        let moved = self.streamed_move(&action.member).filter(|_| !action.op().is_upkeep())?;
+        if action.op().is_upkeep() {
+            return None;
+        }
+
+        let moved = self.streamed_move(&action.member)?;
         let Op::MoveData { to, .. } = moved.op() else { return None };
         let comes_first = self.steps.iter().take(moved.id - 1).any(|step| step.action == *action);
         let health = live.member(moved.member_id?)?.health;

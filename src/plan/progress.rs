@@ -85,10 +85,16 @@ impl<'p> Progress<'p> {
         &mut self,
         answer: Result<Observation, Vec<Finding>>,
     ) -> Result<ClusterModel, Vec<Finding>> {
-        let silence = answer.map(|seen| self.seen = self.plan.with_unlisted(seen)).err();
-        if silence.is_some() {
-            assumed_health::after_silence(&mut self.seen);
-        }
+        let silence = match answer {
+            Ok(observation) => {
+                self.seen = self.plan.with_unlisted(observation);
+                None
+            }
+            Err(silence) => {
+                assumed_health::after_silence(&mut self.seen);
+                Some(silence)
+            }
+        };
         self.count_crashing_as_down();
 
         // A copy is permanently outdated once its member has run again on the old host.

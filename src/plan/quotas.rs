@@ -124,8 +124,12 @@ impl PlanDocument {
     /// Returns the file's quota if this step runs the `reboot` program, which gets the file's settings as variables and
     /// may pass them on to etcd.
     fn offered_quota(&self, step: &Step) -> Option<Size> {
-        self.reboot_program().filter(|_| matches!(step.op(), Op::Reboot { .. }))?;
-        quota_setting(Some(self.topology.member(&step.action.member)?.host.env.get(QUOTA)?))
+        if self.reboot_program().is_none() || !matches!(step.op(), Op::Reboot { .. }) {
+            return None;
+        }
+
+        let entry = self.topology.member(&step.action.member)?;
+        quota_setting(Some(entry.host.env.get(QUOTA)?))
     }
 
     /// Whether the member of a start has never run on that host.

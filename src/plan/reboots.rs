@@ -138,7 +138,11 @@ pub(crate) fn with_repairs(finding: Finding, member: &LiveMember) -> Finding {
 /// Blocks a reboot that could not be detected afterwards. Without a probe of the host, only the start time of etcd
 /// shows a reboot.
 fn boot_would_not_show(plan: &PlanDocument, change: &Change, earlier: &Reboots) -> Option<Finding> {
-    let live = plan.live(change).filter(|_| change.kind == ChangeKind::Restart)?;
+    if change.kind != ChangeKind::Restart {
+        return None;
+    }
+
+    let live = plan.live(change)?;
     let would_show = plan.topology.driver.capabilities().probes_hosts || live.started_at.is_some();
     (!would_show && !earlier.is_requested(live.id)).then(|| no_start_time(live))
 }
@@ -150,7 +154,11 @@ pub(crate) fn no_start_time(member: &LiveMember) -> Finding {
 }
 
 fn host_is_shared(plan: &PlanDocument, change: &Change) -> Option<Finding> {
-    let own = plan.wanted(change).filter(|_| change.kind == ChangeKind::Restart)?;
+    if change.kind != ChangeKind::Restart {
+        return None;
+    }
+
+    let own = plan.wanted(change)?;
     let addresses = plan.addresses_of(own.address());
     let mut others = plan.topology.members.iter().filter(|other| other.name != own.name);
     let other = others.find(|other| !plan.addresses_of(other.address()).is_disjoint(&addresses))?;

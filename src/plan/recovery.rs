@@ -54,7 +54,9 @@ pub(super) fn propose(
     remains: &RecoveryEvidence,
     means: RecoveryMethod<'_>,
 ) -> Result<ProposedSteps, Vec<Finding>> {
-    let (topology, may_roll_back) = (&draft.topology.clone(), draft.limits.allow_outage);
+    let topology = &draft.topology.clone();
+    let may_roll_back = draft.limits.allow_outage;
+
     // The ids in the file are those of the lost cluster and its members.
     draft.plan.topology.cluster.id = None;
     draft.plan.topology.members.iter_mut().for_each(|member| member.id = None);
@@ -74,7 +76,7 @@ pub(super) fn propose(
 
     let roster = Roster::new(topology, survey, remains)?;
     second_cluster(&survey.disks)?;
-    let serving = roll_back::cluster_to_give_up(&roster).filter(|_| may_roll_back);
+    let serving = if may_roll_back { roll_back::cluster_to_give_up(&roster) } else { None };
     check(&[if serving.is_some() { a_majority_is_out_of_reach } else { a_quorum_lives }], &roster)?;
     draft.plan.base = roll_back::as_it_serves(roster.observation(false), serving);
     backup::check_is_own(&roster, serving.is_some())?;

@@ -32,19 +32,19 @@ use crate::topology::{MemberSpec, Topology};
 /// The recording in which each member that is in a crash loop counts as dead.
 pub(crate) fn with_crash_loops_down<'r>(
     topology: &Topology,
-    seen: &'r Recording,
+    recording: &'r Recording,
     request: &PlanRequest,
 ) -> Cow<'r, Recording> {
     let Some(change) = request.change().filter(|change| !change.reboots) else {
-        return Cow::Borrowed(seen);
+        return Cow::Borrowed(recording);
     };
 
     let mut looping = BTreeSet::new();
-    for (entry, member) in kept(topology, &seen.live) {
-        let Some(facts) = facts_of(member, seen) else { continue };
+    for (entry, member) in kept(topology, &recording.live) {
+        let Some(facts) = facts_of(member, recording) else { continue };
         // Right after a bad change, a loop has had time for only one crash.
         let is_looping = facts.crash_loop().is_some()
-            || (facts.may_crash_again() && has_other_change(member, topology, seen, request));
+            || (facts.may_crash_again() && has_other_change(member, topology, recording, request));
         // Any other change has fewer steps for a dead member, and would leave its process running.
         let at_most_restarts = matches_file(member, entry, topology)
             && member.peer_urls == entry.peer_urls
@@ -55,13 +55,13 @@ pub(crate) fn with_crash_loops_down<'r>(
         }
     }
     if looping.is_empty() {
-        return Cow::Borrowed(seen);
+        return Cow::Borrowed(recording);
     }
 
-    let mut seen = seen.clone();
-    assumed_health::dead_if_crashing(&mut seen.live, &looping);
-    seen.evidence.broken_links.retain(|link| !link.0.iter().any(|end| looping.contains(end)));
-    Cow::Owned(seen)
+    let mut recording = recording.clone();
+    assumed_health::dead_if_crashing(&mut recording.live, &looping);
+    recording.evidence.broken_links.retain(|link| !link.0.iter().any(|end| looping.contains(end)));
+    Cow::Owned(recording)
 }
 
 /// Whether a member that is down gets the file's settings without `--restart`, because its own may be why it is down.

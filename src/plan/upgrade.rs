@@ -16,18 +16,21 @@ use crate::topology::Hook;
 
 /// The findings about a plan's change of version, if it has one. The rule book judges each of its steps.
 pub(super) fn findings(plan: &PlanDocument, evidence: &Evidence) -> Vec<Finding> {
-    let features = evidence.features;
-    let Some(to) = plan.topology.cluster.version.filter(|_| plan.has_step(Op::starts)) else {
+    let Some(to) = plan.topology.cluster.version else { return Vec::new() };
+    if !plan.has_step(Op::starts) {
         return Vec::new();
-    };
+    }
 
+    let features = evidence.features;
     let mut findings = Vec::new();
     findings.extend(client_changes::crossed(&plan.base, features, to));
     if let Some((from, to)) = plan.upgrade() {
         if crosses(from, to, NEW_AUTHENTICATION) {
             findings.push(mixed_authentication(features.authentication));
         }
-        findings.extend(need_raft_snapshots(from, to).then(|| raft_snapshot_notice(to)));
+        if need_raft_snapshots(from, to) {
+            findings.push(raft_snapshot_notice(to));
+        }
     }
 
     // The checks of the hosts judge all settings.

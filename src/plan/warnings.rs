@@ -33,24 +33,25 @@ fn of_cluster(plan: &PlanDocument, has_hosts: bool) -> Vec<Finding> {
         return bugs_of_next_version(plan).into_iter().chain(less_fault_tolerance(plan)).collect();
     }
 
-    let of_the_plan = [
-        no_voter_to_spare(plan),
-        less_fault_tolerance(plan),
-        unfinished_apply(&plan.base),
-        programs_run_unchecked(plan),
-        bugs_of_next_version(plan),
-        quotas::differ_from_file(plan).filter(|_| !has_hosts),
-        plan.base.another_cluster().filter(|_| !plan.is_refused()),
-    ];
+    let mut warnings = Vec::new();
+    warnings.extend(no_voter_to_spare(plan));
+    warnings.extend(less_fault_tolerance(plan));
+    warnings.extend(unfinished_apply(&plan.base));
+    warnings.extend(programs_run_unchecked(plan));
+    warnings.extend(bugs_of_next_version(plan));
+    if !has_hosts {
+        warnings.extend(quotas::differ_from_file(plan));
+    }
+    if !plan.is_refused() {
+        warnings.extend(plan.base.another_cluster());
+    }
 
-    let members = plan.changes.iter().filter_map(|change| {
-        a_member_is_down(plan, change).or_else(|| data_is_sent_anew(plan, change))
-    });
-    let members =
-        members.chain(plan.changes.iter().filter_map(|change| no_certificate(plan, change)));
-    let members =
-        members.chain(plan.changes.iter().filter_map(|change| listens_wider(plan, change)));
-    let members = members.chain(plan.warnings_of_wipes());
+    for change in &plan.changes {
+        warnings.extend(a_member_is_down(plan, change).or_else(|| data_is_sent_anew(plan, change)));
+    }
+    warnings.extend(plan.changes.iter().filter_map(|change| no_certificate(plan, change)));
+    warnings.extend(plan.changes.iter().filter_map(|change| listens_wider(plan, change)));
+    warnings.extend(plan.warnings_of_wipes());
 
     let mut lasting = plan.base.clone();
     for step in &plan.steps {
@@ -61,10 +62,8 @@ fn of_cluster(plan: &PlanDocument, has_hosts: bool) -> Vec<Finding> {
     if plan.controls_downgrade() || plan.downgrade().is_some() {
         lasting.disturbances.remove(&Disturbance::Downgrade);
     }
-    let troubles = troubles(&lasting).into_iter();
-    let troubles = troubles.map(Finding::into_warning);
-
-    of_the_plan.into_iter().flatten().chain(members).chain(troubles).collect()
+    warnings.extend(troubles(&lasting).into_iter().map(Finding::into_warning));
+    warnings
 }
 
 /// Warns of the steps during which one more voter failure would lose the quorum.
@@ -129,7 +128,10 @@ fn bugs_of_next_version(plan: &Plan) -> Option<Finding> {
     let next = plan.steps.iter().find_map(|step| step.op().started_version(wanted))?;
     let running: Vec<_> = plan.base.members.iter().filter_map(|member| member.version).collect();
     let is_new = running.is_empty() || running.iter().any(|version| *version != next);
-    known_bugs_of_target(next).filter(|_| is_new)
+    if !is_new {
+        return None;
+    }
+    known_bugs_of_target(next)
 }
 
 /// Warns if `driver.exec` programs stop members or clear their data without a `check` program.
@@ -206,10 +208,11 @@ fn data_is_sent_anew(plan: &Plan, change: &Change) -> Option<Finding> {
 /// Warns if a new or moved member has https URLs, but no certificate in the file. The ssh driver checks the host
 /// itself. With other drivers, only the file shows a new member's settings.
 fn no_certificate(plan: &Plan, change: &Change) -> Option<Finding> {
-    let entry = plan
-        .wanted(change)
-        .filter(|_| change.arrives() && !plan.topology.driver.capabilities().probes_hosts)?;
+    if !change.arrives() || plan.topology.driver.capabilities().probes_hosts {
+        return None;
+    }
 
+    let entry = plan.wanted(change)?;
     let sides = [
         (&entry.peer_urls, "ETCD_PEER_CERT_FILE", "ETCD_PEER_AUTO_TLS"),
         (&entry.client_urls, "ETCD_CERT_FILE", "ETCD_AUTO_TLS"),
@@ -221,6 +224,9 @@ fn no_certificate(plan: &Plan, change: &Change) -> Option<Finding> {
             lacking.push(format!("`{certificate}`"));
         }
     }
+    if lacking.is_empty() {
+        return None;
+    }
 
     let message = format!(
         "{} has https URLs, and `host.env` has no {}",
@@ -230,5 +236,5 @@ fn no_certificate(plan: &Plan, change: &Change) -> Option<Finding> {
     let finding = Finding::warning("W0312", message)
         .detail("etcd does not start without a certificate, so the host's own settings or your start program must provide one")
         .help("write the paths of its certificate, its key and the CA into `host.env`");
-    (!lacking.is_empty()).then_some(finding)
+    Some(finding)
 }

@@ -69,10 +69,11 @@ impl Plan {
 impl PlanDocument {
     /// The facts of the host on which a `wipe` only renames the data, because the member moves to another directory.
     pub(crate) fn relocated_by(&self, step: &Step) -> Option<&HostFacts> {
-        let site = self
-            .sites()?
-            .of_member(step.member_id?)
-            .filter(|_| matches!(step.op(), Op::Wipe { .. }))?;
+        if !matches!(step.op(), Op::Wipe { .. }) {
+            return None;
+        }
+
+        let site = self.sites()?.of_member(step.member_id?)?;
         site.facts().ok().filter(|facts| facts.keeps_old_data())
     }
 }

@@ -26,8 +26,8 @@ pub(crate) fn urls(values: &SettingValues, key: &SettingName) -> Urls {
 /// The peer and client listen URLs that the member of a job will start with.
 pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &SettingValues) -> SettingValues {
     let Some(entry) = &job.entry else { return SettingValues::new() };
-    let (own, live) =
-        (facts.settings().unwrap_or_default(), job.live.as_ref().filter(|_| !job.is_new()));
+    let own = facts.settings().unwrap_or_default();
+    let live = if job.is_new() { None } else { job.live.as_ref() };
     let sides = [
         ListenerSetting {
             key: SettingName::LISTEN_PEER_URLS,

@@ -72,11 +72,15 @@ impl PlanDocument {
     /// The entry of a step's member, with the originals that the step restores, and an empty value for each removal.
     pub(crate) fn entry_for(&self, step: &Step) -> Option<MemberSpec> {
         let mut entry = self.topology.member(&step.action.member)?.clone();
-        let Some(base) = self.settings_base().filter(|_| step.op().starts()) else {
+        if !step.op().starts() {
             return Some(entry);
-        };
+        }
+        let Some(base) = self.settings_base() else { return Some(entry) };
+
         let inherited = self.inherited_originals(step);
-        if let Some(id) = self.settings_owner(step).filter(|_| inherited.is_empty()) {
+        if inherited.is_empty()
+            && let Some(id) = self.settings_owner(step)
+        {
             entry = base.with_originals(id, &entry).into_owned();
         }
 
@@ -100,8 +104,10 @@ impl PlanDocument {
 
     /// The settings whose originals a step keeps or restores.
     pub(crate) fn managed_settings(&self, step: &Step) -> ManagedSettings {
-        let entry = self.topology.member(&step.action.member);
-        let Some(entry) = entry.filter(|_| step.op().applies_settings()) else {
+        if !step.op().applies_settings() {
+            return ManagedSettings::default();
+        }
+        let Some(entry) = self.topology.member(&step.action.member) else {
             return ManagedSettings::default();
         };
 
@@ -163,8 +169,9 @@ impl PlanDocument {
     pub(crate) fn new_listeners(&self) -> GivenSettings {
         let mut all = GivenSettings::default();
         for step in &self.steps {
+            let Some(id) = step.member_id else { continue };
             for ChangedSetting { key, to, .. } in self.changed_settings(step) {
-                if let Some(id) = step.member_id.filter(|_| identity(key.as_str()).is_some()) {
+                if identity(key.as_str()).is_some() {
                     all.0.entry(id).or_default().insert(key, Some(to));
                 }
             }
@@ -174,14 +181,14 @@ impl PlanDocument {
 
     /// The listeners that a step closes.
     pub(crate) fn closed_listeners(&self, step: &Step) -> Urls {
-        let base = self.settings_base().filter(|_| step.op().applies_settings());
-        let own = base.zip(self.topology.member(&step.action.member));
-        let closed = own.zip(self.settings_owner(step));
-        closed
-            .map(|((base, entry), id)| {
-                base.given.closed_listeners(id, &base.with_originals(id, entry))
-            })
-            .unwrap_or_default()
+        if step.op().applies_settings()
+            && let Some(base) = self.settings_base()
+            && let Some(entry) = self.topology.member(&step.action.member)
+            && let Some(id) = self.settings_owner(step)
+        {
+            return base.given.closed_listeners(id, &base.with_originals(id, entry));
+        }
+        Urls::default()
     }
 
     /// The member that a step's member replaces on the same host, where it finds that member's settings.

@@ -59,18 +59,22 @@ pub(crate) fn drifted(
     on_hosts: &SettingsSync,
 ) -> Result<BTreeSet<Name>, Vec<Finding>> {
     let begun = request.change().and_then(|change| change.begun_restarts.as_ref());
-    Ok(match begun.filter(|_| on_hosts.mode != DriftMode::Sync) {
-        Some(begun) if on_hosts.mode == DriftMode::Refresh && !request.syncs_settings => {
-            begun.clone()
+    if on_hosts.mode != DriftMode::Sync
+        && let Some(begun) = begun
+    {
+        if on_hosts.mode == DriftMode::Refresh && !request.syncs_settings {
+            return Ok(begun.clone());
         }
+
         // The intent's record already includes what the hosts showed when that apply began.
-        Some(begun) => &compare(draft, recording, request, &SettingsSync::default())? & begun,
-        // A new apply restarts each member whose record or host differs from the file.
-        None => {
-            &compare(draft, recording, request, on_hosts)?
-                | &on_hosts.restarts.keys().cloned().collect()
-        }
-    })
+        let in_record = compare(draft, recording, request, &SettingsSync::default())?;
+        return Ok(&in_record & begun);
+    }
+
+    // A new apply restarts each member whose record or host differs from the file.
+    let mut drifted = compare(draft, recording, request, on_hosts)?;
+    drifted.extend(on_hosts.restarts.keys().cloned());
+    Ok(drifted)
 }
 
 /// Corrects the record with what the members and hosts report, and returns the members to restart because their record
@@ -121,7 +125,7 @@ fn compare(
             reverts::add_found_originals(&mut base, live.id, entry, &draft.topology, recording);
             base.mark_found(live.id, entry);
         }
-        if let Some(drifted) = on_hosts.restarts.get(&entry.name).filter(|_| is_refresh) {
+        if is_refresh && let Some(drifted) = on_hosts.restarts.get(&entry.name) {
             let entry = base.with_originals(live.id, entry);
             base.given.disprove(live.id, &entry, drifted);
         }
@@ -150,23 +154,30 @@ fn correct_quota(given: &mut GivenSettings, live: &LiveMember) {
 
 /// Returns a warning for each member that does not get the file's settings because it is down.
 pub(crate) fn left_out(plan: &PlanDocument) -> Vec<Finding> {
-    let Some(base) = plan.settings_base().filter(|_| !plan.is_recovery()) else {
+    if plan.is_recovery() {
         return Vec::new();
-    };
+    }
+    let Some(base) = plan.settings_base() else { return Vec::new() };
 
     let kept = plan.changes.iter().filter(|change| {
         change.kind == ChangeKind::Keep && plan.live(change).is_none_or(|it| !it.health.may_run())
     });
-    let warnings = kept.filter_map(|change| {
-        let (name, changes) =
-            (&change.member, base.changes(change.member_id, plan.wanted(change)?));
+    let mut warnings = Vec::new();
+    for change in kept {
+        let Some(entry) = plan.wanted(change) else { continue };
+        let changes = base.changes(change.member_id, entry);
+        if changes.is_empty() {
+            continue;
+        }
+
+        let name = &change.member;
         let message = format!("{name} is down, so this plan does not give it the file's settings");
         let warning = Finding::warning(code::OTHER_SETTINGS, message)
             .details(changes.iter().map(|setting| format!("`{}` may differ", setting.key)))
             .help("apply the file again once the member is back");
-        (!changes.is_empty()).then_some(warning)
-    });
-    warnings.collect()
+        warnings.push(warning);
+    }
+    warnings
 }
 
 /// Adds the reverts of dropped settings to the topology's entries, so that host probes report them. Besides etcd's own

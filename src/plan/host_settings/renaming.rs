@@ -28,15 +28,14 @@ impl HostRenaming {
 
     /// Replaces each old word in `text` with its new word.
     pub(crate) fn apply(&self, text: &str) -> String {
-        let (mut renamed, mut rest, mut is_in_word) = (String::new(), text, false);
+        let mut renamed = String::new();
+        let mut rest = text;
+        let mut is_in_word = false;
         while let Some(next) = rest.chars().next() {
-            let found = self.0.iter().filter(|_| !is_in_word).find_map(|(old, new)| {
-                let after = rest.strip_prefix(old.as_str())?;
-                (!after.starts_with(char::is_alphanumeric)).then_some((new, after))
-            });
-            if let Some((new, after)) = found {
+            if !is_in_word && let Some((new, after)) = self.rename_first_word(rest) {
                 renamed.push_str(new);
-                (rest, is_in_word) = (after, true);
+                rest = after;
+                is_in_word = true;
             } else {
                 renamed.push(next);
                 rest = rest.strip_prefix(next).unwrap_or_default();
@@ -44,6 +43,18 @@ impl HostRenaming {
             }
         }
         renamed
+    }
+
+    /// If `text` begins with a whole word that is renamed, returns the new word and the text after the old one.
+    fn rename_first_word<'t>(&self, text: &'t str) -> Option<(&str, &'t str)> {
+        for (old, new) in &self.0 {
+            if let Some(after) = text.strip_prefix(old.as_str())
+                && !after.starts_with(char::is_alphanumeric)
+            {
+                return Some((new.as_str(), after));
+            }
+        }
+        None
     }
 
     /// Rewrites a manifest for the other host. Only lines with a path, a URL or the host of a probe are

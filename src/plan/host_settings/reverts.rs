@@ -42,7 +42,7 @@ pub(super) fn decide(
     }
 
     let reads_hosts = request.refreshes || request.change().is_some_and(|it| it.has_sync_flag);
-    let sites = recording.evidence.hosts.as_ref().filter(|_| reads_hosts);
+    let sites = if reads_hosts { recording.evidence.hosts.as_ref() } else { None };
     for entry in &topology.members {
         for member in recording.live.members.iter().filter(|member| fits(entry, member)) {
             let probed = sites.and_then(|sites| probed_settings(sites, member.id));
@@ -118,8 +118,11 @@ pub(super) fn add_found_originals(
     topology: &Topology,
     recording: &Recording,
 ) {
-    let host = recording.evidence.hosts.as_ref().and_then(|sites| probed_settings(sites, id));
-    let Some(host) = host.filter(|_| keeps_originals(topology)) else { return };
+    if !keeps_originals(topology) {
+        return;
+    }
+    let Some(sites) = &recording.evidence.hosts else { return };
+    let Some(host) = probed_settings(sites, id) else { return };
 
     let managed = base.managed(id, entry);
     for (key, named) in &managed.named {
@@ -293,7 +296,11 @@ impl MemberReverts<'_> {
 /// Refuses a plan whose reverts contradict what the hosts have. This can happen to a saved plan, or to one made only
 /// from the record.
 pub(in crate::plan) fn check_hosts(plan: &PlanDocument, sites: &MemberSites) -> Option<Finding> {
-    let base = plan.settings_base().filter(|_| keeps_originals(&plan.topology))?;
+    if !keeps_originals(&plan.topology) {
+        return None;
+    }
+
+    let base = plan.settings_base()?;
     let mut differences = Vec::new();
     for step in plan.steps.iter().filter(|step| step.op().applies_settings()) {
         let name = &step.action.member;

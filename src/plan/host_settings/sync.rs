@@ -220,8 +220,9 @@ impl SettingsSync {
                 member,
                 differs.detail("etcdplan may not write the settings on that host").help(help),
             );
-        } else if let Some(down) =
-            down.filter(|_| self.mode == DriftMode::Refresh && live.health.may_run())
+        } else if self.mode == DriftMode::Refresh
+            && live.health.may_run()
+            && let Some(down) = down
         {
             let differs = differs.detail(format!(
                 "no member is restarted for drift while {down} is {}",

@@ -47,8 +47,9 @@ impl Sequence<'_> {
     /// Whether this removes a dead or unreachable member whose address and directory no other member needs. Its host
     /// may be gone too.
     pub fn may_be_gone(&self, topology: &Topology) -> bool {
-        let Some(old) = self.live.filter(|_| self.wanted.is_none()) else { return false };
-        matches!(old.health, Health::Dead | Health::Unknown)
+        let Some(old) = self.live else { return false };
+        self.wanted.is_none()
+            && matches!(old.health, Health::Dead | Health::Unknown)
             && !topology.members.iter().any(|new| new.needs_place_of(old, topology))
     }
 }

@@ -207,7 +207,11 @@ pub fn explain(mut graph: Graph<'_>, mut order: Order, plan: &Plan) -> Vec<Step>
         }
     }
 
-    let mut all: Vec<Step> = backup(plan).filter(|_| !order.is_empty()).into_iter().collect();
+    let mut all: Vec<Step> = Vec::new();
+    if !order.is_empty() {
+        all.extend(backup(plan));
+    }
+
     let mut last_step = BTreeMap::new();
     for (node, steps) in order {
         let edges = graph.edges_directed(node, Incoming);

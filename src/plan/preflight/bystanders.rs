@@ -34,10 +34,11 @@ impl PreflightChecker<'_> {
             };
 
             let is_started = jobs().any(Job::starts);
-            let forced = start_obstacles::forced(&site.host, &live.to_string(), facts);
-            findings.extend(
-                forced.filter(|_| !is_started).map(|it| as_warning(code::FORCED_AT_NEXT_START, it)),
-            );
+            if !is_started
+                && let Some(forced) = start_obstacles::forced(&site.host, &live.to_string(), facts)
+            {
+                findings.push(as_warning(code::FORCED_AT_NEXT_START, forced));
+            }
 
             let entry = site.entry.as_ref().and_then(|name| self.plan.topology.member(name));
             let Some(entry) = entry else { continue };
@@ -148,13 +149,13 @@ impl PreflightChecker<'_> {
     /// Warns if a host's settings differ from the file, were changed after etcd started, or could not be compared.
     fn of_drift(&self, entry: &MemberSpec, facts: &HostFacts, is_started: bool) -> Vec<Finding> {
         let name = &entry.name;
-        if let Some(relocation) = facts.relocation.as_ref().filter(|_| !is_started) {
+        if !is_started && let Some(relocation) = &facts.relocation {
             return as_warning(code::OTHER_SETTINGS, relocation.refusal(name, &self.plan.base))
                 .into();
         }
 
-        let (drift, mut findings) =
-            (MemberDrift::between(entry, &Urls::default(), facts), Vec::new());
+        let drift = MemberDrift::between(entry, &Urls::default(), facts);
+        let mut findings = Vec::new();
         if !drift.from_file.is_empty() && !is_started && !self.plan.is_refused() {
             let help = match facts.process {
                 Some(_) => Hint::new(

@@ -12,9 +12,10 @@ use crate::plan::recovery::roster::Roster;
 /// Refuses a backup that shares neither a member id nor a peer URL with the file, the live members or any disk.
 pub(super) fn check_is_own(roster: &Roster<'_>, is_roll_back: bool) -> Result<(), Finding> {
     let Roster { survey, topology, .. } = roster;
-    let Some(backup) = survey.backup.as_ref().filter(|_| !roster.accepts_foreign_backup) else {
+    let Some(backup) = &survey.backup else { return Ok(()) };
+    if roster.accepts_foreign_backup {
         return Ok(());
-    };
+    }
 
     // The roster itself proves nothing: after a total loss, its members come from the backup.
     let in_file = topology.members.iter().map(|entry| (entry.id, &entry.peer_urls));

@@ -94,7 +94,9 @@ pub(super) fn propose(
     let all = one_by_one(begin.into_iter().chain(joins));
 
     let mut warnings = what_may_be_lost(roster);
-    if let Some(lacks) = warnings.first_mut().filter(|_| serving.is_some()) {
+    if serving.is_some()
+        && let Some(lacks) = warnings.first_mut()
+    {
         *lacks = loss::of_roll_back(remains);
     }
     warnings.extend(data_was_put_aside(roster, seed));

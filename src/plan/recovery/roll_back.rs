@@ -8,12 +8,13 @@ use crate::plan::recovery::roster::{Roster, RosterEntry, is_in_file};
 
 /// Returns the live cluster that a backup would replace, if it has a quorum and is the one that the file describes.
 pub(super) fn cluster_to_give_up<'a>(roster: &Roster<'a>) -> Option<&'a Observation> {
-    let live = roster.survey.live.as_ref().filter(|_| roster.survey.backup.is_some())?;
+    let live = roster.survey.live.as_ref()?;
+    let has_backup = roster.survey.backup.is_some();
     let serves = |member: &LiveMember| {
         member.health == Health::Healthy && is_in_file(roster.topology, member)
     };
     let is_one = live.disturbance(Disturbance::SecondCluster).is_none();
-    (is_one && live.voters().any(serves)).then_some(live)
+    (has_backup && is_one && live.voters().any(serves)).then_some(live)
 }
 
 /// Refuses a rollback that cannot stop a majority of the voters, which could keep serving alongside the restored

@@ -131,8 +131,8 @@ impl<'a> Roster<'a> {
         let members = self.members.iter().filter(|entry| entry.listed.is_some() || all);
         let mut members: Vec<_> = members.filter_map(RosterEntry::observed).collect();
         members.sort_by_key(|member| member.id);
-        let seen = self.survey.live.as_ref().map(|live| live.cluster_id);
-        let cluster_id = self.survey.disks().next().map(|disk| disk.cluster).or(seen);
+        let observed_id = self.survey.live.as_ref().map(|live| live.cluster_id);
+        let cluster_id = self.survey.disks().next().map(|disk| disk.cluster).or(observed_id);
 
         Observation {
             format_version: crate::base::json::FORMAT_VERSION.to_owned(),

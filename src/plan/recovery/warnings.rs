@@ -203,8 +203,12 @@ pub(super) fn who_was_a_member(roster: &Roster<'_>) -> Vec<Finding> {
 /// Refuses a `cluster.version` whose minor version is older than the data's, or more than one ahead. The host checks
 /// would otherwise ask for an etcd that cannot start on that data.
 pub(super) fn unfit_version(topology: &Topology, remains: &RecoveryEvidence) -> Option<Finding> {
+    if remains.backup.is_some() {
+        return None;
+    }
+
     let on_disks = remains.databases.values().filter_map(|database| database.cluster_version);
-    let written = on_disks.clone().min().filter(|_| remains.backup.is_none())?;
+    let written = on_disks.clone().min()?;
     let wanted = topology.cluster.version?;
 
     // A new cluster has the version 3.0 for a few seconds.

@@ -146,11 +146,10 @@ pub(super) fn has_no_second_owner(start: &StartContext<'_>) -> Vec<Finding> {
         start.facts.supervisor,
         Supervisor::Engine(StandaloneContainer { owns_data: true, .. })
     );
-    let Some(doubt) =
-        start.facts.unknown_starter_hint.as_ref().filter(|_| is_alone && start.job.op().restarts())
-    else {
+    if !is_alone || !start.job.op().restarts() {
         return Vec::new();
-    };
+    }
+    let Some(doubt) = &start.facts.unknown_starter_hint else { return Vec::new() };
 
     let member = &start.job.member;
     start

@@ -251,10 +251,10 @@ pub(super) fn is_writable_for_unit(start: &StartContext<'_>) -> Vec<Finding> {
 /// Checks that the database fits the quota when the host starts etcd by itself, as after a boot. The safety gate
 /// applies the same rule to planned starts.
 pub(super) fn fits_quota(start: &StartContext<'_>) -> Vec<Finding> {
-    let is_judged = start.occasion != StartTrigger::AsPlanned && start.facts.stored.is_some();
-    let Some(quota) = quota_setting(start.values.get(QUOTA)).filter(|_| is_judged) else {
+    if start.occasion == StartTrigger::AsPlanned || start.facts.stored.is_none() {
         return Vec::new();
-    };
+    }
+    let Some(quota) = quota_setting(start.values.get(QUOTA)) else { return Vec::new() };
 
     let voters = start.members.iter().filter(|member| member.role == Role::Voter);
     let size = voters.filter_map(|member| member.db_size).max();

@@ -35,28 +35,27 @@ pub(super) fn has_room(start: &StartContext<'_>) -> Vec<Finding> {
     } else {
         1024
     };
-    let of_wal = apart
-        .filter(|_| start.job.arrives())
-        .map(|wal| (wal.free_kib, WAL_KIB.saturating_sub(readiness.wal_kib), " for the WAL"));
+    let mut demands = vec![(readiness.free_kib, needed, "")];
+    if start.job.arrives()
+        && let Some(wal) = apart
+    {
+        demands.push((wal.free_kib, WAL_KIB.saturating_sub(readiness.wal_kib), " for the WAL"));
+    }
 
-    let findings = [(readiness.free_kib, needed, "")].into_iter().chain(of_wal).filter_map(
-        |(free, needed, purpose)| {
-            let free = free.filter(|free| *free < needed)?;
-            let problem = match free / 1024 {
-                0 if disk(&data.path).is_some_and(|own| own.lacks_inodes) => {
-                    format!("the disk of `{}` is full: it has no free inode", data.path)
-                }
-                0 if purpose.is_empty() => format!("the disk of `{}` is full", data.path),
-                free => format!("{free} MiB are free{purpose}, {} are needed", needed / 1024),
-            };
-            Some(
-                start
-                    .refusal(problem)
-                    .help("free up space for etcd's data, or mount a larger disk"),
-            )
-        },
-    );
-    findings.collect()
+    let mut findings = Vec::new();
+    for (free, needed, purpose) in demands {
+        let Some(free) = free.filter(|free| *free < needed) else { continue };
+        let problem = match free / 1024 {
+            0 if disk(&data.path).is_some_and(|own| own.lacks_inodes) => {
+                format!("the disk of `{}` is full: it has no free inode", data.path)
+            }
+            0 if purpose.is_empty() => format!("the disk of `{}` is full", data.path),
+            free => format!("{free} MiB are free{purpose}, {} are needed", needed / 1024),
+        };
+        let help = "free up space for etcd's data, or mount a larger disk";
+        findings.push(start.refusal(problem).help(help));
+    }
+    findings
 }
 
 /// Refuses a start that must write to a read-only or full file system, reporting each file system once. [`has_room`]
@@ -65,18 +64,23 @@ pub(super) fn take_writes(start: &StartContext<'_>) -> Vec<Finding> {
     let HostFacts { data, supervisor, readiness, boot, .. } = start.facts;
     let enables = start.occasion == StartTrigger::AsPlanned
         && (start.job.arrives() || !boot.disabled_units.is_empty());
-    let small = start
-        .changes
-        .iter()
-        .map(|change| change.place.file.as_str())
-        .chain(supervisor.boot_record().filter(|_| enables))
-        .chain(supervisor.work_folders());
-    let wal = data.wal_dir.as_deref().map(|wal| (wal, 0));
+
+    let mut writes = vec![(data.path.as_str(), 0)];
+    if let Some(wal) = data.wal_dir.as_deref() {
+        writes.push((wal, 0));
+    }
+    for change in start.changes {
+        writes.push((change.place.file.as_str(), SMALL_KIB));
+    }
+    if enables && let Some(record) = supervisor.boot_record() {
+        writes.push((record, SMALL_KIB));
+    }
+    for folder in supervisor.work_folders() {
+        writes.push((folder, SMALL_KIB));
+    }
 
     let mut found = BTreeMap::new();
-    for (path, needed) in
-        [(data.path.as_str(), 0)].into_iter().chain(wal).chain(small.map(|path| (path, SMALL_KIB)))
-    {
+    for (path, needed) in writes {
         let Some(disk) = readiness.file_systems.get(path) else { continue };
         let Some((evidence, remedy)) = fault(disk, needed) else { continue };
         let refusal =
@@ -91,16 +95,23 @@ pub(super) fn take_writes(start: &StartContext<'_>) -> Vec<Finding> {
 /// (`wal.Create`), but a mount point cannot be replaced.
 pub(super) fn can_create_wal(start: &StartContext<'_>) -> Vec<Finding> {
     let HostFacts { data, supervisor, readiness, .. } = start.facts;
-    let Some(wal) = data.wal_dir.as_ref().filter(|_| start.job.is_new()) else { return Vec::new() };
+    let Some(wal) = &data.wal_dir else { return Vec::new() };
+    if !start.job.is_new() {
+        return Vec::new();
+    }
+
     let real = readiness.links.get(wal).unwrap_or(wal);
     let is_mounted = readiness.file_systems.get(wal).is_some_and(|disk| disk.mount_point == *real);
     let is_volume =
         supervisor.mounts().is_some_and(|mounts| mounts.iter().any(|it| it.host == *wal));
-    Vec::from_iter((is_mounted || is_volume).then(|| {
-        start
-            .refusal(format!("etcd cannot create its WAL in `{wal}`, which is a mount point"))
-            .help(format!("use a directory below it: `walDir: {wal}/wal`"))
-    }))
+    if !is_mounted && !is_volume {
+        return Vec::new();
+    }
+
+    start
+        .refusal(format!("etcd cannot create its WAL in `{wal}`, which is a mount point"))
+        .help(format!("use a directory below it: `walDir: {wal}/wal`"))
+        .into()
 }
 
 /// Returns a refusal if a read-only or full disk keeps a job from disabling its member or discarding its data. The
@@ -108,17 +119,19 @@ pub(super) fn can_create_wal(start: &StartContext<'_>) -> Vec<Finding> {
 pub(crate) fn block_stop(job: &Job, facts: &HostFacts) -> Option<Finding> {
     // A link is deleted and a folder renamed even on a full disk, but an engine writes a file.
     let needed = if facts.supervisor.container().is_some() { SMALL_KIB } else { 0 };
-    let record = facts.supervisor.boot_record().filter(|_| facts.supervisor.owns_data());
-    let data = [&facts.data.path]
-        .into_iter()
-        .chain(&facts.data.wal_dir)
-        .filter(|_| job.stop_before().is_some());
-    let mut paths = record
-        .map(|path| (path, needed, "be disabled"))
-        .into_iter()
-        .chain(data.map(|path| (path.as_str(), 0, "discard its data")));
+    let mut paths = Vec::new();
+    if facts.supervisor.owns_data()
+        && let Some(record) = facts.supervisor.boot_record()
+    {
+        paths.push((record, needed, "be disabled"));
+    }
+    if job.stop_before().is_some() {
+        for path in [&facts.data.path].into_iter().chain(&facts.data.wal_dir) {
+            paths.push((path.as_str(), 0, "discard its data"));
+        }
+    }
 
-    paths.find_map(|(path, needed, work)| {
+    paths.into_iter().find_map(|(path, needed, work)| {
         let (evidence, remedy) = fault(facts.readiness.file_systems.get(path)?, needed)?;
         let message =
             format!("`{}`: {} cannot {work} in `{path}`", job.origin().host, job.subject());
@@ -144,8 +157,9 @@ fn fault(disk: &FileSystem, needed_kib: u64) -> Option<(String, String)> {
 /// Checks that the next boot mounts the disk that has the data. An unlisted mount is only a warning, because ZFS and
 /// the host of a container mount without systemd.
 pub(super) fn survive_a_boot(start: &StartContext<'_>) -> Vec<Finding> {
-    let (facts, member, boots) =
-        (&start.facts.boot, &start.job.member, start.occasion == StartTrigger::AfterBoot);
+    let facts = &start.facts.boot;
+    let member = &start.job.member;
+    let boots = start.occasion == StartTrigger::AfterBoot;
     let finding = |is_certain: bool| {
         if is_certain {
             return boot::refusal(start.job, "would have lost its data");
@@ -199,6 +213,11 @@ pub(super) fn survive_a_boot(start: &StartContext<'_>) -> Vec<Finding> {
         finding(false).detail(format!("`{point}` is neither in `/etc/fstab` nor a mount unit"))
     });
 
+    let mut findings: Vec<_> = listed.collect();
     // A restart makes neither of these worse.
-    listed.chain(volatile.chain(unlisted).filter(|_| at_risk)).collect()
+    if at_risk {
+        findings.extend(volatile);
+        findings.extend(unlisted);
+    }
+    findings
 }

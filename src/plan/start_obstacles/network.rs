@@ -16,7 +16,13 @@ use crate::plan::start_obstacles::{StartContext, StartTrigger, program};
 use crate::topology::MemberSpec;
 
 pub(super) fn can_listen(start: &StartContext<'_>) -> Vec<Finding> {
-    let (facts, mut reported, mut findings) = (start.facts, BTreeSet::new(), Vec::new());
+    let facts = start.facts;
+    // If the stored settings were not understood, etcd may run in a container with its own network. The
+    // addresses and ports of the host then prove nothing.
+    if facts.stored.is_none() {
+        return Vec::new();
+    }
+
     let apart = facts.supervisor.container().filter(|container| !container.has_host_network);
     // A process is found by its database, which somebody may have deleted. Its ports are still its own.
     let runs_unseen = facts.process.is_none()
@@ -24,9 +30,9 @@ pub(super) fn can_listen(start: &StartContext<'_>) -> Vec<Finding> {
         && !start.job.is_new()
         && start.job.live.iter().any(|live| live.health == Health::Healthy);
 
-    // If the stored settings were not understood, etcd may run in a container with its own network. The
-    // addresses and ports of the host then prove nothing.
-    for key in LISTENERS.iter().filter(|_| facts.stored.is_some()) {
+    let mut reported = BTreeSet::new();
+    let mut findings = Vec::new();
+    for key in &LISTENERS {
         for url in &urls(start.values, key) {
             if apart.is_none() && !facts.machine.has_address(url.host()) {
                 let problem = format!("`{key}` has `{url}`, which is not an address of this host");
@@ -87,8 +93,11 @@ pub(super) fn can_share_client_port(start: &StartContext<'_>) -> Vec<Finding> {
 /// Checks the URLs of a container that has its own network. It cannot listen on the host's addresses, and is reachable
 /// only at its published ports.
 pub(super) fn is_reachable_in_container(start: &StartContext<'_>) -> Vec<Finding> {
-    let apart = start.facts.supervisor.container().filter(|container| !container.has_host_network);
-    let Some(container) = apart.filter(|_| start.facts.stored.is_some()) else { return Vec::new() };
+    let Some(container) = start.facts.supervisor.container() else { return Vec::new() };
+    if container.has_host_network || start.facts.stored.is_none() {
+        return Vec::new();
+    }
+
     let is_of_host = |url: &Url| {
         start.facts.machine.addresses.values().flatten().any(|own| *own == url.canonical_host())
     };

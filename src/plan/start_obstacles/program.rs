@@ -30,10 +30,10 @@ pub(super) fn exists(start: &StartContext<'_>) -> Vec<Finding> {
 /// Checks that the image is already on the host. The kubelet or a unit stops the old etcd before it finds out that it
 /// cannot pull the new image.
 pub(super) fn image_is_present(start: &StartContext<'_>) -> Vec<Finding> {
-    let Some(image) = start.values.get(&SettingName::IMAGE).filter(|_| !start.awaits_install)
-    else {
+    if start.awaits_install {
         return Vec::new();
-    };
+    }
+    let Some(image) = start.values.get(&SettingName::IMAGE) else { return Vec::new() };
 
     let is_replaced = start
         .changes
@@ -65,11 +65,10 @@ pub(super) fn image_is_present(start: &StartContext<'_>) -> Vec<Finding> {
 /// Reports a setting that the installed etcd rejects. An unknown flag is a refusal, because etcd exits. An unknown
 /// variable or configuration key is a warning, because etcd ignores it.
 pub(super) fn accepts_flags(start: &StartContext<'_>) -> Vec<Finding> {
-    let Some(rejection) =
-        start.facts.readiness.rejection.as_ref().filter(|_| !start.awaits_install)
-    else {
+    if start.awaits_install {
         return Vec::new();
-    };
+    }
+    let Some(rejection) = &start.facts.readiness.rejection else { return Vec::new() };
 
     let refusal =
         start.refusal(format!("etcd rejects a setting of {}", start.job.member)).detail(rejection);
@@ -148,10 +147,13 @@ pub(super) fn runs(start: &StartContext<'_>) -> Vec<Finding> {
 /// An upgrade only restarts etcd, so the version must be installed. A new member must not be older than its peers: etcd
 /// refuses a minor version below the cluster's, and an older patch brings back fixed bugs.
 pub(super) fn version_fits(start: &StartContext<'_>) -> Vec<Finding> {
-    let Some(installed) = installed_version(start).filter(|_| !start.awaits_install) else {
+    if start.awaits_install {
         return Vec::new();
-    };
-    let (planned, member) = (planned_version(start), &start.job.member);
+    }
+    let Some(installed) = installed_version(start) else { return Vec::new() };
+
+    let member = &start.job.member;
+    let planned = planned_version(start);
     let runs = start.members.iter().filter_map(|member| member.version).min();
 
     // `cluster.version` must not prolong an outage.
@@ -174,7 +176,7 @@ pub(super) fn version_fits(start: &StartContext<'_>) -> Vec<Finding> {
     };
     let of_peers = start.peers.iter().filter_map(|peer| peer.version);
     let newest = of_peers.filter(|version| needed_instead(*version).is_none()).max();
-    let needed = planned.or(newest.filter(|_| start.job.is_new()));
+    let needed = if start.job.is_new() { planned.or(newest) } else { planned };
     if let Some(needed) = needed.filter(|needed| installed < *needed) {
         let problem = format!("etcd {installed} is installed, but {needed} is needed");
         return needs_install(start, &problem, needed).into();
@@ -202,7 +204,10 @@ pub(super) fn version_fits(start: &StartContext<'_>) -> Vec<Finding> {
 /// that a start introduces a different version.
 fn unplanned_bugs(start: &StartContext<'_>, installed: Version) -> Option<Finding> {
     let is_new = start.members.iter().all(|member| member.version != Some(installed));
-    known_bugs_of_target(installed).filter(|_| is_new && start.topology.cluster.version.is_none())
+    if !is_new || start.topology.cluster.version.is_some() {
+        return None;
+    }
+    known_bugs_of_target(installed)
 }
 
 /// Warns if a new member would upgrade the cluster by accident. Only a planned upgrade is checked and prepared.

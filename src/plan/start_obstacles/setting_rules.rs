@@ -54,7 +54,10 @@ pub(super) fn proven<'a>(start: &StartContext<'a>) -> Option<&'a SettingValues> 
     let runs = start.job.live.as_ref()?.version?;
     let is_same = start.facts.readiness.version == Some(runs)
         && start.job.op().started_version(None).is_none_or(|next| next == runs);
-    start.facts.running().filter(|_| is_same)
+    if !is_same {
+        return None;
+    }
+    start.facts.running()
 }
 
 fn is_refused(start: &StartContext<'_>, next: &MemberSettings, problem: &SettingProblem) -> bool {

@@ -83,12 +83,20 @@ pub(super) fn are_not_lost(start: &StartContext<'_>) -> Vec<Finding> {
 pub(crate) fn would_not_join(start: &StartContext<'_>, now: &HostFacts) -> Option<Finding> {
     let is_successor =
         start.job.is_new() && !start.job.replaces_cluster() && start.facts.process.is_none();
-    let running = now.running().filter(|_| is_successor && now.stored.is_none())?;
-    running.get(&CLUSTER_STATE).is_none_or(|state| state != "existing").then(|| {
-        start
-            .refusal(format!("{} could not join again, because its etcd is set up to start a new cluster", start.job.member))
-            .help("give it `ETCD_INITIAL_CLUSTER_STATE=existing` and the current `ETCD_INITIAL_CLUSTER`, and restart it first")
-    })
+    if !is_successor || now.stored.is_some() {
+        return None;
+    }
+    let running = now.running()?;
+    if running.get(&CLUSTER_STATE).is_some_and(|state| state == "existing") {
+        return None;
+    }
+
+    let problem = format!(
+        "{} could not join again, because its etcd is set up to start a new cluster",
+        start.job.member
+    );
+    let help = "give it `ETCD_INITIAL_CLUSTER_STATE=existing` and the current `ETCD_INITIAL_CLUSTER`, and restart it first";
+    Some(start.refusal(problem).help(help))
 }
 
 /// Refuses settings with which etcd cannot start as a member: a faulty file, `force-new-cluster`, discovery or proxy
@@ -110,10 +118,14 @@ pub(super) fn allow_a_start(start: &StartContext<'_>) -> Vec<Finding> {
     let mut findings: Vec<_> =
         by_file.chain(forced(start.host(), &start.job.member, start.facts)).collect();
 
-    let discovery = DISCOVERY.into_iter().filter(|name| start.get(name).is_some());
-    let discovery = discovery.filter(|_| start.get("ETCD_INITIAL_CLUSTER").is_some());
-    let proxy = start.get("ETCD_PROXY").filter(|mode| *mode != "off").map(|_| "ETCD_PROXY");
-    for name in discovery.chain(proxy) {
+    let mut conflicting: Vec<&str> = Vec::new();
+    if start.get("ETCD_INITIAL_CLUSTER").is_some() {
+        conflicting.extend(DISCOVERY.into_iter().filter(|name| start.get(name).is_some()));
+    }
+    if start.get("ETCD_PROXY").is_some_and(|mode| mode != "off") {
+        conflicting.push("ETCD_PROXY");
+    }
+    for name in conflicting {
         let stored = start.facts.stored.as_ref().and_then(|stored| stored.settings.get(name));
         let file = stored.map_or("its settings", |setting| &setting.file);
         let problem = format!("{} cannot start as a member with `{name}`", start.job.member);
@@ -192,11 +204,13 @@ pub(super) fn may_be_written(start: &StartContext<'_>) -> Vec<Finding> {
         // A container without a file has a refusal of its own.
         let writes = !start.changes.is_empty()
             && start.changes.iter().all(|change| change.place.syntax != SettingSyntax::Engine);
-        let Some(HostConfigError { file, why }) =
-            start.facts.unwritable.as_ref().filter(|_| writes)
-        else {
+        if !writes {
+            return Vec::new();
+        }
+        let Some(HostConfigError { file, why }) = &start.facts.unwritable else {
             return Vec::new();
         };
+
         return Finding::refusal(
             "E0516",
             format!("`{}`: cannot write the settings of {}", start.host(), start.job.member),

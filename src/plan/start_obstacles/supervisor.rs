@@ -80,7 +80,7 @@ fn unit_problem(start: &StartContext<'_>, unit: &SupervisingUnit) -> Option<Find
             start.refusal(format!("systemd rejects a setting of `{name}`")).details(why).help(help),
         );
     }
-    if let Some(file) = unit.missing_file.as_ref().filter(|_| !is_planned) {
+    if !is_planned && let Some(file) = &unit.missing_file {
         let problem = format!("`{name}` needs the environment file `{file}`, which is missing");
         return Some(start.refusal(problem).help("restore that file, or take it out of the unit"));
     }

@@ -252,15 +252,15 @@ impl UnfinishedWork {
         question: impl FnOnce(HintChecker<'_>) -> T,
     ) -> T {
         let mut topology = file.clone();
-        let mut seen = Recording { live: live.clone(), evidence: self.evidence.clone() };
+        let mut recording = Recording { live: live.clone(), evidence: self.evidence.clone() };
         if self.restore_stage().is_some() {
             // An earlier hint has corrected the id, and a plan ignores the intent of the replaced cluster.
             topology.cluster.id = Some(live.cluster_id);
-            seen.evidence.intent.take_if(|intent| intent.base.cluster_id != live.cluster_id);
+            recording.evidence.intent.take_if(|intent| intent.base.cluster_id != live.cluster_id);
         }
         question(HintChecker {
             topology: &topology,
-            seen: &seen,
+            seen: &recording,
             request: &self.request,
             is_refused: false,
         })
