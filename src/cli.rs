@@ -37,6 +37,7 @@ use std::ffi::{OsStr, OsString};
 use std::process::ExitCode;
 use std::{env, fs};
 
+use clap::error::ErrorKind;
 use clap::{CommandFactory as _, FromArgMatches as _};
 use schemars::schema_for;
 use tokio::runtime::Builder;
@@ -66,10 +67,11 @@ pub fn main() -> ExitCode {
         CliInvocation::new(Cli::command(), matches.as_ref().cloned().unwrap_or_default());
     let mut console = Console::new(Box::leak(Box::new(invocation)));
 
-    let ended = match (default_file, matches.and_then(|matches| Cli::from_arg_matches(&matches))) {
+    let parsed = matches.and_then(|matches| Cli::from_arg_matches(&matches));
+    let ended = match (default_file, parsed) {
         (Err(why), _) => Err(why.into()),
+        (Ok(_), Err(error)) => help(&error, &typed, console),
         (Ok(default_file), Ok(cli)) => set_up_and_run(&cli, default_file.as_deref(), &mut console),
-        (_, Err(error)) => help(&error, &typed, console),
     };
 
     activity::set(None);
@@ -106,18 +108,17 @@ fn set_up_and_run(
 
 /// Prints the help that was asked for, or returns what is wrong with the command line.
 fn help(error: &clap::Error, words: &[OsString], console: Console) -> Result<Exit, Vec<Finding>> {
-    use clap::error::ErrorKind::{
-        DisplayHelpOnMissingArgumentOrSubcommand as NoCommand, MissingRequiredArgument,
-    };
-    if error.use_stderr() && error.kind() != NoCommand {
-        let unused =
-            default_file::why_unused(words).filter(|_| error.kind() == MissingRequiredArgument);
-        let finding = guesses::instead_of(error, words).unwrap_or_else(|| diagnostic::usage(error));
-        return Err(finding.details(unused).into());
+    let lacks_command = error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand;
+    if lacks_command || !error.use_stderr() {
+        console.print(&error.render().ansi().to_string())?;
+        return Ok(Exit::Done);
     }
 
-    console.print(&error.render().ansi().to_string())?;
-    Ok(Exit::Done)
+    let mut finding = guesses::instead_of(error, words).unwrap_or_else(|| diagnostic::usage(error));
+    if error.kind() == ErrorKind::MissingRequiredArgument {
+        finding = finding.details(default_file::why_unused(words));
+    }
+    Err(finding.into())
 }
 
 fn run(command: &CliCommand, console: Console) -> Result<Exit, Vec<Finding>> {

@@ -181,29 +181,24 @@ impl ClusterApply<'_> {
         let mut checks = CheckWarnings { console, warnings };
         let options = self.check(plan, age, cluster, &mut machines, &mut checks).await;
 
-        let checked = machines.checked_hosts().filter(|_| options.is_ok());
+        let checked = if options.is_ok() { machines.checked_hosts() } else { None };
         recorder.record(|result| {
             result.add_findings(&checks.warnings);
             result.add_findings(&checked.iter().flat_map(HostSection::diffs).collect::<Vec<_>>());
         });
 
+        // The plan is printed even if a check has failed.
         let shown = plan.as_checked(checks.warnings, checked);
         print(&shown, PlanOutputFormat::Text, args.verbose, console)?;
         let options = options?;
 
         let expected = args.expected_ids().next().map(String::as_str);
         let say = &mut |line| console.note(line);
-        if let Some(exit) = Box::pin(end_without_run(
-            plan,
-            input.task(),
-            expected,
-            cluster,
-            &machines,
-            || agrees_to_drop(args, console),
-            say,
-        ))
-        .await
-        {
+        let ask = || agrees_to_drop(args, console);
+        let early_exit =
+            Box::pin(end_without_run(plan, input.task(), expected, cluster, &machines, ask, say))
+                .await;
+        if let Some(exit) = early_exit {
             if plan.applyable {
                 recorder.record(|result| result.set_unchanged(plan, exit));
                 print_new_cluster_id(plan, args, console);
@@ -211,7 +206,9 @@ impl ClusterApply<'_> {
             return Ok(exit);
         }
 
-        confirmed.map_or(Ok(()), |confirmed| check_was_confirmed(&shown, confirmed))?;
+        if let Some(confirmed) = confirmed {
+            check_was_confirmed(&shown, confirmed)?;
+        }
         confirm(plan, args, console)?;
         Box::pin(self.perform(plan, options, Arc::clone(cluster), machines)).await
     }
@@ -257,10 +254,12 @@ impl ClusterApply<'_> {
         let disks =
             prepare_recovery(plan, &mut options, &*cluster, &machines, &mut console).await?;
 
-        let lock = (args.lock == LockMode::Etcd).then_some(args.lock_timeout.0);
+        let lock_timeout = match args.lock {
+            LockMode::Etcd => Some(args.lock_timeout.0),
+            LockMode::None => None,
+        };
         let replace = args.requests.replace.iter().map(|name| name.as_str().into()).collect();
-        let flags =
-            SessionFlags { lock_timeout: lock, disks, skips_hashes: args.no_verify, replace };
+        let flags = SessionFlags { lock_timeout, disks, skips_hashes: args.no_verify, replace };
 
         // From here on, the run handles Ctrl-C. Before this point, Ctrl-C ends the program at once.
         let interrupts = count_interrupts(console)?;
@@ -269,7 +268,9 @@ impl ClusterApply<'_> {
 
         let mut journal = Journal::open(&journal::folder()?, plan)?;
         journal.invocation = console.invocation.for_journal(args.plan.clone());
-        let mut access = Access { cluster, machines, lock, journal, interrupts };
+
+        // The session reads only `flags.lock_timeout`. `Access::lock` is how callers of the library set that flag.
+        let mut access = Access { cluster, machines, lock: lock_timeout, journal, interrupts };
 
         recorder.begin_run();
         let end = run_session(plan, options, &flags, &mut access, &mut progress).await;
@@ -278,14 +279,17 @@ impl ClusterApply<'_> {
         activity::begin("Verifying the cluster");
         let ending = ApplyEnding::after(plan, end, !args.no_verify, &access, say).await;
         if ending.has_acted
-            && let Some(why) = ending.result.as_ref().ok().and_then(reservation)
+            && let Ok(outcome) = &ending.result
+            && let Some(why) = reservation(outcome)
         {
-            console.report(access.journal.shortfall(&format!("But {why}.")).err().as_slice());
+            let written = access.journal.shortfall(&format!("But {why}."));
+            console.report(written.err().as_slice());
         }
 
         conclude(plan, &ending, &progress, &access.machines, args, console)?;
         recorder.record(|result| result.set_ending(plan, &ending, progress.done));
-        recorder.end_run(*access.interrupts.borrow() > 1);
+        let is_aborted = *access.interrupts.borrow() > 1;
+        recorder.end_run(is_aborted);
         Ok(ending.exit())
     }
 }
@@ -341,11 +345,11 @@ fn options(args: &ApplyArgs, plan: &Plan) -> Result<RunOptions, Finding> {
 fn count_interrupts(console: Console) -> Result<watch::Receiver<u32>, Finding> {
     let listen = |kind| signal(kind).map_err(|error| Finding::error("E0002", error));
     let mut interrupt = listen(SignalKind::interrupt())?;
-    let mut others = [listen(SignalKind::terminate())?, listen(SignalKind::hangup())?];
+    let mut terminate = listen(SignalKind::terminate())?;
+    let mut hang_up = listen(SignalKind::hangup())?;
 
     let (count, interrupts) = watch::channel(0);
     tokio::spawn(async move {
-        let [terminate, hang_up] = &mut others;
         loop {
             let before = *count.borrow();
             let now = tokio::select! {

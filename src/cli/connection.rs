@@ -92,12 +92,14 @@ impl ConnectionFlags {
         };
 
         let settings = self.merged(None, Self::etcdctl().only_user())?;
-        let finding =
+        let discovery =
             SshGateway::discover(host, ssh.settings(), settings, reads_hosts, Arc::new(console));
-        let (cluster, route) = Box::pin(finding).await.map_err(Finding::into_error)?;
+        let (cluster, route) = Box::pin(discovery).await.map_err(Finding::into_error)?;
 
-        let file = cluster.as_ref().ok().and_then(|cluster| cluster.settings().cert_file.as_ref());
-        if let Some(file) = file.filter(|_| route.access.credentials) {
+        if route.access.credentials
+            && let Ok(cluster) = &cluster
+            && let Some(file) = &cluster.settings().cert_file
+        {
             console.note(format!(
                 "Using the certificate `{}`. Its key is kept only in memory.",
                 file.display()
@@ -116,10 +118,8 @@ impl ConnectionFlags {
     /// The connection settings. Each comes from the first source that sets it.
     pub(super) fn settings(&self, wanted: Option<&LoadedTopology>) -> Result<Settings, Finding> {
         let is_from_host = wanted.is_some_and(|wanted| wanted.access.credentials);
-        let settings = self.merged(
-            wanted,
-            if is_from_host { Self::etcdctl().only_user() } else { Self::etcdctl() },
-        )?;
+        let etcdctl = if is_from_host { Self::etcdctl().only_user() } else { Self::etcdctl() };
+        let settings = self.merged(wanted, etcdctl)?;
 
         if settings.endpoints.is_empty() {
             let help = "pass `-f FILE` or `--endpoints URL`, or set ETCDPLAN_ENDPOINTS";
@@ -136,29 +136,47 @@ impl ConnectionFlags {
         let mut endpoints = sources.iter().flat_map(|source| &source.endpoints);
         let gave_https = endpoints.any(|url| url.trim().starts_with("https:"));
         let merged = sources.into_iter().reduce(Self::or).unwrap_or_default();
-        let Connect { endpoints, ca_file, cert_file, key_file, user, .. } = merged.references()?;
+        let Connect { endpoints, ca_file, cert_file, key_file, mut user, .. } =
+            merged.references()?;
 
         // A topology file holds no password, so a `:` in its user is part of the name.
-        let of_file = wanted.and_then(|wanted| wanted.topology.connect.user.clone());
-        let user = of_file.filter(|_| self.user.is_none()).or(user);
-        let login = merged.user.as_ref().filter(|_| merged.user != user);
-        let password = match login.and_then(|login| login.split_once(':')) {
-            Some((_, password)) => Some(password.to_owned()),
-            None if user.is_some() => password(wanted)?,
-            None => None,
+        if self.user.is_none()
+            && let Some(wanted) = wanted
+            && let Some(name) = &wanted.topology.connect.user
+        {
+            user = Some(name.clone());
+        }
+
+        let password = if merged.user != user
+            && let Some(login) = &merged.user
+            && let Some((_, password)) = login.split_once(':')
+        {
+            Some(password.to_owned())
+        } else if user.is_some() {
+            password(wanted)?
+        } else {
+            None
         };
 
         let [ca_file, cert_file, key_file] =
             [ca_file, cert_file, key_file].map(|file| file.map(PathBuf::from));
-        let password = password.map(Password);
-        let file = wanted.map(|LoadedTopology { topology, .. }| {
-            let members = topology.members.iter().flat_map(|member| &member.client_urls);
-            let members = members.chain(&topology.connect.endpoints).cloned().collect();
-            Settings { members, cluster: topology.cluster.id, ..Settings::default() }
-        });
-        let file = file.unwrap_or_default();
+        let mut settings = Settings {
+            endpoints,
+            gave_https,
+            ca_file,
+            cert_file,
+            key_file,
+            user,
+            password: password.map(Password),
+            ..Settings::default()
+        };
 
-        Ok(Settings { endpoints, gave_https, ca_file, cert_file, key_file, user, password, ..file })
+        if let Some(LoadedTopology { topology, .. }) = wanted {
+            let client_urls = topology.members.iter().flat_map(|member| &member.client_urls);
+            settings.members = client_urls.chain(&topology.connect.endpoints).cloned().collect();
+            settings.cluster = topology.cluster.id;
+        }
+        Ok(settings)
     }
 
     /// Whether `--endpoints` or its variable overrides the file. An empty value counts as unset.

@@ -92,16 +92,21 @@ fn variable(name: &str) -> Option<OsString> {
 /// Returns the values given for an argument on the command line. An empty value counts: it may come from an unset
 /// variable in a script.
 fn values(given: &ArgMatches, id: &str) -> Vec<OsString> {
-    let raw = given.try_get_raw(id).ok().flatten();
-    let typed = raw.filter(|_| given.value_source(id) == Some(ValueSource::CommandLine));
-    typed.into_iter().flatten().map(OsString::from).collect()
+    let Ok(Some(raw)) = given.try_get_raw(id) else { return Vec::new() };
+    if given.value_source(id) != Some(ValueSource::CommandLine) {
+        return Vec::new();
+    }
+    raw.map(OsString::from).collect()
 }
 
 /// Explains why the default file was not used, if there is one and the command line has no `-f`.
 pub(super) fn why_unused(words: &[OsString]) -> Option<&'static str> {
-    default().filter(|_| {
-        words.iter().all(|word| word != "-f" && !word.as_encoded_bytes().starts_with(b"--file"))
-    })?;
+    let names_file =
+        words.iter().any(|word| word == "-f" || word.as_encoded_bytes().starts_with(b"--file"));
+    if default().is_none() || names_file {
+        return None;
+    }
+
     Some(
         "the default file is not used with `--yes`, or if a flag or a variable names an endpoint or a host",
     )

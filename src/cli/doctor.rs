@@ -155,7 +155,7 @@ async fn measure(
     // Probing the hosts disturbs the measurements, so do both at once only in an outage, where speed matters more.
     let is_well = before.members.iter().all(|member| member.health == Health::Healthy);
     let meanwhile = OptionFuture::from((!is_well).then(|| Box::pin(read_hosts(&before))));
-    let (mut seen, on_hosts) =
+    let (mut examination, on_hosts) =
         join(cluster.examine(&before, topology, args.window), meanwhile).await;
 
     // Observe again, because a member may have failed during the window. One that was already down gets no more time to
@@ -171,9 +171,9 @@ async fn measure(
     let serving = |live: &Observation| -> Vec<_> {
         live.members.iter().map(|it| (it.id, it.health == Health::Healthy)).collect()
     };
-    let on_hosts = match on_hosts.filter(|_| serving(&before) == serving(&live)) {
-        Some(found) => found.transpose()?,
-        None => Box::pin(read_hosts(&live)).await.transpose()?,
+    let on_hosts = match on_hosts {
+        Some(found) if serving(&before) == serving(&live) => found.transpose()?,
+        _ => Box::pin(read_hosts(&live)).await.transpose()?,
     };
     let on_hosts = on_hosts.map(|examined| (examined.verdict(&status.evidence()), examined));
 
@@ -181,7 +181,7 @@ async fn measure(
     if !is_outage {
         status.add_problems_before_window(&before);
     }
-    judge_certificates(&mut status, &seen);
+    judge_certificates(&mut status, &examination);
 
     // The snapshot comes after the window, because it loads a disk and the network.
     let keys = match reason_to_skip_keys(args, is_outage) {
@@ -189,23 +189,23 @@ async fn measure(
         None => read_keys(cluster, &live).await,
     };
     match keys {
-        Ok(keys) => seen.set_keyspace(keys),
+        Ok(keys) => examination.set_keyspace(keys),
         Err(reason) => {
-            seen.skip("space by prefix and key", reason.as_str());
+            examination.skip("space by prefix and key", reason.as_str());
             match cluster.count_leases().await {
-                Ok(leases) => seen.leases = Some(leases),
-                Err(reason) => seen.skip("leases", reason),
+                Ok(leases) => examination.leases = Some(leases),
+                Err(reason) => examination.skip("leases", reason),
             }
         }
     }
-    name_unchecked(&status, &mut seen);
+    name_unchecked(&status, &mut examination);
 
     let name = named.map(|named| named.name.as_str());
     let sites = on_hosts.as_ref().map(|(_, it)| it.evidence.sites()).unwrap_or_default();
     let apply = unfinished::in_cluster(wanted, &status, sites, cluster).await;
     let Some((mut verdict, examined)) = on_hosts else {
         status.defer_to(&apply);
-        let mut checkup = DoctorReport::of_cluster(name, &status, seen, &[]);
+        let mut checkup = DoctorReport::of_cluster(name, &status, examination, &[]);
         hosts::with_file_for_advice(wanted, &live, |file, request| {
             checkup.check_advice(file, request, &status);
         });
@@ -214,10 +214,10 @@ async fn measure(
     };
 
     apply.overrule(&mut verdict);
-    add_setting_problems(&mut seen, &examined.evidence, topology);
-    verdict.risks.extend(large_wal(&examined.evidence, &seen, topology));
+    add_setting_problems(&mut examination, &examined.evidence, topology);
+    verdict.risks.extend(large_wal(&examined.evidence, &examination, topology));
     let is_compared =
-        |name: &str| seen.members.iter().all(|it| it.settings.shared.contains_key(name));
+        |name: &str| examination.members.iter().all(|it| it.settings.shared.contains_key(name));
     verdict.risks.extend(client_setting_notes(&live, &examined.evidence.sites(), is_compared));
 
     // Without `--hosts`, host problems are only warnings, so that they do not change a script's exit code. The
@@ -230,7 +230,7 @@ async fn measure(
 
     status.explain(&verdict, Severity::Error);
     status.defer_to(&apply);
-    let checkup = DoctorReport::of_cluster(name, &status, seen, &verdict.explained);
+    let checkup = DoctorReport::of_cluster(name, &status, examination, &verdict.explained);
     let mut checkup = checkup.with_hosts(examined.evidence, verdict);
     checkup.check_advice(&examined.topology, &examined.request, &status);
     checkup.add_unfinished(&apply);
@@ -319,10 +319,10 @@ fn of_backup(path: &Path) -> Result<DoctorReport, Finding> {
     let keys =
         Keyspace { source: (&name).into(), ..file.scan(|file| read_keyspace(file, counting))? };
 
-    let mut seen = Examination::default();
-    seen.set_keyspace(keys);
-    seen.skip("speed, health, certificates and the quota", "a backup does not show them");
-    Ok(DoctorReport::of_backup(&name, contents.alarms().collect(), seen))
+    let mut examination = Examination::default();
+    examination.set_keyspace(keys);
+    examination.skip("speed, health, certificates and the quota", "a backup does not show them");
+    Ok(DoctorReport::of_backup(&name, contents.alarms().collect(), examination))
 }
 
 /// Returns a function that takes the bytes done so far, and draws a bar for each new percent.

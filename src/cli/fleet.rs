@@ -77,7 +77,9 @@ impl Fleet {
     pub(super) fn in_order(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
         let mut fleet = Self::for_change(paths, is_recursive)?;
         let order = paths.first().map(|path| RolloutOrder::find(path)).transpose()?.flatten();
-        if let Some(order) = order.as_ref().filter(|_| fleet.clusters().len() > 1) {
+        if let Some(order) = &order
+            && fleet.clusters().len() > 1
+        {
             let mut valid = fleet.clusters().into_iter().filter(|file| file.contents.is_ok());
             valid.try_for_each(|file| order.check_has(file))?;
             fleet.files.sort_by_key(|file| order.position(file));
@@ -132,10 +134,12 @@ impl Fleet {
     /// look successful.
     pub(super) fn at_least_one_cluster(&self) -> Result<Vec<&FleetFile>, Finding> {
         let clusters = self.clusters();
-        match self.files.first().filter(|_| clusters.is_empty()) {
-            Some(shared) => Err(topology::not_a_cluster(&shared.path.to_string_lossy())),
-            None => Ok(clusters),
+        if clusters.is_empty()
+            && let Some(shared) = self.files.first()
+        {
+            return Err(topology::not_a_cluster(&shared.path.to_string_lossy()));
         }
+        Ok(clusters)
     }
 
     /// Reports the skipped directories, and the shared files that no file extends: such a file may be an unfinished
@@ -164,7 +168,7 @@ impl Fleet {
         for file in &self.files {
             let Ok(TopologyContents::Cluster(wanted)) = &file.contents else { continue };
             let mut identity = ClusterIdentity::new(&wanted.source.file, &wanted.topology);
-            if let Some((_, live)) = observed.iter().find(|(seen, _)| seen.path == file.path) {
+            if let Some((_, live)) = observed.iter().find(|(other, _)| other.path == file.path) {
                 identity.add_observed(live);
             }
             identities.push((file.path.as_path(), identity));

@@ -22,13 +22,13 @@ pub(super) fn instead_of(error: &clap::Error, words: &[OsString]) -> Option<Find
         })
     });
 
-    let rejected =
-        error.get(ContextKind::InvalidArg).filter(|_| error.kind() == ErrorKind::UnknownArgument);
-    // The parser reads `-json` as `-j -s -o -n`.
-    let is_rejected = |guess: &str| {
-        rejected.is_some_and(|it| it.to_string() == guess)
-            || (guess.len() > 2 && !guess.starts_with("--"))
+    let is_unknown = |guess: &str| {
+        error.kind() == ErrorKind::UnknownArgument
+            && error.get(ContextKind::InvalidArg).is_some_and(|it| it.to_string() == guess)
     };
+    // The parser reads `-json` as `-j -s -o -n`.
+    let is_rejected =
+        |guess: &str| is_unknown(guess) || (guess.len() > 2 && !guess.starts_with("--"));
     let flag = words.iter().filter_map(|word| flag(word)).find(|(guess, _)| is_rejected(guess));
 
     Some(answer(command.or(flag)?, &words))

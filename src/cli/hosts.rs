@@ -128,7 +128,9 @@ impl HostSource<'_> {
             None if live.is_some() => Topology::default(),
             None => of_endpoints(self.endpoints),
         };
-        if let Some(live) = live.filter(|_| self.skips_unlisted) {
+        if self.skips_unlisted
+            && let Some(live) = live
+        {
             topology.members.retain(|entry| {
                 live.members.iter().any(|member| entry.peer_urls.shares_host(&member.peer_urls))
             });

@@ -171,7 +171,11 @@ impl CliInvocation {
 
         for argument in arguments {
             let id = argument.get_id();
-            if let Some((file, change)) = turn.as_ref().filter(|_| is_wanted(id.as_str())) {
+            if !is_wanted(id.as_str()) {
+                continue;
+            }
+
+            if let Some((file, change)) = &turn {
                 match id.as_str() {
                     "file" => words.extend(["-f".to_owned(), file.clone()]),
                     "expect" => words.extend(["--expect".to_owned(), change.clone()]),
@@ -184,7 +188,7 @@ impl CliInvocation {
 
             let is_given = parsed.ids().any(|present| present == id)
                 && parsed.value_source(id.as_str()) == Some(ValueSource::CommandLine);
-            if !is_given || id == default_file::ARGUMENT || !is_wanted(id.as_str()) {
+            if !is_given || id == default_file::ARGUMENT {
                 continue;
             }
 

@@ -37,9 +37,11 @@ pub(super) fn observe(args: &args::ObserveArgs, console: Console) -> Result<Exit
         if args.check_data {
             live.evidence.data = cluster.verify(&live.live).await.comparison;
         }
-        if let Some(machines) = machines.as_ref().filter(|_| args.check_hosts) {
-            let seen = gather::host_facts(machines, &live).await;
-            live.evidence.hosts = Some(seen.ok_or_else(|| needs_ssh("--check-hosts"))?);
+        if args.check_hosts
+            && let Some(machines) = &machines
+        {
+            let facts = gather::host_facts(machines, &live).await;
+            live.evidence.hosts = Some(facts.ok_or_else(|| needs_ssh("--check-hosts"))?);
         }
         Ok(live)
     })?;
@@ -61,8 +63,8 @@ pub(super) fn adopt(args: &args::AdoptArgs, console: Console) -> Result<Exit, Ve
         None => block_on(observe_for_adoption(args, console))?,
     };
 
-    let (mut connect, mut ssh) =
-        (args.connection.connect(&route.access)?, args.login.ssh.settings());
+    let mut connect = args.connection.connect(&route.access)?;
+    let mut ssh = args.login.ssh.settings();
     // Paths in a topology file are relative to the file, but flags are relative to the working directory.
     if args.out.as_deref().and_then(Path::parent).is_some_and(|folder| folder != Path::new("")) {
         let paths = [
@@ -76,21 +78,23 @@ pub(super) fn adopt(args: &args::AdoptArgs, console: Console) -> Result<Exit, Ve
         }
     }
 
-    let seen = (args.login.hosts || route.access.tunnels)
-        .then(|| block_on(hosts_to_adopt(&args.login, &live, &route, console)))
-        .transpose()?;
+    let sites = if args.login.hosts || route.access.tunnels {
+        Some(block_on(hosts_to_adopt(&args.login, &live, &route, console))?)
+    } else {
+        None
+    };
 
     // With tunnels, omit the endpoints: every command would try to log in to them, long after their members have left.
     // Only a single-member cluster needs one, to be found while it moves.
     if route.access.tunnels && live.members.len() > 1 {
         connect.endpoints = Urls::default();
-    } else if seen.is_some() {
+    } else if sites.is_some() {
         let answered = live.members.iter().filter_map(|member| member.endpoint.as_ref());
         let all: BTreeSet<_> = connect.endpoints.iter().chain(answered).cloned().collect();
         connect.endpoints = all.into_iter().collect();
     }
 
-    let reached = seen.as_ref().map(|hosts| ReachedHosts { ssh: &ssh, hosts });
+    let reached = sites.as_ref().map(|hosts| ReachedHosts { ssh: &ssh, hosts });
     let (text, warnings) = adopt::topology_file(
         &live,
         record.as_ref(),
@@ -101,7 +105,7 @@ pub(super) fn adopt(args: &args::AdoptArgs, console: Console) -> Result<Exit, Ve
     );
 
     console.report(&warnings);
-    for (host, server) in seen.iter().flat_map(MemberSites::api_servers) {
+    for (host, server) in sites.iter().flat_map(MemberSites::api_servers) {
         let with =
             server.client_certificate.map(|file| format!(" with `{file}`")).unwrap_or_default();
         let urls = server.etcd_servers;
@@ -116,13 +120,14 @@ pub(super) fn adopt(args: &args::AdoptArgs, console: Console) -> Result<Exit, Ve
     }
 
     let unseen =
-        seen.iter().flat_map(|hosts| &hosts.0).filter(|site| site.facts().is_err()).count();
+        sites.iter().flat_map(|hosts| &hosts.0).filter(|site| site.facts().is_err()).count();
     if unseen > 0 {
         let unseen = counted(unseen, "host");
         console.note(format!("The file lacks the details of {unseen}. To add them, fix the warnings above, delete the file, and run this again."));
     }
 
-    let (path, members) = (path.to_string_lossy(), counted(live.members.len(), "member"));
+    let path = path.to_string_lossy();
+    let members = counted(live.members.len(), "member");
     console.note(format!("Wrote `{path}`, with {members}."));
     let next = if route.stored.is_some() { "doctor --hosts" } else { "plan" };
     console.note(format!("Next: `etcdplan {next} -f {}`", shell_words::quote(&path)));
@@ -136,14 +141,17 @@ async fn observe_for_adoption(
     console: Console,
 ) -> Result<(Observation, Option<GivenSettings>, DiscoveredRoute), Vec<Finding>> {
     let (cluster, route) = args.connection.reach(None, &args.login.ssh, true, console).await?;
-    let seen = async {
+    let observing = async {
         let cluster = cluster?;
         let live = look(&cluster).await?;
-        let record = last_apply::settings(&cluster, &live).await.ok().filter(|_| live.serves());
-        Ok::<_, Vec<Finding>>((live, record.map(|record| record.given)))
+        let given = match last_apply::settings(&cluster, &live).await {
+            Ok(record) if live.serves() => Some(record.given),
+            _ => None,
+        };
+        Ok::<_, Vec<Finding>>((live, given))
     };
 
-    match (seen.await, &route.stored) {
+    match (observing.await, &route.stored) {
         (Ok((live, record)), _) => Ok((live, record, DiscoveredRoute { stored: None, ..route })),
         (Err(why), Some(stored)) if why.iter().all(hosts::may_be_outage) => {
             Ok((stored.observation(), None, route))

@@ -37,7 +37,10 @@ pub(super) fn run(args: &args::PlanArgs, console: Console) -> Result<Exit, Vec<F
     let planning =
         files.iter().map(|file| Box::pin(FilePlanner::new(file, names, args).plan(console)));
     let plans = block_on(async { Ok(fleet::concurrently(planning).await) })?;
-    Ok(report(&files, with_duplicates(plans, &files, &fleet), names, args, console)?.1)
+    let plans = with_duplicates(plans, &files, &fleet);
+
+    let (_, exit) = report(&files, plans, names, args, console)?;
+    Ok(exit)
 }
 
 /// Prints and saves the plans of these files.
@@ -56,25 +59,25 @@ pub(super) fn report(
     }
 
     let is_one = !fleet::is_many(&args.file, args.recursive);
-    let tasks = files.iter().map(|file| FilePlanner::new(file, names, args));
     let mut results = if is_one { PlanResults::default() } else { PlanResults::for_many() };
     let mut exits = Vec::new();
 
-    for (task, made) in tasks.zip(plans) {
+    for (file, made) in files.iter().zip(plans) {
         if args.output.format == PlanOutputFormat::Text && !exits.is_empty() {
             console.print("\n")?;
         }
-        exits.push(match made {
+
+        let planner = FilePlanner::new(file, names, args);
+        match made {
             Ok(plan) => {
-                let exit = task.finish(&plan, console)?;
+                exits.push(planner.finish(&plan, console)?);
                 results.add_plan(plan);
-                exit
             }
             Err(findings) => {
-                results.add_failure(&task.file.path.to_string_lossy(), &findings);
-                task.fail(&findings, console)?
+                results.add_failure(&file.path.to_string_lossy(), &findings);
+                exits.push(planner.fail(&findings, console)?);
             }
-        });
+        }
     }
 
     if is_joined(args.output.format, is_one) {
@@ -90,8 +93,10 @@ fn fail_as_a_whole(
     args: &args::PlanArgs,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
-    let (file, findings) = (args.file.first().cloned().unwrap_or_default(), [finding]);
+    let file = args.file.first().cloned().unwrap_or_default();
+    let findings = [finding];
     let exit = fail(&file, &findings, args.output.format, console)?;
+
     let mut results = PlanResults::default();
     results.add_failure(&file.to_string_lossy(), &findings);
     results.write(&args.output, console)?;
@@ -178,24 +183,33 @@ impl<'a> FilePlanner<'a> {
         let args = self.args;
         let wanted = self.file.wanted()?;
         let request = request(wanted, &args.requests, args.hosts);
-        let Some(recording) = &args.live else {
-            let cluster = args.connection.cluster(Some(wanted), console).await?;
-            let flags =
-                EvidenceFlags { checks_hosts: args.hosts.check_hosts, ..EvidenceFlags::default() };
-            let patience = wanted.topology.policy.step_timeout.0;
-            let machines = &mut wanted.machines(console)?;
-            return plan_file(wanted, &request, flags, patience, (&cluster, machines), console)
-                .await;
-        };
+        if let Some(recording) = &args.live {
+            return self.plan_from_recording(wanted, &request, recording);
+        }
 
+        let cluster = args.connection.cluster(Some(wanted), console).await?;
+        let flags =
+            EvidenceFlags { checks_hosts: args.hosts.check_hosts, ..EvidenceFlags::default() };
+        let patience = wanted.topology.policy.step_timeout.0;
+        let machines = &mut wanted.machines(console)?;
+        plan_file(wanted, &request, flags, patience, (&cluster, machines), console).await
+    }
+
+    /// Plans against the recording that `--live` names, without contacting the cluster.
+    fn plan_from_recording(
+        self,
+        wanted: &LoadedTopology,
+        request: &PlanRequest,
+        recording: &Path,
+    ) -> Result<PlanDocument, Vec<Finding>> {
         let recording = if self.is_folder(recording) {
             self.names.recording(recording, self.file)
         } else {
-            recording.clone()
+            recording.to_path_buf()
         };
         let live = file::observation(&recording)?;
 
-        let HostFlags { refresh, check_hosts, sync_settings, .. } = args.hosts;
+        let HostFlags { refresh, check_hosts, sync_settings, .. } = self.args.hosts;
         if (refresh || check_hosts || sync_settings) && live.evidence.hosts.is_none() {
             let message = format!("`{}` contains no recording of the hosts", recording.display());
             return Err(Finding::error(code::USAGE, message)
@@ -203,7 +217,7 @@ impl<'a> FilePlanner<'a> {
                 .into());
         }
 
-        Ok(make_with_advice(&wanted.topology, &live, &request))
+        Ok(make_with_advice(&wanted.topology, &live, request))
     }
 
     /// Prints and saves the plan, and suggests the next command.
@@ -240,44 +254,47 @@ impl<'a> FilePlanner<'a> {
                 args.output.format,
                 PlanOutputFormat::Json | PlanOutputFormat::Dot | PlanOutputFormat::Gitlab
             );
-            if let Some(words) = outage(plan).filter(|_| is_data) {
+            if is_data && let Some(words) = outage(plan) {
                 console.note(words);
             }
         } else if args.output.format == PlanOutputFormat::Text {
-            let command = match &saved {
-                Some(path) => {
-                    let of_plan = [
-                        "file",
-                        "recursive",
-                        "format",
-                        "restart",
-                        "reboot",
-                        "replace",
-                        "defragment",
-                        "free_space",
-                        "if_free",
-                        "trust",
-                        "allow_outage",
-                        "bootstrap",
-                        "downgrade",
-                        "destroy",
-                        "refresh",
-                        "no_refresh",
-                        "check_hosts",
-                        "sync_settings",
-                    ];
-                    console.invocation.command_line(&["apply", &path.to_string_lossy()], &of_plan)
-                }
-                None => console.invocation.command_line(
-                    &["apply", "-f", &self.file.path.to_string_lossy()],
-                    &["file", "recursive", "format"],
-                ),
-            };
+            let command = self.apply_command(saved.as_deref(), console);
             console.note(format!("To apply it: `{command}`"));
         }
 
         let has_work = plan.needs_run() || plan.leaves_earlier_work();
         Ok(if args.detailed_exitcode && has_work { Exit::Changes } else { Exit::Done })
+    }
+
+    /// Builds the command that applies the `saved` plan, or the topology file if no plan was saved.
+    fn apply_command(self, saved: Option<&Path>, console: Console) -> String {
+        let Some(path) = saved else {
+            let file = self.file.path.to_string_lossy();
+            let left_out = ["file", "recursive", "format"];
+            return console.invocation.command_line(&["apply", "-f", &file], &left_out);
+        };
+
+        let planning_flags = [
+            "file",
+            "recursive",
+            "format",
+            "restart",
+            "reboot",
+            "replace",
+            "defragment",
+            "free_space",
+            "if_free",
+            "trust",
+            "allow_outage",
+            "bootstrap",
+            "downgrade",
+            "destroy",
+            "refresh",
+            "no_refresh",
+            "check_hosts",
+            "sync_settings",
+        ];
+        console.invocation.command_line(&["apply", &path.to_string_lossy()], &planning_flags)
     }
 
     fn fail(self, findings: &[Finding], console: Console) -> Result<Exit, Vec<Finding>> {
@@ -342,8 +359,10 @@ pub(super) fn request(
 
     let task = if requests.destroy {
         PlanTask::Destroy
+    } else if let Some(upkeep) = requests.upkeep() {
+        PlanTask::Upkeep(upkeep)
     } else {
-        requests.upkeep().map_or(PlanTask::Change(change), PlanTask::Upkeep)
+        PlanTask::Change(change)
     };
 
     let refreshes = flags.refresh || (wanted.extra_policy.refreshes && !flags.no_refresh);

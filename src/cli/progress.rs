@@ -55,7 +55,7 @@ pub(super) struct ProgressView {
     /// How many steps have been reported as done.
     pub(super) done: usize,
     /// How many steps are done according to the last observation.
-    seen: usize,
+    observed_done: usize,
     /// The numbers of the steps that move leadership. An observation cannot show whether such a step is done, so it
     /// counts as done unless the next action is that move.
     leader_moves: Vec<usize>,
@@ -91,7 +91,7 @@ impl ProgressView {
             interrupts,
             steps,
             done: 0,
-            seen: 0,
+            observed_done: 0,
             leader_moves: moves.map(|step| step.id).collect(),
             promotions: promotions.map(|step| step.id).collect(),
             standing: None,
@@ -149,10 +149,11 @@ impl Operator for ProgressView {
 
         match event {
             Event::Look(done, standing) => {
-                if done > self.seen {
+                if done > self.observed_done {
                     activity::begin("Checking the cluster");
                 }
-                (self.seen, self.standing) = (done, standing);
+                self.observed_done = done;
+                self.standing = standing;
             }
             Event::Act(action) => {
                 self.watch_began = None;
@@ -172,7 +173,7 @@ impl Operator for ProgressView {
             Event::Output(line) => self.console.note(format!("    {}", line.as_str())),
             Event::End(findings) => {
                 // A run that removes a learner again has undone some steps.
-                self.done = self.done.min(self.seen);
+                self.done = self.done.min(self.observed_done);
                 self.final_findings = findings.to_vec();
             }
             Event::Wait([]) | Event::Answer(_) => {}
@@ -180,7 +181,7 @@ impl Operator for ProgressView {
     }
 
     fn show_appended(&mut self, entries: usize) {
-        let step = if self.seen == 0 { "first" } else { "next" };
+        let step = if self.observed_done == 0 { "first" } else { "next" };
         activity::retitle(format!("Preparing the {step} step: {entries} log entries appended"));
     }
 
@@ -223,8 +224,8 @@ impl Operator for ProgressView {
 impl ProgressView {
     /// Reports the steps that the last observation has shown as done.
     fn catch_up(&mut self, leader_moves_next: bool) {
-        let is_under_way = leader_moves_next && self.leader_moves.contains(&self.seen);
-        while self.done + usize::from(is_under_way) < self.seen {
+        let is_under_way = leader_moves_next && self.leader_moves.contains(&self.observed_done);
+        while self.done + usize::from(is_under_way) < self.observed_done {
             self.finish();
         }
     }
@@ -271,18 +272,19 @@ impl ProgressView {
         }
 
         // The last line of evidence says what is wrong with a member, with numbers.
-        let evidence = finding.details.last().filter(|_| finding.severity == Severity::NotYet);
-        let reason = bare(evidence.unwrap_or(&finding.message));
+        let reason = match finding.details.last() {
+            Some(evidence) if finding.severity == Severity::NotYet => bare(evidence),
+            _ => bare(&finding.message),
+        };
 
         let awaits_effect = [code::NO_EFFECT_YET, code::NO_ANSWER].contains(&&*finding.code);
-        let Some((effect, since)) = self.expected.as_mut().filter(|_| awaits_effect) else {
-            return format!("waiting: {reason}");
-        };
-        if since.get_or_insert_with(Instant::now).elapsed() < USUAL_WAIT {
-            format!("waiting for {effect}")
-        } else {
-            format!("waiting for {effect}: {reason}")
+        if awaits_effect && let Some((effect, since)) = &mut self.expected {
+            if since.get_or_insert_with(Instant::now).elapsed() < USUAL_WAIT {
+                return format!("waiting for {effect}");
+            }
+            return format!("waiting for {effect}: {reason}");
         }
+        format!("waiting: {reason}")
     }
 
     /// Shows that the current step is in progress, and what it is waiting for.

@@ -32,7 +32,7 @@ use crate::topology::Driver;
 /// `etcdplan recover`: surveys the surviving members and disks, and plans a recovery. Changes nothing.
 pub(super) fn run(args: &RecoverArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = file::topology(&args.file)?;
-    let (seen, sites) = gather(args, &wanted, console)?;
+    let (recording, sites) = gather(args, &wanted, console)?;
 
     let request = PlanRequest {
         // Warnings about the file would distract from an outage.
@@ -40,11 +40,11 @@ pub(super) fn run(args: &RecoverArgs, console: Console) -> Result<Exit, Vec<Find
         allow_outage: args.allow_outage,
         ..wanted.request(PlanTask::Recover { in_place: args.in_place })
     };
-    let plan = make_with_advice(&wanted.topology, &seen, &request);
+    let plan = make_with_advice(&wanted.topology, &recording, &request);
 
     let restores = plan.has_step(|op| matches!(op, Op::Restore { .. }));
-    let is_continued =
-        restores && seen.evidence.remains.survey.disks().any(|it| it.cluster == plan.goal().id);
+    let is_continued = restores
+        && recording.evidence.remains.survey.disks().any(|it| it.cluster == plan.goal().id);
 
     if args.output.has_json() {
         file::read_back(&plan)?;
@@ -56,7 +56,7 @@ pub(super) fn run(args: &RecoverArgs, console: Console) -> Result<Exit, Vec<Find
         let mut report = report_for(&Ok((&plan).into()), PlanOutputFormat::Text, depth, console);
         // A plan that continues or replaces an unfinished restore needs no advice about it.
         let work =
-            unfinished::work(Some(&wanted), seen.evidence.remains.survey.live.as_ref(), sites);
+            unfinished::work(Some(&wanted), recording.evidence.remains.survey.live.as_ref(), sites);
         if work.record().is_none() && !(plan.applyable && (is_continued || args.backup.is_some())) {
             unfinished::with_history(work).report_in(&mut report.findings, Severity::Warning);
         }

@@ -203,12 +203,12 @@ async fn examine_file(
 fn add_duplicates(all: &mut [FleetClusterStatus], files: &[&FleetFile], fleet: &Fleet) {
     let observed = files.iter().zip(&*all);
     let observed =
-        observed.filter_map(|(file, seen)| Some((*file, &seen.status.as_ref().ok()?.live)));
+        observed.filter_map(|(file, cluster)| Some((*file, &cluster.status.as_ref().ok()?.live)));
     let duplicates = fleet.duplicates(&observed.collect::<Vec<_>>());
 
-    for (file, seen) in files.iter().zip(all) {
+    for (file, cluster) in files.iter().zip(all) {
         let Some(finding) = duplicates.finding(file) else { continue };
-        match &mut seen.status {
+        match &mut cluster.status {
             Ok(status) if finding.severity == Severity::Warning => status.warnings.push(finding),
             Ok(ClusterStatus { findings, .. }) | Err(findings) => findings.push(finding),
         }
@@ -240,7 +240,9 @@ fn as_text(status: &ClusterStatus, verbose: bool, console: Console) -> String {
         report.notes.push(format!("Last apply: plan {plan}, by {by}{when}{what}.").into());
     }
 
-    report.sections.extend(status.certificate_table().filter(|_| verbose));
+    if verbose {
+        report.sections.extend(status.certificate_table());
+    }
     text(&report, Depth::Normal)
 }
 
@@ -281,8 +283,11 @@ fn print_only_hosts(
     match format {
         StatusFormat::Text => {
             let mut report = HostStatus::report(hosts);
-            let incidents = verdict.incidents.into_iter().filter(|_| verdict.has_a_cause);
-            report.findings.extend(incidents.map(|incident| incident.finding));
+            if verdict.has_a_cause {
+                report
+                    .findings
+                    .extend(verdict.incidents.into_iter().map(|incident| incident.finding));
+            }
             apply.report_in(&mut report.findings, Severity::Error);
             console.invocation.complete(&mut report.findings);
             console.print(&text(&report, Depth::Normal))

@@ -14,7 +14,7 @@ use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::way_back::UndoAdvice;
-use crate::plan::{Performer, Summary};
+use crate::plan::{Performer, Step, Summary};
 
 pub(super) const DIFFERENT_DATA: &str = "the members hold different data";
 
@@ -34,20 +34,7 @@ pub(super) fn conclude(
     let outcome = match &ending.result {
         Ok(outcome) => outcome,
         Err(findings) => {
-            console.note("");
-            if !ending.is_ended_by(code::INTERRUPTED) && !ending.is_ended_by(code::STOPPED_AS_ASKED)
-            {
-                console.report(findings);
-            }
-            console.report(&ending.aftermath.warnings);
-            if ending.has_acted {
-                say_how_to_continue(plan, progress, ending, args, console);
-                if !ending.is_ended_by(code::STOPPED_AS_ASKED) {
-                    say_how_to_back_out(plan, &ending.aftermath, console);
-                }
-            } else {
-                console.note("Nothing was changed.");
-            }
+            report_stop(plan, ending, findings, progress, args, console);
             return Ok(());
         }
     };
@@ -71,6 +58,32 @@ pub(super) fn conclude(
     warn_of_the_lost(plan, console);
     print_new_cluster_id(plan, args, console);
     Ok(())
+}
+
+/// Reports a run that stopped before its end: why, and how to continue or back out.
+fn report_stop(
+    plan: &PlanDocument,
+    ending: &ApplyEnding,
+    findings: &[Finding],
+    progress: &ProgressView,
+    args: &ApplyArgs,
+    console: Console,
+) {
+    console.note("");
+    if !ending.is_ended_by(code::INTERRUPTED) && !ending.is_ended_by(code::STOPPED_AS_ASKED) {
+        console.report(findings);
+    }
+    console.report(&ending.aftermath.warnings);
+
+    if !ending.has_acted {
+        console.note("Nothing was changed.");
+        return;
+    }
+
+    say_how_to_continue(plan, progress, ending, args, console);
+    if !ending.is_ended_by(code::STOPPED_AS_ASKED) {
+        say_how_to_back_out(plan, &ending.aftermath, console);
+    }
 }
 
 /// Describes the cluster's voters and fault tolerance. A plan that destroys the cluster uses `if_destroyed` instead.
@@ -125,7 +138,8 @@ fn say_how_to_continue(
     args: &ApplyArgs,
     console: Console,
 ) {
-    let (done, all) = (progress.done, progress.steps.len());
+    let done = progress.done;
+    let all = progress.steps.len();
     let standing = state(plan, ending.aftermath.standing, "may still be running");
     let left = if done < all { " Left:" } else { "" };
     console.note(format!("Stopped after {done} of {all} steps. {standing}.{left}"));
@@ -140,31 +154,39 @@ fn say_how_to_continue(
 
     // A recovery that restarts members may be able to leave one out. A restored cluster starts with only one.
     let restarts_members = plan.is_recovery() && plan.goal().id == plan.base.cluster_id;
-    let next = plan.steps.get(done).filter(|step| restarts_members && step.op().starts());
-    if let Some(step) = next {
-        let (file, member) = (&plan.source.file, &step.action.member);
-        if let Some(edit) = plan.way_back_from_start(step) {
-            let apply = console.invocation.apply_of(file);
-            console.note(format!(
-                "If {member} cannot start with the file's settings, {edit}, then run: `{apply} {}`",
-                HintFlag::RESTART_ALL
-            ));
-        }
-
-        let recover = |flags: &[&str]| {
-            shell_words::join(
-                [&["etcdplan", "recover", "-f", file], flags, &["-o", "recovery.json"]].concat(),
-            )
-        };
-        // `--lost` is refused for a member that has its data, unless the others have a quorum.
-        console.note(if plan.goal().standing().can_lose() > 0 {
-            let recover = recover(&["--lost", member]);
-            format!("If etcd does not start on its data, recover without that member: `{recover}`")
-        } else {
-            let recover = recover(&[]);
-            format!("If etcd finds its database damaged, move `member/snap/db` to another directory. This command then uses the WAL or another member, or asks for a backup: `{recover}`")
-        });
+    if restarts_members
+        && let Some(step) = plan.steps.get(done)
+        && step.op().starts()
+    {
+        say_what_to_do_if_start_fails(plan, step, console);
     }
+}
+
+/// Prints the alternatives for a recovery in which `step` cannot start its member.
+fn say_what_to_do_if_start_fails(plan: &PlanDocument, step: &Step, console: Console) {
+    let file = &plan.source.file;
+    let member = &step.action.member;
+    if let Some(edit) = plan.way_back_from_start(step) {
+        let apply = console.invocation.apply_of(file);
+        console.note(format!(
+            "If {member} cannot start with the file's settings, {edit}, then run: `{apply} {}`",
+            HintFlag::RESTART_ALL
+        ));
+    }
+
+    let recover = |flags: &[&str]| {
+        shell_words::join(
+            [&["etcdplan", "recover", "-f", file], flags, &["-o", "recovery.json"]].concat(),
+        )
+    };
+    // `--lost` is refused for a member that has its data, unless the others have a quorum.
+    console.note(if plan.goal().standing().can_lose() > 0 {
+        let recover = recover(&["--lost", member]);
+        format!("If etcd does not start on its data, recover without that member: `{recover}`")
+    } else {
+        let recover = recover(&[]);
+        format!("If etcd finds its database damaged, move `member/snap/db` to another directory. This command then uses the WAL or another member, or asks for a backup: `{recover}`")
+    });
 }
 
 /// Prints which members have the change, and how to undo it.
@@ -186,7 +208,9 @@ fn say_how_to_back_out(plan: &PlanDocument, aftermath: &Aftermath, console: Cons
     match plan.way_back(reach, has_quorum) {
         UndoAdvice::Closed(why) => console.note(format!("You cannot back out: {why}.")),
         UndoAdvice::Apply { first, mut flags } => {
-            flags.extend((plan.limits.allow_outage && has_quorum).then_some(HintFlag::AllowOutage));
+            if plan.limits.allow_outage && has_quorum {
+                flags.push(HintFlag::AllowOutage);
+            }
             let mut words = vec![console.invocation.apply_of(&plan.source.file)];
             words.extend(flags.iter().map(HintFlag::to_string));
             console.note(format!("To back out, {first}, then run: `{}`", words.join(" ")));
@@ -237,8 +261,10 @@ fn name_data_left(plan: &PlanDocument, machines: &Machines, console: Console) {
 /// Prints the id of a new cluster, which the file does not contain yet.
 pub(super) fn print_new_cluster_id(plan: &PlanDocument, args: &ApplyArgs, console: Console) {
     let is_unnamed = args.requests.bootstrap && plan.topology.cluster.id.is_none();
-    if let Some(id) = plan.new_cluster().or(is_unnamed.then_some(plan.base.cluster_id)) {
-        console
-            .note(format!("Write the id of the new cluster into the file: `cluster.id: \"{id}\"`"));
-    }
+    let id = match plan.new_cluster() {
+        Some(id) => id,
+        None if is_unnamed => plan.base.cluster_id,
+        None => return,
+    };
+    console.note(format!("Write the id of the new cluster into the file: `cluster.id: \"{id}\"`"));
 }

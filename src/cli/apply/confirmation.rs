@@ -111,15 +111,17 @@ pub(super) fn check_was_confirmed(
 
 /// Summarizes a plan for the prompt: its changes, and any loss of data, writes or fault tolerance.
 fn summary(plan: &PlanDocument) -> String {
-    let cost = loss(plan).or_else(|| {
-        let is_tight = plan.summary.min_can_lose == 0 && plan.base.standing().can_lose() > 0;
-        let when = if plan.ends_without_spare_voter() { "From then on" } else { "Meanwhile" };
-        is_tight.then(|| format!("{when}, one more failure stops the cluster."))
-    });
     let cluster = &plan.topology.cluster.name;
-    format!("In `{cluster}`, this will {}. {}", outline(plan), cost.unwrap_or_default())
-        .trim_end()
-        .to_owned()
+    let changes = format!("In `{cluster}`, this will {}.", outline(plan));
+    if let Some(loss) = loss(plan) {
+        return format!("{changes} {loss}");
+    }
+
+    if plan.summary.min_can_lose == 0 && plan.base.standing().can_lose() > 0 {
+        let when = if plan.ends_without_spare_voter() { "From then on" } else { "Meanwhile" };
+        return format!("{changes} {when}, one more failure stops the cluster.");
+    }
+    changes
 }
 
 /// Whether the operator must confirm this plan by typing the cluster's name.
@@ -133,23 +135,28 @@ fn loss(plan: &PlanDocument) -> Option<String> {
         plan.summary.min_can_lose < 0 && (plan.base.serves() || plan.base.standing().has_quorum());
     let deletes =
         |step: &Step| matches!(step.op(), Op::Wipe { .. }) && plan.relocated_by(step).is_none();
-    let losses = [
-        (
-            plan.starts_restored_data(),
-            "That continues an unfinished restore, and loses the writes that its data lacks.",
-        ),
-        (restores_backup(plan), "All writes after the backup are lost."),
-        (
-            !restores_backup(plan) && plan.has_step(Op::replaces_cluster),
-            "Only one member's data is used.",
-        ),
-        (stops_writes && plan.purpose() != PlanPurpose::Bootstrap, "Writes stop for a while."),
-        (plan.steps.iter().any(deletes), "The old data is deleted."),
-        (plan.has_step(|op| matches!(op, Op::Compact { .. })), "Old revisions are discarded."),
-    ];
 
-    let losses: Vec<_> =
-        losses.into_iter().filter_map(|(applies, words)| applies.then_some(words)).collect();
+    let mut losses = Vec::new();
+    if plan.starts_restored_data() {
+        losses.push(
+            "That continues an unfinished restore, and loses the writes that its data lacks.",
+        );
+    }
+    if restores_backup(plan) {
+        losses.push("All writes after the backup are lost.");
+    } else if plan.has_step(Op::replaces_cluster) {
+        losses.push("Only one member's data is used.");
+    }
+    if stops_writes && plan.purpose() != PlanPurpose::Bootstrap {
+        losses.push("Writes stop for a while.");
+    }
+    if plan.steps.iter().any(deletes) {
+        losses.push("The old data is deleted.");
+    }
+    if plan.has_step(|op| matches!(op, Op::Compact { .. })) {
+        losses.push("Old revisions are discarded.");
+    }
+
     (!losses.is_empty()).then(|| losses.join(" "))
 }
 
@@ -181,8 +188,9 @@ fn confirm_destruction(cluster: &str, args: &ApplyArgs, console: Console) -> Res
 
 /// Prints `lines`, and fails unless the operator types one of the `answers`. The prompt shows only the first answer.
 fn ask(lines: &[String], lead: &str, answers: &[&str], console: Console) -> Result<(), Finding> {
-    let (console, answer) =
-        (Console { is_quiet: false, ..console }, answers.first().unwrap_or(&"yes"));
+    let console = Console { is_quiet: false, ..console };
+    let answer = answers.first().unwrap_or(&"yes");
+
     // `| tee log` may still be printing the plan, which would bury the prompt.
     if !io::stdout().is_terminal() {
         thread::sleep(Duration::from_millis(200));

@@ -106,7 +106,8 @@ impl ResultRecorder {
 
     pub(super) fn set_clusters(&self, results: Vec<ApplyResult>) {
         let mut state = self.state();
-        (state.results, state.turn) = (results, None);
+        state.results = results;
+        state.turn = None;
     }
 
     /// Makes the cluster at `index` the current one, whose result `record` updates.
@@ -114,7 +115,8 @@ impl ResultRecorder {
         let mut state = self.state();
         let count = state.results.len().max(index + 1);
         state.results.resize_with(count, ApplyResult::default);
-        (state.turn, state.phase) = (Some(index), RecorderPhase::Idle);
+        state.turn = Some(index);
+        state.phase = RecorderPhase::Idle;
     }
 
     pub(super) fn end_turn(&self) {
@@ -176,13 +178,20 @@ impl ResultRecorder {
     fn exit_if_idle(&self, console: Console) {
         let mut state = self.state();
         state.is_cancelled = true;
-        if state.phase == RecorderPhase::Idle {
-            let has_acted = state.results.iter().any(ApplyResult::has_applied);
-            let exit = if has_acted { Exit::Partial } else { Exit::Interrupted };
-            let _ = state.print(exit, console);
-            let own = state.results.first().filter(|_| state.form == ResultFormat::Document);
-            process::exit(own.map_or(exit.code(), |result| result.exit_code).into());
+        if state.phase != RecorderPhase::Idle {
+            return;
         }
+
+        let has_acted = state.results.iter().any(ApplyResult::has_applied);
+        let exit = if has_acted { Exit::Partial } else { Exit::Interrupted };
+        let _ = state.print(exit, console);
+
+        if state.form == ResultFormat::Document
+            && let Some(result) = state.results.first()
+        {
+            process::exit(result.exit_code.into());
+        }
+        process::exit(exit.code().into());
     }
 
     fn state(&self) -> MutexGuard<'_, RecorderState> {

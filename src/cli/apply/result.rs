@@ -150,13 +150,17 @@ impl ApplyResult {
 
     /// Converts the result for the rollout's report.
     pub(super) fn as_turn(&self, exit: Exit, warnings: Vec<Text>) -> ClusterApplyResult {
-        let steps = self.steps_left.iter().filter(|_| self.outcome == ApplyResultOutcome::Stopped);
+        let mut steps_left = Vec::new();
+        if self.outcome == ApplyResultOutcome::Stopped {
+            steps_left.extend(self.steps_left.iter().map(|step| step.title.clone()));
+        }
+
         ClusterApplyResult {
             exit,
             has_applied: self.has_applied(),
             has_destroyed: self.is_destroyed(),
             reason: self.reason.clone(),
-            steps_left: steps.map(|step| step.title.clone()).collect(),
+            steps_left,
             warnings,
         }
     }
@@ -211,8 +215,8 @@ impl ApplyResult {
     pub(super) fn set_unchanged(&mut self, plan: &PlanDocument, exit: Exit) {
         self.outcome = ApplyResultOutcome::Unchanged;
         if plan.requires().divergence.is_some() {
-            (self.outcome, self.reason) =
-                (ApplyResultOutcome::FellShort, Some(DIFFERENT_DATA.into()));
+            self.outcome = ApplyResultOutcome::FellShort;
+            self.reason = Some(DIFFERENT_DATA.into());
         }
         self.set_exit(exit);
     }
@@ -267,11 +271,13 @@ impl ApplyResult {
     /// Records the cluster's health from the final observation.
     pub(super) fn set_cluster(&mut self, live: &Observation) {
         let has = |disturbance| live.disturbances.contains_key(&disturbance);
-        let is_corrupt = has(Disturbance::Corrupt) || has(Disturbance::Inconsistent);
-        let alarms =
-            [(AlarmKind::NoSpace, has(Disturbance::NoSpace)), (AlarmKind::Corrupt, is_corrupt)];
-        let alarms: Vec<_> =
-            alarms.into_iter().filter_map(|(alarm, is_on)| is_on.then_some(alarm)).collect();
+        let mut alarms = Vec::new();
+        if has(Disturbance::NoSpace) {
+            alarms.push(AlarmKind::NoSpace);
+        }
+        if has(Disturbance::Corrupt) || has(Disturbance::Inconsistent) {
+            alarms.push(AlarmKind::Corrupt);
+        }
 
         let members = live.members.iter().map(|member| MemberHealth {
             id: member.id,

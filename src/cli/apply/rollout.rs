@@ -70,28 +70,33 @@ impl<'f> Rollout<'f> {
         see: impl AsyncFn(&'f FleetFile) -> Result<SurveyedCluster, Vec<Finding>>,
     ) -> Result<Self, Vec<Finding>> {
         let tasks = files.iter().map(|file| Box::pin(see(file)));
-        let sightings = block_on(async { Ok(fleet::concurrently(tasks).await) })?;
+        let surveys = block_on(async { Ok(fleet::concurrently(tasks).await) })?;
 
         let plans =
-            sightings.iter().map(|it| it.as_ref().map(|it| it.plan.clone()).map_err(Clone::clone));
+            surveys.iter().map(|it| it.as_ref().map(|it| it.plan.clone()).map_err(Clone::clone));
         let plans = with_duplicates(plans.collect(), files, fleet);
 
-        let stages = files.iter().zip(plans).zip(sightings).map(|((file, plan), sighting)| {
-            let sighting = sighting.ok();
-            let stamp = sighting.as_ref().and_then(|it| it.stamp.clone());
-            let is_checked = sighting.as_ref().is_some_and(|it| it.is_checked);
-            let seen = sighting.zip(plan.as_ref().ok()).map(|(it, plan)| it.seen(plan));
-            RolloutStage {
+        let mut stages = Vec::new();
+        for ((file, plan), surveyed) in files.iter().zip(plans).zip(surveys) {
+            let mut stage = RolloutStage {
                 file,
                 plan,
-                target: RolloutCluster { seen, ..RolloutCluster::default() },
-                stamp,
+                target: RolloutCluster::default(),
+                stamp: None,
                 turn: None,
-                is_checked,
+                is_checked: false,
+            };
+            if let Ok(surveyed) = surveyed {
+                stage.stamp.clone_from(&surveyed.stamp);
+                stage.is_checked = surveyed.is_checked;
+                if let Ok(plan) = &stage.plan {
+                    stage.target.seen = Some(surveyed.into_state(plan));
+                }
             }
-        });
+            stages.push(stage);
+        }
 
-        Ok(Self { stages: stages.collect(), later: Vec::new(), stop: None, passed: 0 })
+        Ok(Self { stages, later: Vec::new(), stop: None, passed: 0 })
     }
 
     pub(in crate::cli) fn verdicts(&self) -> Vec<RolloutDecision> {
@@ -107,8 +112,11 @@ impl<'f> Rollout<'f> {
     pub(in crate::cli) fn next_turn(&mut self, recorder: &ResultRecorder) -> Option<usize> {
         let verdicts = self.verdicts().into_iter().skip(self.passed);
         self.passed += verdicts.take_while(|verdict| *verdict == RolloutDecision::Pass).count();
-        let goes_on = self.stop.is_none() && !recorder.is_cancelled();
-        (goes_on && self.passed < self.stages.len()).then_some(self.passed)
+
+        if self.stop.is_some() || recorder.is_cancelled() || self.passed >= self.stages.len() {
+            return None;
+        }
+        Some(self.passed)
     }
 
     /// Plans the next cluster again if its verdict allows, and applies only the change that was shown. This includes a
@@ -119,7 +127,8 @@ impl<'f> Rollout<'f> {
         recorder: &'static ResultRecorder,
         console: Console,
     ) {
-        let (index, verdict) = (self.passed, self.verdicts().get(self.passed).copied());
+        let index = self.passed;
+        let verdict = self.verdicts().get(index).copied();
         let is_current = self.stages.iter().take(index + 1).all(|it| !it.target.is_outdated);
         let Some(stage) = self.stages.get_mut(index) else { return };
 
@@ -183,20 +192,25 @@ impl<'f> Rollout<'f> {
 impl RolloutStage<'_> {
     /// Returns the record of what this plan shows to a reviewer, or `None` if there is no plan that can be applied.
     pub(in crate::cli) fn shown(&self) -> Option<ReviewedPlan> {
-        let (plan, seen) = self.plan.as_ref().ok().zip(self.target.seen.as_ref())?;
-        let (id, footprint) = (plan.change_id()?.to_owned(), Some(seen.footprint.clone()));
-        let (stamp, members) = (self.stamp.clone(), Some(seen.members.clone()));
-        Some(ReviewedPlan { id, is_change: self.differs(), footprint, stamp, members })
+        let plan = self.plan.as_ref().ok()?;
+        let state = self.target.seen.as_ref()?;
+        Some(ReviewedPlan {
+            id: plan.change_id()?.to_owned(),
+            is_change: self.differs(),
+            footprint: Some(state.footprint.clone()),
+            stamp: self.stamp.clone(),
+            members: Some(state.members.clone()),
+        })
     }
 
     /// Whether the cluster's plan has changes or is refused.
     pub(in crate::cli) fn differs(&self) -> bool {
-        self.target.seen.as_ref().is_some_and(|seen| seen.need != PlanStatus::Nothing)
+        self.target.seen.as_ref().is_some_and(|state| state.need != PlanStatus::Nothing)
     }
 
     /// Whether the file is valid, but the cluster could not be observed, accepts no writes, or has diverged.
     pub(in crate::cli) fn may_be_down(&self) -> bool {
-        self.file.contents.is_ok() && self.target.seen.as_ref().is_none_or(|seen| !seen.is_sound)
+        self.file.contents.is_ok() && self.target.seen.as_ref().is_none_or(|state| !state.is_sound)
     }
 
     pub(in crate::cli) fn findings(&self) -> &[Finding] {
@@ -205,14 +219,18 @@ impl RolloutStage<'_> {
 
     /// Applies this cluster's file as `apply -f FILE --expect ID --yes` would, and records the result.
     fn apply(&mut self, args: &ApplyArgs, recorder: &'static ResultRecorder, console: Console) {
-        let (Ok(surveyed), Some(seen)) = (&self.plan, &self.target.seen) else { return };
+        let (Ok(surveyed), Some(state)) = (&self.plan, &self.target.seen) else { return };
 
         // The comment may have shown more steps than remain. In that case, expect the id of the remaining change.
         let shown = self.target.reviews.first().and_then(|review| review.shown.as_ref());
-        let is_accepted =
-            |id: &String| !matches!(&seen.need, PlanStatus::Change(ids) if !ids.contains(id));
-        let id = shown.map(|shown| shown.id.clone()).filter(is_accepted);
-        let id = id.unwrap_or_else(|| surveyed.scope().id());
+        let is_accepted = |id: &String| match &state.need {
+            PlanStatus::Change(ids) => ids.contains(id),
+            PlanStatus::Nothing | PlanStatus::Refused => true,
+        };
+        let id = match shown {
+            Some(shown) if is_accepted(&shown.id) => shown.id.clone(),
+            _ => surveyed.scope().id(),
+        };
 
         console.note("");
         console.note(format!("== {}", report::code(self.file.path.display())));
@@ -221,8 +239,12 @@ impl RolloutStage<'_> {
             .set_turn(Some((self.file.path.to_string_lossy().into_owned(), id.clone())));
         recorder.record(|result| *result = ApplyResult::new(Some(id.clone())));
 
-        let (file, expect) = (vec![self.file.path.clone()], vec![ChangeIds(vec![id])]);
-        let args = &ApplyArgs { file, expect, yes: true, ..args.clone() };
+        let args = &ApplyArgs {
+            file: vec![self.file.path.clone()],
+            expect: vec![ChangeIds(vec![id])],
+            yes: true,
+            ..args.clone()
+        };
         let console = Console { final_result: Some(recorder), ..console };
         let confirmed = self.is_checked.then_some(surveyed.findings.as_slice());
         let exit =
@@ -250,21 +272,32 @@ impl RolloutStage<'_> {
 
         if result.is_destroyed() {
             self.target = RolloutCluster::default();
-        } else if let (Some(seen), true) = (self.target.seen.take(), result.is_complete()) {
-            let earlier = seen.last_change;
-            // A failed attempt may have taken a member down, and so may the change that was already made.
-            let kept = earlier.filter(|last| !last.finished || !result.has_applied());
-            let own = result.plan.as_ref().filter(|_| result.has_applied());
-            let last_change =
-                own.and_then(|plan| plan.last_change(kept.as_ref(), &[].into(), true)).or(kept);
-            self.target.seen = result.live.as_ref().map(|live| LiveClusterState {
-                need: PlanStatus::Nothing,
-                is_sound: live.takes_writes(),
-                down: live.down().collect(),
-                last_change,
-                ..seen
-            });
+            return;
         }
+
+        // The state from before the apply no longer holds. It stays unknown unless the apply is complete.
+        let Some(before) = self.target.seen.take() else { return };
+        if !result.is_complete() {
+            return;
+        }
+
+        // A failed attempt may have taken a member down, and so may the change that was already made.
+        let mut last_change =
+            before.last_change.filter(|last| !last.finished || !result.has_applied());
+        if result.has_applied()
+            && let Some(plan) = &result.plan
+            && let Some(own) = plan.last_change(last_change.as_ref(), &[].into(), true)
+        {
+            last_change = Some(own);
+        }
+
+        self.target.seen = result.live.as_ref().map(|live| LiveClusterState {
+            need: PlanStatus::Nothing,
+            is_sound: live.takes_writes(),
+            down: live.down().collect(),
+            last_change,
+            ..before
+        });
     }
 
     /// Describes the cluster's problem in one line, if it has one. A finding's details are omitted: they may hold
@@ -277,14 +310,13 @@ impl RolloutStage<'_> {
             return Some(cause.message.clone());
         }
 
-        let Some(seen) = &self.target.seen else {
-            return self
-                .turn
-                .as_ref()
-                .filter(|it| !it.has_destroyed)
-                .map(|_| "it was not seen afterwards".into());
+        let Some(state) = &self.target.seen else {
+            if self.turn.as_ref().is_some_and(|turn| !turn.has_destroyed) {
+                return Some("it was not seen afterwards".into());
+            }
+            return None;
         };
-        if !seen.is_sound {
+        if !state.is_sound {
             return Some(
                 "it has no quorum, has an alarm, or its members hold different data".into(),
             );
@@ -294,8 +326,10 @@ impl RolloutStage<'_> {
         let name = |id| plan.base.member(id).map_or_else(|| format!("{id}"), ToString::to_string);
         let lost: BTreeSet<_> = self.target.lost_members().into_iter().map(name).collect();
         let lost = Vec::from_iter(lost).join(", ");
-        (!lost.is_empty())
-            .then(|| format!("down, and not down before its last change: {lost}").into())
+        if lost.is_empty() {
+            return None;
+        }
+        Some(format!("down, and not down before its last change: {lost}").into())
     }
 }
 
@@ -309,13 +343,13 @@ impl SurveyedCluster {
         console: Console,
     ) -> Result<Self, Vec<Finding>> {
         let wanted = file.wanted()?;
-        let (cluster, machines) =
-            (&connection.cluster(Some(wanted), console).await?, &mut wanted.machines(console)?);
+        let cluster = &connection.cluster(Some(wanted), console).await?;
+        let machines = &mut wanted.machines(console)?;
 
         let flags =
             EvidenceFlags { checks_hosts: hosts.check_hosts, is_for_apply, skips_hashes: false };
-        let (request, patience) =
-            (&request(wanted, requests, hosts), wanted.topology.policy.step_timeout.0);
+        let request = &request(wanted, requests, hosts);
+        let patience = wanted.topology.policy.step_timeout.0;
         let plan =
             plan_file(wanted, request, flags, patience, (cluster, machines), console).await?;
 
@@ -360,8 +394,8 @@ impl SurveyedCluster {
 
     /// Converts to the cluster state that the rollout decides on. `plan` is the same plan, with an added finding if a
     /// second file describes this cluster.
-    fn seen(self, plan: &PlanDocument) -> LiveClusterState {
-        let (scope, last_change) = (plan.scope(), self.last_change);
+    fn into_state(self, plan: &PlanDocument) -> LiveClusterState {
+        let scope = plan.scope();
         let is_unfinished = unfinished_apply(&plan.base).is_some() || !self.continued.is_empty();
         let need = match plan.change_id() {
             None => PlanStatus::Refused,
@@ -369,9 +403,14 @@ impl SurveyedCluster {
             Some(id) => PlanStatus::Change([vec![id.to_owned()], self.continued].concat()),
         };
 
-        let is_sound = plan.base.takes_writes() && !self.has_different_data;
-        let down = plan.base.down().collect();
-        let (footprint, members) = ((&scope).into(), members_digest(&plan.base));
-        LiveClusterState { need, footprint, members, is_sound, down, is_unfinished, last_change }
+        LiveClusterState {
+            need,
+            footprint: (&scope).into(),
+            members: members_digest(&plan.base),
+            is_sound: plan.base.takes_writes() && !self.has_different_data,
+            down: plan.base.down().collect(),
+            is_unfinished,
+            last_change: self.last_change,
+        }
     }
 }

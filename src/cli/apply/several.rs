@@ -41,11 +41,8 @@ fn apply_all(
     if let Some((index, cause)) = rollout.stop {
         let trouble = rollout.rows().into_iter().nth(index).and_then(|row| row.trouble);
         recorder.record_for(index, |result| result.set_stop(exit, trouble));
-        console.note(way_on(
-            cause,
-            exit,
-            &format!("run `{}`", console.invocation.command_line(&["apply"], &[])),
-        ));
+        let command = console.invocation.command_line(&["apply"], &[]);
+        console.note(way_on(cause, exit, &format!("run `{command}`")));
     }
     Ok(exit)
 }
@@ -110,18 +107,12 @@ pub(in crate::cli) fn roll_out(
     recorder: &'static ResultRecorder,
     console: Console,
 ) -> Result<(), Finding> {
-    let stages = rollout.stages.iter();
-    recorder
-        .set_clusters(stages.map(|it| ApplyResult::not_reached(&it.file.path, &it.plan)).collect());
+    let results = rollout.stages.iter().map(|it| ApplyResult::not_reached(&it.file.path, &it.plan));
+    recorder.set_clusters(results.collect());
 
     for (index, stage) in rollout.stages.iter_mut().enumerate() {
-        let need = stage.target.seen.as_ref().map(|seen| &seen.need);
-        let is_its =
-            |id: &&String| matches!(need, Some(PlanStatus::Change(ids)) if ids.contains(id));
-        let expected = args.expected_ids().find(is_its).or(args.expected_ids().nth(index));
-        let id = expected.cloned().or_else(|| Some(stage.shown()?.id));
         // An earlier attempt may have made the change already. The cluster must then be as healthy as it was before.
-        let shown = id.map(|id| ReviewedPlan {
+        let shown = expected_id(stage, index, args).map(|id| ReviewedPlan {
             id,
             is_change: true,
             footprint: None,
@@ -148,6 +139,21 @@ pub(in crate::cli) fn roll_out(
     }
     recorder.end_turns();
     Ok(())
+}
+
+/// Returns the id of the change that the cluster at `index` must get: one from `--expect`, or else that of its plan.
+fn expected_id(stage: &RolloutStage<'_>, index: usize, args: &ApplyArgs) -> Option<String> {
+    // An id that matches this cluster's change counts wherever it is in the list.
+    if let Some(live) = &stage.target.seen
+        && let PlanStatus::Change(ids) = &live.need
+        && let Some(id) = args.expected_ids().find(|id| ids.contains(id))
+    {
+        return Some(id.clone());
+    }
+    if let Some(id) = args.expected_ids().nth(index) {
+        return Some(id.clone());
+    }
+    stage.shown().map(|shown| shown.id)
 }
 
 /// Builds the hint for continuing a stopped rollout. `again` is the instruction to repeat it, such as "re-run the job".

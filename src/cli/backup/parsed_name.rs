@@ -101,7 +101,10 @@ fn split_date(text: &str) -> Option<(i64, &str)> {
         let parts =
             [digits.get(year..year + 4)?, digits.get(month..month + 2)?, digits.get(day..day + 2)?];
         let date = parts.join("-");
-        Some(seconds(&format!("{date}T00:00:00Z")).filter(|_| date.starts_with("20"))? + 36 * 3600)
+        if !date.starts_with("20") {
+            return None;
+        }
+        Some(seconds(&format!("{date}T00:00:00Z"))? + 36 * 3600)
     };
 
     if shape.starts_with("0000000000") && text.starts_with('1') {

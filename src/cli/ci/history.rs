@@ -39,13 +39,17 @@ pub(super) fn read(job: &CiJob, revisions: &str) -> Result<Vec<Commit>, Finding>
         log.split(' ').chain([DEPTH, revisions, "--"]).map(AsRef::as_ref).collect();
     let output = job.git(&arguments)?;
 
-    let (mut fields, mut commits) = (output.split(|byte| *byte == 0), Vec::<Commit>::new());
+    let mut fields = output.split(|byte| *byte == 0);
+    let mut commits = Vec::<Commit>::new();
     while let Some(field) = fields.next() {
         let field = String::from_utf8_lossy(field.trim_ascii());
         if let [id, time, parents @ ..] = field.split(' ').collect::<Vec<_>>().as_slice() {
-            let (id, time) = ((*id).to_owned(), time.parse().ok().filter(|_| parents.len() < 2));
-            commits.push(Commit { id, time, ..Commit::default() });
-        } else if let Some(commit) = commits.last_mut().filter(|_| !field.is_empty()) {
+            let is_merge = parents.len() > 1;
+            let time = if is_merge { None } else { time.parse().ok() };
+            commits.push(Commit { id: (*id).to_owned(), time, ..Commit::default() });
+        } else if !field.is_empty()
+            && let Some(commit) = commits.last_mut()
+        {
             let paths = fields.by_ref().take(if field.starts_with('R') { 2 } else { 1 });
             let paths: Vec<_> =
                 paths.map(|path| resolved(OsStr::from_bytes(path).as_ref())).collect();

@@ -106,7 +106,11 @@ impl<'a> ApplyJobRun<'a> {
             let last = history::touches(&reviews.commits, stage.file).next();
             let in_push = last.map(|(index, _)| index).filter(|index| *index < pushed);
             stage.target.is_in_push = in_push.is_some();
-            with_changes.extend(in_push.filter(|_| stage.differs()));
+            if let Some(index) = in_push
+                && stage.differs()
+            {
+                with_changes.insert(index);
+            }
         }
 
         if let Some(newest) = with_changes.first() {
@@ -205,9 +209,12 @@ impl<'a> ApplyJobRun<'a> {
     /// Records the start of the apply in each pull request that the cluster at `index` is about to receive. This comes
     /// first, because a cancelled job may never write again.
     fn begin(&mut self, index: usize) -> Result<(), Finding> {
-        let applies = self.rollout.verdicts().get(index) == Some(&RolloutDecision::Apply);
-        let stage = self.rollout.stages.get(index).filter(|_| applies);
-        let numbers: Vec<_> = stage.iter().flat_map(|it| it.target.awaited_requests()).collect();
+        if self.rollout.verdicts().get(index) != Some(&RolloutDecision::Apply) {
+            return Ok(());
+        }
+        let Some(stage) = self.rollout.stages.get(index) else { return Ok(()) };
+
+        let numbers: Vec<_> = stage.target.awaited_requests().collect();
         for number in numbers {
             if !self.begun.contains(&number) {
                 self.write_beginning(number)?;

@@ -78,7 +78,10 @@ pub(super) fn run(
         job.summarize(words);
     }
 
-    Ok(objection.filter(|_| planned.exit == Exit::Done).map_or(planned.exit, |(_, exit)| exit))
+    match objection {
+        Some((_, exit)) if planned.exit == Exit::Done => Ok(exit),
+        _ => Ok(planned.exit),
+    }
 }
 
 /// Refuses a path in the job's `files` that is gone. Git drops a directory along with its last file.
@@ -152,7 +155,7 @@ fn check_queue(
 
     let is_unshown = |stage: &&RolloutStage<'_>| {
         let shown = shown_in(&comment, stage).zip(stage.target.seen.as_ref());
-        stage.differs() && !shown.is_some_and(|(shown, seen)| shown.covers(seen))
+        stage.differs() && !shown.is_some_and(|(shown, live)| shown.covers(live))
     };
 
     Ok(named(planned.own().filter(is_unshown)).map(|files| {
@@ -257,15 +260,15 @@ fn notice(
 ) -> Option<String> {
     let is_same_commit = earlier.commit.as_ref() == Some(&job.request_commit);
     let does_more = |stage: &&RolloutStage<'_>| {
-        let Some(seen) =
-            stage.target.seen.as_ref().filter(|_| stage.shown().is_some_and(|it| it.is_change))
-        else {
+        let Some(live) = &stage.target.seen else { return false };
+        if !stage.shown().is_some_and(|it| it.is_change) {
             return false;
-        };
+        }
+
         // A changed base brings other files into the pull request. Its diff shows them, so they need no notice.
         let Some(position) = position_of(earlier, &stage.file.real_path) else { return false };
         earlier.last_shown(position).map_or(is_same_commit, |it| {
-            (is_same_commit || it.footprint.is_some()) && it.is_exceeded_by(seen)
+            (is_same_commit || it.footprint.is_some()) && it.is_exceeded_by(live)
         })
     };
 

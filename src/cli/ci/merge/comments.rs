@@ -37,7 +37,8 @@ impl ApplyJobRun<'_> {
         let earlier = EarlierAttempts::of(&comment, &self.job.files, &BTreeSet::new());
         let text = alert("NOTE", &[words, earlier.warnings]);
 
-        let stop = self.stops.get(&number).filter(|_| !self.resumed.contains(&number)).cloned();
+        let is_resumed = self.resumed.contains(&number);
+        let stop = if is_resumed { None } else { self.stops.get(&number).cloned() };
         comment.update(JobResultUpdate {
             stop,
             may_resume: true,
@@ -99,16 +100,19 @@ impl ApplyJobRun<'_> {
     ) -> Result<(), Finding> {
         let (id, mut comment) = self.current_comment(number)?;
         let rows = self.rows_for(number, outcome);
-        let (parts, outside) = (self.parts(number, &rows), self.outside(number));
+        let parts = self.parts(number, &rows);
+        let outside = self.outside(number);
 
         let is_own = self.own == Some(number);
         let is_unfinished = parts.iter().any(|part| !part.row.verdict.is_settled())
             || (stop.is_some() && !outside.is_empty());
-        let failure = outcome.failure.as_ref().filter(|_| is_own || is_unfinished);
-        let state = match parts.iter().any(|part| part.row.has_received_change()) {
-            _ if failure.is_some() => JobResultState::Failed,
-            true => JobResultState::Applied,
-            false => JobResultState::Finished,
+        let failure = if is_own || is_unfinished { outcome.failure.as_ref() } else { None };
+        let state = if failure.is_some() {
+            JobResultState::Failed
+        } else if parts.iter().any(|part| part.row.has_received_change()) {
+            JobResultState::Applied
+        } else {
+            JobResultState::Finished
         };
 
         let mut listed = rows.clone();
