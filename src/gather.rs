@@ -26,7 +26,7 @@ use crate::evidence::settings_record::SettingsRecord;
 use crate::plan::diff::pair::fits;
 use crate::plan::job::Job;
 use crate::plan::progress::interrupted_move;
-use crate::topology::{Hook, Hooks, MemberSpec, Topology};
+use crate::topology::{Hook, Hooks, Topology};
 
 use look::{explain_silence, is_no_answer, look};
 
@@ -67,11 +67,17 @@ pub(crate) async fn recording(
     );
 
     let has_hook = |hook| file.is_some_and(|file| file.hooks.program(hook).is_some());
-    let unread_installs = if has_hook(Hook::Install) { installs.as_ref().err() } else { None };
+    let mut checks = Vec::new();
+    if has_hook(Hook::Install)
+        && let Err(unread) = &installs
+    {
+        checks.push(unread.clone());
+    }
+
     let unread_keys = settings.as_ref().err().cloned();
     let SettingsRecord { given, originals, is_managed_by_kubespray } = settings.unwrap_or_default();
     let evidence = Evidence {
-        checks: unread_installs.into_iter().cloned().collect(),
+        checks,
         databases: cluster.databases(),
         broken_links: cluster.broken_links(),
         data,
@@ -99,11 +105,14 @@ pub(crate) async fn recording(
     };
 
     resolve_host_names(&mut live, topology, cluster).await;
-    let mut now = Recording { live, evidence };
-    if let Some(file) = file.filter(|file| interrupted_move::needs_hosts(&now, file.topology)) {
-        now.evidence.hosts = host_facts(file.hosts, &now).await;
+
+    let mut recording = Recording { live, evidence };
+    if let Some(file) = file
+        && interrupted_move::needs_hosts(&recording, file.topology)
+    {
+        recording.evidence.hosts = host_facts(file.hosts, &recording).await;
     }
-    Ok(now)
+    Ok(recording)
 }
 
 /// Adds the addresses of all host names to an observation, because two names may point to one machine.
@@ -112,10 +121,16 @@ async fn resolve_host_names(
     topology: Option<&Topology>,
     cluster: &impl Etcd,
 ) {
-    let entries = topology.into_iter().flat_map(|topology| &topology.members);
-    let entries = entries.flat_map(|member| [&member.peer_urls, &member.client_urls]);
-    let urls = live.members.iter().flat_map(|member| [&member.peer_urls, &member.client_urls]);
-    let names: BTreeSet<_> = urls.chain(entries).flatten().map(Url::canonical_host).collect();
+    let mut names: BTreeSet<String> = BTreeSet::new();
+    for member in &live.members {
+        names.extend(member.peer_urls.iter().chain(&member.client_urls).map(Url::canonical_host));
+    }
+    if let Some(topology) = topology {
+        for entry in &topology.members {
+            names.extend(entry.peer_urls.iter().chain(&entry.client_urls).map(Url::canonical_host));
+        }
+    }
+
     let names = names.into_iter().filter(|host| host.parse::<IpAddr>().is_err());
     let answers = join_all(names.map(async |name| {
         let found = cluster.resolve(&name).await?;
@@ -163,7 +178,11 @@ async fn look_during_move(
     hosts: Option<&impl HostOperations>,
     why: Vec<Finding>,
 ) -> Result<Recording, Vec<Finding>> {
-    let Some(hosts) = hosts.filter(|_| is_no_answer(&why)) else { return Err(why) };
+    let Some(hosts) = hosts else { return Err(why) };
+    if !is_no_answer(&why) {
+        return Err(why);
+    }
+
     match hosts.recorded_outage().await {
         Ok(recorded) => recorded.ok_or(why),
         Err(unread) => Err([why, vec![unread]].concat()),
@@ -181,20 +200,21 @@ pub(crate) async fn host_facts(
 /// The URLs of the file at which something accepts connections, although no live member has them.
 async fn listening(topology: &Topology, live: &Observation, cluster: &impl Etcd) -> Vec<Url> {
     let services = topology.services();
-    let listed = || {
+    let live_urls = || {
         live.members.iter().flat_map(|member| member.peer_urls.iter().chain(&member.client_urls))
     };
-    let is_new =
-        |entry: &&MemberSpec| !listed().any(|url| entry.peer_urls.iter().any(|own| own.is_at(url)));
-    let own = topology
-        .members
-        .iter()
-        .filter(is_new)
-        .flat_map(|entry| entry.peer_urls.iter().chain(&entry.client_urls));
 
-    let is_free = |url: &&Url| !services.contains(url) && !listed().any(|taken| taken.is_at(url));
-    let attempts = own
-        .filter(is_free)
+    let mut new_urls: Vec<&Url> = Vec::new();
+    for entry in &topology.members {
+        let is_member = live_urls().any(|url| entry.peer_urls.iter().any(|own| own.is_at(url)));
+        if !is_member {
+            new_urls.extend(entry.peer_urls.iter().chain(&entry.client_urls));
+        }
+    }
+    new_urls.retain(|url| !services.contains(url) && !live_urls().any(|taken| taken.is_at(url)));
+
+    let attempts = new_urls
+        .into_iter()
         .map(async |url| cluster.accepts_connections(url).await.then(|| url.clone()));
     join_all(attempts).await.into_iter().flatten().collect()
 }

@@ -87,8 +87,8 @@ pub(super) async fn look_until_settled(
         let mut live = look?;
         tell(&live);
 
-        let (waited, has_quorum) =
-            (already + cluster.now().saturating_sub(began), live.standing().has_quorum());
+        let waited = already + cluster.now().saturating_sub(began);
+        let has_quorum = live.standing().has_quorum();
         // A starting member runs but does not answer yet, or its peers have not connected to it yet.
         let starts =
             |member: &LiveMember| member.is_heard_of() || member.health == Health::Isolated;
@@ -124,7 +124,10 @@ pub(crate) async fn explain_silence(
     file: Option<&Topology>,
     cluster: &impl Etcd,
 ) -> Vec<Finding> {
-    let Some(file) = file.filter(|_| is_no_answer(&why)) else { return why };
+    let Some(file) = file else { return why };
+    if !is_no_answer(&why) {
+        return why;
+    }
 
     let is_open = async |urls: &Urls| {
         join_all(urls.iter().map(|url| cluster.accepts_connections(url))).await.contains(&true)
@@ -133,7 +136,9 @@ pub(crate) async fn explain_silence(
         file.members.iter().map(|it| join(is_open(&it.peer_urls), is_open(&it.client_urls)));
     let hidden = join_all(ports).await.iter().filter(|(peer, client)| *peer && !client).count();
 
-    if let Some(silence) = why.first_mut().filter(|_| hidden > file.members.len() / 2) {
+    if hidden > file.members.len() / 2
+        && let Some(silence) = why.first_mut()
+    {
         *silence = Finding { help: Vec::new(), ..silence.clone() }
             .detail(format!(
                 "etcd is running: {hidden} of {} peer ports are open",

@@ -70,15 +70,18 @@ pub(super) fn hint_for_unread_disks(
 
 /// Puts a hint before all others.
 pub(super) fn with_first_hint(made: PlanResult, hint: Hint) -> PlanResult {
-    let mut why = match made {
-        Ok(plan) => return Ok(plan.with_way_to_quorum(hint)),
-        Err(why) => why,
-    };
+    match made {
+        Ok(plan) => Ok(plan.with_way_to_quorum(hint)),
+        Err(why) => Err(findings_with_first_hint(why, hint)),
+    }
+}
 
+/// Puts a hint before all others in the findings that say why there is no plan.
+pub(super) fn findings_with_first_hint(mut why: Vec<Finding>, hint: Hint) -> Vec<Finding> {
     if let Some(first) = why.first_mut() {
         // The new hint replaces the guess that a start may help.
         first.help.retain(|help| !help.hint().runs(HintSubcommand::Plan));
         first.help.insert(0, hint.into());
     }
-    Err(why)
+    why
 }

@@ -129,54 +129,27 @@ async fn gather_and_plan(
 
     let file = TopologyWithHosts { topology, hooks: &request.hooks, hosts: &*hosts };
     let mut recording = match gather::recording(Some(file), cluster).await {
-        Err(why)
-            if change.is_some_and(|change| change.continues_bootstrap) && is_no_answer(&why) =>
-        {
-            let request =
-                PlanRequest { task: PlanTask::Bootstrap, allow_outage: false, ..request.clone() };
-            return Ok(plan_bootstrap(topology, &request, flags, cluster, hosts).await);
-        }
-        Err(why) if matches!(request.task, PlanTask::Destroy) && is_no_answer(&why) => {
-            let disks = hosts.inspect_disks(topology).await;
-            let mut recording = without_answer(cluster);
-            recording.evidence.checks.extend(disks.unchecked(topology, &[], "whose data is there"));
-            recording.evidence.remains.survey.disks = disks.disks();
-            recording
-        }
-        Err(why)
-            if is_no_answer(&why)
-                && stopped_members::asked_for(request, &Observation::default()).is_some() =>
-        {
-            let mut recording = without_answer(cluster);
-            add_remains(&mut recording, topology, cluster, hosts).await?;
-            // Without any data, the silence itself is the likelier problem.
-            if recording.evidence.remains.survey.disks().next().is_none() {
-                if !flags.is_for_apply
-                    && let Some(hint) = outage::hint_for_unread_disks(&recording, topology, request)
-                {
-                    return outage::with_first_hint(
-                        Err([why, recording.evidence.checks].concat()),
-                        hint,
-                    );
-                }
-                let help = "if the members are on other hosts, write them into the file until the cluster is back";
-                return Err(
-                    [before_recovery(why, &Hint::new(help)), recording.evidence.checks].concat()
-                );
+        Ok(mut recording) => {
+            if stopped_members::asked_for(request, &recording.live).is_some() {
+                add_remains(&mut recording, topology, cluster, hosts).await?;
             }
             recording
         }
-        Ok(mut recording) if stopped_members::asked_for(request, &recording.live).is_some() => {
-            add_remains(&mut recording, topology, cluster, hosts).await?;
-            recording
-        }
-        Err(why) if is_no_answer(&why) && change.is_some() && topology.driver.reads_disks() => {
-            let help = Hint::when("if its members are only stopped")
-                .say("start them first")
-                .run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL]));
-            return Err(before_recovery(why, &help));
-        }
-        recording => recording?,
+        Err(why) if !is_no_answer(&why) => return Err(why),
+        // No member answers. Only a bootstrap, a start and `--destroy` can still be planned.
+        Err(silence) => match &request.task {
+            PlanTask::Change(change) if change.continues_bootstrap => {
+                return Ok(plan_bootstrap(topology, request, flags, cluster, hosts).await);
+            }
+            PlanTask::Change(_) if starts_stopped_cluster(request) => {
+                gather_for_start(silence, topology, request, flags, cluster, hosts).await?
+            }
+            PlanTask::Change(_) if topology.driver.reads_disks() => {
+                return Err(suggest_start(silence));
+            }
+            PlanTask::Destroy => gather_for_destroy(topology, cluster, hosts).await,
+            _ => return Err(silence),
+        },
     };
 
     if !flags.skips_hashes && change.is_some_and(|asked| needs_hashes(asked, &recording.live)) {
@@ -184,31 +157,109 @@ async fn gather_and_plan(
     }
 
     // In an outage, only a plan knows the members.
-    if reads_hosts
-        && recording.evidence.remains.survey.disks.is_empty()
-        && !recording.live.members.is_empty()
-    {
-        recording.evidence.hosts = gather::host_facts(hosts, &recording).await;
-
-        // A quorum that comes and goes with a crash loop is an outage too.
-        if let Cow::Owned(down) = repairs::with_crash_loops_down(topology, &recording, request)
-            && stopped_members::asked_for(request, &down.live).is_some()
-        {
-            recording = down;
-            recording.evidence.hosts = None;
-            add_remains(&mut recording, topology, cluster, hosts).await?;
-        }
+    let is_outage =
+        !recording.evidence.remains.survey.disks.is_empty() || recording.live.members.is_empty();
+    if reads_hosts && !is_outage {
+        add_host_facts(&mut recording, topology, request, cluster, hosts).await?;
     }
 
+    Ok(Box::pin(plan_or_repair(topology, recording, request, flags, hosts)).await)
+}
+
+/// Whether the request starts members of a cluster in which none answers.
+fn starts_stopped_cluster(request: &PlanRequest) -> bool {
+    stopped_members::asked_for(request, &Observation::default()).is_some()
+}
+
+/// Gathers the evidence for `--restart` when no member answers. Fails with `silence` if no data is found on any disk.
+async fn gather_for_start(
+    silence: Vec<Finding>,
+    topology: &Topology,
+    request: &PlanRequest,
+    flags: EvidenceFlags,
+    cluster: &impl Etcd,
+    hosts: &impl HostOperations,
+) -> Result<Recording, Vec<Finding>> {
+    let mut recording = without_answer(cluster);
+    add_remains(&mut recording, topology, cluster, hosts).await?;
+    let has_data = recording.evidence.remains.survey.disks().next().is_some();
+    if has_data {
+        return Ok(recording);
+    }
+
+    // Without any data, the silence itself is the likelier problem.
+    if !flags.is_for_apply
+        && let Some(hint) = outage::hint_for_unread_disks(&recording, topology, request)
+    {
+        let findings = [silence, recording.evidence.checks].concat();
+        return Err(outage::findings_with_first_hint(findings, hint));
+    }
+
+    let help =
+        "if the members are on other hosts, write them into the file until the cluster is back";
+    Err([before_recovery(silence, &Hint::new(help)), recording.evidence.checks].concat())
+}
+
+/// Adds the hint to start all members, in case they are only stopped.
+fn suggest_start(silence: Vec<Finding>) -> Vec<Finding> {
+    let help = Hint::when("if its members are only stopped")
+        .say("start them first")
+        .run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL]));
+    before_recovery(silence, &help)
+}
+
+/// Gathers the evidence for `--destroy` when no member answers: whose data is on the disks.
+async fn gather_for_destroy(
+    topology: &Topology,
+    cluster: &impl Etcd,
+    hosts: &impl HostOperations,
+) -> Recording {
+    let disks = hosts.inspect_disks(topology).await;
+    let mut recording = without_answer(cluster);
+    recording.evidence.checks.extend(disks.unchecked(topology, &[], "whose data is there"));
+    recording.evidence.remains.survey.disks = disks.disks();
+    recording
+}
+
+/// Adds the facts of all hosts. If they reveal an outage in which the request starts members, adds the evidence for
+/// that start instead.
+async fn add_host_facts(
+    recording: &mut Recording,
+    topology: &Topology,
+    request: &PlanRequest,
+    cluster: &impl Etcd,
+    hosts: &impl HostOperations,
+) -> Result<(), Vec<Finding>> {
+    recording.evidence.hosts = gather::host_facts(hosts, recording).await;
+
+    // A quorum that comes and goes with a crash loop is an outage too.
+    if let Cow::Owned(down) = repairs::with_crash_loops_down(topology, recording, request)
+        && stopped_members::asked_for(request, &down.live).is_some()
+    {
+        *recording = down;
+        recording.evidence.hosts = None;
+        add_remains(recording, topology, cluster, hosts).await?;
+    }
+    Ok(())
+}
+
+/// Makes and checks the plan for the whole request. If that is refused, tries the request's repairs alone.
+async fn plan_or_repair(
+    topology: &Topology,
+    recording: Recording,
+    request: &PlanRequest,
+    flags: EvidenceFlags,
+    hosts: &mut impl HostOperations,
+) -> PlanDocument {
     let plan = plan_and_check(topology, recording.clone(), request, flags, hosts).await;
     if plan.applyable {
-        return Ok(plan);
+        return plan;
     }
 
     if !flags.is_for_apply
         && let Some(hint) = outage::hint_for_unread_disks(&recording, topology, request)
     {
-        return outage::with_first_hint(Ok(plan), hint);
+        return plan.with_way_to_quorum(hint);
     }
 
     // The checks may have refused a host that the repair alone does not need.
@@ -217,11 +268,11 @@ async fn gather_and_plan(
     {
         let repair = plan_and_check(topology, recording, &repair, flags, hosts).await;
         if repair.applyable {
-            return Ok(repair);
+            return repair;
         }
     }
 
-    Ok(plan)
+    plan
 }
 
 /// Makes a plan. If the flags ask for it, checks the hosts of its steps and plans again with the results.
@@ -237,7 +288,8 @@ async fn plan_and_check(
     let plan = make_with_advice(topology, &recording, request);
     let lacks_probes = flags.checks_hosts && !topology.driver.capabilities().probes_hosts;
     let has_checks = plan.needs_run() || lacks_probes;
-    if !plan.applyable || !has_checks || !(flags.reads_hosts(request) || flags.is_for_apply) {
+    let wants_checks = flags.reads_hosts(request) || flags.is_for_apply;
+    if !plan.applyable || !has_checks || !wants_checks {
         return plan;
     }
 
@@ -257,8 +309,9 @@ async fn add_checks(
 ) {
     let (Ok(findings) | Err(findings)) = hosts.check(&plan.left_to_check(recording)).await;
     recording.evidence.checks.extend(findings);
-    recording.evidence.hosts =
-        hosts.checked().map(|checked| checked.sites).or(recording.evidence.hosts.take());
+    if let Some(checked) = hosts.checked() {
+        recording.evidence.hosts = Some(checked.sites);
+    }
 }
 
 /// Inserts `hint` before the advice to recover, so that the least destructive remedy comes first. A finding without
@@ -326,6 +379,8 @@ async fn plan_bootstrap(
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
 ) -> PlanDocument {
+    let request =
+        &PlanRequest { task: PlanTask::Bootstrap, allow_outage: false, ..request.clone() };
     let mut recording = without_answer(cluster);
     let plan = make(topology, &recording, request);
     if !plan.applyable {
@@ -337,13 +392,12 @@ async fn plan_bootstrap(
         hosts.facts(&plan.base, &recorded),
         gather::listening(topology, &recording.live, cluster)
     );
-    if recording.evidence.hosts.is_none() || flags.is_for_apply {
-        let plan = if recording.evidence.hosts.is_none() {
-            plan
-        } else {
-            make(topology, &recording, request)
-        };
+
+    if recording.evidence.hosts.is_none() {
         add_checks(&mut recording, &plan, hosts).await;
+    } else if flags.is_for_apply {
+        let plan_with_facts = make(topology, &recording, request);
+        add_checks(&mut recording, &plan_with_facts, hosts).await;
     }
 
     make(topology, &recording, request)

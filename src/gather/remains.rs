@@ -187,11 +187,11 @@ async fn shows_majority_down(
 
 /// Returns the lost cluster as the recovery planner reconstructs it from the disks and the backup alone.
 fn lost_cluster(topology: &Topology, survey: &Survey) -> Observation {
-    let mut seen = Recording::default();
-    seen.evidence.remains.survey = survey.clone();
+    let mut recording = Recording::default();
+    recording.evidence.remains.survey = survey.clone();
     let request =
         PlanRequest { task: PlanTask::Recover { in_place: false }, ..PlanRequest::default() };
-    make(topology, &seen, &request).into_plan().base
+    make(topology, &recording, &request).into_plan().base
 }
 
 async fn add_revision_and_keys(
