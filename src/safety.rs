@@ -150,11 +150,17 @@ pub(crate) fn judge(
     limits: &Limits,
 ) -> Result<Vec<Finding>, Vec<Finding>> {
     let next = cluster.after(action)?;
-    let (before, lowest, after) =
-        (cluster.standing(), cluster.lowest(action, &next), next.standing());
-    let (op, member) = (action.op(), &action.member);
-    let case =
-        &RuleContext { cluster, action, op, member, evidence, limits, before, lowest, after };
+    let case = &RuleContext {
+        cluster,
+        action,
+        op: action.op(),
+        member: &action.member,
+        evidence,
+        limits,
+        before: cluster.standing(),
+        lowest: cluster.lowest(action, &next),
+        after: next.standing(),
+    };
 
     let findings = |rules: &'static [SafetyRule]| rules.iter().filter_map(|rule| rule(case));
     let mut warnings = permit(findings(DATA_RULES).collect())?;

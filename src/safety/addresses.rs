@@ -4,8 +4,7 @@ use crate::base::finding::Finding;
 use crate::base::help::{Hint, HintFlag};
 use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
-use crate::cluster::member::{Name, Role};
-use crate::cluster::model::Member;
+use crate::cluster::member::Role;
 use crate::cluster::op::Op;
 use crate::safety::{RuleContext, when};
 
@@ -28,14 +27,19 @@ pub(super) fn peer_urls_are_valid(case: &RuleContext<'_>) -> Option<Finding> {
 
 /// Refuses a peer URL that another member has. etcd would answer `Peer URLs already exists`.
 pub(super) fn peer_urls_are_free(case: &RuleContext<'_>) -> Option<Finding> {
-    let (owner, url) = new_peer_urls(case)?.iter().find_map(|url| {
-        let has_url =
-            |(_, other): &(&Name, &Member)| other.peer_urls.iter().any(|taken| taken.is_at(url));
-        Some((case.other_members().find(has_url)?.0, url))
-    })?;
-    Finding::refusal("E0326", format!("the peer URL `{url}` belongs to {owner}"))
-        .help(format!("give {owner} another peer URL first, or take it out of the file"))
-        .into()
+    for url in new_peer_urls(case)? {
+        for (owner, other) in case.other_members() {
+            if other.peer_urls.iter().any(|taken| taken.is_at(url)) {
+                return Finding::refusal(
+                    "E0326",
+                    format!("the peer URL `{url}` belongs to {owner}"),
+                )
+                .help(format!("give {owner} another peer URL first, or take it out of the file"))
+                .into();
+            }
+        }
+    }
+    None
 }
 
 /// Refuses peer URLs that members on other machines cannot reach. etcd advertises `localhost` by default, which only
@@ -44,9 +48,15 @@ pub(super) fn members_find_each_other(case: &RuleContext<'_>) -> Option<Finding>
     let new = new_peer_urls(case).filter(|urls| !urls.is_empty())?;
     let (name, urls) = case.other_members().find_map(|(name, other)| {
         let old = &other.peer_urls;
-        let hidden = (case.adds() && old.is_hidden_from(new)).then_some((name, old));
-        hidden.or_else(|| new.is_hidden_from(old).then_some((case.member, new)))
+        if case.adds() && old.is_hidden_from(new) {
+            Some((name, old))
+        } else if new.is_hidden_from(old) {
+            Some((case.member, new))
+        } else {
+            None
+        }
     })?;
+
     Finding::refusal("E0328", format!("no other machine reaches {name} at its peer URL `{urls}`"))
         .help(format!("write the address of its machine into `peerURLs` of {name}"))
         .into()
@@ -62,8 +72,9 @@ pub(super) fn learners_keep_their_urls(case: &RuleContext<'_>) -> Option<Finding
     when(updates && case.target()?.role == Role::Learner)?;
 
     let is_fixed = |version| fixed_in_3_5.contains(&version) || version >= Version::new(3, 6, 12);
-    let mut members = case.cluster.members.values();
-    members.find(|member| !member.version.is_some_and(is_fixed))?;
+    let all_are_fixed =
+        case.cluster.members.values().all(|member| member.version.is_some_and(is_fixed));
+    when(!all_are_fixed)?;
 
     let message = format!("etcd would list the learner {} as a voter", case.member);
     Finding::refusal("E0324", message)

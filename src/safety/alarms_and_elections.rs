@@ -14,12 +14,14 @@ pub fn troubles(live: &Observation) -> Vec<Finding> {
     let mut troubles: Vec<_> =
         live.disturbances.keys().filter_map(|what| live.disturbance(*what)).collect();
     let cluster = ClusterModel::observed(live, u64::MAX, |member| member.id.to_string().into());
+    let lost_quorum = live.overload().or_else(|| cluster.lost_quorum());
+
     // Do not report an election twice.
-    let lost = live
-        .overload()
-        .or_else(|| cluster.lost_quorum())
-        .filter(|lost| troubles.iter().all(|trouble| trouble.code != lost.code));
-    troubles.splice(0..0, lost);
+    if let Some(lost) = lost_quorum
+        && troubles.iter().all(|trouble| trouble.code != lost.code)
+    {
+        troubles.insert(0, lost);
+    }
     troubles
 }
 
@@ -66,8 +68,9 @@ pub(super) fn nothing_disturbs(case: &RuleContext<'_>) -> Option<Finding> {
 
 /// Whether the action takes a member back to an earlier minor version.
 fn undoes_upgrade(case: &RuleContext<'_>) -> bool {
-    let runs = case.target().and_then(|member| member.version);
-    matches!((case.op, runs), (Op::Restart { version: Some(to), .. }, Some(runs)) if to.is_minor_before(runs))
+    let Op::Restart { version: Some(to), .. } = case.op else { return false };
+    let running = case.target().and_then(|member| member.version);
+    running.is_some_and(|running| to.is_minor_before(running))
 }
 
 /// Refuses to add members, or to change or interrupt other running ones, while a corrupt member is listed, because its
@@ -97,9 +100,7 @@ pub(super) fn a_corrupt_member_leaves_first(case: &RuleContext<'_>) -> Option<Fi
     if unasked.is_empty() {
         return Some(finding);
     }
-    Some(
-        finding.help(
-            Hint::new("replace it first").run(HintFlag::Replace(HintMembers::named(unasked))),
-        ),
-    )
+
+    let replace = HintFlag::Replace(HintMembers::named(unasked));
+    Some(finding.help(Hint::new("replace it first").run(replace)))
 }

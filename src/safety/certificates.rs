@@ -41,23 +41,15 @@ pub(super) fn member_can_come_back(case: &RuleContext<'_>) -> Option<Finding> {
         return Some(refusal);
     }
 
-    let shown = |member: &LiveMember| fault_in_handshake(certificates, member, now);
-    let own = match certificates.at_next_start.get(case.member) {
-        Some(NextStartCertificate::Unusable(why)) => Some(why.as_str().to_owned()),
-        // etcd exits at startup if it cannot load its files.
-        None if certificates.unusable.contains_key(&member.id) => shown(member),
-        _ if others.is_empty() => None,
-        Some(NextStartCertificate::Certificate(next)) => {
-            next.fault(now).map(|fault| format!("`{}` {fault}", next.source.as_str()))
+    let mut faults = Vec::new();
+    for &other in &others {
+        if let Some(fault) = fault_in_handshake(certificates, other, now) {
+            faults.push((other, fault));
         }
-        // The member's new settings may name different files from those it uses now. The host checks read those files.
-        None if *probes_hosts || !case.op.restarts() => None,
-        None => shown(member),
-    };
-
-    let mut faults: Vec<_> =
-        others.into_iter().filter_map(|other| Some((other, shown(other)?))).collect();
-    faults.extend(own.map(|own| (member, own)));
+    }
+    if let Some(fault) = fault_at_next_start(case, member, &others, now) {
+        faults.push((member, fault));
+    }
     if !faults.is_empty() {
         return Some(refusal(member, faults));
     }
@@ -66,51 +58,99 @@ pub(super) fn member_can_come_back(case: &RuleContext<'_>) -> Option<Finding> {
 }
 
 /// Refuses a start if a peer certificate lacks a host name or key usage that the member needs to rejoin.
-///
-/// A restart that may correct its member's own certificate is allowed while the others still wait for theirs.
 fn lacks_name_or_usage(
     case: &RuleContext<'_>,
     member: &LiveMember,
     others: &[&LiveMember],
 ) -> Option<Finding> {
-    let Certificates { lacking, lacking_next, .. } = &case.evidence.certificates;
-    let is_judged_here = !case.evidence.probes_hosts && !others.is_empty() && case.op.restarts();
-    let own = if is_judged_here { lacking_next.get(case.member) } else { None };
-    let (owner, lack) =
-        own.and_then(BTreeSet::first).map(|lack| (member, *lack)).or_else(|| {
-            when(!lacking.contains_key(&member.id))?;
-            let is_unreachable = |other: &&&LiveMember| {
-                lacking
-                    .get(&other.id)
-                    .is_some_and(|lacks| lacks.contains(&PeerCertificateDefect::Name))
-            };
-            Some((*others.iter().find(is_unreachable)?, PeerCertificateDefect::Name))
-        })?;
+    let (owner, lack) = blocking_defect(case, member, others)?;
 
     let message =
         format!("{member} would not be able to rejoin: the peer certificate of {owner} {lack}");
-    let address = (lack == PeerCertificateDefect::Name && owner.id != member.id).then(|| {
+    let mut finding = Finding::refusal("E0360", message);
+    if lack == PeerCertificateDefect::Name && owner.id != member.id {
         let host = owner.peer_urls.first_host();
-        format!("it lacks `{host}`; while peer URLs change, it needs both the old and the new host")
-    });
-    Some(Finding::refusal("E0360", message).details(address).help(lack.remedy()))
+        finding = finding.detail(format!(
+            "it lacks `{host}`; while peer URLs change, it needs both the old and the new host"
+        ));
+    }
+    Some(finding.help(lack.remedy()))
+}
+
+/// Finds a certificate defect that would keep `member` from rejoining, and the owner of that certificate.
+///
+/// A restart that may correct its member's own certificate is allowed while the others still wait for theirs.
+fn blocking_defect<'m>(
+    case: &RuleContext<'_>,
+    member: &'m LiveMember,
+    others: &[&'m LiveMember],
+) -> Option<(&'m LiveMember, PeerCertificateDefect)> {
+    let Certificates { lacking, lacking_next, .. } = &case.evidence.certificates;
+    let is_judged_here = !case.evidence.probes_hosts && !others.is_empty() && case.op.restarts();
+    if is_judged_here && let Some(defect) = lacking_next.get(case.member).and_then(BTreeSet::first)
+    {
+        return Some((member, *defect));
+    }
+    if lacking.contains_key(&member.id) {
+        return None;
+    }
+
+    for &other in others {
+        if let Some(defects) = lacking.get(&other.id)
+            && defects.contains(&PeerCertificateDefect::Name)
+        {
+            return Some((other, PeerCertificateDefect::Name));
+        }
+    }
+    None
+}
+
+/// Describes what is wrong with the certificate that `member` will start with, if anything.
+fn fault_at_next_start(
+    case: &RuleContext<'_>,
+    member: &LiveMember,
+    others: &[&LiveMember],
+    now: i64,
+) -> Option<String> {
+    let NamedEvidence { certificates, probes_hosts, .. } = case.evidence;
+    match certificates.at_next_start.get(case.member) {
+        Some(NextStartCertificate::Unusable(why)) => Some(why.as_str().to_owned()),
+        // etcd exits at startup if it cannot load its files.
+        None if certificates.unusable.contains_key(&member.id) => {
+            fault_in_handshake(certificates, member, now)
+        }
+        _ if others.is_empty() => None,
+        Some(NextStartCertificate::Certificate(next)) => {
+            next.fault(now).map(|fault| format!("`{}` {fault}", next.source.as_str()))
+        }
+        // The member's new settings may name different files from those it uses now. The host checks read those files.
+        None if *probes_hosts || !case.op.restarts() => None,
+        None => fault_in_handshake(certificates, member, now),
+    }
 }
 
 /// Describes what is wrong with the certificate that a member presents to its peers, if anything.
-fn fault_in_handshake(seen: &Certificates, member: &LiveMember, now: i64) -> Option<String> {
-    if let Some(url) = seen.unusable.get(&member.id) {
+fn fault_in_handshake(
+    certificates: &Certificates,
+    member: &LiveMember,
+    now: i64,
+) -> Option<String> {
+    if let Some(url) = certificates.unusable.get(&member.id) {
         return Some(format!("`{url}` presents no certificate"));
     }
-    seen.of_peer(member.id).find_map(|shown| {
+    certificates.of_peer(member.id).find_map(|shown| {
         Some(format!("the certificate at `{}` {}", shown.source.as_str(), shown.fault(now)?))
     })
 }
 
 /// Warns of the peer URLs whose certificates could not be checked.
-fn unchecked(seen: &Certificates) -> Option<Finding> {
-    let hidden = seen.unreached.iter().map(|url| format!("there was no handshake with `{url}`"));
+fn unchecked(certificates: &Certificates) -> Option<Finding> {
+    when(!certificates.unreached.is_empty())?;
+
+    let hidden =
+        certificates.unreached.iter().map(|url| format!("there was no handshake with `{url}`"));
     let message = "the peer certificates were not checked, and a restart needs valid ones";
-    (!seen.unreached.is_empty()).then(|| Finding::warning("W0363", message).details(hidden))
+    Some(Finding::warning("W0363", message).details(hidden))
 }
 
 fn refusal(member: &LiveMember, faults: Vec<(&LiveMember, String)>) -> Finding {

@@ -54,16 +54,20 @@ const CLIENT_CHANGES: &[ClientChange] = &[
 /// clients.
 pub(crate) fn crossed(live: &Observation, features: Features, to: Version) -> Vec<Finding> {
     let running = || live.members.iter().filter_map(|member| member.version);
-    let crossed = CLIENT_CHANGES.iter().filter(|change| {
-        running().any(|from| arrives(from, to, change.since))
-            && (change.can_concern)(live, features)
-    });
 
-    let warning = |ClientChange { what, who, help, source, .. }: &ClientChange| {
-        Finding::warning("W0372", format!("etcd {to} can lock clients out: {what}"))
+    let mut warnings = Vec::new();
+    for change in CLIENT_CHANGES {
+        let is_introduced = running().any(|from| arrives(from, to, change.since));
+        if !is_introduced || !(change.can_concern)(live, features) {
+            continue;
+        }
+
+        let ClientChange { what, who, help, source, .. } = change;
+        let warning = Finding::warning("W0372", format!("etcd {to} can lock clients out: {what}"))
             .detail(*who)
             .detail(format!("source: {source}"))
-            .help(*help)
-    };
-    crossed.map(warning).collect()
+            .help(*help);
+        warnings.push(warning);
+    }
+    warnings
 }

@@ -33,21 +33,27 @@ pub(super) fn all_have_room(case: &RuleContext<'_>) -> Option<Finding> {
 /// The error for a NOSPACE alarm that was disarmed, and is still seen. If a member does not report its quota, the
 /// alarm shows that the largest database has reached it.
 pub(crate) fn alarm_is_back(evidence: &NamedEvidence) -> Finding {
+    if let Some(finding) = still_full(evidence, None) {
+        return finding.into_error();
+    }
+
     let raised = Finding::error("E0383", "the alarm was disarmed, and a write has raised it again");
-    let explained = still_full(evidence, None).or_else(|| {
-        let mut running = evidence.live.members.iter().filter(|member| member.health.may_run());
-        when(running.all(|member| member.db_size.is_some()))?;
-        let finding = still_full(evidence, Some(evidence.live.db_size()?))?;
-        Some(Finding { message: raised.message.clone(), ..finding })
-    });
-    let again = || raised.detail("a write did not fit into the quota, so run `--free-space` again");
-    explained.unwrap_or_else(again).into_error()
+    let mut running = evidence.live.members.iter().filter(|member| member.health.may_run());
+    if running.all(|member| member.db_size.is_some())
+        && let Some(largest) = evidence.live.db_size()
+        && let Some(finding) = still_full(evidence, Some(largest))
+    {
+        return Finding { message: raised.message, ..finding }.into_error();
+    }
+
+    raised.detail("a write did not fit into the quota, so run `--free-space` again").into_error()
 }
 
 /// Returns a refusal with the fitting remedy if any member's database is still full. `assumed_quota` stands in for the
 /// quota of the members that do not report theirs.
 fn still_full(evidence: &NamedEvidence, assumed_quota: Option<Size>) -> Option<Finding> {
-    let (live, databases) = (&evidence.live, evidence.databases.as_ref()?);
+    let live = &evidence.live;
+    let databases = evidence.databases.as_ref()?;
     let has_room = |member: &LiveMember, size| {
         member.quota.or(assumed_quota).is_none_or(|quota| leaves_room(size, quota))
     };
@@ -58,17 +64,22 @@ fn still_full(evidence: &NamedEvidence, assumed_quota: Option<Size>) -> Option<F
     let finding = Finding::refusal("E0383", "the database is still full, so the alarm stays")
         .details(full().filter_map(LiveMember::fullness));
     if full().all(|member| member.role == Role::Learner) {
-        return Some(finding.help(Hint::new("a learner cannot be defragmented, so replace it, with a file that changes nothing else").run(HintFlag::Replace(HintMembers::named(full())).and(HintFlag::AllowOutage))));
+        let help = "a learner cannot be defragmented, so replace it, with a file that changes nothing else";
+        let flags = HintFlag::Replace(HintMembers::named(full())).and(HintFlag::AllowOutage);
+        return Some(finding.help(Hint::new(help).run(flags)));
     }
 
     let cut_off: Vec<_> = full().filter(|member| member.health == Health::Isolated).collect();
     if !cut_off.is_empty() {
-        return Some(finding.help(Hint::new("only a healthy member is defragmented, so restart it, with a file that changes nothing else").run(HintFlag::Restart(HintMembers::named(&cut_off)).and(HintFlag::AllowOutage))));
+        let help = "only a healthy member is defragmented, so restart it, with a file that changes nothing else";
+        let flags = HintFlag::Restart(HintMembers::named(&cut_off)).and(HintFlag::AllowOutage);
+        return Some(finding.help(Hint::new(help).run(flags)));
     }
 
     // A member that was down has neither compacted nor defragmented, so the others show what it could free.
     let least = live.members.iter().filter_map(|member| Some(databases.get(member)?.in_use)).min();
-    if full().all(|member| least.is_some_and(|Size(size)| has_room(member, Size(size + size / 4))))
+    if let Some(Size(in_use)) = least
+        && full().all(|member| has_room(member, Size(in_use + in_use / 4)))
     {
         return Some(
             finding.detail("much of that space can be freed, so run `--free-space` again"),

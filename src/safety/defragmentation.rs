@@ -15,7 +15,9 @@ use crate::safety::{RuleContext, when};
 /// (`isRPCSupportedForLearner` in etcd's `v3rpc/util.go`).
 pub(super) fn only_healthy_voters_are_defragmented(case: &RuleContext<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::Defragment { .. }))?;
-    let (name, member) = (case.member, case.target()?);
+    let name = case.member;
+    let member = case.target()?;
+
     if member.role == Role::Learner {
         return Finding::refusal("E0381", format!("cannot defragment {name}: it is a learner"))
             .help(
@@ -36,11 +38,8 @@ pub(super) fn only_healthy_voters_are_defragmented(case: &RuleContext<'_>) -> Op
 /// Delays a defragmentation while another voter is behind or has no leader. A voter that answers without serving reads
 /// may be about to receive a snapshot, or be defragmenting.
 pub(super) fn voters_catch_up_first(case: &RuleContext<'_>) -> Option<Finding> {
-    when(
-        matches!(case.op, Op::Defragment { .. })
-            && case.before.has_quorum()
-            && !case.limits.allow_outage,
-    )?;
+    when(matches!(case.op, Op::Defragment { .. }))?;
+    when(case.before.has_quorum() && !case.limits.allow_outage)?;
 
     let (name, _) = case
         .other_voters()
@@ -71,7 +70,9 @@ pub(super) fn no_snapshot_is_under_way(case: &RuleContext<'_>) -> Option<Finding
 pub(super) fn no_backup_is_read(case: &RuleContext<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::Defragment { .. }))?;
     let member = case.evidence.member(case.member)?;
-    when(case.evidence.databases.as_ref()?.get(member)?.streams_backup)?;
+    let database = case.evidence.databases.as_ref()?.get(member)?;
+    when(database.streams_backup)?;
+
     let message =
         format!("{} must wait: a client is reading a backup from it", case.action.doing());
     Finding::not_yet("E0382", message).help("wait for that backup, or cancel it").into()

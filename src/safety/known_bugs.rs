@@ -211,11 +211,11 @@ pub(crate) fn of_version(version: Version, voters: usize) -> Option<Finding> {
 /// Warns of the known bugs of a version that a plan introduces.
 pub(crate) fn of_target(version: Version) -> Option<Finding> {
     let message = format!("this plan starts etcd {version}, which has known bugs");
-    let (finding, all_fixed) = (listing(version, message)?, advised_release(version));
-    Some(
-        finding
-            .help(format!("choose {all_fixed} or later, by setting `cluster.version` in the file")),
-    )
+    let finding = listing(version, message)?;
+
+    let all_fixed = advised_release(version);
+    let help = format!("choose {all_fixed} or later, by setting `cluster.version` in the file");
+    Some(finding.help(help))
 }
 
 /// Returns the release that hints recommend: the first of the same minor version, from `version` on, with all known
@@ -231,7 +231,10 @@ fn listing(version: Version, message: String) -> Option<Finding> {
     let lasting = KNOWN_BUGS.iter().filter(|bug| !matches!(bug.trigger, BugTrigger::UpgradeTo(_)));
     let bugs = lasting.filter(|bug| bug.fixed_after(version).is_some());
     let lines: Vec<_> = bugs.map(|bug| format!("{} ({})", bug.what, bug.source)).collect();
-    (!lines.is_empty()).then(|| Finding::warning(code::KNOWN_BUG, message).details(lines))
+    if lines.is_empty() {
+        return None;
+    }
+    Some(Finding::warning(code::KNOWN_BUG, message).details(lines))
 }
 
 impl KnownBug {

@@ -47,7 +47,8 @@ impl NamedEvidence {
         }
 
         let successor = successor_of(&action.member, cluster, going_down);
-        if !self.trust.differing.contains(successor.or(cluster.leader.as_ref())?) {
+        let would_lead = successor.or(cluster.leader.as_ref())?;
+        if !self.trust.differing.contains(would_lead) {
             return successor;
         }
 

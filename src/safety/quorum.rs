@@ -87,11 +87,13 @@ pub(super) fn outage_is_allowed(case: &RuleContext<'_>) -> Option<Finding> {
     let message = format!("{} stops all writes", case.action.doing());
     let down: Vec<&str> = case.other_voters().filter(is_down).map(|(name, _)| &**name).collect();
     let finding = if down.is_empty() {
-        let refusal = Finding::refusal("E0311", message)
-            .detail(format!("every one of {} voters is needed for quorum", case.before.voters))
-            .details(is_restart.then_some(
+        let mut refusal = Finding::refusal("E0311", message)
+            .detail(format!("every one of {} voters is needed for quorum", case.before.voters));
+        if is_restart {
+            refusal = refusal.detail(
                 "`policy.allowOutage: true` allows this in a cluster that stays below three voters",
-            ));
+            );
+        }
         // No member can join during an alarm or a downgrade.
         if case.cluster.disturbances.is_empty() { refusal.help(GROW_FIRST) } else { refusal }
     } else {
@@ -118,7 +120,8 @@ pub(super) fn enough_can_be_lost(case: &RuleContext<'_>) -> Option<Finding> {
 
 /// Refuses a plan that ends below `policy.minCanLose`, and warns if it only begins below it.
 pub fn missed_floor(now: &ClusterModel, end: &ClusterModel, limits: &Limits) -> Option<Finding> {
-    let (floor, now) = (limits.min_can_lose?, now.standing());
+    let floor = limits.min_can_lose?;
+    let now = now.standing();
     if end.standing().can_lose() >= floor {
         when(now.can_lose() < floor)?;
         let message = format!("`policy.minCanLose: {floor}` is not met yet");
@@ -149,7 +152,7 @@ fn is_outage(case: &RuleContext<'_>) -> bool {
 /// since the voter may come back. Otherwise it is permanent.
 fn refuse(case: &RuleContext<'_>, code: &'static str, message: String) -> Finding {
     let down: Vec<&str> = case.other_voters().filter(is_down).map(|(name, _)| &**name).collect();
-    let (down, all_are_up) = (down.join(", "), down.is_empty());
+    let all_are_up = down.is_empty();
     let refuse = if all_are_up { Finding::refusal } else { Finding::not_yet };
     let finding = refuse(code, message)
         .detail(format!("now: {}", case.before))
@@ -158,6 +161,7 @@ fn refuse(case: &RuleContext<'_>, code: &'static str, message: String) -> Findin
         return finding;
     }
 
+    let down = down.join(", ");
     let finding = finding.detail(format!("not healthy: {down}"));
     if case.other_voters().any(|(_, voter)| voter.health == Health::Unknown) {
         return look_elsewhere(finding);

@@ -65,15 +65,20 @@ impl NextQuota {
             ),
         };
 
-        let enough = present.filter(|present| Some(*present) > size);
-        let enough = enough.map(|it| it.0).or(size.map(|size| size.0.saturating_mul(4)));
+        let enough = match present {
+            Some(present) if size.is_none_or(|size| present > size) => Some(present.0),
+            _ => size.map(|size| size.0.saturating_mul(4)),
+        };
 
         let message = format!("{member} would have a quota of {quota} for its database");
-        let mut finding = Finding::refusal(code::QUOTA_TOO_SMALL, message)
-            .details((quota == DEFAULT_QUOTA).then_some(
+        let mut finding = Finding::refusal(code::QUOTA_TOO_SMALL, message);
+        if quota == DEFAULT_QUOTA {
+            finding = finding.detail(
                 "that is etcd's default, which applies unless the file or the host sets a quota",
-            ))
-            .detail(evidence);
+            );
+        }
+        finding = finding.detail(evidence);
+
         if let Some(bytes) = enough {
             finding = finding.help(format!("write `{QUOTA}: \"{bytes}\"` into `host.env`"));
         }
@@ -91,18 +96,17 @@ impl NextQuota {
 
     /// Warns if a lowered quota leaves the database nearly full.
     fn nearly_full(self, member: &str) -> Option<Finding> {
-        let Self { quota, present, size, .. } = self;
-        let (present, size) = present.filter(|present| quota < *present).zip(size)?;
+        let Self { quota, present: Some(present), size: Some(size), .. } = self else {
+            return None;
+        };
         let percent = size.0.saturating_mul(100).checked_div(quota.0)?;
-        (percent >= NEARLY_FULL).then(|| {
-            Finding::warning(
-                "W0383",
-                format!("the database will be at {percent} % of the new quota"),
-            )
+        when(quota < present && percent >= NEARLY_FULL)?;
+
+        Finding::warning("W0383", format!("the database will be at {percent} % of the new quota"))
             .detail(format!("{member} has {size}, and its quota goes from {present} to {quota}"))
             .detail("at 100 %, the NOSPACE alarm blocks all writes")
             .help(format!("write `{QUOTA}: \"{}\"` into `host.env`", present.0))
-        })
+            .into()
     }
 
     /// Decides whether a start with this quota is refused, warned about, or fine (`None`). A full cluster can still

@@ -55,16 +55,14 @@ pub(super) fn restart_fits_the_cluster(case: &RuleContext<'_>) -> Option<Finding
 /// does not lower the version until that member is back.
 pub(super) fn all_take_part_in_a_downgrade(case: &RuleContext<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::EnableDowngrade { .. }))?;
-    let down = case
-        .cluster
-        .members
-        .iter()
-        .filter(is_down)
-        .map(|(name, member)| format!("{name} is {}", member.health));
-    let finding =
-        Finding::not_yet("E0215", "a downgrade needs every member to be healthy").details(down);
-    (!finding.details.is_empty())
-        .then(|| finding.help("first bring back or remove each unhealthy member, with `cluster.version` set to the running version"))
+    let down = case.cluster.members.iter().filter(is_down);
+    let down: Vec<_> = down.map(|(name, member)| format!("{name} is {}", member.health)).collect();
+    when(!down.is_empty())?;
+
+    Finding::not_yet("E0215", "a downgrade needs every member to be healthy")
+        .details(down)
+        .help("first bring back or remove each unhealthy member, with `cluster.version` set to the running version")
+        .into()
 }
 
 /// Refuses a downgrade to 3.5 with several learners. etcd 3.5 has no `--max-learners`, and allows only one.
@@ -91,20 +89,7 @@ pub(crate) fn goes_back(cluster: Version, live: Version, wanted: Version) -> boo
 /// Refuses a change of version that a restart cannot make: to an earlier minor version, or past the next one.
 pub fn unreachable_version(name: &Name, live: Version, wanted: Version) -> Option<Finding> {
     if wanted.is_minor_before(live) {
-        let message = format!("{name} runs etcd {live}: a restart cannot downgrade it to {wanted}");
-        let finding = Finding::refusal("E0209", message);
-        let finding = if can_downgrade(live, wanted) {
-            finding.help(
-                Hint::when("to downgrade, which converts the members' data first")
-                    .run(HintFlag::Downgrade),
-            )
-        } else if wanted >= Version::new(3, 5, 0) {
-            let (major, next) = (live.major, live.minor.saturating_sub(1));
-            finding.help(format!("go to {major}.{next} first: one minor version at a time"))
-        } else {
-            finding.detail("`--downgrade` goes back one minor version at a time, and not below 3.5")
-        };
-        return Some(finding.help(format!("set `cluster.version` back to {live}")));
+        return Some(refuse_downgrade(name, live, wanted));
     }
 
     when(!live.is_beside(wanted))?;
@@ -113,4 +98,22 @@ pub fn unreachable_version(name: &Name, live: Version, wanted: Version) -> Optio
     Finding::refusal("E0208", message)
         .help(format!("go to {major}.{next} first: one minor version at a time"))
         .into()
+}
+
+/// The refusal of a restart with an earlier minor version. It says how to downgrade, if that is possible.
+fn refuse_downgrade(name: &Name, live: Version, wanted: Version) -> Finding {
+    let message = format!("{name} runs etcd {live}: a restart cannot downgrade it to {wanted}");
+    let finding = Finding::refusal("E0209", message);
+    let finding = if can_downgrade(live, wanted) {
+        finding.help(
+            Hint::when("to downgrade, which converts the members' data first")
+                .run(HintFlag::Downgrade),
+        )
+    } else if wanted >= Version::new(3, 5, 0) {
+        let (major, next) = (live.major, live.minor.saturating_sub(1));
+        finding.help(format!("go to {major}.{next} first: one minor version at a time"))
+    } else {
+        finding.detail("`--downgrade` goes back one minor version at a time, and not below 3.5")
+    };
+    finding.help(format!("set `cluster.version` back to {live}"))
 }
