@@ -136,16 +136,21 @@ pub enum StopReason {
 /// Returns a verdict for each cluster of a job, in order. The job calls this again after each apply. `later` has the
 /// clusters of later jobs, whose live state this job cannot see.
 pub fn decide(targets: &[RolloutCluster], later: &[RolloutCluster]) -> Vec<RolloutDecision> {
-    let (mut is_held, mut is_outdated) = (false, false);
+    let mut is_held = false;
+    let mut is_outdated = false;
     let mut verdicts = Vec::new();
     for (target, own) in targets.iter().zip(own_verdicts(targets, later)) {
         is_outdated |= target.is_outdated;
-        verdicts.push(match own {
-            _ if own.is_settled() => own,
-            _ if is_held => RolloutDecision::Wait,
-            _ if is_outdated => RolloutDecision::Stop(StopReason::Outdated),
-            _ => own,
-        });
+        let verdict = if own.is_settled() {
+            own
+        } else if is_held {
+            RolloutDecision::Wait
+        } else if is_outdated {
+            RolloutDecision::Stop(StopReason::Outdated)
+        } else {
+            own
+        };
+        verdicts.push(verdict);
         is_held |= !own.is_settled();
     }
     verdicts
@@ -159,7 +164,8 @@ pub fn own_verdicts(targets: &[RolloutCluster], later: &[RolloutCluster]) -> Vec
     let mut verdicts = Vec::new();
     for target in targets.iter().rev() {
         let mut requests = target.open_reviews().filter_map(|review| review.request);
-        verdicts.push(target.verdict(requests.any(|request| awaited.contains(&request))));
+        let is_canary = requests.any(|request| awaited.contains(&request));
+        verdicts.push(target.verdict(is_canary));
         awaited.extend(target.awaited_requests());
     }
 
@@ -178,49 +184,68 @@ impl RolloutCluster {
     /// Returns this cluster's own verdict. `is_canary` is true if a later cluster waits for a pull request that also
     /// changed this one.
     pub(crate) fn verdict(&self, is_canary: bool) -> RolloutDecision {
+        let Some(newest) = self.open_reviews().next() else { return RolloutDecision::Pass };
         let is_unproven = is_canary || self.open_reviews().any(Review::is_change);
         let is_due = is_unproven || self.is_in_push;
         let has_comment = self.open_reviews().any(|review| review.request.is_some());
-        let Some(newest) = self.open_reviews().next().filter(|_| is_due || has_comment) else {
+        if !is_due && !has_comment {
             return RolloutDecision::Pass;
-        };
+        }
+        if self.has_failed {
+            return RolloutDecision::Stop(StopReason::Failed);
+        }
 
-        let stop_if =
-            |stops, cause| if stops { RolloutDecision::Stop(cause) } else { RolloutDecision::Pass };
-        let seen = match &self.seen {
-            _ if self.has_failed => return RolloutDecision::Stop(StopReason::Failed),
-            Some(seen) => seen,
-            None => return stop_if(is_due, StopReason::Unseen),
+        let stop_or_pass = |stops, reason| {
+            if stops { RolloutDecision::Stop(reason) } else { RolloutDecision::Pass }
         };
+        let Some(live) = &self.seen else { return stop_or_pass(is_due, StopReason::Unseen) };
 
-        let is_healthy = seen.is_sound && self.lost_members().is_empty();
+        let is_healthy = live.is_sound && self.lost_members().is_empty();
+        if live.need == PlanStatus::Nothing {
+            if is_healthy {
+                return RolloutDecision::Done;
+            }
+            let is_unreviewed_push = self.is_in_push && newest.shown.is_none();
+            return stop_or_pass(is_unproven || is_unreviewed_push, StopReason::Unwell);
+        }
+
         let is_wanted =
             self.waits() || ((self.is_in_push || is_canary) && !self.has_used_up(newest));
-        match seen.need {
-            PlanStatus::Nothing if is_healthy => RolloutDecision::Done,
-            PlanStatus::Nothing => stop_if(
-                is_unproven || (self.is_in_push && newest.shown.is_none()),
-                StopReason::Unwell,
-            ),
-            _ if is_wanted => {
-                self.objection(newest, seen).map_or(RolloutDecision::Apply, RolloutDecision::Stop)
-            }
-            _ if is_canary => RolloutDecision::Stop(StopReason::Undone),
-            _ => stop_if(is_unproven && !is_healthy, StopReason::Unwell),
+        if is_wanted {
+            return match self.objection(newest, live) {
+                Some(reason) => RolloutDecision::Stop(reason),
+                None => RolloutDecision::Apply,
+            };
         }
+
+        // The cluster's plan is not empty, but no review asks for a change.
+        if is_canary {
+            return RolloutDecision::Stop(StopReason::Undone);
+        }
+        stop_or_pass(is_unproven && !is_healthy, StopReason::Unwell)
     }
 
     /// Returns why the cluster's plan must not be applied, or `None` if it may be.
-    fn objection(&self, newest: &Review, seen: &LiveClusterState) -> Option<StopReason> {
-        let may_retry = self.is_in_push || newest.is_resumed;
-        match &newest.shown {
-            None => Some(StopReason::Unreviewed),
-            Some(_) if seen.need == PlanStatus::Refused => Some(StopReason::Refused),
-            Some(shown) if !shown.covers(seen) => Some(StopReason::Changed),
-            Some(_) if self.held_reviews().next().is_some() => Some(StopReason::Reverted),
-            Some(shown) if seen.has_begun(shown) && !may_retry => Some(StopReason::FailedBefore),
-            Some(_) => self.stopped_review().map(|_| StopReason::Stopped),
+    fn objection(&self, newest: &Review, live: &LiveClusterState) -> Option<StopReason> {
+        let Some(shown) = &newest.shown else { return Some(StopReason::Unreviewed) };
+        if live.need == PlanStatus::Refused {
+            return Some(StopReason::Refused);
         }
+        if !shown.covers(live) {
+            return Some(StopReason::Changed);
+        }
+        if self.held_reviews().next().is_some() {
+            return Some(StopReason::Reverted);
+        }
+
+        let may_retry = self.is_in_push || newest.is_resumed;
+        if live.has_begun(shown) && !may_retry {
+            return Some(StopReason::FailedBefore);
+        }
+        if self.stopped_review().is_some() {
+            return Some(StopReason::Stopped);
+        }
+        None
     }
 
     /// Returns a pending review whose rollout has stopped and must be resumed by a person.
@@ -248,38 +273,45 @@ impl RolloutCluster {
     /// The pull requests whose changes an apply of this cluster would make.
     pub fn awaited_requests(&self) -> impl Iterator<Item = u64> {
         let may_get_change = self.reviews.first().is_some_and(Review::is_change)
-            && self.seen.as_ref().is_none_or(|seen| seen.need != PlanStatus::Nothing);
-        self.pending_reviews().filter(move |_| may_get_change).filter_map(|review| review.request)
+            && self.seen.as_ref().is_none_or(|live| live.need != PlanStatus::Nothing);
+
+        let mut requests: Vec<u64> = Vec::new();
+        if may_get_change {
+            requests.extend(self.pending_reviews().filter_map(|review| review.request));
+        }
+        requests.into_iter()
     }
 
     /// Whether the change of this review has been applied.
     pub fn has_used_up(&self, review: &Review) -> bool {
-        review.is_used_up || self.seen.iter().any(|seen| seen.has_used_up(review))
+        review.is_used_up || self.seen.iter().any(|live| live.has_used_up(review))
     }
 
     /// The members that are down, and were up before a change that an open review has led to.
     pub(crate) fn lost_members(&self) -> BTreeSet<MemberId> {
-        let Some(seen) = &self.seen else { return BTreeSet::new() };
-        let stamp = Some(LastChange::stamp(seen.last_change.as_ref()));
+        let Some(live) = &self.seen else { return BTreeSet::new() };
+        let stamp = Some(LastChange::stamp(live.last_change.as_ref()));
         let has_led_to_change = |review: &Review| match &review.shown {
             Some(shown) => shown.is_change && shown.stamp != stamp,
             // A plan that was refused is applied in a manual run.
-            None => review.request.is_some() && seen.was_last_changed_to(&seen.footprint),
+            None => review.request.is_some() && live.was_last_changed_to(&live.footprint),
         };
         if !self.open_reviews().any(has_led_to_change) {
             return BTreeSet::new();
         }
 
-        let recorded = seen.last_change.as_ref().map(|last| &last.down_before);
-        let before =
-            recorded.or_else(|| self.open_reviews().find_map(|it| it.down_before.as_ref()));
-        before.map(|before| &seen.down - before).unwrap_or_default()
+        let down_before = match &live.last_change {
+            Some(last) => Some(&last.down_before),
+            None => self.open_reviews().find_map(|review| review.down_before.as_ref()),
+        };
+        let Some(down_before) = down_before else { return BTreeSet::new() };
+        &live.down - down_before
     }
 
     /// Whether the cluster matches its file and is healthy, so that no review could make a run stop there.
     pub(crate) fn is_settled(&self) -> bool {
-        let is_calm = |seen: &LiveClusterState| seen.need == PlanStatus::Nothing && seen.is_sound;
-        self.seen.as_ref().is_some_and(|seen| is_calm(seen) && seen.down.is_empty())
+        let Some(live) = &self.seen else { return false };
+        live.need == PlanStatus::Nothing && live.is_sound && live.down.is_empty()
     }
 
     /// Returns the reviews that are newer than the most recent one that is done, newest first.
@@ -298,13 +330,14 @@ impl RolloutCluster {
 impl LiveClusterState {
     /// Whether an apply of the reviewed or the current topology has finished since the review.
     fn has_used_up(&self, review: &Review) -> bool {
-        let Some((shown, last)) = review.shown.as_ref().zip(self.last_change.as_ref()) else {
-            return false;
-        };
-        let mut topologies = shown.footprint.iter().chain([&self.footprint]);
-        last.finished
-            && shown.stamp.as_ref().is_some_and(|then| *then != LastChange::stamp(Some(last)))
-            && topologies.any(|footprint| self.was_last_changed_to(footprint))
+        let Some(shown) = &review.shown else { return false };
+        let Some(last) = &self.last_change else { return false };
+
+        let is_after_review =
+            shown.stamp.as_ref().is_some_and(|then| *then != LastChange::stamp(Some(last)));
+        let got_reviewed = shown.footprint.as_ref().is_some_and(|it| self.was_last_changed_to(it));
+        let got_current = self.was_last_changed_to(&self.footprint);
+        last.finished && is_after_review && (got_reviewed || got_current)
     }
 
     fn was_last_changed_to(&self, footprint: &Footprint) -> bool {
@@ -325,11 +358,11 @@ impl Review {
 
 impl ReviewedPlan {
     /// Whether the cluster needs nothing but this change, or a part of it.
-    pub fn covers(&self, seen: &LiveClusterState) -> bool {
-        match &seen.need {
+    pub fn covers(&self, live: &LiveClusterState) -> bool {
+        match &live.need {
             PlanStatus::Nothing => true,
             PlanStatus::Change(ids) => {
-                ids.contains(&self.id) || self.footprint.iter().any(|it| it.covers(&seen.footprint))
+                ids.contains(&self.id) || self.footprint.iter().any(|it| it.covers(&live.footprint))
             }
             PlanStatus::Refused => false,
         }
@@ -337,16 +370,16 @@ impl ReviewedPlan {
 
     /// Whether the current plan does more than this reviewed one, possibly because the cluster has changed. A reviewer
     /// could not see that in the diff of the file.
-    pub fn is_exceeded_by(&self, seen: &LiveClusterState) -> bool {
-        let is_same_cluster = self.members.as_ref() == Some(&seen.members)
-            && self.stamp.iter().all(|it| *it == LastChange::stamp(seen.last_change.as_ref()));
+    pub fn is_exceeded_by(&self, live: &LiveClusterState) -> bool {
+        let is_same_cluster = self.members.as_ref() == Some(&live.members)
+            && self.stamp.iter().all(|it| *it == LastChange::stamp(live.last_change.as_ref()));
         let is_explained = |then: &Footprint| {
-            then.topology != seen.footprint.topology
-                && (is_same_cluster || then.covers_effects_of(&seen.footprint))
+            then.topology != live.footprint.topology
+                && (is_same_cluster || then.covers_effects_of(&live.footprint))
         };
 
-        seen.need != PlanStatus::Refused
-            && !self.covers(seen)
+        live.need != PlanStatus::Refused
+            && !self.covers(live)
             && !self.footprint.iter().any(is_explained)
     }
 }

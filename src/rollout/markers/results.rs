@@ -200,10 +200,14 @@ impl JobResult {
     }
 
     fn stopped_runs(&self) -> BTreeSet<String> {
+        let mut runs = list(&self.marker, "stopped");
+
         // Before 0.4, there is no list.
         let is_unlisted = word(&self.marker, "stopped").is_none() && !self.has_ended_well();
-        let own = word(&self.marker, "run").filter(|_| is_unlisted).map(str::to_owned);
-        list(&self.marker, "stopped").into_iter().chain(own).collect()
+        if is_unlisted && let Some(own) = word(&self.marker, "run") {
+            runs.insert(own.to_owned());
+        }
+        runs
     }
 
     fn held_runs(&self) -> BTreeSet<String> {
