@@ -311,12 +311,11 @@ impl ClusterModel {
             // `--restart all` would be refused if the host of a member that is down does not answer.
             let is_one_down = self.voters().any(|(_, voter)| !voter.health.may_run());
             let isolated = self.voters().filter(|(_, voter)| voter.health == Health::Isolated);
-            let names: Vec<&str> =
-                isolated.map(|(name, _)| &**name).filter(|_| is_one_down).collect();
-            if names.is_empty() {
-                kept_apart()
-            } else {
+            let names: Vec<&str> = isolated.map(|(name, _)| &**name).collect();
+            if is_one_down && !names.is_empty() {
                 needs_restart(names.iter().map(HintFlag::restart))
+            } else {
+                kept_apart()
             }
         } else if self.leader.is_some()
             && most(|health| matches!(health, Health::Healthy | Health::Corrupt))

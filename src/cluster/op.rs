@@ -162,8 +162,10 @@ impl Op<'_> {
     pub(crate) fn started_version(self, wanted: Option<Version>) -> Option<Version> {
         if let Self::Restart { version, .. } | Self::Reboot { version, .. } = self {
             version
+        } else if self.starts() {
+            wanted
         } else {
-            wanted.filter(|_| self.starts())
+            None
         }
     }
 
