@@ -54,14 +54,14 @@ pub fn build(topology: &Topology, live: &Observation, options: &PlanOptions) -> 
 pub fn recover(topology: &Topology, survey: &Survey, source: &Source) -> Plan {
     // A `Survey` says nothing about v2 keys, so the file decides. etcd does not serve them by default.
     let v2_keys = vec![V2KeysReport { name: "etcd's default".to_owned(), keys: V2Keys::NotServed }];
-    let mut seen = Recording::default();
-    seen.evidence.remains =
+    let mut recording = Recording::default();
+    recording.evidence.remains =
         RecoveryEvidence { survey: survey.clone(), v2_keys, ..RecoveryEvidence::default() };
 
     let task = PlanTask::Recover { in_place: false };
     in_format_2(make(
         topology,
-        &seen,
+        &recording,
         &PlanRequest { task, source: source.clone(), ..PlanRequest::default() },
     ))
 }

@@ -190,7 +190,7 @@ impl Format1Step {
 
     fn title(&self) -> Text {
         let member = code(&self.member);
-        let what = match self.kind {
+        let mut title = match self.kind {
             Format1StepKind::AddLearner => format!("add {member} as a learner"),
             Format1StepKind::Promote => format!("promote {member} when it is in sync"),
             Format1StepKind::MoveLeader => format!("move leadership from {member}"),
@@ -205,11 +205,18 @@ impl Format1Step {
             verb => format!("{} {member}", <&str>::from(verb)),
         };
 
-        let to = self.parameters.to.as_ref().map(|to| format!(" to {}", code(&to.member)));
-        let version = self.parameters.version.filter(|_| self.kind == Format1StepKind::Restart);
-        let version = version.map(|version| format!(" with etcd {version}"));
-        let by_hand = (self.by == Performer::Hand).then(|| " (by hand)".to_owned());
-        [Some(what), to, version, by_hand].into_iter().flatten().collect::<String>().into()
+        if let Some(to) = &self.parameters.to {
+            title = format!("{title} to {}", code(&to.member));
+        }
+        if self.kind == Format1StepKind::Restart
+            && let Some(version) = self.parameters.version
+        {
+            title = format!("{title} with etcd {version}");
+        }
+        if self.by == Performer::Hand {
+            title.push_str(" (by hand)");
+        }
+        title.into()
     }
 }
 
