@@ -81,14 +81,18 @@ impl ConfigFile {
         let names = root.fields().iter().map(yaml::YamlField::name).filter(|name| !is_parent(name));
         for flag in names.chain(PATHS.iter().map(|(flag, _)| *flag)) {
             let key = SettingName::from_flag(flag);
-            let path = path_of(flag).filter(|_| key.flag().as_deref() == Some(flag));
-            let Some(node) = path.as_ref().and_then(|path| root.at(path)) else { continue };
+            if key.flag().as_deref() != Some(flag) {
+                continue;
+            }
+            let Some(path) = path_of(flag) else { continue };
+            let Some(node) = root.at(&path) else { continue };
+
             match value_of(node, key.flag_type()) {
                 Some(value) => self.add(key, value),
                 // Only 3.4 reads `log-output`, which older files have as a string.
                 None if key.flag_type().is_none() || flag == "log-output" => {}
                 None => {
-                    let name = path.unwrap_or_default().join(": ");
+                    let name = path.join(": ");
                     self.add_fault(format!("`{name}` must be {}", described(key.flag_type())));
                     // Keep the text anyway: the intended value is still useful, for example as the name of a
                     // member.

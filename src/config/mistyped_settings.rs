@@ -49,12 +49,17 @@ impl SettingMistake {
             || !is_setting(key)
             || version
                 .is_some_and(|version| UnsupportedSetting::find(key, value, version).is_some());
-        let expected =
-            flag_types::expected(&key.flag()?, value, version).filter(|_| !is_ignored)?;
+        if is_ignored {
+            return None;
+        }
 
-        let remedy = match value.parse().ok().filter(|_| key.as_str().ends_with("_BYTES")) {
-            Some(Size(bytes)) => format!("specify the value in bytes: `{bytes}`"),
-            None => "correct it, because etcd does not start with that value".to_owned(),
+        let expected = flag_types::expected(&key.flag()?, value, version)?;
+        let remedy = if key.as_str().ends_with("_BYTES")
+            && let Ok(Size(bytes)) = value.parse()
+        {
+            format!("specify the value in bytes: `{bytes}`")
+        } else {
+            "correct it, because etcd does not start with that value".to_owned()
         };
         Some(Self { problem: format!("`{key}` must be {expected}"), remedy })
     }

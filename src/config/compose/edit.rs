@@ -164,7 +164,10 @@ impl ComposeServiceEditor<'_> {
     fn inherited(&self, field: &str) -> Option<Value> {
         let is_own =
             self.node.get(field).is_some_and(|own| !matches!(own.content, YamlContent::Alias(_)));
-        self.node.resolved().get(field).filter(|_| !is_own).cloned()
+        if is_own {
+            return None;
+        }
+        self.node.resolved().get(field).cloned()
     }
 
     /// Clears a field by setting it to an empty list. `environment` is removed instead, unless that would uncover an

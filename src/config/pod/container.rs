@@ -34,7 +34,11 @@ impl<'d> PodContainer<'d> {
         disk: &DiskOverlay,
     ) -> Option<(Vec<BindMount>, Result<Self, HostConfigError>)> {
         let root = &document.root;
-        let spec = root.get("spec").filter(|_| root.text_of("kind") == Some("Pod"))?;
+        if root.text_of("kind") != Some("Pod") {
+            return None;
+        }
+
+        let spec = root.get("spec")?;
         let mut containers = spec.list("containers").iter().filter(|node| may_run_etcd(node));
         let node = containers.next()?;
 
@@ -107,8 +111,10 @@ fn variables(container: &YamlNode) -> Result<PodVariables<'_>, String> {
     let mut variables = PodVariables::new();
     for item in container.list("env") {
         let name = item.text_of("name").unwrap_or_default();
-        let value = expanded(item.text_of("value").unwrap_or_default(), &variables);
-        let value = value.filter(|_| item.get("valueFrom").is_none());
+        let value = match item.get("valueFrom") {
+            Some(_) => None,
+            None => expanded(item.text_of("value").unwrap_or_default(), &variables),
+        };
         if value.is_none() && name.starts_with("ETCD_") {
             return Err(format!("`{name}` depends on `valueFrom`"));
         }
@@ -180,7 +186,7 @@ fn stored(
             && command_line(container)
                 .filter_map(YamlNode::text)
                 .any(|word| word.contains(&reference));
-        if let Some(value) = value.as_ref().filter(|_| !is_carrier) {
+        if !is_carrier && let Some(value) = value.as_ref() {
             add(key, value, SettingSyntax::ManifestVariable);
         }
     }

@@ -41,12 +41,11 @@ impl EtcdPod {
                     Some(config) if config.place == write.place => {
                         disk.write(config.edit(write)?, config.file.as_ref())?;
                     }
-                    _ => {
-                        let changed = changed(&document, &container, write);
-                        text = changed
-                            .filter(|_| write.place.file == path)
+                    _ if write.place.file == path => {
+                        text = changed(&document, &container, write)
                             .ok_or_else(|| write.without_effect())?;
                     }
+                    _ => return Err(write.without_effect()),
                 }
             }
         }
@@ -81,7 +80,11 @@ fn container<'d>(
 
 /// Returns the manifest with kubeadm's client URL annotation updated for `write`, if it needs an update.
 fn annotated(document: &YamlDocument, write: &SettingWrite) -> Option<String> {
-    let urls = write.wanted().filter(|_| write.key == SettingName::ADVERTISE_CLIENT_URLS)?;
+    if write.key != SettingName::ADVERTISE_CLIENT_URLS {
+        return None;
+    }
+
+    let urls = write.wanted()?;
     let old = document.root.at(&CLIENT_URLS)?;
     (old.text() != Some(urls)).then(|| document.set(&document.root, &CLIENT_URLS, &urls.into()))
 }

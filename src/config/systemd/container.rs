@@ -132,7 +132,10 @@ impl UnitContainer {
             |folder: &str| std::path::Path::new(&path).starts_with(folder).then_some(folder.len());
         let mount = self.spec.mounts.iter().filter_map(|mount| depth(&mount.container)).max();
         let volume = self.spec.volumes.iter().filter_map(|volume| depth(&volume.container)).max();
-        BindMount::on_host(&self.spec.mounts, &path).filter(|_| mount > volume)
+        if volume >= mount {
+            return None;
+        }
+        BindMount::on_host(&self.spec.mounts, &path)
     }
 
     fn add_file(&mut self, path: String, disk: &DiskOverlay) -> Result<(), String> {

@@ -70,10 +70,10 @@ impl EnvironmentFile {
         let mut quoted =
             self.assignments.iter().filter(|assignment| assignment.value.quote() != Quote::None);
         let is_usual = 2 * quoted.clone().count() > self.assignments.len();
-        let quote = quoted
-            .next_back()
-            .filter(|_| is_usual)
-            .map_or(Quote::None, |assignment| assignment.value.quote());
+        let quote = match quoted.next_back() {
+            Some(assignment) if is_usual => assignment.value.quote(),
+            _ => Quote::None,
+        };
 
         let value = Quoting::FileValue.word(quote, value);
         let (text, indentation) = (lines::ended(&text, newline), lines::indentation(&last_lines));

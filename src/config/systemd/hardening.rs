@@ -155,8 +155,12 @@ fn folders(unit: &LoadedUnit, is_dynamic: bool) -> BTreeMap<String, DirectoryAcc
     }
 
     if folders.contains_key("/") {
-        for exempt in HOMES.into_iter().filter(|_| !is_dynamic).chain(["/dev"]) {
-            folders.entry(exempt.to_owned()).or_insert(DirectoryAccess::Writable);
+        let mut exempt = vec!["/dev"];
+        if !is_dynamic {
+            exempt.extend(HOMES);
+        }
+        for folder in exempt {
+            folders.entry(folder.to_owned()).or_insert(DirectoryAccess::Writable);
         }
     }
 

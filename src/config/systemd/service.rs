@@ -102,7 +102,7 @@ impl SystemdService {
 
         Some(Self {
             files: unit.files.iter().map(|file| file.path.clone()).collect(),
-            user: unit.value("User").filter(|_| sandbox.dynamic_user.is_none()),
+            user: if sandbox.dynamic_user.is_some() { None } else { unit.value("User") },
             group: unit.value("Group"),
             groups: unit.words("SupplementaryGroups"),
             may_run_etcd,

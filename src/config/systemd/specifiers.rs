@@ -49,7 +49,7 @@ impl Specifiers<'_> {
         while let Some(c) = text.copy(at) {
             let letter =
                 text.get(at + 1).filter(|&next| next == '%' || next.is_ascii_alphanumeric());
-            let Some(letter) = letter.filter(|_| c.value == '%') else {
+            let ('%', Some(letter)) = (c.value, letter) else {
                 chars.push(c);
                 at += 1;
                 continue;

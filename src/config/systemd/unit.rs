@@ -64,8 +64,10 @@ impl<'a> LoadedUnit<'a> {
         let drop_ins = drop_ins(&parsed, disk);
 
         let main = mains.into_iter().next().filter(|main| main.text.as_deref() != Some(""));
-        let quadlet = QuadletSource::find(specifiers.unit, disk)
-            .filter(|_| !main.as_ref().is_some_and(hides_generated));
+        let mut quadlet = QuadletSource::find(specifiers.unit, disk);
+        if main.as_ref().is_some_and(hides_generated) {
+            quadlet = None;
+        }
         let own = match &quadlet {
             Some(source) => source.files.clone(),
             None => vec![main?],

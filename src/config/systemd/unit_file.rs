@@ -102,7 +102,9 @@ fn joined_lines(text: &TracedText) -> Vec<(Range<usize>, TracedText)> {
         lines = if chars.is_empty() { line.start } else { lines.start }..start;
         chars.extend(line.filter_map(|at| text.copy(at)));
         let backslashes = chars.iter().rev().take_while(|c| c.value == '\\').count();
-        if let Some(last) = chars.last_mut().filter(|_| backslashes % 2 == 1) {
+        if backslashes % 2 == 1
+            && let Some(last) = chars.last_mut()
+        {
             last.value = ' ';
         } else {
             let line = text.derive(Quoting::Verbatim, lines.clone(), std::mem::take(&mut chars));

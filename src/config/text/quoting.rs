@@ -68,9 +68,8 @@ impl Quoting {
             // In an environment file, a quote is special only at the start of a value.
             (Self::FileValue, Quote::None) => {
                 let has_blanks = whole.contains(' ') && !text.ends_with(' ');
-                let rest = text.strip_prefix(" -").filter(|_| has_blanks);
-                let is_plain =
-                    rest.is_some_and(|rest| rest.split(' ').all(|word| self.is_plain(word)));
+                let are_plain = |words: &str| words.split(' ').all(|word| self.is_plain(word));
+                let is_plain = has_blanks && text.strip_prefix(" -").is_some_and(are_plain);
                 (is_plain || self.is_plain(text)).then(|| text.to_owned())
             }
             (Self::FileValue, Quote::Single) if text.contains('\'') => None,

@@ -137,11 +137,17 @@ impl YamlNode {
 
     /// Returns the text of a scalar that is neither a number nor a boolean.
     pub(in crate::config) fn string(&self) -> Option<&str> {
-        self.text().filter(|_| self.plain().is_none_or(is_string))
+        match self.plain() {
+            Some(plain) if !is_string(plain) => None,
+            _ => self.text(),
+        }
     }
 
     fn plain(&self) -> Option<&str> {
-        self.text().filter(|_| self.style() == Some(YamlScalarStyle::Plain))
+        if self.style() != Some(YamlScalarStyle::Plain) {
+            return None;
+        }
+        self.text()
     }
 
     fn style(&self) -> Option<YamlScalarStyle> {
@@ -325,7 +331,10 @@ fn integer(plain: &str) -> Option<i128> {
 }
 
 fn float(plain: &str) -> Option<f64> {
-    plain.replace('_', "").parse().ok().filter(|_| plain.contains(|c: char| c.is_ascii_digit()))
+    if !plain.contains(|c: char| c.is_ascii_digit()) {
+        return None;
+    }
+    plain.replace('_', "").parse().ok()
 }
 
 fn is_string(plain: &str) -> bool {

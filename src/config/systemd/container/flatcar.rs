@@ -38,7 +38,9 @@ pub(in crate::config::systemd) fn container(
         if variable.value.text().contains(['\n', '\r']) {
             return Err(format!("`{name}` has a line break, which `etcd-wrapper` cannot pass on"));
         }
-        if let Some(what) = variable.value.unknown().filter(|_| name.starts_with("ETCD_")) {
+        if name.starts_with("ETCD_")
+            && let Some(what) = variable.value.unknown()
+        {
             return Err(format!("`{name}` has {what}"));
         }
     }

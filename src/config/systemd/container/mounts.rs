@@ -55,8 +55,10 @@ fn add_mount(spec: &mut ContainerSpec, mount: &str, directory: &str) -> Result<(
         return Err(PART.to_owned());
     }
 
-    let target = field(&["target", "destination", "dst", "dest"]).filter(|_| !mount.contains('"'));
-    let target = target.ok_or("a `--mount` has quotes, or no target")?;
+    let target = match field(&["target", "destination", "dst", "dest"]) {
+        Some(target) if !mount.contains('"') => target,
+        _ => return Err("a `--mount` has quotes, or no target".to_owned()),
+    };
     let source = field(&["source", "src"]).filter(|source| !source.is_empty());
     match (field(&["type"]).unwrap_or("volume"), source) {
         ("bind", Some(source)) => add(spec, &absolute(directory, source), target, directory),

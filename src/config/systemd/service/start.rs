@@ -226,9 +226,14 @@ impl SettingLocator<'_> {
         let for_variables = self.for_variables();
         let has_file =
             matches!(for_variables.syntax, SettingSyntax::EnvironmentFile | SettingSyntax::EnvFile);
-        let mut places = Vec::from_iter(has_file.then_some(for_variables));
-        let last_word = self.command.arguments.last().unwrap_or(&start.program_word);
-        places.extend(start.takes_flags().then(|| self.in_arguments(last_word.path())));
+        let mut places = Vec::new();
+        if has_file {
+            places.push(for_variables);
+        }
+        if start.takes_flags() {
+            let last_word = self.command.arguments.last().unwrap_or(&start.program_word);
+            places.push(self.in_arguments(last_word.path()));
+        }
         places.push(match start.run() {
             Some(run) => self.in_new_option(run),
             None => UnitEnvironment::place_in_unit(self.unit),
@@ -236,11 +241,13 @@ impl SettingLocator<'_> {
 
         let follows = |name: &str| self.may_change(name, None);
         let is_flag_or_room = |word: &&TracedText| word.vanishes() || word.text().starts_with('-');
-        for word in start.words.iter().filter(is_flag_or_room).filter(|_| start.takes_flags()) {
-            let Some(name) = word.variable_with_words(&follows) else { continue };
-            let place = self.in_flag_variable(&name);
-            if !places.contains(&place) {
-                places.push(place);
+        if start.takes_flags() {
+            for word in start.words.iter().filter(is_flag_or_room) {
+                let Some(name) = word.variable_with_words(&follows) else { continue };
+                let place = self.in_flag_variable(&name);
+                if !places.contains(&place) {
+                    places.push(place);
+                }
             }
         }
 
@@ -287,9 +294,9 @@ impl SettingLocator<'_> {
         }
 
         // On a new host, the file for new settings may be missing: writing the first setting creates it.
-        let created =
-            stored.for_flags.first().filter(|_| !has_config_file).map(|place| place.file.as_str());
-        for path in self.missing_files().filter(|&path| Some(path) != created) {
+        let for_new_settings = stored.for_flags.first().map(|place| place.file.as_str());
+        let will_be_created = |path: &str| !has_config_file && Some(path) == for_new_settings;
+        for path in self.missing_files().filter(|path| !will_be_created(path)) {
             faults.push(HostConfigError::new(path, "this environment file is missing"));
         }
         faults
