@@ -204,13 +204,17 @@ impl Cluster {
     /// certificate.
     fn user_at(&self, endpoint: &Url) -> String {
         let login = self.state().clients.get(endpoint).and_then(|(_, login)| login.clone());
-        let certificate = self.connector.tls.own.first().filter(|_| endpoint.is_https());
-        let name = certificate.and_then(|certificate| certificate.subject.common_name());
-        match (login.as_deref().and_then(EtcdLogin::user_of_token), name) {
-            (Some(user), _) => format!("the user `{user}`"),
-            (None, Some(name)) => format!("the user `{name}`, the CN of the client certificate"),
-            (None, None) => "no user".to_owned(),
+        if let Some(user) = login.as_deref().and_then(EtcdLogin::user_of_token) {
+            return format!("the user `{user}`");
         }
+
+        if endpoint.is_https()
+            && let Some(certificate) = self.connector.tls.own.first()
+            && let Some(name) = certificate.subject.common_name()
+        {
+            return format!("the user `{name}`, the CN of the client certificate");
+        }
+        "no user".to_owned()
     }
 
     /// Sends a call to one member, logging in first if needed. If the login has expired, logs in again and retries.

@@ -192,7 +192,11 @@ impl Cluster {
         metrics: Option<&Metrics>,
         refusal: &Error,
     ) -> Option<PbStatusResponse> {
-        let mut status = metrics?.status().filter(|_| is_auth_error(&error_message(refusal)))?;
+        if !is_auth_error(&error_message(refusal)) {
+            return None;
+        }
+
+        let mut status = metrics?.status()?;
         // `{"health":"false","reason":"ALARM NOSPACE"}`
         let health = self
             .connector

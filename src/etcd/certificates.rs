@@ -61,7 +61,8 @@ impl Cluster {
                     Some(HandshakeResult::Chain(chain)) => {
                         let chain = parsed(&chain);
                         found.add(kind, Some(member.id), url.as_str(), &chain, &named);
-                        if let Some(shown) = chain.first().filter(|_| kind == CertificateRole::Peer)
+                        if kind == CertificateRole::Peer
+                            && let Some(shown) = chain.first()
                         {
                             add_lacks(&mut found, member, shown, topology);
                         }
@@ -133,9 +134,11 @@ pub(crate) fn fault_of_key_pair(certificate: &Path, key: &Path) -> Option<Findin
 
 /// The URLs at which a member may have shown a certificate.
 fn ports(member: &LiveMember) -> impl Iterator<Item = (CertificateRole, &Url)> {
-    let advertised = member.client_urls.iter().filter(|_| member.endpoint.is_none());
-    let clients =
-        member.endpoint.iter().chain(advertised).map(|url| (CertificateRole::Server, url));
+    let clients: Vec<&Url> = match &member.endpoint {
+        Some(endpoint) => vec![endpoint],
+        None => member.client_urls.iter().collect(),
+    };
+    let clients = clients.into_iter().map(|url| (CertificateRole::Server, url));
     clients.chain(member.peer_urls.iter().map(|url| (CertificateRole::Peer, url)))
 }
 
@@ -149,13 +152,15 @@ fn add_lacks(
     let entry = topology.and_then(|file| file.member(member.name.as_ref()?));
     let names =
         |key| entry.and_then(|entry| entry.host.env.get(key)).is_some_and(|path| !path.is_empty());
-    let as_client = Some(shown).filter(|_| !names("ETCD_PEER_CLIENT_CERT_FILE"));
+    let as_client = if names("ETCD_PEER_CLIENT_CERT_FILE") { None } else { Some(shown) };
     found
         .lacking
         .insert(member.id, PeerCertificateDefect::all(&member.peer_urls, shown, as_client));
     // The topology file may name a corrected certificate. A separate peer client certificate is never seen in a
     // handshake.
-    if let Some(entry) = entry.filter(|_| !names("ETCD_PEER_CERT_FILE")) {
+    if !names("ETCD_PEER_CERT_FILE")
+        && let Some(entry) = entry
+    {
         found
             .lacking_next
             .insert(entry.name.clone(), PeerCertificateDefect::all(&member.peer_urls, shown, None));
@@ -180,17 +185,16 @@ fn add_next_start(found: &mut Certificates, entry: &MemberSpec) -> Option<()> {
                 || get("ETCD_PEER_CLIENT_CERT_AUTH")
                     .is_some_and(|value| SettingName::is_true(value));
             let as_client = match get("ETCD_PEER_CLIENT_CERT_FILE") {
+                _ if !is_asked_for => None,
                 Some(_) => load("ETCD_PEER_CLIENT").and_then(Result::ok),
                 None => Some(shown.clone()),
             };
-            let lacks = PeerCertificateDefect::all(
-                &entry.peer_urls,
-                &shown,
-                as_client.as_ref().filter(|_| is_asked_for),
-            );
-            found.lacking_next.extend(
-                entry.peer_urls.iter().any(Url::is_https).then(|| (entry.name.clone(), lacks)),
-            );
+            if entry.peer_urls.iter().any(Url::is_https) {
+                let lacks =
+                    PeerCertificateDefect::all(&entry.peer_urls, &shown, as_client.as_ref());
+                found.lacking_next.insert(entry.name.clone(), lacks);
+            }
+
             NextStartCertificate::Certificate(CertificateValidity::new(
                 &shown,
                 get("ETCD_PEER_CERT_FILE")?,

@@ -124,7 +124,7 @@ impl Cluster {
         }
 
         Verification {
-            agreement: agreement(&replicas).filter(|_| groups.is_empty()),
+            agreement: if groups.is_empty() { agreement(&replicas) } else { None },
             matched: matched(&replicas),
             is_denied: replicas.iter().any(|replica| replica.is_denied),
             comparison: Comparison { groups, unchecked, by_revision_only: !are_hashed(&replicas) },

@@ -106,7 +106,9 @@ impl Cluster {
         error: &ClientError,
         page: Option<&Metrics>,
     ) -> EndpointError {
-        if let Some(page) = page.filter(|_| is_late(error)) {
+        if let Some(page) = page
+            && is_late(error)
+        {
             return stalled(endpoint, page);
         }
 

@@ -197,7 +197,8 @@ impl Cluster {
         live: &Observation,
         window: MeasurementWindow,
     ) -> ExaminedMember {
-        let (member, http) = (target.member, target.http.as_ref());
+        let member = target.member;
+        let http = target.http.as_ref();
         let (readings, pings, reads, contact) = join4(
             async { Some(http?.readings(window).await) },
             async { Some(http?.pings(window).await) },
@@ -212,9 +213,9 @@ impl Cluster {
         let is_blocked = pages.is_empty() && missed > 0 && member.endpoint.is_none();
         let contact = if is_blocked && is_prompt { Contact::Blocked } else { contact };
 
-        let (arguments, clock) = match http.filter(|_| !pages.is_empty()) {
-            Some(http) => join(http.command_line(), http.clock()).await,
-            None => (None, None),
+        let (arguments, clock) = match http {
+            Some(http) if !pages.is_empty() => join(http.command_line(), http.clock()).await,
+            _ => (None, None),
         };
         let now = clock.map(|clock| clock.now);
         // The end of the window may have cut off one more pair.
@@ -251,9 +252,14 @@ impl Cluster {
         member: &LiveMember,
         window: MeasurementWindow,
     ) -> Option<ReadLatencies> {
-        let endpoint = member.endpoint.as_ref().filter(|_| member.role == Role::Voter)?;
+        if member.role != Role::Voter {
+            return None;
+        }
+
+        let endpoint = member.endpoint.as_ref()?;
         let (mut serializable, mut linearizable) = (Vec::new(), Vec::new());
-        let (end, mut unanswered) = (window.at(1, 1), 0);
+        let end = window.at(1, 1);
+        let mut unanswered = 0;
         for round in 0..READS {
             sleep_until(window.at(round, READS)).await;
             let began = Instant::now();
@@ -285,8 +291,11 @@ impl Cluster {
 /// Returns the URL at which to examine a member: where it answered, or an advertised URL if it shows signs of life. A
 /// member whose disk hangs gives no status, but still serves its metrics.
 fn client_url(member: &LiveMember) -> Option<&Url> {
-    let advertised = member.client_urls.iter().find(|url| !url.is_socket());
-    member.endpoint.as_ref().or(advertised.filter(|_| member.is_heard_of()))
+    match &member.endpoint {
+        Some(endpoint) => Some(endpoint),
+        None if member.is_heard_of() => member.client_urls.iter().find(|url| !url.is_socket()),
+        None => None,
+    }
 }
 
 /// Returns etcd's error message, adding the required role if it is a permission error.

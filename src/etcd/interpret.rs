@@ -39,7 +39,7 @@ pub(super) fn observation(answers: &ClusterAnswers) -> Result<Observation, Vec<F
         |id| members.iter().any(|member| member.id == id && member.health != Health::Dead);
 
     let records = view.by_member.values().filter_map(|answer| answer.last_apply.clone());
-    let seen = Observation {
+    let observation = Observation {
         format_version: FORMAT_VERSION.to_owned(),
         cluster_id,
         version: view.cluster_version(),
@@ -50,7 +50,7 @@ pub(super) fn observation(answers: &ClusterAnswers) -> Result<Observation, Vec<F
         members,
         ..Observation::default()
     };
-    Ok(Observation { disturbances: view.disturbances(&seen), ..seen })
+    Ok(Observation { disturbances: view.disturbances(&observation), ..observation })
 }
 
 /// The members whose health needs more evidence: those that have started but did not answer, and learners,
@@ -164,7 +164,9 @@ impl<'a> ClusterView<'a> {
         };
 
         let leaders: BTreeSet<_> = view.followed().map(|following| following.leader).collect();
-        view.leader = leaders.first().filter(|_| leaders.len() == 1).copied();
+        if leaders.len() == 1 {
+            view.leader = leaders.first().copied();
+        }
         Some(view)
     }
 

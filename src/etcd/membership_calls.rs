@@ -94,7 +94,10 @@ impl Cluster {
 
         let is_refused =
             matches!(&sent, Err(error) if error_message(error).starts_with("etcdserver: "));
-        if let Some(removed) = target.filter(|_| *call == MemberCall::Remove && !is_refused) {
+        if *call == MemberCall::Remove
+            && !is_refused
+            && let Some(removed) = target
+        {
             let place = removed.endpoint.clone().map(|endpoint| (removed.id, endpoint));
             self.state().removed.extend(place);
         }

@@ -59,18 +59,18 @@ impl Cluster {
         }
 
         answers.traffic = self.state().traffic.clone();
-        let mut seen = interpret::observation(&answers);
+        let mut observation = interpret::observation(&answers);
 
-        let mut hidden = seen.as_ref().map(urls_of_impersonated).unwrap_or_default();
+        let mut hidden = observation.as_ref().map(urls_of_impersonated).unwrap_or_default();
         hidden.retain(|url| !answers.clients.contains_key(url));
         if !hidden.is_empty() {
             answers.clients.extend(self.ask_all(hidden).await);
-            seen = interpret::observation(&answers);
+            observation = interpret::observation(&answers);
         }
 
-        log_dropped(&answers, seen.as_ref().ok());
-        self.remember(&answers, seen.as_ref().ok());
-        seen.map(|seen| Observation { observed_at, ..seen })
+        log_dropped(&answers, observation.as_ref().ok());
+        self.remember(&answers, observation.as_ref().ok());
+        observation.map(|observation| Observation { observed_at, ..observation })
     }
 
     /// The pairs of followers that could not reach each other in the last observation.
@@ -154,12 +154,12 @@ impl Cluster {
     }
 
     /// Updates the client's connections, caches and timeouts after an observation.
-    fn remember(&self, answers: &ClusterAnswers, seen: Option<&Observation>) {
+    fn remember(&self, answers: &ClusterAnswers, observation: Option<&Observation>) {
         let answered = |url: &Url| answers.clients.get(url).is_some_and(Result::is_ok);
         let mut state = self.state();
         let is_in_order =
             |member: &LiveMember| matches!(member.health, Health::Healthy | Health::Unstarted);
-        if !seen.is_some_and(|seen| seen.members.iter().all(is_in_order)) {
+        if !observation.is_some_and(|it| it.members.iter().all(is_in_order)) {
             state.pages.clear();
         }
 
@@ -172,16 +172,20 @@ impl Cluster {
         state.awaits_silence = interpret::awaits_silence(answers);
         state.silence = interpret::silence(answers);
         state.broken_links = interpret::broken_links(answers);
-        state.databases = seen.map(|seen| databases(answers, seen)).unwrap_or_default();
+        state.databases = observation.map(|it| databases(answers, it)).unwrap_or_default();
 
-        if let Some(seen) = seen {
-            let mut members: Vec<_> = seen.members.iter().collect();
-            members.sort_by_key(|member| (!seen.leads(member), member.health != Health::Healthy));
-            state.process_counters = process_counters(answers, seen);
-            state.members = seen.members.iter().map(listed).collect();
+        if let Some(observation) = observation {
+            let mut members: Vec<_> = observation.members.iter().collect();
+            members.sort_by_key(|member| {
+                (!observation.leads(member), member.health != Health::Healthy)
+            });
+            state.process_counters = process_counters(answers, observation);
+            state.members = observation.members.iter().map(listed).collect();
             state.endpoints = members.into_iter().flat_map(endpoints).collect();
             // If the cluster still lists a member, then its unanswered removal did not take effect.
-            state.removed.retain(|id, _| seen.leader.is_none() || seen.member(*id).is_none());
+            state
+                .removed
+                .retain(|id, _| observation.leader.is_none() || observation.member(*id).is_none());
         }
     }
 
@@ -203,8 +207,8 @@ impl Cluster {
 }
 
 /// Logs each endpoint whose answer the observation did not use, and why.
-fn log_dropped(answers: &ClusterAnswers, seen: Option<&Observation>) {
-    let members = || seen.iter().flat_map(|seen| &seen.members);
+fn log_dropped(answers: &ClusterAnswers, observation: Option<&Observation>) {
+    let members = || observation.iter().flat_map(|observation| &observation.members);
     for (url, answer) in &answers.clients {
         let why = match answer {
             Ok(_) if members().any(|member| member.endpoint.as_ref() == Some(url)) => continue,

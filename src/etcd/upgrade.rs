@@ -111,7 +111,9 @@ impl Cluster {
         while appended < count {
             let answers = join_all((0..AT_ONCE).map(|_| self.append_entry())).await;
             let errors: Vec<_> = answers.into_iter().filter_map(Result::err).collect();
-            if let Some(error) = errors.first().filter(|_| errors.len() == AT_ONCE) {
+            if errors.len() == AT_ONCE
+                && let Some(error) = errors.first()
+            {
                 return Err(no_snapshot(&error_message(error)).help("run the same command again"));
             }
             appended += AT_ONCE - errors.len();

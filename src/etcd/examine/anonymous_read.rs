@@ -15,15 +15,18 @@ impl Cluster {
     /// alone makes etcd check certificates, and its users are stored in its data.
     pub(super) async fn open_url(&self, member: &LiveMember) -> Option<Url> {
         // Probe only healthy members: etcd logs a refusal, which would mislead someone who is looking for a fault.
-        let endpoint = member.endpoint.as_ref().filter(|_| member.health == Health::Healthy)?;
+        if member.health != Health::Healthy {
+            return None;
+        }
+        let endpoint = member.endpoint.as_ref()?;
 
         // A member may have a plain port beside the one with TLS.
         let is_plain =
             |url: &&Url| url.scheme() == Some(Scheme::Http) && url.host() == endpoint.host();
         let url = member.client_urls.iter().find(is_plain).unwrap_or(endpoint);
 
-        let (endpoints, ca_file) =
-            ([url.clone()].into_iter().collect(), self.settings.ca_file.clone());
+        let endpoints = [url.clone()].into_iter().collect();
+        let ca_file = self.settings.ca_file.clone();
         let anonymous = Settings { endpoints, ca_file, ..Settings::default() };
         let connector =
             Connector::new(self.connector.network.clone(), &anonymous, &self.files).ok()?;

@@ -39,7 +39,7 @@ pub(super) fn speed(
         wal_fsync: latency(WAL_FSYNC, None)?,
         backend_commit: latency(BACKEND_COMMIT, None)?,
         round_trips: round_trips.filter_map(|(peer, latency)| Some((peer, latency?))).collect(),
-        leader_changes: counter(&leaders.map(|seen| seen.saturating_sub(1)).collect::<Vec<_>>()),
+        leader_changes: counter(&leaders.map(|count| count.saturating_sub(1)).collect::<Vec<_>>()),
         leader_transfers: counter(&transfers.collect::<Vec<_>>()),
         late_heartbeats: counter(&values("etcd_server_heartbeat_send_failures_total")),
         failed_proposals: counter(&values("etcd_server_proposals_failed_total")),
