@@ -163,8 +163,11 @@ pub(crate) fn leaves_room(Size(size): Size, Size(quota): Size) -> bool {
 
 /// Warns of databases that were full `before` and have hardly shrunk, if no quota shows how much room they have.
 pub(crate) fn may_be_full(before: &Observation, live: &Observation) -> Option<Finding> {
-    let was_full =
-        before.db_size().filter(|_| !live.disturbances.contains_key(&Disturbance::NoSpace))?;
+    if live.disturbances.contains_key(&Disturbance::NoSpace) {
+        return None;
+    }
+
+    let was_full = before.db_size()?;
     let is_doubtful = |member: &&LiveMember| {
         member.quota.is_none() && member.db_size.is_some_and(|size| !leaves_room(size, was_full))
     };

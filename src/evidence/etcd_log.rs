@@ -233,6 +233,10 @@ impl EtcdLogLine {
     fn subjects(&self) -> BTreeSet<String> {
         let is_plain =
             self.text.starts_with("rafthttp: ") || self.text.contains("rejected connection");
+        if !is_plain && self.remote.is_empty() {
+            return BTreeSet::new();
+        }
+
         let all = format!("{} {}", self.remote, self.text);
         let words = all.split(|it: char| !it.is_ascii_alphanumeric() && !".-_:".contains(it));
         // Only an IPv6 address has several colons.
@@ -242,8 +246,7 @@ impl EtcdLogLine {
 
         let is_id = |word: &str| word.len() > 11 && word.bytes().all(|it| it.is_ascii_hexdigit());
         let is_subject = |word: &&str| word.contains(['.', ':']) || is_id(word);
-        let subjects = words.filter(is_subject).filter(|_| is_plain || !self.remote.is_empty());
-        subjects.map(str::to_owned).collect()
+        words.filter(is_subject).map(str::to_owned).collect()
     }
 }
 

@@ -105,7 +105,10 @@ impl Histogram {
     }
 
     pub(crate) fn p99(&self) -> Option<Duration> {
-        self.percentile(99).filter(|_| self.count() >= SAMPLES_FOR_P99)
+        if self.count() < SAMPLES_FOR_P99 {
+            return None;
+        }
+        self.percentile(99)
     }
 
     /// Returns the bounds of the bucket that holds the duration with this rank. The shortest has rank 0.

@@ -129,7 +129,7 @@ impl MemberSite {
 }
 
 impl From<Result<HostFacts, Finding>> for SiteProbeResult {
-    fn from(seen: Result<HostFacts, Finding>) -> Self {
-        seen.map_or_else(|why| Self::Failure(why.into()), |facts| Self::Facts(facts.into()))
+    fn from(result: Result<HostFacts, Finding>) -> Self {
+        result.map_or_else(|why| Self::Failure(why.into()), |facts| Self::Facts(facts.into()))
     }
 }

@@ -126,7 +126,10 @@ impl Counter {
 impl Gauge {
     /// Returns the lowest value in the window. Returns 0 for a single reading, which does not show a lasting level.
     pub(crate) fn least(&self) -> u64 {
-        self.0.iter().copied().min().filter(|_| self.0.len() > 1).unwrap_or_default()
+        if self.0.len() < 2 {
+            return 0;
+        }
+        self.0.iter().copied().min().unwrap_or_default()
     }
 
     pub(crate) fn most(&self) -> u64 {

@@ -105,7 +105,10 @@ impl Container {
             .collect::<PathBuf>()
             .display()
             .to_string();
-        BindMount::on_host(&self.mounts, path).filter(|_| !self.is_unreliable(path))
+        if self.is_unreliable(path) {
+            return None;
+        }
+        BindMount::on_host(&self.mounts, path)
     }
 
     /// Whether a path in the container is under one of the `unreliable` paths. The closest mount decides.

@@ -397,7 +397,9 @@ impl HostFacts {
             self.process = None;
         }
 
-        if let Some(unit) = target.unit_to_stop().filter(|_| target.relocation.is_some()) {
+        if target.relocation.is_some()
+            && let Some(unit) = target.unit_to_stop()
+        {
             self.other_starters.retain(|other| *other != EtcdStarter::Unit(unit.to_owned()));
         }
 
@@ -447,10 +449,13 @@ impl HostFacts {
             return true;
         }
 
-        let container =
-            self.supervisor.container().filter(|_| self.process.is_some() || is_restarting);
-        self.process.as_ref().is_some_and(|process| listener.pid == Some(process.pid))
-            || container.is_some_and(|container| container.published_ports.contains(&listener.port))
+        if self.process.as_ref().is_some_and(|process| listener.pid == Some(process.pid)) {
+            return true;
+        }
+
+        let Some(container) = self.supervisor.container() else { return false };
+        let is_active = self.process.is_some() || is_restarting;
+        is_active && container.published_ports.contains(&listener.port)
     }
 
     /// Warns before an outage that the host lacks the `etcdutl` that a restore needs. Up to 3.5, etcdctl can restore

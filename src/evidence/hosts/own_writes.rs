@@ -76,9 +76,8 @@ impl MemberSite {
 
     /// Whether this site's database lists the member at `other` as removed.
     pub(crate) fn has_removed(&self, other: &Self) -> bool {
-        let owner = other.owner();
-        let owner = owner.filter(|_| !self.is_of_other_cluster_than(other));
-        self.history().zip(owner).is_some_and(|(own, other)| own.removed.contains(&other.member))
+        let (Some(history), Some(owner)) = (self.history(), other.owner()) else { return false };
+        !self.is_of_other_cluster_than(other) && history.removed.contains(&owner.member)
     }
 
     pub(crate) fn has_no_write(&self) -> bool {

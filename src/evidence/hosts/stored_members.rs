@@ -72,12 +72,18 @@ impl MemberSites {
     /// `force-new-cluster`.
     pub(crate) fn members_beyond(&self, known: &[LiveMember]) -> Vec<LiveMember> {
         let stored = self.0.iter().filter_map(|site| {
-            let (facts, history) = (site.facts().ok()?, site.history()?);
+            let facts = site.facts().ok()?;
+            let history = site.history()?;
             let is_apart = self.0.iter().any(|other| other.is_apart_from(site, known));
-            let settings = facts.settings().filter(|_| facts.is_forced()).unwrap_or_default();
-            let listed = history.members.iter().filter(|_| is_apart || known.is_empty());
-            let in_database = listed.map(LiveMember::from).collect();
-            Some(StoredMembers { settings, in_database, ..StoredMembers::default() })
+
+            let mut members = StoredMembers::default();
+            if facts.is_forced() {
+                members.settings = facts.settings().unwrap_or_default();
+            }
+            if is_apart || known.is_empty() {
+                members.in_database = history.members.iter().map(LiveMember::from).collect();
+            }
+            Some(members)
         });
 
         let mut all = StoredCluster(stored.collect()).candidates();

@@ -143,8 +143,11 @@ impl TlsFiles {
         }
 
         let Certificate { subject, issuer, names, .. } = &file.certificate;
-        let key =
-            file.key.as_deref().filter(|_| !file.is_authority && subject.name != issuer.name)?;
+        if file.is_authority || subject.name == issuer.name {
+            return None;
+        }
+
+        let key = file.key.as_deref()?;
         if subject.common_name() == Some("root") {
             return Some((CertificatePurpose::Root, key));
         }

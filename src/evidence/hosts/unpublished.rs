@@ -55,7 +55,11 @@ impl UnpublishedMember<'_> {
 
     /// Suggests a peer URL like those of the other members, if `member add` was given the client port by mistake.
     pub(crate) fn corrected_peer_urls(self) -> Option<Urls> {
-        let added = self.member.peer_urls.first().filter(|_| self.member.name.is_none())?;
+        if self.member.name.is_some() {
+            return None;
+        }
+
+        let added = self.member.peer_urls.first()?;
         let guess = || [self.guessed_client_url()].into_iter().collect();
         self.client_urls_on_host().unwrap_or_else(guess).iter().find(|url| url.is_at(added))?;
 
