@@ -182,7 +182,9 @@ impl SnapAndWalDirs {
         let index = database.as_ref().map(BoltDatabase::index).unwrap_or_default();
         let members_in_database = whole.map(BoltDatabase::members).unwrap_or_default();
 
-        if let Some(database) = database.filter(|_| flaw == Some(Flaw::LostLog)) {
+        if flaw == Some(Flaw::LostLog)
+            && let Some(database) = database
+        {
             let terms = [(index, database.term().unwrap_or_default())].into();
             let log = Log { terms, last: index, committed: index, beginning: None };
             let members = database.members();
@@ -201,11 +203,15 @@ impl SnapAndWalDirs {
         wal.log.committed = wal.log.committed.max(index).min(wal.log.last);
 
         // Without a snapshot that the log continues, only the database has the earlier changes of members.
-        let point = flaw.filter(|_| begin < wal.continues).and_then(|_| self.shared_point(&wal));
-        let (begin, members) = point.map_or((begin, members), |point| {
+        let (begin, members) = if flaw.is_some()
+            && begin < wal.continues
+            && let Some(point) = self.shared_point(&wal)
+        {
             let members = point.database.members().into_iter();
             (point.applied.index, members.map(|member| (member.id, member)).collect())
-        });
+        } else {
+            (begin, members)
+        };
 
         let disk = Disk { lists: lists(begin, members, &wal), log: wal.log, ..disk };
         let is_stale = |id: &MemberId| disk.lists.iter().flatten().all(|listed| listed.id != *id);
@@ -246,8 +252,10 @@ impl SnapAndWalDirs {
             // etcd 3.7 starts from the log's newest snapshot, even if its file is gone (`recoverSnapshot`). It also
             // runs on the databases of 3.6, which are the first to have a storage version.
             let is_recent = database.get(b"meta", b"storageVersion").is_some();
-            let newest = wal.committed_snapshots().next().filter(|_| is_recent);
-            let needed = newest.map_or(begin, |snapshot| snapshot.index);
+            let needed = match wal.committed_snapshots().next() {
+                Some(newest) if is_recent => newest.index,
+                _ => begin,
+            };
             // A snapshot received from the leader replaces the database when etcd starts.
             let is_sent = || self.snapshots.join(format!("{needed:016x}.snap.db")).exists();
             wal.opens_at(begin) && (database.index() >= needed || is_sent())

@@ -180,8 +180,9 @@ impl BoltDatabase {
         let mut pages = BTreeSet::new();
         for page in buckets.iter().filter_map(|name| self.root_of(name)).chain(self.page(self.root))
         {
-            let children = page.entries().filter(|_| !page.is_leaf());
-            pages.extend(children.filter_map(|(_, child)| page.number(child.start, 8)));
+            if !page.is_leaf() {
+                pages.extend(page.entries().filter_map(|(_, child)| page.number(child.start, 8)));
+            }
             pages.insert(page.offset / self.page_size);
         }
         pages.into_iter().filter_map(|number| self.range(number)).collect()

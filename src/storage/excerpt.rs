@@ -114,25 +114,35 @@ impl DatabaseExcerpt {
 
     pub(super) fn history(&self) -> Option<DatabaseHistory> {
         let database = BoltDatabase::from_file(&self.file).ok()?;
-        // A damaged tree must not pass for an empty one.
-        let is_read = !self.has_changed && database.has_last_leaf(b"key");
-        let auth = |key| database.get(b"auth", key).filter(|_| is_read);
+        let membership = DatabaseHistory {
+            members: database.members(),
+            removed: removed(&database),
+            ..DatabaseHistory::default()
+        };
 
+        // A damaged tree must not pass for an empty one.
+        if self.has_changed || !database.has_last_leaf(b"key") {
+            return Some(membership);
+        }
+
+        let auth = |key| database.get(b"auth", key);
         Some(DatabaseHistory {
-            revision: is_read.then(|| backup_contents::revision(&database)),
-            keys: if is_read { keys_if_unconfigured(&database) } else { None },
+            revision: Some(backup_contents::revision(&database)),
+            keys: keys_if_unconfigured(&database),
             auth_revision: auth(b"authRevision")
                 .and_then(|it| it.try_into().ok())
                 .map(u64::from_be_bytes),
             has_authentication: auth(b"authEnabled").is_some_and(|value| value == [1]),
-            members: database.members(),
-            removed: removed(&database),
-            ..DatabaseHistory::default()
+            ..membership
         })
     }
 
     pub(crate) fn last_write(&self) -> Option<WriteFingerprint> {
-        let database = BoltDatabase::from_file(&self.file).ok().filter(|_| !self.has_changed)?;
+        if self.has_changed {
+            return None;
+        }
+
+        let database = BoltDatabase::from_file(&self.file).ok()?;
         write(&database, database.last_key(b"key")?)
     }
 

@@ -177,8 +177,8 @@ impl KeyspaceTotals {
         let mut is_live = false;
         let of_key = self.keys.entry(revision.key_hash()).or_insert_with(|| {
             is_live = !is_deletion;
-            let live_bytes =
-                NonZeroU32::new(bytes.try_into().unwrap_or(u32::MAX)).filter(|_| is_live);
+            let size = NonZeroU32::new(bytes.try_into().unwrap_or(u32::MAX));
+            let live_bytes = if is_live { size } else { None };
             KeyCount { live_bytes, has_lease: lease.is_some(), ..KeyCount::default() }
         });
 

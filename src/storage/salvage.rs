@@ -117,7 +117,9 @@ impl WalReplay<'_> {
             Finding::error("E0003", format!("cannot write `{}`: {error}", file.display()))
         };
 
-        if let Some(database) = directories.finished_database(disk).filter(|_| self.may_link) {
+        if self.may_link
+            && let Some(database) = directories.finished_database(disk)
+        {
             symlink(database, file).map_err(unwritten)?;
             return Ok(found);
         }
@@ -136,7 +138,9 @@ impl WalReplay<'_> {
         let replay = WalReplay { data_dir: work.path(), wal_dir: None, ..self };
         if let Some(point) = prepared {
             replay.apply_log(own.unwrap_or(&point.owner)).await?;
-        } else if let Some(own) = own.filter(|_| disk.flaw != Some(Flaw::LostLog)) {
+        } else if disk.flaw != Some(Flaw::LostLog)
+            && let Some(own) = own
+        {
             let learner = (own.role == Role::Learner).then_some(own.id);
             Wal::commit_all(&directories.wal, &copy.wal, learner).map_err(unwritten)?;
             replay.apply_log(own).await?;
@@ -282,8 +286,10 @@ impl SnapAndWalDirs {
 
         // A damaged database is not copied: etcd rebuilds it from the log.
         let files = entries(&self.snapshots)?;
-        for path in files.iter().filter(|_| flaw != Some(Flaw::LostDatabase)) {
-            fs::copy(path, copy.snapshots.join(path.file_name().unwrap_or_default()))?;
+        if flaw != Some(Flaw::LostDatabase) {
+            for path in &files {
+                fs::copy(path, copy.snapshots.join(path.file_name().unwrap_or_default()))?;
+            }
         }
         Ok(None)
     }

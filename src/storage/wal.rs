@@ -75,11 +75,18 @@ impl Wal {
     /// Reads the log again from the segment with the entry after `applied`. Returns `None` unless damage stopped the
     /// first reading before that segment.
     pub(super) fn after_damage(&self, applied: u64) -> io::Result<Option<Self>> {
+        if !self.is_damaged {
+            return Ok(None);
+        }
+
         let unread = self.log.last + 1..=applied.saturating_add(1);
         let next = self.segments.iter().rposition(|path| unread.contains(&first_index(path)));
-        let rest = next.filter(|_| self.is_damaged).and_then(|next| self.segments.get(next..));
-        let rest = rest.map(|rest| Self::read_records(rest, &mut |_, _| Ok(()))).transpose()?;
-        Ok(rest.map(|rest| Self { is_damaged: true, ..rest }))
+        let Some(segments) = next.and_then(|next| self.segments.get(next..)) else {
+            return Ok(None);
+        };
+
+        let rest = Self::read_records(segments, &mut |_, _| Ok(()))?;
+        Ok(Some(Self { is_damaged: true, ..rest }))
     }
 
     /// Returns the snapshots that etcd may start from, the newest first.

@@ -82,7 +82,9 @@ impl ExpectedPage {
         let keys = || entries.iter().map(|(key, _)| *key);
         let is_in_order = keys().chain(self.until.as_deref()).is_sorted_by(|key, next| key < next)
             && keys().next().is_none_or(|key| !key.is_empty() && self.from.as_deref() <= Some(key));
-        (is_in_order && page.number(10, 2) == entries.len().try_into().ok()).then_some(())?;
+        if !is_in_order || page.number(10, 2) != entries.len().try_into().ok() {
+            return None;
+        }
 
         if page.number(8, 2)? == BRANCH && !entries.is_empty() {
             let mut until = self.until;
@@ -94,9 +96,12 @@ impl ExpectedPage {
             return Some(());
         }
 
-        (page.number(8, 2)? == LEAF).then_some(())?;
+        if page.number(8, 2)? != LEAF {
+            return None;
+        }
         for ((key, place), at) in entries.into_iter().zip((HEAD..).step_by(16)) {
-            let (value, is_bucket) = (page.bytes.get(place.clone())?, page.number(at, 4)? & 1 == 1);
+            let value = page.bytes.get(place.clone())?;
+            let is_bucket = page.number(at, 4)? & 1 == 1;
             match (self.content, is_bucket) {
                 (LeafContent::Buckets, true) => {
                     let bucket = Self::root(if key == b"key" {
@@ -106,7 +111,8 @@ impl ExpectedPage {
                     });
                     let inline = BoltPage { offset: 0, bytes: value.get(HEAD..)?.to_vec() };
                     match page.number(place.start, 8)? {
-                        0 => bucket.check(&inline, below).filter(|()| inline.is_leaf())?,
+                        0 if inline.is_leaf() => bucket.check(&inline, below)?,
+                        0 => return None,
                         root => below.push((root, bucket)),
                     }
                 }

@@ -81,9 +81,11 @@ impl Wal {
         changes: impl IntoIterator<Item = Vec<u8>>,
     ) -> io::Result<()> {
         let wal = Self::read(dir)?;
-        let last = segments(dir)?.pop().filter(|_| !wal.is_damaged);
-        let mut file =
-            File::options().append(true).open(last.ok_or(io::ErrorKind::InvalidData)?)?;
+        let last = segments(dir)?.pop().ok_or(io::ErrorKind::InvalidData)?;
+        if wal.is_damaged {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        let mut file = File::options().append(true).open(last)?;
 
         // After the last intact record comes preallocated space or a torn write. Cut it off.
         file.set_len(wal.end.try_into().map_err(io::Error::other)?)?;
