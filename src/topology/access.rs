@@ -42,7 +42,9 @@ pub(super) fn take(file: &mut Value, out: &mut TopologyFindings) -> SshAccess {
 
     let files = ["/connect/certFile", "/connect/keyFile"];
     let local = files.into_iter().find(|at| file.pointer(at).is_some_and(Value::is_string));
-    if let Some(at) = local.filter(|_| access.credentials) {
+    if access.credentials
+        && let Some(at) = local
+    {
         let message = "the file names two sources of the client certificate";
         let help = "delete `credentials`, or `certFile` and `keyFile`";
         out.report("E0124", ["/connect/credentials", at], message, help);

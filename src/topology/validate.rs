@@ -60,8 +60,10 @@ pub(super) fn parts(file: &Topology, access: &SshAccess, out: &mut TopologyFindi
     urls("/connect/endpoints", &file.connect.endpoints, UnixSocketPolicy::Never, out);
 
     // etcd allows `:` in a name. Without a `passwordFile` it is more likely etcdctl's `name:password`.
-    let user = file.connect.user.as_ref().filter(|_| file.connect.password_file.is_none());
-    if user.is_some_and(|user| user.contains(':')) {
+    if file.connect.password_file.is_none()
+        && let Some(user) = &file.connect.user
+        && user.contains(':')
+    {
         let help =
             "write the name alone, and the password into ETCDPLAN_PASSWORD or `passwordFile`";
         out.report(
@@ -133,11 +135,17 @@ fn driver(file: &Topology, access: &SshAccess, out: &mut TopologyFindings) {
         }
     }
 
-    // The `process` driver keeps all data below its root.
+    if driver.kind == DriverKind::Process {
+        directories_of_process_driver(file, out);
+    }
+}
+
+/// Reports each `dataDir` and `walDir`, because the `process` driver keeps all data below its root.
+fn directories_of_process_driver(file: &Topology, out: &mut TopologyFindings) {
     let own =
         members(file).map(|(at, MemberSpec { host, .. })| (at, &host.data_dir, &host.wal_dir));
     let shared = (String::new(), &file.host.data_dir, &file.host.wal_dir);
-    for (at, data, wal) in own.chain([shared]).filter(|_| driver.kind == DriverKind::Process) {
+    for (at, data, wal) in own.chain([shared]) {
         for (name, dir) in [("dataDir", data), ("walDir", wal)] {
             if dir.is_some() {
                 let message = format!("the `process` driver has no `{name}`");
@@ -277,11 +285,11 @@ fn once<K: Ord>(
     help: &str,
     out: &mut TopologyFindings,
 ) {
-    let mut seen: BTreeMap<K, String> = BTreeMap::new();
+    let mut first_uses: BTreeMap<K, String> = BTreeMap::new();
     for (value, at, called) in values {
-        match seen.get(&value) {
+        match first_uses.get(&value) {
             Some(first) => out.report(code, [first, &at], format!("{called} is used twice"), help),
-            None => drop(seen.insert(value, at)),
+            None => drop(first_uses.insert(value, at)),
         }
     }
 }

@@ -210,7 +210,7 @@ impl<'t> PositionReader<'t> {
         map: &mut PositionTree,
         depth: usize,
     ) -> Result<(), Finding> {
-        let Some((name, _)) = key.scalar().filter(|_| key.tag().is_none()) else {
+        let (Some((name, _)), None) = (key.scalar(), key.tag()) else {
             let (message, help) = ("a key is not text", "write a name");
             return Err(self.source.finding("E0104", Some(at), message, help));
         };
