@@ -86,10 +86,14 @@ pub async fn check_before_first_step(
         PlanAge::Saved => check_hosts(plan, cluster, hosts).await,
     };
     hosts.drain_notices().into_iter().for_each(|line| notices.say(line));
-    let mut warnings = checked.map_err(|mut refusals| {
-        plan.check_advice(&plan.base, &mut refusals);
-        refusals
-    })?;
+
+    let mut warnings = match checked {
+        Ok(warnings) => warnings,
+        Err(mut refusals) => {
+            plan.check_advice(&plan.base, &mut refusals);
+            return Err(refusals);
+        }
+    };
     if age == PlanAge::Saved {
         warnings.extend(judge_starts(plan, cluster, hosts).await?);
     }
@@ -165,10 +169,10 @@ async fn check_disks_and_upload(
     let down = remains.down().chain(crashing.iter().cloned()).collect();
     let disks = DisksAtStart { down, crashing, last_index, has_no_alarm };
 
-    let mut seen = Recording::from(plan.base.clone());
-    add_disks(&mut seen.evidence.remains, remains);
-    seen.evidence.quotas_on_hosts = hosts.next_quotas();
-    notices.warn(&permit(plan.judge_remaining_steps(&seen))?);
+    let mut recording = Recording::from(plan.base.clone());
+    add_disks(&mut recording.evidence.remains, remains);
+    recording.evidence.quotas_on_hosts = hosts.next_quotas();
+    notices.warn(&permit(plan.judge_remaining_steps(&recording))?);
 
     // Where disks cannot be read, only the restored cluster shows that the backup is no longer needed.
     if let Err(lacking) = hosts.prepare_restore(plan, &mut |line| notices.say(line)).await
@@ -258,7 +262,10 @@ async fn check_rights(plan: &PlanDocument, cluster: &impl Etcd) -> Result<(), Fi
     }
 
     let Some(denial) = cluster.denies_root().await else { return Ok(()) };
-    let left = cluster.look().await.map_or_else(|_| plan.clone(), |now| plan.rest(&now));
+    let left = match cluster.look().await {
+        Ok(now) => plan.rest(&now),
+        Err(_) => plan.clone(),
+    };
     let Some(Step { action, .. }) = left.steps.iter().find(needs_root) else { return Ok(()) };
     Err(Finding::refusal(
         code::NOT_PERMITTED,
@@ -281,19 +288,21 @@ async fn judge_starts(
     hosts: &impl HostOperations,
 ) -> Result<Vec<Finding>, Vec<Finding>> {
     let mut evidence = Evidence { quotas_on_hosts: hosts.next_quotas(), ..Evidence::default() };
-    let is_needed = plan.purpose() == PlanPurpose::Change && plan.has_step(Op::starts);
+    if plan.purpose() != PlanPurpose::Change || !plan.has_step(Op::starts) {
+        return Ok(Vec::new());
+    }
 
     // If the cluster does not answer, or the plan is stale, the run reports that.
-    if is_needed
-        && let Ok(live) = cluster.look().await
-        && live.cluster_id == plan.base.cluster_id
-        && live.apply_since(&plan.base, &plan.plan_id).is_none()
-    {
-        let starts_again = |step: &Step| step.op().starts() && step.member_id.is_some();
-        if plan.base.has_tls_peers() && plan.steps.iter().any(starts_again) {
-            evidence.certificates = cluster.fresh_certificates(&live, &plan.topology).await;
-        }
-        return permit(plan.judge_remaining_steps(&Recording { live, evidence }));
+    let Ok(live) = cluster.look().await else { return Ok(Vec::new()) };
+    let is_stale = live.cluster_id != plan.base.cluster_id
+        || live.apply_since(&plan.base, &plan.plan_id).is_some();
+    if is_stale {
+        return Ok(Vec::new());
     }
-    Ok(Vec::new())
+
+    let starts_again = |step: &Step| step.op().starts() && step.member_id.is_some();
+    if plan.base.has_tls_peers() && plan.steps.iter().any(starts_again) {
+        evidence.certificates = cluster.fresh_certificates(&live, &plan.topology).await;
+    }
+    permit(plan.judge_remaining_steps(&Recording { live, evidence }))
 }

@@ -98,22 +98,11 @@ impl ApplyEnding {
                 let survived =
                     Box::pin(check_at_end(&mut processes, plan, backend, &mut aftermath)).await;
 
-                let is_incomplete = matches!(
-                    outcome.shortfall,
-                    Some(
-                        Shortfall::DifferentData
-                            | Shortfall::OtherVersion
-                            | Shortfall::OtherClientUrls
-                    )
-                );
-                if (is_incomplete || survived.is_err())
+                if (outcome.is_incomplete() || survived.is_err())
                     && let Err(why) = Box::pin(record_shortfall(plan, backend.etcd())).await
                 {
-                    say(format!(
-                        "The cluster did not record this result: {}",
-                        why.message.as_str()
-                    )
-                    .into());
+                    let why = why.message.as_str();
+                    say(format!("The cluster did not record this result: {why}").into());
                 }
 
                 match survived {
@@ -153,8 +142,7 @@ impl ClusterAfterApply {
         verifies: bool,
         mut interrupts: watch::Receiver<u32>,
     ) -> Self {
-        let shortfall = plan.steps.is_empty().then_some(Shortfall::Unhealthy);
-        let mut outcome = Self { shortfall, ..Self::default() };
+        let mut outcome = Self::default();
         let unverified = |why: &str| verifies.then(|| format!("not verified: {why}"));
         let live = match look(cluster).await {
             Ok(live) => live,
@@ -167,8 +155,8 @@ impl ClusterAfterApply {
         };
 
         outcome.standing = Some(live.standing());
-        outcome.shortfall.take_if(|_| is_healthy(plan, &live));
-        if live.leader.is_none() {
+        let must_be_healthy = plan.steps.is_empty();
+        if live.leader.is_none() || (must_be_healthy && !is_healthy(plan, &live)) {
             outcome.shortfall = Some(Shortfall::Unhealthy);
         }
 
@@ -176,19 +164,8 @@ impl ClusterAfterApply {
         outcome.check_versions(plan, &live);
         outcome.check_client_urls(plan, &live);
         outcome.check_lists(plan, &live);
-
-        let alarms = [Disturbance::NoSpace, Disturbance::Corrupt, Disturbance::Inconsistent];
-        outcome
-            .alarms
-            .extend(alarms.into_iter().filter(|alarm| live.disturbances.contains_key(alarm)));
-        let alarms = outcome.alarms.iter().filter_map(|alarm| live.disturbance(*alarm));
-        outcome.findings.extend(alarms.map(Finding::into_warning).chain(nearly_full(&live)));
-
-        let disarms = |step: &Step| step.op() == Op::Disarm { alarm: AlarmKind::NoSpace };
-        let frees = |step: &Step| matches!(step.op(), Op::Defragment { .. });
-        if plan.steps.iter().any(disarms) && plan.steps.iter().any(frees) {
-            outcome.findings.extend(may_be_full(&plan.base, &live));
-        }
+        outcome.note_active_alarms(&live);
+        outcome.check_free_space(plan, &live);
 
         if !verifies {
             return outcome;
@@ -208,6 +185,35 @@ impl ClusterAfterApply {
             }
         }
         outcome
+    }
+
+    /// Whether the shortfall means that the change must be recorded as unfinished.
+    const fn is_incomplete(&self) -> bool {
+        matches!(
+            self.shortfall,
+            Some(Shortfall::DifferentData | Shortfall::OtherVersion | Shortfall::OtherClientUrls)
+        )
+    }
+
+    /// Lists the alarms that block writes, and warns about each.
+    fn note_active_alarms(&mut self, live: &Observation) {
+        for alarm in [Disturbance::NoSpace, Disturbance::Corrupt, Disturbance::Inconsistent] {
+            if live.disturbances.contains_key(&alarm) {
+                self.alarms.push(alarm);
+                self.findings.extend(live.disturbance(alarm).map(Finding::into_warning));
+            }
+        }
+    }
+
+    /// Warns about databases that are nearly full, or may still be full after a plan that frees space.
+    fn check_free_space(&mut self, plan: &PlanDocument, live: &Observation) {
+        self.findings.extend(nearly_full(live));
+
+        let disarms = |step: &Step| step.op() == Op::Disarm { alarm: AlarmKind::NoSpace };
+        let frees = |step: &Step| matches!(step.op(), Op::Defragment { .. });
+        if plan.steps.iter().any(disarms) && plan.steps.iter().any(frees) {
+            self.findings.extend(may_be_full(&plan.base, live));
+        }
     }
 
     /// Warns about each member that this plan started and that has died since.

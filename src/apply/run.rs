@@ -121,8 +121,15 @@ enum RunDecision {
 impl<'p> Run<'p> {
     /// Creates a run that has not observed the cluster yet.
     pub fn new(plan: Cow<'p, PlanDocument>, options: RunOptions) -> Self {
-        let (turn, failed, taken) = Default::default();
-        Self { plan, options, step: None, turn, failed, taken, failed_join: None }
+        Self {
+            plan,
+            options,
+            step: None,
+            turn: CurrentStepState::default(),
+            failed: BTreeMap::new(),
+            taken: Duration::ZERO,
+            failed_join: None,
+        }
     }
 
     /// How many steps are done.
@@ -151,35 +158,19 @@ impl<'p> Run<'p> {
         }
         self.pass(elapsed);
 
-        // A failed start replaces the awaited findings, even if no member answers: they will never clear.
-        let decision = self
-            .decide(observed)
-            .map_err(|awaited| observed.failed_start.clone().map_or(awaited, Vec::from));
-        match (decision, self.request_to_stop(look.interrupts)) {
-            (Ok(RunDecision::AllDone), _) => {
-                self.try_again().map_or_else(|| Next::End(self.result(look)), Next::Act)
-            }
+        let decision = self.decide(observed);
+        let stop = self.request_to_stop(look.interrupts);
+        match (decision, stop) {
+            (Ok(RunDecision::AllDone), _) => match self.try_again() {
+                Some(clean_up) => Next::Act(clean_up),
+                None => Next::End(self.result(look)),
+            },
             (Ok(RunDecision::Perform(_) | RunDecision::RolledBack), Some(stop)) => {
                 Next::End(Err(stop.into()))
             }
-            (Err(awaited), Some(stop)) => {
-                let awaited = awaited.into_iter().map(|finding| finding.message);
-                Next::End(Err(stop.details(awaited).into()))
-            }
-            (Ok(RunDecision::Perform(_)), None)
-                if self.is_out_of_time() && !self.is_putting_back() =>
-            {
-                Next::End(Err([vec![out_of_time()], self.failures()].concat()))
-            }
-            (Ok(RunDecision::Perform(action)), None) if self.is_confirmed(&action) => {
-                Next::Act(action)
-            }
-            (Ok(RunDecision::Perform(_)), None) => Next::Wait(TWO_LOOKS, Vec::new()),
+            (Ok(RunDecision::Perform(action)), None) => self.next_for_safe_action(action),
             (Ok(RunDecision::RolledBack), None) => Next::End(Err(self.failures())),
-            (Err(findings), None) => {
-                let next = self.wait(findings, look);
-                self.or_remove_learner(next, look)
-            }
+            (Err(awaited), stop) => self.next_for_blocked_step(awaited, stop, observed),
         }
     }
 
@@ -189,7 +180,8 @@ impl<'p> Run<'p> {
             return failed_join.record_answer(answer, took);
         }
         self.forget_failure(&action, &answer);
-        (self.turn.sent, self.turn.answer) = (Some(action), Some(answer));
+        self.turn.sent = Some(action);
+        self.turn.answer = Some(answer);
         self.pass(took);
     }
 
@@ -207,12 +199,11 @@ impl<'p> Run<'p> {
 
     /// Finds the next action and checks that it is safe. `Err` has the findings that block it.
     fn decide(&mut self, observed: &RunObservation) -> Result<RunDecision, Vec<Finding>> {
-        let seen = observed
-            .look
-            .cluster
-            .as_ref()
-            .map_err(|silence| self.failed_restart().unwrap_or_else(|| silence.clone()))?;
-        let cluster = &self.without_clean_ups(seen)?;
+        let cluster = match &observed.look.cluster {
+            Ok(cluster) => cluster,
+            Err(silence) => return Err(self.failed_restart().unwrap_or_else(|| silence.clone())),
+        };
+        let cluster = &self.without_clean_ups(cluster)?;
 
         self.find_step(cluster, observed)?;
         let Some(step) = &self.current().cloned() else { return Ok(RunDecision::AllDone) };
@@ -228,14 +219,14 @@ impl<'p> Run<'p> {
         let has_restarted = wanted.op().restarts()
             && self.turn.sent.as_ref() == Some(&wanted)
             && self.turn.answer == Some(Ok(()));
-        let first =
+        let leader_move =
             if has_restarted { None } else { evidence.leader_move_before(cluster, &wanted, later) };
-        let action = first.as_ref().unwrap_or(&wanted);
+        let action = leader_move.as_ref().unwrap_or(&wanted);
         self.check_answer(action, cluster, evidence)?;
 
         // The step is judged as if leadership had already moved. This avoids a transfer for a step that is then
         // refused.
-        let cluster = if first.is_some() { &cluster.after(action)? } else { cluster };
+        let cluster = if leader_move.is_some() { &cluster.after(action)? } else { cluster };
         let cluster = &assumed_health::for_step(&self.plan, step, cluster, &observed.seen);
         stale::health::check_lost_members(&self.plan, self.done(), cluster)?;
         judge(cluster, &wanted, evidence, &self.plan.limits)?;
@@ -243,13 +234,52 @@ impl<'p> Run<'p> {
         Ok(RunDecision::Perform(action.clone()))
     }
 
+    /// Lets an action begin, unless the run is out of time or the action needs a second observation.
+    fn next_for_safe_action(&mut self, action: Action) -> Next {
+        if self.is_out_of_time() && !self.is_putting_back() {
+            return Next::End(Err([vec![out_of_time()], self.failures()].concat()));
+        }
+        if !self.is_confirmed(&action) {
+            return Next::Wait(TWO_LOOKS, Vec::new());
+        }
+        Next::Act(action)
+    }
+
+    /// Waits for the findings that block the step, or ends the run. `stop` is the operator's request to stop.
+    fn next_for_blocked_step(
+        &mut self,
+        mut awaited: Vec<Finding>,
+        stop: Option<Finding>,
+        observed: &RunObservation,
+    ) -> Next {
+        // A failed start replaces the awaited findings, even if no member answers: they will never clear.
+        if let Some(failure) = &observed.failed_start {
+            awaited = Vec::from(failure.clone());
+        }
+
+        if let Some(stop) = stop {
+            let messages = awaited.into_iter().map(|finding| finding.message);
+            return Next::End(Err(stop.details(messages).into()));
+        }
+
+        let next = self.wait(awaited, &observed.look);
+        self.or_remove_learner(next, &observed.look)
+    }
+
     /// Returns the error of a failed restart of the cluster's only voter, after which no member will answer again.
     fn failed_restart(&self) -> Option<Vec<Finding>> {
-        let (sent, before) = self.turn.sent.as_ref().zip(self.plan.stages.get(self.done()))?;
+        let sent = self.turn.sent.as_ref()?;
+        let before = self.plan.stages.get(self.done())?;
         let is_only_voter = before.voters().all(|(name, _)| *name == sent.member);
-        let why =
-            self.turn.answer.clone()?.err().filter(|why| why.severity >= Severity::Refusal)?;
-        (is_only_voter && matches!(sent.op(), Op::Restart { .. })).then(|| why.into())
+
+        if is_only_voter
+            && matches!(sent.op(), Op::Restart { .. })
+            && let Some(Err(why)) = &self.turn.answer
+            && why.severity >= Severity::Refusal
+        {
+            return Some(why.clone().into());
+        }
+        None
     }
 
     /// Makes the first step that is not done the current one.
@@ -272,7 +302,8 @@ impl<'p> Run<'p> {
             if !observed.peers_have_connected {
                 self.check_connections(cluster)?;
             }
-            (self.step, self.turn) = (Some(step), CurrentStepState::default());
+            self.step = Some(step);
+            self.turn = CurrentStepState::default();
         }
         Ok(())
     }
@@ -284,11 +315,16 @@ impl<'p> Run<'p> {
     fn check_connections(&mut self, cluster: &ClusterModel) -> Result<(), Finding> {
         let Some(Step { action, member_id: Some(_), .. }) = self.current() else { return Ok(()) };
         let is_new = action.op().starts() && self.turn.sent.as_ref() == Some(action);
-        let message = format!("the other members are still connecting to {}", action.member);
-        let finding = Finding::not_yet(code::NO_EFFECT_YET, message);
         let has_peers = cluster.members.len() > 1;
-        let waits = is_new && has_peers && self.lasts(StepCondition::AwaitsEffect) < USUAL_ELECTION;
-        if waits { Err(finding) } else { Ok(()) }
+        if !is_new || !has_peers {
+            return Ok(());
+        }
+
+        let message = format!("the other members are still connecting to {}", action.member);
+        if self.lasts(StepCondition::AwaitsEffect) < USUAL_ELECTION {
+            return Err(Finding::not_yet(code::NO_EFFECT_YET, message));
+        }
+        Ok(())
     }
 
     fn current(&self) -> Option<&Step> {

@@ -95,7 +95,7 @@ pub async fn run_session<B: Backend>(
     operator: &mut (impl Operator + Send),
 ) -> RunEnd {
     let etcd = Arc::clone(backend.etcd());
-    let seen = assumed_health::before_first_answer(plan, &flags.disks.down);
+    let observation = assumed_health::before_first_answer(plan, &flags.disks.down);
     let finished_at = backend.finished_at().map(str::to_owned);
 
     // The hosts of a saved plan were read again, and a crash loop may have ended since the plan was made.
@@ -120,7 +120,7 @@ pub async fn run_session<B: Backend>(
         etcd,
         backend,
         operator,
-        progress: Progress { finished_at, crashing, ..Progress::new(plan, seen) },
+        progress: Progress { finished_at, crashing, ..Progress::new(plan, observation) },
         auxiliary: AuxiliaryTaskState {
             prepared: CompletedPreparations::new(flags.skips_hashes),
             ..AuxiliaryTaskState::default()
@@ -141,11 +141,8 @@ pub async fn run_session<B: Backend>(
     aftermath.warnings.append(&mut session.history.unverified);
     aftermath.warnings.extend(session.auxiliary.api_servers.left_to_do());
 
-    let mut found = session
-        .history
-        .first_disturbances
-        .remove(&session.progress.seen.cluster_id)
-        .unwrap_or_default();
+    let cluster_id = session.progress.seen.cluster_id;
+    let mut found = session.history.first_disturbances.remove(&cluster_id).unwrap_or_default();
     if flags.disks.has_no_alarm {
         found.remove(&Disturbance::NoSpace);
     }
@@ -207,28 +204,29 @@ impl<B: Backend, O: Operator + Send> RunEnvironment for ApplySession<'_, B, O> {
         }
         self.note_state_of_start(cluster.is_ok());
 
-        let seen = self.recording();
+        let recording = self.recording();
         let failed_start = self.detect_foreign_cluster().await.or(exit);
         let is_continued = self.record.status == ApplyRecordStatus::Inherited;
         let unfinished_upkeep =
-            self.progress.unfinished_upkeep(&seen.evidence.databases, is_continued);
+            self.progress.unfinished_upkeep(&recording.evidence.databases, is_continued);
 
-        let has_quorum = cluster.as_ref().is_ok_and(|seen| seen.standing().has_quorum());
+        let has_quorum = cluster.as_ref().is_ok_and(|cluster| cluster.standing().has_quorum());
         // Without a quorum, no other apply can take the lock, and we cannot renew it.
         if has_quorum && let Some(age) = self.lock.age() {
             since = since.min(self.now().saturating_sub(age));
         }
+
         let waits_for_lock = cluster
             .as_ref()
             .is_err_and(|why| why.iter().any(|finding| finding.code == code::LOCK_IS_HELD));
-        let evidence = seen.live.members.iter().filter_map(model::evidence).collect();
+        let evidence = recording.live.members.iter().filter_map(model::evidence).collect();
         let look = Look { since, cluster, evidence, interrupts: *self.limits.interrupts.borrow() };
 
         let failed_member = self.auxiliary.changed.failed.clone();
         self.count_watch_time();
         RunObservation {
             look,
-            seen,
+            seen: recording,
             unfinished_upkeep,
             failed_start,
             failed_member,
@@ -275,7 +273,8 @@ impl<B: Backend, O: Operator + Send> RunEnvironment for ApplySession<'_, B, O> {
             return self.perform(action).await;
         }
 
-        let (limits, clock) = (self.limits.clone(), Arc::clone(&self.etcd));
+        let limits = self.limits.clone();
+        let clock = Arc::clone(&self.etcd);
         limits.unless_aborted(action.doing(), Box::pin(self.perform(action)), &*clock).await?;
         // A reboot has only been requested so far.
         if let Op::Reboot { .. } = action.op() {
@@ -351,10 +350,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             Box::pin(self.add_cause_on_host(failure)).await;
         }
         if let Err(failed) = Box::pin(self.end_hooks(failure)).await {
-            end = Err(end.err().into_iter().flatten().chain([failed]).collect());
+            add_failure(&mut end, failed);
         }
         if let Err(failed) = Box::pin(self.end_api_servers(end.is_ok())).await {
-            end = Err(end.err().into_iter().flatten().chain([failed]).collect());
+            add_failure(&mut end, failed);
         }
 
         if end.is_ok() && self.plan.is_recovery() && self.history.has_acted {
@@ -394,5 +393,13 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Whether the last observation is of a cluster that this plan replaces or destroys.
     fn sees_ending_cluster(&self) -> bool {
         self.plan.ends_cluster(self.progress.seen.cluster_id)
+    }
+}
+
+/// Makes a run fail with `failure`, after any failures that it already has.
+fn add_failure(end: &mut Result<(), Vec<Finding>>, failure: Finding) {
+    match end {
+        Ok(()) => *end = Err(vec![failure]),
+        Err(findings) => findings.push(failure),
     }
 }

@@ -55,9 +55,10 @@ impl Run<'_> {
 
     /// Prepares the removal of the current step's learner, if its join has failed and the policy asks for removal.
     fn failed_join(&self, cluster: &ClusterModel, why: &[Finding]) -> Option<FailedJoin> {
-        let step = self
-            .current()
-            .filter(|step| self.plan.requires().remove_failed_joins && self.plan.is_join(step))?;
+        let step = self.current()?;
+        if !self.plan.requires().remove_failed_joins || !self.plan.is_join(step) {
+            return None;
+        }
         let learner = step.action.member.clone();
 
         let is_to_blame =
@@ -65,13 +66,19 @@ impl Run<'_> {
         let is_late = self.turn.waited >= self.options.step_timeout && is_to_blame;
         let did_not_start = step.op().starts() && matches!(self.turn.answer, Some(Err(_)));
         let has_crashed = why.iter().any(|finding| finding.code == code::CRASHED);
+        if !(is_late || did_not_start || has_crashed) {
+            return None;
+        }
 
         // No learner catches up without a quorum, and a cluster that someone else changes is left alone.
         let is_as_planned = cluster.lost_quorum().is_none()
             && self.plan.stages.get(self.done())?.same_members(cluster);
+        if !is_as_planned {
+            return None;
+        }
 
         let at = self.plan.topology.member(&learner)?.place();
-        ((is_late || did_not_start || has_crashed) && is_as_planned).then(|| FailedJoin {
+        Some(FailedJoin {
             stop: Op::Stop { at: &at }.on(&learner),
             learner,
             why: why.to_vec(),

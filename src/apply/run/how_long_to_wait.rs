@@ -47,9 +47,12 @@ impl Run<'_> {
 
     /// Picks the hint for a step that timed out. Suggests a longer timeout only if something may still be in progress.
     fn advice_after_timeout(&self, look: &Look, has_help: bool) -> Option<&'static str> {
-        let member = self.current().zip(look.cluster.as_ref().ok());
-        let member = member.and_then(|(step, cluster)| cluster.members.get(&step.action.member));
+        let member = match (self.current(), &look.cluster) {
+            (Some(step), Ok(cluster)) => cluster.members.get(&step.action.member),
+            _ => None,
+        };
         let was_started = self.turn.sent.as_ref().is_some_and(|sent| sent.op().starts());
+
         let planned = self.current().and_then(|step| step.op().started_version(None));
         let runs = member.and_then(|member| member.version);
         if was_started && planned.zip(runs).is_some_and(|(planned, runs)| planned != runs) {

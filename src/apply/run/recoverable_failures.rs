@@ -29,8 +29,10 @@ impl Run<'_> {
             return false;
         }
 
-        let aftermath = is_put_back.then_some("the member is started again on its old host");
-        let why = why.clone().details(aftermath);
+        let mut why = why.clone();
+        if is_put_back {
+            why = why.detail("the member is started again on its old host");
+        }
         let id = step.id;
         self.failed.insert(id, RecoverableFailure { why, tried_again: false });
         true
@@ -49,15 +51,29 @@ impl Run<'_> {
 
     /// Forgets the failure of a clean-up that succeeded on retry.
     pub(super) fn forget_failure(&mut self, action: &Action, answer: &Result<(), Finding>) {
-        let its = self.plan.steps.iter().filter(|step| answer.is_ok() && step.action == *action);
-        its.for_each(|step| drop(self.failed.remove(&step.id)));
+        if answer.is_err() {
+            return;
+        }
+        for step in &self.plan.steps {
+            if step.action == *action {
+                self.failed.remove(&step.id);
+            }
+        }
     }
 
     /// Returns the cluster as if the failed clean-ups were done, so that later steps do not wait for them.
-    pub(super) fn without_clean_ups(&self, seen: &ClusterModel) -> Result<ClusterModel, Finding> {
-        let failed = self.plan.steps.iter().filter(|step| self.failed.contains_key(&step.id));
-        let mut clean_ups = failed.filter(|step| !matches!(step.op(), Op::MoveData { .. }));
-        clean_ups.try_fold(seen.clone(), |cluster, step| cluster.after(&step.action))
+    pub(super) fn without_clean_ups(
+        &self,
+        observed: &ClusterModel,
+    ) -> Result<ClusterModel, Finding> {
+        let mut cluster = observed.clone();
+        for step in &self.plan.steps {
+            let is_move = matches!(step.op(), Op::MoveData { .. });
+            if self.failed.contains_key(&step.id) && !is_move {
+                cluster = cluster.after(&step.action)?;
+            }
+        }
+        Ok(cluster)
     }
 
     /// Whether the step only cleans up after a removed member or a destroyed cluster, on a machine where no member starts later.
@@ -92,11 +108,12 @@ impl Run<'_> {
     /// A failed copy has changed nothing, so the old process starts on its old host. Its peer URLs are
     /// reverted after that: with one or two voters, there is no quorum until it runs.
     pub(super) fn action_for(&self, step: &Step, cluster: &ClusterModel) -> Option<Action> {
-        let (member, failed) = (&step.action.member, self.is_putting_back().then(|| step.op()));
-        let Some(Op::MoveData { from, .. }) = failed else {
+        if !self.is_putting_back() {
             return Some(step.action.clone());
-        };
+        }
+        let Op::MoveData { from, .. } = step.op() else { return Some(step.action.clone()) };
 
+        let member = &step.action.member;
         let base = self.plan.stages.first().and_then(|base| base.members.get(member));
         let peer_urls = &base.map(|base| base.peer_urls.clone()).unwrap_or_default();
         let start = Op::Start { at: from };

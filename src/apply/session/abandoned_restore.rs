@@ -52,7 +52,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             return;
         }
 
-        let (plan, hosts, now) = (self.plan, self.backend.hosts(), seconds(&self.etcd.date()));
+        let plan = self.plan;
+        let hosts = self.backend.hosts();
+        let now = seconds(&self.etcd.date());
         let answers = stopped.since.iter().map(async |(name, stopped_at)| {
             let job = Job::for_step(plan, plan.steps_of(name).next()?, &plan.base)?;
             let host = hosts.report(&job.start_there(), &plan.base).await?;

@@ -74,9 +74,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             return None;
         }
 
-        let seen = &self.progress.seen;
+        let observation = &self.progress.seen;
         let has_removed_member =
-            self.plan.base.members.iter().any(|old| seen.member(old.id).is_none());
+            self.plan.base.members.iter().any(|old| observation.member(old.id).is_none());
         let is_file_unchanged = self
             .record
             .earlier_change
@@ -85,7 +85,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let mut reach =
             ChangeReach { has_removed_member, is_file_unchanged, ..ChangeReach::default() };
 
-        for member in &seen.members {
+        for member in &observation.members {
             let name = self.plan.name(member);
             let before = self.plan.base.member(member.id);
             let earlier =
@@ -98,7 +98,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 && before.is_some_and(|it| it.started_at.is_some() && is_same_process(it, member));
 
             if is_inherited || before.is_none() || (is_begun && !has_old_process) {
-                reach.down.extend((!member.health.may_run()).then(|| name.clone()));
+                if !member.health.may_run() {
+                    reach.down.insert(name.clone());
+                }
                 reach.changed.insert(name);
             } else if is_begun {
                 reach.begun.insert(name);
@@ -113,26 +115,35 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Returns a warning about the members that went down or restarted although no step stops them.
     fn who_went_down(&self) -> Option<Finding> {
-        let is_left_running = |member: &&LiveMember| {
-            let name = self.plan.name(member);
-            member.health == Health::Healthy
-                && !self.progress.crashing.contains(&name)
-                && !self.auxiliary.changed.has_failed(&name)
-                && self.plan.steps_of(&name).all(|step| step.op().is_upkeep())
-        };
-
-        let went_down = |then: &LiveMember| {
-            let now = self.progress.seen.member(then.id)?;
-            if !now.health.may_run() {
-                return Some(format!("{now} is down"));
+        let mut lines = Vec::new();
+        for then in self.history.members_at_start.iter().flatten() {
+            if !self.should_keep_running(then) {
+                continue;
             }
-            (!is_same_process(then, now))
-                .then(|| format!("{now} crashed or was restarted, and is running as a new process"))
-        };
 
-        let members = self.history.members_at_start.iter().flatten().filter(is_left_running);
-        let lines: Vec<_> = members.filter_map(went_down).collect();
+            let Some(now) = self.progress.seen.member(then.id) else { continue };
+            if !now.health.may_run() {
+                lines.push(format!("{now} is down"));
+            } else if !is_same_process(then, now) {
+                lines.push(format!(
+                    "{now} crashed or was restarted, and is running as a new process"
+                ));
+            }
+        }
+        if lines.is_empty() {
+            return None;
+        }
+
         let finding = Finding::warning("W0428", "a member went down unexpectedly");
-        (!lines.is_empty()).then(|| finding.details(lines).detail("etcd's log shows the cause"))
+        Some(finding.details(lines).detail("etcd's log shows the cause"))
+    }
+
+    /// Whether a member was healthy, is not known to crash or to have failed, and has only upkeep steps.
+    fn should_keep_running(&self, member: &LiveMember) -> bool {
+        let name = self.plan.name(member);
+        member.health == Health::Healthy
+            && !self.progress.crashing.contains(&name)
+            && !self.auxiliary.changed.has_failed(&name)
+            && self.plan.steps_of(&name).all(|step| step.op().is_upkeep())
     }
 }

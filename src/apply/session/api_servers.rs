@@ -87,7 +87,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             self.auxiliary.api_servers.note(*paused, true);
         }
 
-        let (hosts, etcd) = (self.backend.hosts(), &*self.etcd);
+        let hosts = self.backend.hosts();
+        let etcd = &*self.etcd;
         let stops = all.iter().map(async |it| {
             let was_suspended = etcd.now().saturating_sub(confirmed_at) > LONG_ABSENCE;
             if was_suspended { None } else { Some(hosts.stop_api_server(it.host, it.server).await) }
@@ -126,11 +127,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             }
             // It runs already, or the operator has moved its manifest elsewhere.
             Ok(false) => {
-                self.auxiliary
-                    .api_servers
-                    .known
-                    .api_servers
-                    .retain(|at, it| at != host || !it.is_stopped);
+                let known = &mut self.auxiliary.api_servers.known;
+                known.api_servers.retain(|at, it| at != host || !it.is_stopped);
             }
             Err(why) => {
                 self.auxiliary.api_servers.note(paused, true);
@@ -170,13 +168,16 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             self.start_api_server(due).await?;
         }
 
-        if is_complete && let Some(paused) = self.plan.paused_api_servers().next() {
-            self.end_recovery(paused.server).await
-        } else if is_complete && !self.auxiliary.api_servers.were_ready.is_empty() {
-            self.await_api_servers(None, self.limits.step_timeout).await
-        } else {
-            Ok(())
+        if !is_complete {
+            return Ok(());
         }
+        if let Some(paused) = self.plan.paused_api_servers().next() {
+            return self.end_recovery(paused.server).await;
+        }
+        if self.auxiliary.api_servers.were_ready.is_empty() {
+            return Ok(());
+        }
+        self.await_api_servers(None, self.limits.step_timeout).await
     }
 
     /// Checks that a recovery has started all API servers again, waits for them, and warns about outdated controllers.
@@ -231,7 +232,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             for host in late.difference(&awaited) {
                 self.show(format!("waiting for the API server on `{host}` to be ready"));
             }
-            for host in &(&awaited - &late) & &self.auxiliary.api_servers.were_ready {
+            for host in awaited.difference(&late) {
+                if !self.auxiliary.api_servers.were_ready.contains(host) {
+                    continue;
+                }
                 let time = TimeSpan::rounded(waited);
                 self.show(format!("the API server on `{host}` is ready after {time}"));
             }
@@ -240,9 +244,11 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             if *self.limits.interrupts.borrow() > 0 {
                 return Err(Finding::error(code::INTERRUPTED, "interrupted")
                     .help("run it again to continue"));
-            } else if self.limits.deadline.time_left(&*self.etcd) == Some(Duration::ZERO) {
+            }
+            if self.limits.deadline.time_left(&*self.etcd) == Some(Duration::ZERO) {
                 return Err(out_of_time());
-            } else if waited >= limit {
+            }
+            if waited >= limit {
                 return Err(self.not_ready(host, limit));
             }
 

@@ -134,8 +134,8 @@ pub(super) fn next<'p>(
     let gate = CanaryGate { progress, changed: &state.changed, steps_done, action };
     let has_ended = matches!(phase, RunPhase::Ended) || state.changed.failed.is_some();
     let gate = if has_ended { None } else { Some(gate) };
-    let moment = AuxiliaryTaskContext { plan: progress.plan, progress, state, action, gate };
-    list.into_iter().find_map(|if_due| if_due(&moment))
+    let context = AuxiliaryTaskContext { plan: progress.plan, progress, state, action, gate };
+    list.into_iter().find_map(|if_due| if_due(&context))
 }
 
 /// The inputs that decide which auxiliary task is due. Each method listed in `next` returns its task only if it is due.
@@ -163,10 +163,12 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
     /// A new member with the same name is first recorded as out of service: hooks know members by name, so `beforeStop`
     /// may have drained it.
     fn forget_removed(&self) -> Option<AuxiliaryTask<'p>> {
-        let (seen, out_of_service) = (&self.progress.seen, &self.state.hooks.out_of_service);
-        let removed = *out_of_service.iter().find(|id| seen.member(**id).is_none())?;
+        let observation = &self.progress.seen;
+        let out_of_service = &self.state.hooks.out_of_service;
+        let removed = *out_of_service.iter().find(|id| observation.member(**id).is_none())?;
         if let Some(name) = self.plan.base.member(removed).and_then(|old| old.name.as_ref())
-            && let Some(new) = seen.members.iter().find(|new| new.name.as_ref() == Some(name))
+            && let Some(new) =
+                observation.members.iter().find(|new| new.name.as_ref() == Some(name))
             && !out_of_service.contains(&new.id)
         {
             return Some(AuxiliaryTask::RecordOutOfService(new.clone()));
@@ -218,19 +220,15 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
     /// Refuses to add a member that `kubeadm join` must add.
     fn leave_to_kubeadm(&self) -> Option<AuxiliaryTask<'p>> {
         let add = self.action.filter(|action| matches!(action.op(), Op::AddLearner { .. }))?;
-        self.state
-            .api_servers
-            .known
-            .left_to_kubeadm
-            .get(&add.member)
-            .cloned()
-            .map(AuxiliaryTask::Refuse)
+        let refusal = self.state.api_servers.known.left_to_kubeadm.get(&add.member)?;
+        Some(AuxiliaryTask::Refuse(refusal.clone()))
     }
 
     /// Requests a wait for the API servers before a member goes down or leadership moves. The repair of a member that
     /// is not serving does not wait.
     fn await_api_servers(&self) -> Option<AuxiliaryTask<'p>> {
-        let (action, state) = (self.action?, &self.state.api_servers);
+        let action = self.action?;
+        let state = &self.state.api_servers;
         let is_due = !state.known.api_servers.is_empty()
             && matches!(self.plan.purpose(), PlanPurpose::Change | PlanPurpose::Upkeep)
             && (action.op().takes_down() || matches!(action.op(), Op::MoveLeader { .. }))
@@ -254,10 +252,8 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
             return None;
         }
         let version = step.op().started_version(self.plan.topology.cluster.version)?;
-        self.state
-            .conversions
-            .refusal(version, member, &self.progress.seen)
-            .map(AuxiliaryTask::Refuse)
+        let refusal = self.state.conversions.refusal(version, member, &self.progress.seen)?;
+        Some(AuxiliaryTask::Refuse(refusal))
     }
 
     fn pause(&self) -> Option<AuxiliaryTask<'p>> {
@@ -280,17 +276,13 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
     }
 
     fn gather_evidence(&self) -> Option<AuxiliaryTask<'p>> {
-        self.state
-            .evidence
-            .open_questions(self.progress, self.action?)
-            .map(AuxiliaryTask::GatherEvidence)
+        let request = self.state.evidence.open_questions(self.progress, self.action?)?;
+        Some(AuxiliaryTask::GatherEvidence(request))
     }
 
     fn prepare(&self) -> Option<AuxiliaryTask<'p>> {
-        self.state
-            .prepared
-            .next(self.plan, self.action?, &self.progress.seen)
-            .map(AuxiliaryTask::Prepare)
+        let preparation = self.state.prepared.next(self.plan, self.action?, &self.progress.seen)?;
+        Some(AuxiliaryTask::Prepare(preparation))
     }
 
     fn install(&self) -> Option<AuxiliaryTask<'p>> {
@@ -340,7 +332,8 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
     }
 
     fn check_host(&self) -> Option<AuxiliaryTask<'p>> {
-        let ((step, member), reboots) = (self.reboot()?, &self.state.reboots);
+        let (step, member) = self.reboot()?;
+        let reboots = &self.state.reboots;
         let is_due =
             !reboots.record.is_done(member.id) && !reboots.checked.contains_key(&member.id);
         is_due.then(|| AuxiliaryTask::CheckHost(step, member.clone()))

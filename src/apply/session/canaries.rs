@@ -114,7 +114,8 @@ impl<'a> CanaryGate<'a, '_> {
 
             if member.endpoint.is_none() {
                 return Some(watch(WatchKind::Unanswered, Duration::ZERO));
-            } else if may_wait && must_lead && !tracked.healthy_as_leader.has_passed {
+            }
+            if may_wait && must_lead && !tracked.healthy_as_leader.has_passed {
                 watches.push(watch(WatchKind::Leader, tracked.healthy_as_leader.length));
             } else if may_wait && (is_canary || is_retried) && !tracked.healthy.has_passed {
                 watches.push(watch(WatchKind::Canary, tracked.healthy.length));
@@ -126,7 +127,8 @@ impl<'a> CanaryGate<'a, '_> {
 
     /// Whether an action begins to change or remove another member, and is not a repair.
     fn spreads_change(&self, action: &Action) -> bool {
-        let (plan, op) = (self.progress.plan, action.op());
+        let plan = self.progress.plan;
+        let op = action.op();
         let Some(step) = plan.steps.get(self.steps_done) else { return false };
         if plan.purpose() != PlanPurpose::Change {
             return false;
@@ -164,7 +166,9 @@ impl<'a> CanaryGate<'a, '_> {
         let is_same_file = started_with == StartedWith::SameFile;
         let target =
             self.progress.member(action).filter(|target| target.health != Health::Unstarted);
-        match (target.and_then(|target| self.started_with(target)), self.pending_step(member)) {
+        let target_started_with = target.and_then(|target| self.started_with(target));
+
+        match (target_started_with, self.pending_step(member)) {
             // The target has this change already, so nothing spreads.
             (Some(StartedWith::SameFile), _) => false,
             // This may be the target's revert, which waits only for the members that have been reverted.
@@ -188,7 +192,8 @@ impl<'a> CanaryGate<'a, '_> {
 
     /// Returns the first remaining step that starts or removes a member.
     fn pending_step(&self, member: &LiveMember) -> Option<&Step> {
-        let (plan, name) = (self.progress.plan, self.progress.plan.name(member));
+        let plan = self.progress.plan;
+        let name = plan.name(member);
         let mut pending = plan.steps.iter().skip(self.steps_done);
         pending.find(|step| {
             step.action.member == name && (step.op().starts() || step.op() == Op::Remove)
@@ -226,9 +231,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         let role = if kind == WatchKind::Leader { " as the leader" } else { "" };
         let watch = (member.id, kind);
-        if kind != WatchKind::Unanswered
-            && self.auxiliary.watch_timer.announced.replace(watch) != Some(watch)
-        {
+        if kind != WatchKind::Unanswered && self.auxiliary.watch_timer.announced != Some(watch) {
+            self.auxiliary.watch_timer.announced = Some(watch);
             self.show_and_journal(format!("watching {member}{role} for {required}"))?;
             // This spares the member a second restart if the run is killed now. The next action reports a failure.
             if matches!(self.record.status, ApplyRecordStatus::Written(_)) {

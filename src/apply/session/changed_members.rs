@@ -74,7 +74,8 @@ impl ChangedMembers {
     /// Resets the time that a member has been healthy. Used when it gets its real load, for example after a promotion.
     pub(super) fn restart_clocks(&mut self, member: MemberId) {
         if let Some(tracked) = self.tracked.get_mut(&member) {
-            (tracked.healthy, tracked.healthy_as_leader) = Default::default();
+            tracked.healthy = HealthStreak::default();
+            tracked.healthy_as_leader = HealthStreak::default();
         }
     }
 }
@@ -83,11 +84,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Stops tracking the member of an action that ends its process, and expects the new process of a start.
     pub(super) fn expect_effect_on_process(&mut self, action: &Action) {
         let Some(id) = self.progress.member(action).map(|member| member.id) else { return };
-        let (changed, op) = (&mut self.auxiliary.changed, action.op());
+        let op = action.op();
         if op.is_upkeep() || self.plan.is_recovery() {
             return;
         }
 
+        let changed = &mut self.auxiliary.changed;
         changed.restart_clocks(id);
         if op.takes_down() || op.starts() {
             changed.tracked.remove(&id);
@@ -111,7 +113,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Begins to track a member in the process that the last observation showed.
     pub(super) async fn track(&mut self, member: &LiveMember) {
-        let (plan, live) = (self.plan, &self.progress.seen);
+        let plan = self.plan;
+        let live = &self.progress.seen;
         let name = plan.name(member);
         let start = plan.steps_of(&name).find(|step| step.op().starts());
         let job = start
@@ -119,8 +122,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             .unwrap_or_else(|| Job::start_of(plan, None, member, live));
 
         let process = ServingProcess::identify(job, member, self.backend).await;
-        let (write_check, healthy, healthy_as_leader) = Default::default();
-        let tracked = TrackedMember { process, write_check, healthy, healthy_as_leader };
+        let tracked = TrackedMember {
+            process,
+            write_check: WriteCheck::Due,
+            healthy: HealthStreak::default(),
+            healthy_as_leader: HealthStreak::default(),
+        };
         self.auxiliary.changed.tracked.insert(member.id, tracked);
     }
 
@@ -132,7 +139,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
         self.track_new_processes().await;
 
-        let (live, now, required) = (&self.progress.seen, self.now(), self.plan.min_healthy_time());
+        let live = &self.progress.seen;
+        let now = self.now();
+        let required = self.plan.min_healthy_time();
         let changed = &mut self.auxiliary.changed;
         for member in &live.members {
             let Some(tracked) = changed.tracked.get_mut(&member.id) else { continue };
@@ -147,13 +156,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             let is_healthy = was_answered
                 && status == ProcessStatus::Unchanged
                 && member.health == Health::Healthy;
+            let is_healthy_leader = is_healthy && live.leads(member);
             tracked.healthy.record(is_healthy, began, now, required);
-            tracked.healthy_as_leader.record(
-                is_healthy && live.leads(member),
-                began,
-                now,
-                required,
-            );
+            tracked.healthy_as_leader.record(is_healthy_leader, began, now, required);
         }
     }
 

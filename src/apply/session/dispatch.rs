@@ -91,11 +91,8 @@ impl<'p, B: Backend, O: Operator + Send> ApplySession<'p, B, O> {
     pub(super) async fn perform(&mut self, action: &Action) -> Result<(), Finding> {
         match action.op() {
             Op::AddLearner { peer_urls } => {
-                self.change_members(
-                    action,
-                    &MemberCall::AddLearner { peer_urls: peer_urls.clone() },
-                )
-                .await
+                let call = MemberCall::AddLearner { peer_urls: peer_urls.clone() };
+                self.change_members(action, &call).await
             }
             Op::UpdatePeerUrls { peer_urls } => {
                 let call = MemberCall::UpdatePeerUrls { peer_urls: peer_urls.clone() };
@@ -139,11 +136,11 @@ impl<'p, B: Backend, O: Operator + Send> ApplySession<'p, B, O> {
         action: &Action,
         call: &MemberCall,
     ) -> Result<(), Finding> {
-        let mut seen = self.progress.seen.clone();
+        let mut observation = self.progress.seen.clone();
         // A removal also disarms the CORRUPT alarm if it sees one, unless the plan has a step for that.
         if self.plan.disarms_corruption() {
-            seen.disturbances.remove(&Disturbance::Corrupt);
+            observation.disturbances.remove(&Disturbance::Corrupt);
         }
-        self.etcd.call(action, EtcdCall::Members(call, self.plan), &seen).await
+        self.etcd.call(action, EtcdCall::Members(call, self.plan), &observation).await
     }
 }

@@ -55,7 +55,10 @@ impl ConvertedMembers {
 
 /// The newer version that some member still runs, if a downgrade to the `older` one is enabled.
 fn downgraded_from(older: Version, observation: &Observation) -> Option<Version> {
-    observation.disturbances.get(&Disturbance::Downgrade)?;
+    if !observation.disturbances.contains_key(&Disturbance::Downgrade) {
+        return None;
+    }
+
     let newest = observation.members.iter().filter_map(|member| member.version).max()?;
     older.is_minor_before(newest).then_some(newest)
 }

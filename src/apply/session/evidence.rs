@@ -84,11 +84,10 @@ impl GatheredEvidence {
         let mut versions = progress.seen.members.iter().filter_map(|member| member.version);
         let started = action.op().started_version(progress.plan.topology.cluster.version);
         let upgrade = started.filter(|to| versions.any(|from| from.is_minor_before(*to)));
-        (needs_certificates || upgrade.is_some()).then(|| StartEvidenceRequest {
-            action: action.clone(),
-            needs_certificates,
-            upgrade,
-        })
+        if !needs_certificates && upgrade.is_none() {
+            return None;
+        }
+        Some(StartEvidenceRequest { action: action.clone(), needs_certificates, upgrade })
     }
 
     /// Discards the evidence for a start. An action may change certificates and versions without a new start time that
@@ -104,8 +103,13 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         if !self.sees_ending_cluster() {
             self.compare_data().await;
         }
-        let (seen, now) = (&self.progress.seen, self.etcd.now());
-        self.auxiliary.evidence.for_start.take_if(|start| !start.is_current(MAX_AGE, seen, now));
+
+        let observation = &self.progress.seen;
+        let now = self.etcd.now();
+        self.auxiliary
+            .evidence
+            .for_start
+            .take_if(|start| !start.is_current(MAX_AGE, observation, now));
     }
 
     /// The last observation with its evidence.
@@ -128,18 +132,19 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Keeps the comparison of the members' data current, and says once what it could not check.
     async fn compare_data(&mut self) {
-        let (cluster, seen) = (&self.etcd, &self.progress.seen);
+        let cluster = &self.etcd;
+        let observation = &self.progress.seen;
         let data = self.auxiliary.evidence.data.as_ref();
-        if data.is_some_and(|data| data.is_current(COMPARISON_LASTS, seen, cluster.now())) {
+        if data.is_some_and(|data| data.is_current(COMPARISON_LASTS, observation, cluster.now())) {
             return;
         }
 
         let before = self.auxiliary.evidence.comparison();
         // A difference that only the hashes revealed would be missed by a comparison of revisions.
         let now = if before.groups.is_empty() {
-            cluster.compare(seen).await
+            cluster.compare(observation).await
         } else {
-            cluster.verify(seen).await.comparison
+            cluster.verify(observation).await.comparison
         };
 
         // Keep a known divergence: the diverged member may only have missed this comparison.
@@ -159,18 +164,21 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     }
 
     pub(super) async fn gather_for_start(&mut self, questions: StartEvidenceRequest) {
-        let (cluster, seen) = (&self.etcd, &self.progress.seen);
-        let (mut certificates, mut features) = Default::default();
+        let cluster = &self.etcd;
+        let observation = &self.progress.seen;
+
+        let mut certificates = Certificates::default();
+        let mut features = Features::default();
         if questions.needs_certificates {
-            certificates = cluster.fresh_certificates(seen, &self.plan.topology).await;
+            certificates = cluster.fresh_certificates(observation, &self.plan.topology).await;
         }
         if let Some(version) = questions.upgrade {
-            features = cluster.features(seen, version).await;
+            features = cluster.features(observation, version).await;
         }
 
         let answers = StartEvidence { action: questions.action, certificates, features };
         self.auxiliary.evidence.for_start =
-            Some(ExpiringEvidence::new(answers, seen, cluster.now()));
+            Some(ExpiringEvidence::new(answers, observation, cluster.now()));
     }
 }
 

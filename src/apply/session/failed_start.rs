@@ -43,7 +43,9 @@ impl WatchedStart {
         let serves = live.is_some_and(|live| live.health == Health::Healthy);
         self.shows_life =
             serves || live.is_some_and(|live| live.endpoint.is_some() || live.is_heard_of());
-        self.exit.take_if(|_| serves);
+        if serves {
+            self.exit = None;
+        }
     }
 
     fn needs_probe(&self, now: Duration) -> bool {
@@ -57,7 +59,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     pub(super) async fn detect_exit(&mut self) -> Option<Finding> {
         let start = self.history.last_start.as_ref()?;
         if !start.needs_probe(self.now()) {
-            return start.next_probe.and(start.exit.clone());
+            let is_watched = start.next_probe.is_some();
+            return if is_watched { start.exit.clone() } else { None };
         }
 
         let found = self.fault_of(&start.job).await.filter(|(fault, _)| !fault.runs);
@@ -75,17 +78,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             return None;
         }
 
-        let member = &start.job.member;
-        let mut exit = Finding::error("E0529", format!("{member} exited after starting"));
-        let help = if fault.needs_replacement() && !start.job.is_new() {
-            Hint::replace_if_lost(member)
-        } else if !fault.repairs.is_empty() && fault.cause != FailureCause::Unknown {
-            Hint::new("run the same command again").next()
-        } else {
-            Hint::new("fix that, and run the same command again")
-        };
-        explain(&mut exit, fault, &start.job);
-        let mut exit = exit.help(help);
+        let mut exit = exit_error(fault, &start.job);
         self.plan.check_advice(&self.progress.seen, std::slice::from_mut(&mut exit));
 
         start.exit = Some(exit);
@@ -95,22 +88,21 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Whether all peers have connected to the existing member that the current step started. Asks the host only once
     /// that member is healthy.
     pub(super) async fn peers_have_connected(&self) -> bool {
-        let Some((start, live)) = self.history.last_start.as_ref().zip(self.started_member())
-        else {
-            return false;
-        };
+        let Some(start) = &self.history.last_start else { return false };
+        let Some(live) = self.started_member() else { return false };
 
         let is_current =
             start.next_probe.is_some() && start.job.step == Some(self.history.steps_done + 1);
-        let has_peers = is_current
-            && !start.job.is_new()
-            && live.health == Health::Healthy
-            && self.backend.hosts().peers_have_connected(&start.job, &self.progress.seen).await;
-        if has_peers {
-            // The metrics that the peers have served until now may be older than those connections.
-            self.etcd.wait_for_start(&live.client_urls).await;
+        if !is_current || start.job.is_new() || live.health != Health::Healthy {
+            return false;
         }
-        has_peers
+        if !self.backend.hosts().peers_have_connected(&start.job, &self.progress.seen).await {
+            return false;
+        }
+
+        // The metrics that the peers have served until now may be older than those connections.
+        self.etcd.wait_for_start(&live.client_urls).await;
+        true
     }
 
     pub(super) fn note_state_of_start(&mut self, is_answered: bool) {
@@ -128,9 +120,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Adds the cause to the failure of a run, if the member that was started last does not serve.
     pub(super) async fn add_cause_on_host(&mut self, failure: &mut Finding) {
-        let Some(start) = self.history.last_start.as_ref().filter(|it| it.exit.is_none()) else {
+        let Some(start) = &self.history.last_start else { return };
+        if start.exit.is_some() {
             return;
-        };
+        }
 
         let was_healthy = self.started_member().is_some_and(|live| live.health == Health::Healthy);
         // After these failures, the last observation may be older than the start.
@@ -163,9 +156,17 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     async fn fault_of(&self, start: &Job) -> Option<(MemberFault, LastStart)> {
         let live = &self.progress.seen;
         let report = self.backend.hosts().report(start, live).await?;
-        let (facts, last_start) = (report.site.facts().ok()?, report.last_start.as_ref()?);
-        let (topology, members, job) = (&self.plan.topology, &live.members, start.clone());
-        let member = MemberOnHost { topology, members, job, facts, last_start, peers: Vec::new() };
+        let facts = report.site.facts().ok()?;
+        let last_start = report.last_start.as_ref()?;
+
+        let member = MemberOnHost {
+            topology: &self.plan.topology,
+            members: &live.members,
+            job: start.clone(),
+            facts,
+            last_start,
+            peers: Vec::new(),
+        };
         Some((member.fault(), last_start.clone()))
     }
 
@@ -174,21 +175,42 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// A member that bootstrapped its own cluster waits for a leader forever. It answers no client, but its peer port
     /// reports its cluster id.
     pub(super) async fn detect_foreign_cluster(&mut self) -> Option<Finding> {
-        let (plan, seen) = (self.plan, &self.progress.seen);
+        let plan = self.plan;
+        let observation = &self.progress.seen;
         let start = self.progress.done.last().filter(|action| action.op().starts())?;
         let is_waited_for = |member: &&LiveMember| {
             member.health == Health::Unstarted && plan.name(member) == start.member
         };
 
-        let url = seen.members.iter().find(is_waited_for)?.peer_urls.first()?;
-        let other = self.etcd.cluster_at_peer_url(url).await.filter(|id| *id != seen.cluster_id)?;
+        let url = observation.members.iter().find(is_waited_for)?.peer_urls.first()?;
+        let other = self.etcd.cluster_at_peer_url(url).await?;
+        if other == observation.cluster_id {
+            return None;
+        }
+
         let message = format!("the etcd that runs as {} belongs to another cluster", start.member);
         let finding = Finding::error("E0436", message)
-            .detail(format!("`{url}` has the cluster id {other}, and this cluster {}", seen.cluster_id))
+            .detail(format!("`{url}` has the cluster id {other}, and this cluster {}", observation.cluster_id))
             .detail("the cause is `initial-cluster-state: new`, or old data; note that with `--config-file`, etcd reads no ETCD_ variable")
             .help("stop it, move its data away, and let it start with `initial-cluster-state: existing`");
         Some(finding)
     }
+}
+
+/// Builds the error for a member that exited after its start.
+fn exit_error(fault: MemberFault, start: &Job) -> Finding {
+    let member = &start.member;
+    let mut exit = Finding::error("E0529", format!("{member} exited after starting"));
+    let help = if fault.needs_replacement() && !start.is_new() {
+        Hint::replace_if_lost(member)
+    } else if !fault.repairs.is_empty() && fault.cause != FailureCause::Unknown {
+        Hint::new("run the same command again").next()
+    } else {
+        Hint::new("fix that, and run the same command again")
+    };
+
+    explain(&mut exit, fault, start);
+    exit.help(help)
 }
 
 /// Adds a fault's cause, repairs and evidence to a failure.

@@ -30,7 +30,8 @@ pub(super) struct HookState {
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     pub(super) async fn return_to_service(&mut self, member: &LiveMember) -> Result<(), Finding> {
-        let (plan, name) = (self.plan, self.plan.name(member));
+        let plan = self.plan;
+        let name = plan.name(member);
         let step = plan.steps_with(Hook::AfterStart).find(|step| step.action.member == name);
         self.call_hook(Hook::AfterStart, step, member).await?;
         self.auxiliary.changed.restart_clocks(member.id);
@@ -60,8 +61,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         // Without the lock, another apply may be working on that member by now.
         let may_act = !self.lock.may_be_lost() && !self.limits.is_aborted();
         // The last observation may be older than a hook or an action that has failed.
-        let is_seen = may_act && self.progress.observe(self.etcd.look().await).is_ok();
-        if is_seen && failure.is_some() {
+        let is_observed = may_act && self.progress.observe(self.etcd.look().await).is_ok();
+        if is_observed && failure.is_some() {
             self.operator
                 .show(Event::Look(self.history.steps_done, Some(self.progress.seen.standing())));
         }
@@ -74,7 +75,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             self.put_back_after_failed_start(failure).await;
         }
 
-        let returned = if is_seen { self.do_final_tasks().await } else { Ok(()) };
+        let returned = if is_observed { self.do_final_tasks().await } else { Ok(()) };
         self.name_untried_installs();
         let overdue = self.name_out_of_service();
         returned?;
@@ -92,8 +93,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Reports the members that stay out of service. Returns one that could serve, or for which the plan shows
     /// `afterStart`.
     fn name_out_of_service(&mut self) -> Option<LiveMember> {
-        let seen = &self.progress.seen;
-        let left = || self.auxiliary.hooks.out_of_service.iter().filter_map(|id| seen.member(*id));
+        let observation = &self.progress.seen;
+        let left =
+            || self.auxiliary.hooks.out_of_service.iter().filter_map(|id| observation.member(*id));
         for member in left() {
             let line = format!(
                 "{member} is out of service until an apply finds it healthy, and runs `afterStart`"

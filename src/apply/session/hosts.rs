@@ -14,6 +14,7 @@ use crate::base::text::Text;
 use crate::cluster::action::{Action, HostTask};
 use crate::cluster::member::MemberId;
 use crate::cluster::op::Op;
+use crate::machines::Script;
 use crate::plan::job::Job;
 
 /// The pause between two probes for a process that is starting.
@@ -39,20 +40,26 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             return self.move_data(&job).await;
         }
 
-        let Some(script) = self.backend.hosts().by_hand(&job) else {
-            let began = self.now();
-            let mut on_line = |line: Text| self.operator.show(Event::Output(&line));
-            self.backend.hosts().perform(&job, &self.progress.seen, &mut on_line).await?;
-            if !job.starts() {
-                return Ok(());
-            }
+        if let Some(script) = self.backend.hosts().by_hand(&job) {
+            return self.work_by_hand(action, &script).await;
+        }
 
-            self.history.last_start = Some(WatchedStart::new(job.clone(), self.now()));
-            Box::pin(self.restart_if_stalled(&job, began)).await?;
-            return self.await_settings(&job).await;
-        };
+        let began = self.now();
+        let mut on_line = |line: Text| self.operator.show(Event::Output(&line));
+        self.backend.hosts().perform(&job, &self.progress.seen, &mut on_line).await?;
+        if !job.starts() {
+            return Ok(());
+        }
 
-        self.note(Event::Script(&script))?;
+        self.history.last_start = Some(WatchedStart::new(job.clone(), self.now()));
+        Box::pin(self.restart_if_stalled(&job, began)).await?;
+        self.await_settings(&job).await
+    }
+
+    /// Shows a step's script to the operator. Fails if neither the cluster nor the operator can confirm the step.
+    async fn work_by_hand(&mut self, action: &Action, script: &Script) -> Result<(), Finding> {
+        self.note(Event::Script(script))?;
+
         // The cluster shows a new process, but not whether the script started it or it was restarted after a crash.
         let is_shown = self.progress.shows(action);
         if (is_shown && !action.op().restarts()) || self.operator.confirm().await {

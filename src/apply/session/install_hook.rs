@@ -64,22 +64,24 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         {
             return Err(self.put_back(newer, at, failure).await);
         }
-        Err(failure.details(member.version.map(|runs| {
-            format!("{member} was not stopped by etcdplan; if it is down and cannot start, install etcd {runs} there again")
-        })))
+
+        let Some(runs) = member.version else { return Err(failure) };
+        Err(failure.detail(format!(
+            "{member} was not stopped by etcdplan; if it is down and cannot start, install etcd {runs} there again"
+        )))
     }
 
     /// Reinstalls the newer etcd for a member that failed to start with the older one in a downgrade. Only some drivers
     /// can test the older etcd's flags before the restart.
     pub(super) async fn put_back_after_failed_start(&mut self, failure: &mut Finding) {
-        let (plan, seen) = (self.plan, self.progress.seen.clone());
+        let plan = self.plan;
+        let observation = self.progress.seen.clone();
+        let unproven = self.auxiliary.installs.records.unproven(&observation);
         let is_untried = |step: &&Step| {
-            let install = step.member_id.and_then(|id| {
-                self.auxiliary.installs.records.unproven(&seen).of(seen.member(id)?)
-            });
+            let member = step.member_id.and_then(|id| observation.member(id));
+            let Some(install) = member.and_then(|member| unproven.of(member)) else { return false };
             self.auxiliary.installs.called.contains(&step.action.member)
-                && install
-                    .is_some_and(|install| Some(install.version) == plan.version_to_install(step))
+                && Some(install.version) == plan.version_to_install(step)
         };
 
         let Some(step) = plan.steps.iter().find(is_untried) else { return };
@@ -87,7 +89,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             && member.endpoint.is_none()
             && !member.connected
             && let Some(newer) = plan.version_to_put_back(step)
-            && let Some(job) = Job::for_step(plan, step, &seen)
+            && let Some(job) = Job::for_step(plan, step, &observation)
         {
             let at = &InstallTarget { step, member: &member, job };
             *failure = self.put_back(newer, at, failure.clone()).await;
@@ -102,8 +104,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Reports each member that may be unable to start after the `install` hook, unless the plan already warned about
     /// it.
     pub(super) fn name_untried_installs(&mut self) {
-        let seen = &self.progress.seen;
-        let warnings = self.auxiliary.installs.records.unproven(seen).warnings(&seen.members);
+        let observation = &self.progress.seen;
+        let warnings =
+            self.auxiliary.installs.records.unproven(observation).warnings(&observation.members);
         for warning in warnings.into_iter().filter(|warning| !self.plan.findings.contains(warning))
         {
             let line = format!("{}: `etcdplan explain {}`", warning.message.as_str(), warning.code);
@@ -121,7 +124,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         at: &InstallTarget<'_>,
     ) -> Result<(), Finding> {
         let InstallTarget { member, job, .. } = at;
-        let (host, install) = (&job.place().host, InstallRecord::new(version, member));
+        let host = &job.place().host;
+        let install = InstallRecord::new(version, member);
         let is_marked =
             self.auxiliary.installs.records.unproven(&self.progress.seen).of(member).is_some();
 

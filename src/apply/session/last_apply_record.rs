@@ -1,7 +1,6 @@
 //! When a run reads and writes the cluster's record of the last apply.
 
 use std::collections::BTreeSet;
-use std::mem;
 
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
@@ -77,36 +76,35 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// change.
     pub(super) async fn read_intent(&mut self, observation: &Observation) -> Result<(), Finding> {
         if self.plan.hooks().program(Hook::AfterStart).is_some() {
-            self.auxiliary
-                .hooks
-                .out_of_service
-                .extend(out_of_service::read(&*self.etcd, observation).await);
+            let members = out_of_service::read(&*self.etcd, observation).await;
+            self.auxiliary.hooks.out_of_service.extend(members);
         }
         self.auxiliary.installs.records =
             installs::read(&*self.etcd, observation).await.unwrap_or_default();
 
-        let (earlier, own) = (
-            last_apply::intent(&*self.etcd, observation).await?,
-            self.plan.intent(Restarted::default()),
-        );
+        let earlier = last_apply::intent(&*self.etcd, observation).await?;
+        let own = self.plan.intent(Restarted::default());
         let mut continues_reboots = false;
         if self.plan.reboots_hosts() {
             let reboots = last_apply::reboots(&*self.etcd, observation).await?;
             continues_reboots = !reboots.0.is_empty();
             self.inherit_reboots(reboots);
-        } else if let Some(earlier) = earlier.as_ref().filter(|intent| intent.is_same_change(&own))
+        } else if let Some(earlier) = &earlier
+            && earlier.is_same_change(&own)
         {
             self.progress.inherit(earlier, observation);
             self.auxiliary.prepared.hashed.clone_from(&earlier.hashed);
         }
 
-        self.auxiliary.conversions.0.extend(earlier.iter().flat_map(|intent| &intent.converted));
-        // Another file or kind of plan may be the repair of an API server, and must not wait for it.
-        if let Some(earlier) = &earlier
-            && earlier.topology_digest == own.topology_digest
-            && earlier.is_upkeep() == own.is_upkeep()
-        {
-            self.auxiliary.api_servers.were_ready.extend(earlier.ready_api_servers.iter().cloned());
+        if let Some(earlier) = &earlier {
+            self.auxiliary.conversions.0.extend(&earlier.converted);
+            // Another file or kind of plan may be the repair of an API server, and must not wait for it.
+            if earlier.topology_digest == own.topology_digest
+                && earlier.is_upkeep() == own.is_upkeep()
+            {
+                let were_ready = earlier.ready_api_servers.iter().cloned();
+                self.auxiliary.api_servers.were_ready.extend(were_ready);
+            }
         }
 
         let scope = self.plan.scope();
@@ -119,36 +117,46 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             last_apply::change(&*self.etcd, observation).await.unwrap_or_default();
         self.inherit_changed_members(earlier.as_ref(), &own, observation);
 
+        self.classify_record(earlier.as_ref(), &own, continues_reboots, observation);
+        Ok(())
+    }
+
+    /// Sets how the cluster's record relates to this run's change, and notes a change that an outage has suspended.
+    fn classify_record(
+        &mut self,
+        earlier: Option<&Intent>,
+        own: &Intent,
+        continues_reboots: bool,
+        observation: &Observation,
+    ) {
         let changes_no_member =
             own.is_upkeep() || (own.steps.is_empty() && self.plan.leaves_earlier_work());
-        if changes_no_member && earlier.as_ref().is_some_and(|intent| !intent.is_upkeep()) {
+        if changes_no_member && earlier.is_some_and(|intent| !intent.is_upkeep()) {
             self.record.status = ApplyRecordStatus::Kept;
-            return Ok(());
+            return;
         }
 
         let needs_intent = |op: Op<'_>| op.changes_members() || matches!(op, Op::MoveData { .. });
         let only_starts = self.plan.is_recovery()
             && !self.plan.has_step(|op| op.replaces_cluster() || needs_intent(op));
-        self.record.suspended = earlier.clone().filter(|intent| {
-            let has_work_left = intent.steps.iter().any(|step| needs_intent(step.op()))
-                || self.leaves_restarts_of(intent, observation);
-            only_starts && has_work_left
+        let has_work_left = earlier.is_some_and(|intent| {
+            intent.steps.iter().any(|step| needs_intent(step.op()))
+                || self.leaves_restarts_of(intent, observation)
         });
+        self.record.suspended = if only_starts && has_work_left { earlier.cloned() } else { None };
 
         // The start of an only voter is all that was left of its restart.
         let is_restart = |it: &Intent| it.steps.last().is_some_and(|it| it.op().restarts());
         let ends_restart =
-            only_starts && observation.members.len() == 1 && earlier.iter().any(is_restart);
-        let is_begun = continues_reboots
-            || ends_restart
-            || earlier.is_some_and(|intent| intent.has_same_steps(&own))
-            || observation
-                .last_apply
-                .iter()
-                .any(|last| !last.finished && last.plan_id.as_str() == self.plan.plan_id);
+            only_starts && observation.members.len() == 1 && earlier.is_some_and(is_restart);
+        let has_same_steps = earlier.is_some_and(|intent| intent.has_same_steps(own));
+        let last_apply = observation.last_apply.as_ref();
+        let continues_plan = last_apply
+            .is_some_and(|last| !last.finished && last.plan_id.as_str() == self.plan.plan_id);
+
+        let is_begun = continues_reboots || ends_restart || has_same_steps || continues_plan;
         self.record.status =
             if is_begun { ApplyRecordStatus::Inherited } else { ApplyRecordStatus::Other };
-        Ok(())
     }
 
     /// Whether an earlier apply has yet to restart a member that this plan leaves alone, and no other record shows that.
@@ -230,30 +238,32 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             Err(finding) if self.lock.is_held() && finding.code != code::ALARM_BLOCKS_WRITE => {
                 return Err(finding);
             }
-            Err(_)
-                if matches!(
-                    self.record.status,
-                    ApplyRecordStatus::Unwritable | ApplyRecordStatus::Rejected
-                ) => {}
-            Err(finding) if finding.code == code::STUCK_LOCK => {
-                self.record.status = ApplyRecordStatus::Rejected;
-                self.show("the cluster rejects writes, so this apply is recorded only once it accepts them again");
-            }
-            Err(finding) => {
-                self.record.status = ApplyRecordStatus::Unwritable;
-                if self.plan.steps.iter().any(|step| matches!(step.op(), Op::Restart { .. })) {
-                    self.say_unrecorded(
-                        "this apply, so a second run would repeat its restarts",
-                        &finding,
-                    );
-                }
-                if self.plan.steps.iter().any(|step| !self.plan.changed_settings(step).is_empty()) {
-                    let what = "the new settings, so apply this file again before you undo them";
-                    self.say_unrecorded(what, &finding);
-                }
-            }
+            Err(finding) => self.note_unwritten_intent(&finding),
         }
         Ok(())
+    }
+
+    /// Notes that the intent could not be written, and tells the operator once what follows from that.
+    fn note_unwritten_intent(&mut self, finding: &Finding) {
+        if matches!(self.record.status, ApplyRecordStatus::Unwritable | ApplyRecordStatus::Rejected)
+        {
+            return;
+        }
+
+        if finding.code == code::STUCK_LOCK {
+            self.record.status = ApplyRecordStatus::Rejected;
+            self.show("the cluster rejects writes, so this apply is recorded only once it accepts them again");
+            return;
+        }
+
+        self.record.status = ApplyRecordStatus::Unwritable;
+        if self.plan.steps.iter().any(|step| matches!(step.op(), Op::Restart { .. })) {
+            self.say_unrecorded("this apply, so a second run would repeat its restarts", finding);
+        }
+        if self.plan.steps.iter().any(|step| !self.plan.changed_settings(step).is_empty()) {
+            let what = "the new settings, so apply this file again before you undo them";
+            self.say_unrecorded(what, finding);
+        }
     }
 
     /// Records that the change is finished or, for the next run, how far it got. Fails only if the record may now
@@ -306,10 +316,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Writes the records that are queued on this machine to the cluster.
     pub(super) async fn flush_deferred(&mut self) {
-        if self.lock.lets_write()
-            && self.progress.seen.leader.is_some()
-            && let Err(why) =
-                deferred::flush(&*self.etcd, &self.progress.seen).await.map_err(key_unavailable)
+        if !self.lock.lets_write() || self.progress.seen.leader.is_none() {
+            return;
+        }
+
+        let flushed = deferred::flush(&*self.etcd, &self.progress.seen).await;
+        if let Err(why) = flushed.map_err(key_unavailable)
             && why.code != code::ALARM_BLOCKS_WRITE
         {
             self.say_unrecorded("the updates queued on this machine", &why);
@@ -321,25 +333,28 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         Box::pin(self.confirm_lock()).await?;
 
         let is_finished = matches!(state, ApplyStateToRecord::Finished(_));
-        let (etcd, seen, record) = (&*self.etcd, &self.progress.seen, &self.record);
-        let (settings, change) = (&record.settings.current, record.earlier_change.clone());
+        let etcd = &*self.etcd;
+        let observation = &self.progress.seen;
+        let record = &self.record;
+        let settings = &record.settings.current;
+        let change = record.earlier_change.clone();
+
         let written = if let (Some(intent), Some(last)) = (&record.suspended, &record.read) {
             // Only the settings change, so that the command of that apply still continues it.
-            let then = &Observation { raft_index: Some(last.raft_index), ..seen.clone() };
-            let (by, id, state) =
-                (last.by.as_str(), last.plan_id.as_str(), ApplyStateToRecord::Begun(Some(intent)));
+            let then = &Observation { raft_index: Some(last.raft_index), ..observation.clone() };
+            let by = last.by.as_str();
+            let id = last.plan_id.as_str();
+            let state = ApplyStateToRecord::Begun(Some(intent));
             last_apply::write(etcd, by, id, then, state, settings, change).await?
         } else {
-            let (by, change) = (
-                etcd.holder(),
-                self.plan.last_change(change.as_ref(), &record.started, is_finished),
-            );
-            last_apply::write(etcd, &by, &self.plan.plan_id, seen, state, settings, change).await?
+            let by = etcd.holder();
+            let change = self.plan.last_change(change.as_ref(), &record.started, is_finished);
+            last_apply::write(etcd, &by, &self.plan.plan_id, observation, state, settings, change)
+                .await?
         };
 
-        if written == RecordDestination::Deferred
-            && !mem::replace(&mut self.record.was_deferred, true)
-        {
+        if written == RecordDestination::Deferred && !self.record.was_deferred {
+            self.record.was_deferred = true;
             self.show("until the alarm is gone, only this machine has the record of this apply");
         }
         self.record.stored_started.clone_from(&self.record.started);

@@ -24,20 +24,24 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Saves the last observation on the only voter's new host before that voter is stopped. The next run could not
     /// read it from the cluster.
     pub(super) async fn record_outage(&mut self, before: &Action) -> Result<(), Finding> {
-        let (is_stop, seen) = (matches!(before.op(), Op::Stop { .. }), &self.progress.seen);
-        if !is_stop || !moves_only_voter(self.plan) || seen.leader.is_none() {
+        let is_stop = matches!(before.op(), Op::Stop { .. });
+        let observation = &self.progress.seen;
+        if !is_stop || !moves_only_voter(self.plan) || observation.leader.is_none() {
             return Ok(());
         }
-        self.backend.hosts().record_outage(Some(&outage_record(self.plan, seen))).await
+        self.backend.hosts().record_outage(Some(&outage_record(self.plan, observation))).await
     }
 
     /// Loads the last observation of an earlier run, if that run stopped the only voter to move it.
     pub(super) async fn read_outage(&mut self) -> Result<(), Finding> {
-        if !moves_only_voter(self.plan)
-            || !self.etcd.look().await.is_err_and(|why| is_no_answer(&why))
-        {
+        if !moves_only_voter(self.plan) {
             return Ok(());
         }
+        let is_silent = self.etcd.look().await.is_err_and(|why| is_no_answer(&why));
+        if !is_silent {
+            return Ok(());
+        }
+
         let record = self.backend.hosts().recorded_outage().await?;
         if let Some(last) = record.filter(|record| is_outage_of(self.plan, record)) {
             self.progress.seen = last.live;

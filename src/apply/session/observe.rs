@@ -51,18 +51,16 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
 
         let look = self.etcd.look().await;
-        if let Ok(seen) = &look
-            && self.record.must_be_read(seen)
-        {
-            self.read_intent(seen).await?;
-        }
+        if let Ok(observation) = &look {
+            if self.record.must_be_read(observation) {
+                self.read_intent(observation).await?;
+            }
 
-        if let Ok(seen) = &look {
-            self.auxiliary.conversions.note(seen);
-            self.history.members_at_start.get_or_insert_with(|| seen.members.clone());
-            if seen.leader.is_some() {
-                let found = || seen.disturbances.keys().copied().collect();
-                self.history.first_disturbances.entry(seen.cluster_id).or_insert_with(found);
+            self.auxiliary.conversions.note(observation);
+            self.history.members_at_start.get_or_insert_with(|| observation.members.clone());
+            if observation.leader.is_some() {
+                let found = || observation.disturbances.keys().copied().collect();
+                self.history.first_disturbances.entry(observation.cluster_id).or_insert_with(found);
             }
         }
         self.progress.observe(look)

@@ -18,8 +18,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Performs a preparation. A preparation changes no member, so the first Ctrl-C ends it, and the run with it.
     pub(super) async fn prepare(&mut self, preparation: &Preparation) -> Result<(), Finding> {
         self.auxiliary.prepared.mark_done(preparation);
-        let (mut interrupts, deadline, clock) =
-            (self.limits.interrupts.clone(), self.limits.deadline, Arc::clone(&self.etcd));
+
+        let mut interrupts = self.limits.interrupts.clone();
+        let deadline = self.limits.deadline;
+        let clock = Arc::clone(&self.etcd);
         let work = async {
             match preparation {
                 Preparation::CopyAhead { member, .. } => Box::pin(self.copy_ahead(member)).await,
@@ -43,11 +45,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Copies a member's data to its new host while the member is still running.
     async fn copy_ahead(&mut self, member: &Name) -> Result<(), Finding> {
-        let step = self.plan.streamed_move(member);
-        let Some(job) = step.and_then(|step| Job::for_step(self.plan, step, &self.progress.seen))
-        else {
-            return Ok(());
-        };
+        let Some(step) = self.plan.streamed_move(member) else { return Ok(()) };
+        let Some(job) = Job::for_step(self.plan, step, &self.progress.seen) else { return Ok(()) };
 
         self.backend.write_journal(JournalLine::Remark(&format!(
             "copying the data of {member} to {}",
@@ -76,10 +75,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Compares the members' hashes and stores the result, which the safety rules judge at the next observation.
     async fn verify_hashes(&mut self) -> Result<(), Finding> {
-        let seen = &self.progress.seen;
-        let verified = self.etcd.verify(seen).await;
-        self.operator.show(Event::Output(&verified.verdict(seen).into()));
-        self.auxiliary.prepared.record_hashes(self.plan, &verified, seen)?;
+        let observation = &self.progress.seen;
+        let verified = self.etcd.verify(observation).await;
+        self.operator.show(Event::Output(&verified.verdict(observation).into()));
+        self.auxiliary.prepared.record_hashes(self.plan, &verified, observation)?;
         self.keep_comparison(verified.comparison);
         Ok(())
     }

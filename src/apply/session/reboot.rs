@@ -132,7 +132,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         } else {
             self.show_and_journal(format!("rebooting `{}`", job.place().host))?;
             let say = &mut |line: Text| self.operator.show(Event::Output(&line));
-            let (hosts, limit) = (self.backend.hosts(), self.limits.step_timeout);
+            let hosts = self.backend.hosts();
+            let limit = self.limits.step_timeout;
             if let Err(failed) = hosts.reboot(self.plan, &job, boot.as_ref(), limit, say).await {
                 // A host that shuts down may end the script that has asked it to.
                 if !self.may_have_gone_down(&member).await {
@@ -198,7 +199,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
 
         let has_booted = match self.backend.hosts().boot_id(&self.job_on_host_of(member)).await {
-            Ok(now) => boot.zip(now).map_or(!is_old, |(old, now)| old != now),
+            Ok(now) => match (boot, now) {
+                (Some(old), Some(now)) => old != now,
+                _ => !is_old,
+            },
             Err(why) => {
                 self.rest(LOGIN_INTERVAL).await;
                 return Err(not_back.detail(why.message.as_str()));
@@ -223,8 +227,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         member: &LiveMember,
     ) -> Result<Option<BootId>, Finding> {
         // A package restarts the etcd that it has upgraded, which every driver can see.
-        let running = Job::for_step(self.plan, step, &self.progress.seen).zip(member.version);
-        if let Some(refusal) = running.and_then(|(job, runs)| would_change_version(&job, runs)) {
+        if let Some(job) = Job::for_step(self.plan, step, &self.progress.seen)
+            && let Some(runs) = member.version
+            && let Some(refusal) = would_change_version(&job, runs)
+        {
             return Err(refusal);
         }
 
@@ -271,8 +277,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Whether the host does not answer, or has a different boot id than when its reboot was requested.
     async fn may_have_gone_down(&self, member: &LiveMember) -> bool {
-        let now = self.backend.hosts().boot_id(&self.job_on_host_of(member)).await;
-        !now.is_ok_and(|now| now.zip(self.boot_to_end(member)).is_none_or(|(now, old)| now == *old))
+        let job = self.job_on_host_of(member);
+        let Ok(now) = self.backend.hosts().boot_id(&job).await else { return true };
+        now.zip(self.boot_to_end(member)).is_some_and(|(now, old)| now != *old)
     }
 
     /// Returns the boot id that a member's host had when its pending reboot was requested.

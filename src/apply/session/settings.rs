@@ -69,29 +69,34 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             current.note_installer(&checked.sites);
         }
 
-        let is_overtaken = observation.last_apply.as_ref().is_some_and(|last| {
-            let is_later = match self.plan.new_cluster() {
-                Some(new) => new == observation.cluster_id && !stored.given.0.is_empty(),
-                None => Some(last.raft_index) > self.flags.disks.last_index,
-            };
-            self.history.has_acted && is_later && last.plan_id.as_str() != self.plan.plan_id
-        });
+        let is_overtaken = self.was_overtaken(observation, &stored);
         let overtaken = if is_overtaken { self.progress.done.clone() } else { Vec::new() };
 
         let originals = mem::take(&mut self.record.settings.originals);
         self.record.settings = SettingsState { stored, current, originals, overtaken };
     }
 
+    /// Whether another apply has run after this run acted, and before it had the lock.
+    fn was_overtaken(&self, observation: &Observation, stored: &SettingsRecord) -> bool {
+        let Some(last) = &observation.last_apply else { return false };
+        let is_later = match self.plan.new_cluster() {
+            Some(new) => new == observation.cluster_id && !stored.given.0.is_empty(),
+            None => Some(last.raft_index) > self.flags.disks.last_index,
+        };
+        self.history.has_acted && is_later && last.plan_id.as_str() != self.plan.plan_id
+    }
+
     /// Marks the settings that an action is about to change as unknown. Without a leader, only this machine can note that.
     pub(super) fn begin_start(&mut self, action: &Action) -> Result<(), Finding> {
-        let (plan, seen) = (self.plan, &self.progress.seen);
+        let plan = self.plan;
+        let observation = &self.progress.seen;
         let Some(entry) = plan.topology.member(&action.member) else { return Ok(()) };
         if !action.op().applies_settings() {
             return Ok(());
         }
 
         let mut originals = SettingValues::new();
-        if let Some(job) = Job::for_action(plan, action, seen) {
+        if let Some(job) = Job::for_action(plan, action, observation) {
             StartOriginals(originals) = self.backend.hosts().originals(&job);
             let mut reverted = job.managed.recorded;
             reverted.retain(|key, _| job.managed.dropped.contains(key));
@@ -102,8 +107,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let Some(id) = self.recorded_member_started_by(action) else { return Ok(()) };
         let restored = plan.settings_base().map(|base| base.with_originals(id, entry));
         self.record.settings.begin_start(id, restored.as_deref().unwrap_or(entry));
-        if seen.leader.is_none() && plan.new_cluster().is_none() {
-            last_apply::note_start(&*self.etcd, seen, id, entry, &originals)?;
+        if observation.leader.is_none() && plan.new_cluster().is_none() {
+            last_apply::note_start(&*self.etcd, observation, id, entry, &originals)?;
         }
         Ok(())
     }
@@ -112,24 +117,23 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// done.
     pub(super) fn confirm_starts(&mut self) {
         for step in &self.plan.steps {
-            if self.progress.done.contains(&step.action)
-                && let Some(id) = self.recorded_member_started_by(&step.action)
-                && let Some(entry) = self.plan.entry_for(step)
+            if !self.progress.done.contains(&step.action) {
+                continue;
+            }
+            let Some(id) = self.recorded_member_started_by(&step.action) else { continue };
+            let Some(entry) = self.plan.entry_for(step) else { continue };
+
+            // In an outage, the start may have come before the record could be read.
+            self.record.settings.begin_start(id, &entry);
+            if self.auxiliary.changed.has_failed(&step.action.member) {
+                // The start did not succeed after all, so both a retry and a revert must restart this member.
+                let keys = self.plan.changed_settings(step).into_iter().map(|it| it.key).collect();
+                self.record.settings.current.given.disprove(id, &entry, &keys);
+            } else if step.id <= self.history.steps_done && self.has_made_the_process(&step.action)
             {
-                // In an outage, the start may have come before the record could be read.
-                self.record.settings.begin_start(id, &entry);
-                if self.auxiliary.changed.has_failed(&step.action.member) {
-                    // The start did not succeed after all, so both a retry and a revert must restart this member.
-                    let keys =
-                        self.plan.changed_settings(step).into_iter().map(|it| it.key).collect();
-                    self.record.settings.current.given.disprove(id, &entry, &keys);
-                } else if step.id <= self.history.steps_done
-                    && self.has_made_the_process(&step.action)
-                {
-                    self.record.settings.current.given.confirm(id, &entry);
-                    let dropped = self.plan.managed_settings(step).dropped;
-                    self.record.settings.current.forget_reverted(id, &dropped);
-                }
+                self.record.settings.current.given.confirm(id, &entry);
+                let dropped = self.plan.managed_settings(step).dropped;
+                self.record.settings.current.forget_reverted(id, &dropped);
             }
         }
     }

@@ -42,14 +42,16 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             return Ok(());
         };
 
+        if !self.plan.may_restart_learner(step) || !start.is_new() {
+            return Ok(());
+        }
+
         let end = began + WORTHWHILE;
-        let is_due = self.plan.may_restart_learner(step)
-            && start.is_new()
-            && self.stalls(start, url, end).await
-            // Somebody else may have promoted it, or this process may have been suspended.
-            && self.etcd.is_learner(learner.id).await
-            && self.now() < end;
-        if !is_due {
+        if !self.stalls(start, url, end).await {
+            return Ok(());
+        }
+        // Somebody else may have promoted it, or this process may have been suspended.
+        if !self.etcd.is_learner(learner.id).await || self.now() >= end {
             return Ok(());
         }
 

@@ -15,17 +15,17 @@ use crate::plan::progress::stale::health::check_survived;
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Saves the database, once for each plan. If members hold different data, it comes from a trusted one.
     pub(super) async fn back_up(&mut self, action: &Action, dir: &str) -> Result<(), Finding> {
-        let (plan, seen) = (self.plan, &self.progress.seen);
+        let plan = self.plan;
+        let observation = &self.progress.seen;
         let folder = Path::new(&plan.source.file).parent().unwrap_or(Path::new("")).join(dir);
         let cluster_name = plan.topology.cluster.name.replace('/', "_");
         let file = folder.join(format!("{cluster_name}-{}.db", plan.plan_id));
 
-        let divergence = plan.requires().divergence.clone().or(self
-            .auxiliary
-            .evidence
-            .comparison()
-            .by_majority());
-        let sources = divergence.map_or_else(|| seen.clone(), |found| found.backup_sources(seen));
+        let by_majority = self.auxiliary.evidence.comparison().by_majority();
+        let sources = match plan.requires().divergence.clone().or(by_majority) {
+            Some(divergence) => divergence.backup_sources(observation),
+            None => observation.clone(),
+        };
 
         let saving = self.etcd.call(action, EtcdCall::Backup(&file), &sources);
         let warn = |warning: Finding| {
@@ -47,14 +47,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
         self.history.last_defragmented = member.cloned();
 
-        let answer = self
-            .etcd
-            .call(
-                action,
-                EtcdCall::Defragment(member, self.limits.step_timeout),
-                &self.progress.seen,
-            )
-            .await;
+        let call = EtcdCall::Defragment(member, self.limits.step_timeout);
+        let answer = self.etcd.call(action, call, &self.progress.seen).await;
         // A sole voter renews no lease while it defragments. The next observation takes the lock again.
         if self.lock.may_be_lost() {
             self.lock.release(self.etcd.now()).await;
@@ -69,11 +63,11 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// A member that has caught up by a snapshot rejects its own announcement with "too many requests" until it has
     /// applied a later entry. On an idle cluster none comes, and the member never serves.
     pub(super) async fn wake_started_member(&self) {
-        let seen = &self.progress.seen;
+        let observation = &self.progress.seen;
         let start = self.progress.done.last().filter(|action| action.op().starts());
         let member = start.and_then(|start| self.progress.member(start));
         let is_waiting = member.is_some_and(|live| live.name.is_some() && live.is_heard_of());
-        if is_waiting && seen.leader.is_some() {
+        if is_waiting && observation.leader.is_some() {
             self.etcd.append_entry().await;
         }
     }

@@ -57,9 +57,10 @@ impl<E: Etcd> RunLock<E> {
 
     /// Releases the lock. If the run continues, its next observation takes the lock again.
     pub(super) async fn release(&mut self, now: Duration) {
-        if matches!(self, Self::Held(_) | Self::Local { .. })
-            && let Self::Held(lease) = std::mem::replace(self, Self::Wanted { since: now })
-        {
+        if !matches!(self, Self::Held(_) | Self::Local { .. }) {
+            return;
+        }
+        if let Self::Held(lease) = std::mem::replace(self, Self::Wanted { since: now }) {
             lease.release().await;
         }
     }
@@ -80,8 +81,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// it.
     pub(super) fn can_lock(&self) -> bool {
         let is_ending = self.sees_ending_cluster() && !self.progress.done.is_empty();
-        let seen = &self.progress.seen;
-        (seen.standing().has_quorum() || all_follow(seen)) && !is_ending
+        let observation = &self.progress.seen;
+        (observation.standing().has_quorum() || all_follow(observation)) && !is_ending
     }
 
     /// Whether an earlier run of this change stopped inside its approved outage. Nobody can take the lock
@@ -91,18 +92,21 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             return false;
         }
 
-        let Ok(seen) = self.etcd.look().await else { return false };
-        !seen.standing().has_quorum()
-            && !all_follow(&seen)
-            && self.read_intent(&seen).await.is_ok()
+        let Ok(observation) = self.etcd.look().await else { return false };
+        if observation.standing().has_quorum() || all_follow(&observation) {
+            return false;
+        }
+
+        self.read_intent(&observation).await.is_ok()
             && self.record.status == ApplyRecordStatus::Inherited
     }
 
     /// Adds hints to a lock failure that waiting cannot fix, because too many members are down or the only voter keeps
     /// crashing.
     pub(super) async fn with_way_to_quorum(&self, mut no_lock: Finding) -> Finding {
-        let lacks_members = |seen: Observation| {
-            !seen.standing().has_quorum() && seen.voters().any(|voter| !voter.health.may_run())
+        let lacks_members = |observation: Observation| {
+            !observation.standing().has_quorum()
+                && observation.voters().any(|voter| !voter.health.may_run())
         };
         if no_lock.code == code::NO_LOCK && self.etcd.look().await.is_ok_and(lacks_members) {
             let helps = [
@@ -137,7 +141,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Takes the lock as soon as there is a quorum, or checks that this run still holds it.
     pub(super) async fn hold_lock(&mut self) -> Result<(), Finding> {
-        let (now, can_lock) = (self.etcd.now(), self.can_lock());
+        let now = self.etcd.now();
+        let can_lock = self.can_lock();
         match &mut self.lock {
             RunLock::Held(lease) if can_lock => check_lock_age(lease.age(), MAX_AGE),
             RunLock::Wanted { since } if can_lock => {
@@ -175,10 +180,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
 
         let has_leader = self.etcd.look().await.is_ok_and(|now| now.leader.is_some());
-        if has_leader {
-            self.wait_for_renewal().await;
+        if !has_leader {
+            return Ok(());
         }
-        if has_leader && is_old(&self.lock) { Err(lost_lock()) } else { Ok(()) }
+
+        self.wait_for_renewal().await;
+        if is_old(&self.lock) { Err(lost_lock()) } else { Ok(()) }
     }
 
     /// Fails if another apply has run since this plan was made. Needed only without the lock: etcd itself rejects the
