@@ -257,10 +257,11 @@ pub(crate) async fn reopen_change(etcd: &impl Etcd, plan_id: &str) -> Result<(),
         found.and_then(|it| serde_json::from_slice(&it).ok()).unwrap_or_default();
 
     let is_own = record.pointer("/change/planID").is_some_and(|id| id == plan_id);
-    let Some(finished) = record.pointer_mut("/change/finished").filter(|_| is_own) else {
+    if !is_own {
         return Ok(());
-    };
+    }
 
+    let Some(finished) = record.pointer_mut("/change/finished") else { return Ok(()) };
     *finished = false.into();
     etcd.write_key(LAST_APPLY_KEY, &record.to_string()).await
 }
