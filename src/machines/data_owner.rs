@@ -68,7 +68,10 @@ pub async fn check_owner(
 ) -> Result<(), Finding> {
     let takes_data = matches!(job.op(), Op::Wipe { .. } | Op::PutAside { .. });
     let is_guarded = !job.replaces_cluster() && (takes_data || matches!(job.op(), Op::Stop { .. }));
-    let Some(live) = job.live.as_ref().filter(|_| is_guarded) else { return Ok(()) };
+    if !is_guarded {
+        return Ok(());
+    }
+    let Some(live) = &job.live else { return Ok(()) };
 
     let Disk { member, cluster, state, .. } = match inspection.await {
         Ok(InspectedData::Found(found)) => found.disk,
@@ -105,9 +108,10 @@ pub async fn check_before_start(
     job: &Job,
     inspection: impl Future<Output = Result<InspectedData, Finding>>,
 ) -> Result<(), Finding> {
-    let Some(live) = job.live.as_ref().filter(|_| job.starts() && !job.is_new()) else {
+    if !job.starts() || job.is_new() {
         return Ok(());
-    };
+    }
+    let Some(live) = &job.live else { return Ok(()) };
 
     let help = match job.kind.replaced_cluster() {
         None => Hint::replace_if_lost(&job.member),

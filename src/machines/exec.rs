@@ -46,7 +46,7 @@ impl ExecDriver {
     pub(super) async fn perform(&self, job: &Job, say: &mut Say<'_>) -> Result<(), Finding> {
         let (job, _backup) = &local::unpack_backup(job).await?;
         let is_stopped = self.stopped().contains(&job.member);
-        if let Some(stop) = job.stop_before().filter(|_| !is_stopped) {
+        if !is_stopped && let Some(stop) = job.stop_before() {
             let stays = format!(
                 "the data of {} is left in place until the `stop` program succeeds",
                 job.member

@@ -86,11 +86,12 @@ impl ProcessDriver {
     ) -> Result<(), Finding> {
         // The start refuses data that cannot be read.
         let Ok(InspectedData::Found(found)) = self.inspect(start) else { return Ok(()) };
-        let owner = WalOwner { member: found.disk.member, cluster: found.disk.cluster };
-        let job = start.put_aside_removed(owner, live);
-        let Some(job) = job.filter(|_| found.disk.state != DiskState::PutAside) else {
+        if found.disk.state == DiskState::PutAside {
             return Ok(());
-        };
+        }
+
+        let owner = WalOwner { member: found.disk.member, cluster: found.disk.cluster };
+        let Some(job) = start.put_aside_removed(owner, live) else { return Ok(()) };
 
         let host = ScriptInputs { aside_suffix: Some(owner.removed_suffix()), ..self.host(start) };
         local::run(&Script::new(&job, &host), say).await
@@ -243,7 +244,7 @@ impl ProcessDriver {
 
         ScriptInputs {
             runner: Some(ScriptSupervisor::Process),
-            data_dir: data_dir(previous.filter(|_| !is_move).unwrap_or(current)),
+            data_dir: data_dir(if is_move { current } else { previous.unwrap_or(current) }),
             wal_dir: None,
             move_source: is_move.then_some(MoveSource {
                 host: None,

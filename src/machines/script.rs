@@ -121,9 +121,12 @@ impl Script {
 
     /// The script that a move runs on its source host, so that etcd does not start there again.
     fn at_source(job: &Job, host: &ScriptInputs) -> Option<Self> {
-        let MoveSource { data_dir, wal_dir, .. } =
-            host.move_source.clone().filter(|_| !host.is_disabled)?;
-        let stop = job.stop_before().filter(|_| matches!(job.op(), Op::MoveData { .. }))?;
+        if host.is_disabled || !matches!(job.op(), Op::MoveData { .. }) {
+            return None;
+        }
+
+        let MoveSource { data_dir, wal_dir, .. } = host.move_source.clone()?;
+        let stop = job.stop_before()?;
         let source = ScriptInputs { data_dir, wal_dir, ..host.clone() };
         Some(Self::assemble(&ScriptRecipe::leave_source(&source), &stop, &source))
     }

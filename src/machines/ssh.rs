@@ -197,7 +197,7 @@ impl SshDriver {
     async fn probe(&self, job: &Job) -> Result<ProbedHost<'_>, Finding> {
         let found = self.gathered.hosts.facts_of(job);
         let arrives = job.starts() || matches!(job.op(), Op::Restore { .. });
-        let template = self.gathered.templates.get(&job.member).filter(|_| arrives);
+        let template = if arrives { self.gathered.templates.get(&job.member) } else { None };
         let target = ProbeTarget::of_job(job, &self.topology, found);
         let mut probed = Box::pin(ProbedHost::find(&self.client, target, template)).await?;
 

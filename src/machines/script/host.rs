@@ -163,7 +163,10 @@ impl ScriptInputs {
             is_guess: facts.data.is_guess,
             etcd: unit.and_then(|unit| unit.program.clone()),
             // A container may run as any user. That user already owns the data directory, so the default is right.
-            owner: unit.filter(|_| facts.stored.is_some()).map(|unit| unit.user.clone()),
+            owner: match unit {
+                Some(unit) if facts.stored.is_some() => Some(unit.user.clone()),
+                _ => None,
+            },
             other_starter: facts.other_starters.first().cloned(),
             ..Self::default()
         }

@@ -82,9 +82,15 @@ impl SshGateway {
         settings: &Settings,
     ) -> Result<Cluster, Finding> {
         let all: Urls = urls.iter().filter(|url| !url.is_socket()).cloned().collect();
-        all.iter().filter(|_| self.is_tunnelled).for_each(|url| self.tunnels.begin_login(url));
+        if self.is_tunnelled {
+            for url in &all {
+                self.tunnels.begin_login(url);
+            }
+        }
 
-        let (mut tried, mut spare, mut failures) = (BTreeSet::new(), Vec::new(), Vec::new());
+        let mut tried = BTreeSet::new();
+        let mut spare = Vec::new();
+        let mut failures = Vec::new();
         for url in all.iter().filter(|url| tried.insert(self.tunnels.host_of(url))) {
             let host = self.tunnels.host_of(url);
             let attempt = async {
@@ -136,11 +142,15 @@ impl SshGateway {
     ) -> Result<Cluster, Finding> {
         self.login.require_checked_key(host).await?;
 
-        let (probe, mut settings, mut files) =
-            (CredentialProbe::new(root, host), settings.clone(), PemFiles::default());
+        let probe = CredentialProbe::new(root, host);
         let found = probe.certificates(etcd).await?;
+
+        let mut settings = settings.clone();
+        let mut files = PemFiles::default();
         let name = |path: &str| format!("{host}:{}", etcd.shown(path));
-        if let Some(authority) = found.authority().filter(|_| settings.ca_file.is_none()) {
+        if settings.ca_file.is_none()
+            && let Some(authority) = found.authority()
+        {
             settings.ca_file = Some(files.add(name(&authority.path), authority.text.as_bytes()));
         }
 

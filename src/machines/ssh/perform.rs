@@ -184,12 +184,14 @@ impl SshDriver {
         }
 
         let old_pid = probed.facts.process.as_ref().map(|process| process.pid);
-        let (script, say) = (Script::over_ssh(job, &host), &mut |line: String| say(line.into()));
+        let script = Script::over_ssh(job, &host);
+        let say = &mut |line: String| say(line.into());
         self.while_checking_next_host(job, self.client.run(&script, say)).await?;
 
         if gets_settings && verify_start::is_needed(job) {
             let is_replaced = job.op().restarts() || !host.files.is_empty();
-            self.verify_settings(job, old_pid.filter(|_| is_replaced)).await?;
+            let replaced_pid = if is_replaced { old_pid } else { None };
+            self.verify_settings(job, replaced_pid).await?;
         }
         Ok(())
     }
@@ -234,12 +236,16 @@ impl SshDriver {
         probed: &mut ProbedHost<'_>,
     ) -> Result<Vec<SettingChange>, Finding> {
         let may_write = self.topology.host.settings == SettingsPolicy::Write;
-        let approved = self.approved.as_ref().filter(|_| may_write).map(|all| {
+        let approved = if may_write && let Some(all) = &self.approved {
             let own = all.iter().find(|own| own.member == job.member);
-            own.map(|own| own.changes.as_slice()).unwrap_or_default()
-        });
-        let wanted = approved
-            .map_or_else(|| StartSettings::new(job, &probed.facts, None), StartSettings::planned);
+            Some(own.map(|own| own.changes.as_slice()).unwrap_or_default())
+        } else {
+            None
+        };
+        let wanted = match approved {
+            Some(approved) => StartSettings::planned(approved),
+            None => StartSettings::new(job, &probed.facts, None),
+        };
         probed.add_readiness(&wanted).await?;
 
         let facts = &probed.facts;

@@ -160,7 +160,9 @@ async fn probe_all(
                 let displaced = inventory.displaced(target);
                 let target = displaced.as_ref().map_or(target, |displaced| &displaced.in_use);
                 let mut facts = first_round.complete(inventory, target, &mut templates).await?;
-                if let Some(displaced) = displaced.as_ref().filter(|_| target.entry.is_some()) {
+                if target.entry.is_some()
+                    && let Some(displaced) = &displaced
+                {
                     let relocation = first_round.relocation(inventory, displaced, &mut templates);
                     facts.relocation = Some(Box::pin(relocation).await?.into());
                 }
@@ -351,15 +353,22 @@ impl FirstProbeRound<'_> {
             .unambiguous(&target.host)?;
         inventory.read_directories([found.directories.clone()]).await?;
         let mut facts = inventory.facts(target, &found);
-        let own = found.installation.as_ref().filter(|_| is_first_pod);
-        let defaults = own.and_then(|own| Some(own.settings()?.values())).unwrap_or_default();
+        let defaults = if is_first_pod
+            && let Some(own) = &found.installation
+            && let Some(stored) = own.settings()
+        {
+            stored.values()
+        } else {
+            BTreeMap::new()
+        };
         facts.defaults.clone_from(&defaults);
 
         let job = target.job(&facts, self.live);
         let wanted = StartSettings::new(&job, &facts, model.as_ref());
         let values = wanted.effective(&facts);
-        if let Some(data) =
-            data_dir(&values, &facts.supervisor).filter(|_| job.is_new() && facts.stored.is_some())
+        if job.is_new()
+            && facts.stored.is_some()
+            && let Some(data) = data_dir(&values, &facts.supervisor)
         {
             found.directories = DataAndWalDirs { data, wal: wal_dir(&values, &facts.supervisor) };
             found.is_guess = false;
@@ -367,7 +376,8 @@ impl FirstProbeRound<'_> {
             facts = HostFacts { defaults, ..inventory.facts(target, &found) };
         }
 
-        let (own, peers) = (found.installation.as_ref(), self.peers_of(target));
+        let own = found.installation.as_ref();
+        let peers = self.peers_of(target);
         inventory.add_readiness(target, &mut facts, own, &wanted, &peers).await?;
         Ok(facts)
     }

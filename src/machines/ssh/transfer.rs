@@ -152,8 +152,8 @@ impl DigestCache {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(member).unwrap_or_default()
     }
 
-    fn keep(&self, member: &Name, seen: (DirectoryDigests, DirectoryDigests)) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(member.clone(), seen);
+    fn keep(&self, member: &Name, digests: (DirectoryDigests, DirectoryDigests)) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(member.clone(), digests);
     }
 }
 

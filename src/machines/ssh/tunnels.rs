@@ -62,8 +62,14 @@ impl SshTunnels {
         let hosts = &self.known().hosts;
         let exact = hosts.iter().find(|(known, _)| known.is_at(url));
         let beside = hosts.iter().find(|(known, _)| known.canonical_host() == url.canonical_host());
-        let first = hosts.first().filter(|_| url.is_localhost() || url.is_wildcard());
-        exact.or(beside).or(first).map_or(url.host(), |(_, host)| host).to_owned()
+        if let Some((_, host)) = exact.or(beside) {
+            return host.clone();
+        }
+
+        match hosts.first() {
+            Some((_, host)) if url.is_localhost() || url.is_wildcard() => host.clone(),
+            _ => url.host().to_owned(),
+        }
     }
 
     /// Returns the ssh master for a URL's host, logging in first if necessary.

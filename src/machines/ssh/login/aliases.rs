@@ -12,10 +12,11 @@ impl SshLogin {
     /// possible.
     pub(super) async fn destination(&self, host: &str) -> Result<SshDestination, Finding> {
         let own = self.configured(host, host, &[]).await?;
-        let is_unconfigured = own.config.jump_host().is_none() && own.config.is_at(host);
-        let Some(sibling) = self.sibling.as_ref().filter(|_| is_unconfigured) else {
+        let Some(sibling) = &self.sibling else { return Ok(own) };
+        let is_configured = own.config.jump_host().is_some() || !own.config.is_at(host);
+        if is_configured {
             return Ok(own);
-        };
+        }
 
         // The sibling's own master would lead to the sibling.
         let mut elsewhere = vec![

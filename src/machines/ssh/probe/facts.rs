@@ -97,7 +97,9 @@ impl HostInventory<'_> {
         let is_named = target.supervisor.is_some();
         let is_its_data = self.leads_to(own, data);
         // Use the same spelling of the path as the settings.
-        if let Some(stored) = own.directories().pop().filter(|_| is_its_data && own.is_understood())
+        if is_its_data
+            && own.is_understood()
+            && let Some(stored) = own.directories().pop()
         {
             facts.data.path = stored.data;
         }

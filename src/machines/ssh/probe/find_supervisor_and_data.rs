@@ -70,9 +70,9 @@ impl HostInventory<'_> {
         peer: Option<&Supervisor>,
     ) -> FoundMember {
         let candidates = self.candidates(target);
-        let seen =
+        let inspected =
             candidates.iter().filter_map(|paths| Some((paths, self.directories.get(paths)?)));
-        let own = seen.filter(|(_, directory)| {
+        let own = inspected.filter(|(_, directory)| {
             directory.data.owner.is_some_and(|owner| target.owners.contains(&owner.member))
         });
 
@@ -113,10 +113,9 @@ impl HostInventory<'_> {
         let running = running.and_then(|process| self.directories_of(process)).filter(is_open);
 
         let found = own.map(|(directories, _)| directories.clone()).or(stored).or(running);
+        let is_container = matches!(installation, Some(Installation::Container(_)));
         FoundMember {
-            rival: rival
-                .filter(|_| matches!(installation, Some(Installation::Container(_))))
-                .map(|copy| copy.data.path.clone()),
+            rival: if is_container { rival.map(|copy| copy.data.path.clone()) } else { None },
             installation: installation.cloned(),
             is_guess: found.is_none() && target.data_dir.is_none(),
             directories: target.directories_or(
@@ -187,11 +186,13 @@ impl HostInventory<'_> {
         }
 
         let running = self.processes.iter().filter(|process| installation.has(process));
-        let stored = installation.settings().filter(|_| installation.is_in_use());
-        running
-            .map(RawProcess::settings)
-            .chain(stored.map(StoredSettings::values))
-            .any(|values| urls(&values, &SettingName::ADVERTISE_CLIENT_URLS) == member.client_urls)
+        let mut settings: Vec<_> = running.map(RawProcess::settings).collect();
+        if installation.is_in_use() {
+            settings.extend(installation.settings().map(StoredSettings::values));
+        }
+        settings
+            .iter()
+            .any(|values| urls(values, &SettingName::ADVERTISE_CLIENT_URLS) == member.client_urls)
     }
 
     /// Finds the installation that runs etcd on this data, or is most likely to.

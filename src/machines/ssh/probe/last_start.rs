@@ -123,11 +123,16 @@ impl ProbeSession<'_> {
         let number = |answer: &ProbeAnswer, name| answer.get(name)?.parse::<u64>().ok();
         let lines = |answer: &ProbeAnswer| answer.all("log").collect::<Vec<_>>().join("\n");
         let mut sources = vec![lines(answer), answer.get("error").unwrap_or_default().to_owned()];
-        sources.extend((number(file, "modified") >= number(answer, "began")).then(|| lines(file)));
+        if number(file, "modified") >= number(answer, "began") {
+            sources.push(lines(file));
+        }
 
         let now = number(answers.to(&LastStartQuestion::Time), "now");
         let is_running = process.get("state").is_some() && !state.has_ended();
-        let runs_at = now.filter(|_| is_running).and_then(|now| now.try_into().ok());
+        let runs_at = match now {
+            Some(now) if is_running => now.try_into().ok(),
+            _ => None,
+        };
         let zone = answers.to(&LastStartQuestion::Time).get("zone").unwrap_or("Z");
         let mut callers =
             runs_at.map(|now| RejectedCallers::read(&sources, now, zone)).unwrap_or_default();

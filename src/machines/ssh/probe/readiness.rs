@@ -120,13 +120,12 @@ impl HostInventory<'_> {
                 .sum()
         };
         let file_systems = disks::file_systems(answer(FileSystems));
+        let image_of_pod =
+            if tried_image.is_some() { None } else { values.get(&SettingName::IMAGE) };
 
         facts.readiness = HostReadiness {
             time: self.time,
-            version: installed(
-                version,
-                values.get(&SettingName::IMAGE).filter(|_| tried_image.is_none()),
-            ),
+            version: installed(version, image_of_pod),
             tried_image: tried_image.cloned(),
             rejection: version.0.lines().find(|line| is_rejection(line)).map(str::to_owned),
             rejected_settings: trial_start::rejection(&answer(TrialStart).0, &values),
@@ -197,13 +196,13 @@ impl HostInventory<'_> {
             match (own.and_then(Installation::contained), &facts.supervisor) {
                 (Some(container), _) => {
                     let image = container.image(&self.session, facts, name.as_deref()).await?;
+                    let mut arguments = vec![container.facts.engine.to_string()];
                     if let Some(image) = &image {
                         image.judge_entry_point(facts);
                         image.add_defaults(&mut facts.supervisor);
+                        arguments.extend(name);
                     }
-                    let arguments = [container.facts.engine.to_string()]
-                        .into_iter()
-                        .chain(name.filter(|_| image.is_some()));
+
                     let images =
                         container.facts.is_engine_up.then(|| question("engine_images", arguments));
                     let process =
@@ -226,9 +225,12 @@ impl HostInventory<'_> {
                 }
             };
 
-        let trial = program
-            .filter(|_| facts.stored.is_some())
-            .and_then(|program| trial_start::command(&program, &wanted.effective(facts)));
+        let trial = match program {
+            Some(program) if facts.stored.is_some() => {
+                trial_start::command(&program, &wanted.effective(facts))
+            }
+            _ => None,
+        };
         Ok(applicable([
             (ReadinessQuestion::Version, version),
             (ReadinessQuestion::TrialStart, trial),
@@ -439,11 +441,14 @@ pub(super) fn reached(
     peers: &BTreeSet<&str>,
     own: Option<&Installation>,
 ) -> BTreeMap<String, PeerReachability> {
+    if answer.get("tried").is_none() {
+        return BTreeMap::new();
+    }
+
     // The engine's own DNS may know a name that the host does not.
     let has_own_dns =
         own.and_then(Installation::contained).is_some_and(|own| !own.spec.has_host_network);
-    let tried = peers.iter().filter(|_| answer.get("tried").is_some());
-    let results = tried.filter_map(|peer| {
+    let results = peers.iter().filter_map(|peer| {
         let how = match answer.get(&destination(own, peer)) {
             Some("connected") => PeerReachability::Connected,
             Some(words) if words.ends_with("refused") => PeerReachability::Refused,

@@ -130,7 +130,9 @@ impl ProbedHost<'_> {
         folder: &str,
         image: &str,
     ) -> Result<(), Finding> {
-        if let Some(container) = self.facts.supervisor.container().filter(|_| !image.is_empty()) {
+        if !image.is_empty()
+            && let Some(container) = self.facts.supervisor.container()
+        {
             return self
                 .ask(question("unpack_image", [folder, &container.engine.to_string(), image]))
                 .await

@@ -92,14 +92,18 @@ impl HostInventory<'_> {
         let differences: Vec<_> = differences.collect();
 
         let differs = |field| differences.iter().any(|difference| difference.field == field);
-        let new_data = target.data_without_wal().filter(|_| differs(LocationField::DataDir));
-        let new_data = new_data.and_then(|paths| self.directories.get(&paths));
+        let mut destinations = Vec::new();
+        if differs(LocationField::DataDir)
+            && let Some(paths) = target.data_without_wal()
+            && let Some(new_data) = self.directories.get(&paths)
+        {
+            destinations.push(new_data);
+        }
         // The state of `named` may be that of the member's own database, whose WAL is not there.
-        let new_wal = Some(named).filter(|_| {
-            differs(LocationField::WalDir) && named.data.state != DataState::WithoutLog
-        });
-        let obstacle =
-            new_data.into_iter().chain(new_wal).find(|it| it.data.state != DataState::Empty);
+        if differs(LocationField::WalDir) && named.data.state != DataState::WithoutLog {
+            destinations.push(named);
+        }
+        let obstacle = destinations.into_iter().find(|it| it.data.state != DataState::Empty);
 
         let DataAndWalDirs { data, wal } = target.directories_or(found.directories.clone());
         let successor = ProbeTarget {
@@ -114,7 +118,7 @@ impl HostInventory<'_> {
             ..target.clone()
         };
         let in_use = ProbeTarget {
-            supervisor: target.supervisor.clone().filter(|_| other_unit.is_none()),
+            supervisor: if other_unit.is_some() { None } else { target.supervisor.clone() },
             ..anywhere
         };
 

@@ -12,7 +12,10 @@ pub(super) fn of_start(facts: &HostFacts, values: &SettingValues) -> Option<Stri
     let unit = supervisor.plain_unit()?;
 
     // The program of a unit that is not understood may be a script, whose domain is not that of etcd.
-    let program = unit.program.clone().filter(|_| facts.stored.is_some()).unwrap_or_default();
+    let program = match &unit.program {
+        Some(program) if facts.stored.is_some() => program.clone(),
+        _ => String::new(),
+    };
     let wal_dir = data.wal_dir.clone().unwrap_or_default();
     let mut arguments = vec![unit.name.clone(), program, data.path.clone(), wal_dir];
     for (key, path) in files(values, supervisor) {
@@ -46,6 +49,6 @@ fn denial(record: &ProbeAnswer) -> Option<SelinuxDenial> {
         path: record.get("path")?.to_owned(),
         label: type_of("label")?.to_owned(),
         domain: type_of("domain")?.to_owned(),
-        mislabelled: record.get("nearest").filter(|_| differs).map(str::to_owned),
+        mislabelled: if differs { record.get("nearest").map(str::to_owned) } else { None },
     })
 }

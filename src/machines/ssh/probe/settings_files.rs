@@ -30,13 +30,16 @@ impl HostInventory<'_> {
     ) -> Result<Vec<FileWrite>, HostConfigError> {
         let secrets = self.wanted(target, Some(own), facts);
         let writes = changes.iter().map(|SettingChange { key, to, place, .. }| {
-            let value = to
-                .as_ref()
-                .map(|to| secrets.get(key).filter(|_| to == secret_values::WITHHELD).unwrap_or(to));
+            let value = match to {
+                Some(to) if to == secret_values::WITHHELD => Some(secrets.get(key).unwrap_or(to)),
+                _ => to.as_ref(),
+            };
             SettingWrite { key: key.clone(), value: value.cloned(), place: place.clone() }
         });
         let mut writes: Vec<_> = writes.collect();
-        if let Some(template) = own.settings().filter(|_| own.is_absent()) {
+        if own.is_absent()
+            && let Some(template) = own.settings()
+        {
             writes = in_template(writes, template);
         }
 
@@ -49,8 +52,10 @@ impl HostInventory<'_> {
             let assumed = own.compose().into_iter().flat_map(|compose| &compose.project.files);
             for path in assumed.filter(|path| self.files.is_assumed(path)) {
                 let text = self.files.get(path).and_then(|file| file.text.clone());
-                let text = text.filter(|_| edits.iter().all(|edit| edit.path != *path));
-                edits.extend(text.map(|text| FileEdit { path: path.clone(), text }));
+                let is_edited = edits.iter().any(|edit| edit.path == *path);
+                if !is_edited && let Some(text) = text {
+                    edits.push(FileEdit { path: path.clone(), text });
+                }
             }
         }
 

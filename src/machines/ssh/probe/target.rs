@@ -79,10 +79,12 @@ impl ProbeTarget {
         };
 
         if let Some(found) = found.filter(|found| !found.data.is_guess) {
-            let (data, is_its) = (&found.data, job.starts() || found.supervisor.owns_data());
-            target.supervisor =
-                found.supervisor.name().filter(|_| is_its).map(str::to_owned).or(target.supervisor);
-            (target.data_dir, target.wal_dir) = (Some(data.path.clone()), data.wal_dir.clone());
+            let is_its_supervisor = job.starts() || found.supervisor.owns_data();
+            if is_its_supervisor && let Some(name) = found.supervisor.name() {
+                target.supervisor = Some(name.to_owned());
+            }
+            target.data_dir = Some(found.data.path.clone());
+            target.wal_dir.clone_from(&found.data.wal_dir);
         }
         target
     }
@@ -130,7 +132,7 @@ impl ProbeTarget {
         let job = if let Some(entry) = &self.entry {
             // A member whose data was just moved here has no settings on this host yet, like a new member.
             let arrives = entry.data == DataPolicy::Copy && self.member.is_none();
-            Job { live: member.filter(|_| !arrives), ..Job::at_home(entry) }
+            Job { live: if arrives { None } else { member }, ..Job::at_home(entry) }
         } else {
             let at = DataLocation { host: self.host.clone(), ..DataLocation::default() };
             let name = self.member.as_ref().map(ToString::to_string).unwrap_or_default();

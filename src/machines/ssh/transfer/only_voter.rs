@@ -38,10 +38,11 @@ impl SshDriver {
     }
 
     pub(in crate::machines) async fn recorded_outage(&self) -> Result<Option<Recording>, Finding> {
-        let (text, entry) = (self.run_on_record(READ, "").await?, self.only_voter());
-        let Some(entry) = entry.filter(|_| !text.is_empty()) else {
+        let text = self.run_on_record(READ, "").await?;
+        if text.is_empty() {
             return Ok(None);
-        };
+        }
+        let Some(entry) = self.only_voter() else { return Ok(None) };
 
         let last = Recording::from_json(&text)?;
         let base = last.evidence.intent.as_ref().map(|intent| &intent.base);

@@ -181,9 +181,11 @@ impl RawContainer {
     /// different program and does not count.
     pub(super) fn compose(&self) -> Option<ComposeServiceRef> {
         let label = |name: &str| self.label(&format!("com.docker.compose.{name}"));
-        let directory = label("project.working_dir").filter(|_| {
-            self.spec.engine == ContainerEngine::Docker && label("oneoff") != Some("True")
-        })?;
+        if self.spec.engine != ContainerEngine::Docker || label("oneoff") == Some("True") {
+            return None;
+        }
+
+        let directory = label("project.working_dir")?;
         let paths = |name| {
             let all = label(name).unwrap_or_default().split_terminator(',');
             all.map(|file| std::path::Path::new(directory).join(file).display().to_string())

@@ -29,15 +29,21 @@ impl MemberContainers {
         facts: &HostFacts,
         name: Option<&str>,
     ) -> Result<Option<InspectedImage>, Finding> {
+        if !self.facts.is_engine_up {
+            return Ok(None);
+        }
+
         // A container that is never recreated keeps its image, even if the tag has moved.
         let is_kept = name.is_none()
             || matches!(
                 &facts.supervisor,
                 Supervisor::Engine(StandaloneContainer { compose: None, .. })
             );
-        let kept =
-            self.existing.first().filter(|_| is_kept).map(|existing| existing.image_id.as_str());
-        let Some(name) = kept.or(name).filter(|_| self.facts.is_engine_up) else { return Ok(None) };
+        let name = match (self.existing.first(), name) {
+            (Some(existing), _) if is_kept => existing.image_id.as_str(),
+            (_, Some(name)) => name,
+            (_, None) => return Ok(None),
+        };
 
         let answer =
             session.ask_one(question("image", [&self.spec.engine.to_string(), name])).await?;
@@ -125,11 +131,10 @@ impl Installation {
         session: &ProbeSession<'_>,
     ) -> Result<(), Finding> {
         let Some(stored) = self.settings() else { return Ok(()) };
-        let is_relative =
-            stored.get(&SettingName::DATA_DIR).is_none_or(|path| !path.starts_with('/'));
-        let Some(image) =
-            stored.get(&SettingName::IMAGE).filter(|_| is_relative).map(str::to_owned)
-        else {
+        if stored.get(&SettingName::DATA_DIR).is_some_and(|path| path.starts_with('/')) {
+            return Ok(());
+        }
+        let Some(image) = stored.get(&SettingName::IMAGE).map(str::to_owned) else {
             return Ok(());
         };
 
