@@ -8,6 +8,7 @@ mod backup;
 mod backup_contents;
 mod bbolt;
 mod excerpt;
+mod field_numbers;
 mod force_new_cluster;
 mod histories;
 mod keyspace;

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use super::backup::{broken, check_is_restorable};
 use super::bbolt::BoltDatabase;
+use super::field_numbers::{alarm_member, user};
 use super::protobuf::{number, part, parts};
 use super::unpacked_backup::UnpackedBackup;
 use crate::base::amount::Size;
@@ -51,7 +52,11 @@ pub(crate) fn contents(path: &Path) -> Result<BackupContents, Finding> {
             taken_at: None,
         },
         // Each key is an `AlarmMember`.
-        alarms: database.keys(b"alarm").iter().map(|alarm| number(alarm, 2)).collect(),
+        alarms: database
+            .keys(b"alarm")
+            .iter()
+            .map(|alarm| number(alarm, alarm_member::ALARM))
+            .collect(),
         database,
     })
 }
@@ -112,13 +117,12 @@ impl BackupContents {
             return Some(format!("the backup has no user `{user}`"));
         };
 
-        // The third field of `authpb.User`.
-        if !parts(&entry, 3).any(|role| role == b"root") {
+        if !parts(&entry, user::ROLES).any(|role| role == b"root") {
             return Some(format!("user `{user}` lacks the `root` role in the backup"));
         }
 
-        // The second field of `authpb.User`. It is empty for a user without a password.
-        let hash = String::from_utf8_lossy(part(&entry, 2));
+        // The hash is empty for a user without a password.
+        let hash = String::from_utf8_lossy(part(&entry, user::PASSWORD));
         let is_same = hash.is_empty().then_some(false).or(bcrypt::verify(password?, &hash).ok())?;
         (!is_same).then(|| format!("user `{user}` has a different password in the backup"))
     }

@@ -16,6 +16,7 @@ use std::num::NonZeroU32;
 
 use super::backup_contents::{compacted_revision, revision};
 use super::bbolt::BoltDatabase;
+use super::field_numbers::{key_value, lease};
 use super::protobuf::{fields, number};
 use crate::evidence::default_ids::is_unconfigured;
 use crate::evidence::keyspace::{Keyspace, NamedUsage, SpaceUsage};
@@ -38,7 +39,8 @@ pub(crate) fn read_keyspace(file: &File, mut progress: impl FnMut(u64)) -> io::R
     let mut used = count.used;
     used += database.visit(b"lease", |_, lease| {
         leases += 1;
-        leases_without_keys += u64::from(!count.leases_with_keys.contains(&number(lease, 1)));
+        leases_without_keys +=
+            u64::from(!count.leases_with_keys.contains(&number(lease, lease::ID)));
     })?;
     for bucket in database.bucket_names().iter().filter(|name| *name != b"key" && *name != b"lease")
     {
@@ -95,9 +97,9 @@ impl<'a> KeyRevision<'a> {
         let (mut key, mut value, mut lease): (&[u8], &[u8], _) = Default::default();
         for (field, number, part) in fields(entry) {
             match field {
-                1 => key = part,
-                5 => value = part,
-                6 => lease = Some(number).filter(|lease| *lease != 0),
+                key_value::KEY => key = part,
+                key_value::VALUE => value = part,
+                key_value::LEASE => lease = Some(number).filter(|lease| *lease != 0),
                 _ => {}
             }
         }

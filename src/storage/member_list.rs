@@ -9,6 +9,10 @@ use std::path::Path;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::field_numbers::{
+    attributes, conf_change, conf_state, internal_raft_request, member_attr_set, raft_snapshot,
+    snapshot_file, snapshot_metadata, v2_request,
+};
 use super::protobuf::{encode, number, numbers, part, parts};
 use super::v2_keys;
 use crate::base::url::{Url, Urls};
@@ -50,12 +54,12 @@ pub(super) struct RaftSnapshot {
 /// case etcd does not use it either.
 pub(super) fn in_snapshot(path: &Path) -> Option<RaftSnapshot> {
     let file = fs::read(path).ok()?;
-    let snapshot = part(&file, 2);
-    if u64::from(crc32c::crc32c(snapshot)) != number(&file, 1) {
+    let snapshot = part(&file, snapshot_file::DATA);
+    if u64::from(crc32c::crc32c(snapshot)) != number(&file, snapshot_file::CRC) {
         return None;
     }
 
-    let store: Value = serde_json::from_slice(part(snapshot, 1)).ok()?;
+    let store: Value = serde_json::from_slice(part(snapshot, raft_snapshot::DATA)).ok()?;
     let attributes = |id: u64, part: &str| {
         // etcd writes ids without leading zeros.
         let path =
@@ -64,9 +68,9 @@ pub(super) fn in_snapshot(path: &Path) -> Option<RaftSnapshot> {
         serde_json::from_str::<MemberAttributes>(text).unwrap_or_default()
     };
 
-    let list = part(part(snapshot, 2), 1);
-    let voters = numbers(list, 1).map(|id| (id, Role::Voter));
-    let learners = numbers(list, 2).map(|id| (id, Role::Learner));
+    let list = part(part(snapshot, raft_snapshot::METADATA), snapshot_metadata::CONF_STATE);
+    let voters = numbers(list, conf_state::VOTERS).map(|id| (id, Role::Voter));
+    let learners = numbers(list, conf_state::LEARNERS).map(|id| (id, Role::Learner));
     let mut members = MembersById::new();
     for (id, role) in voters.chain(learners) {
         ConfChange::List(MemberId(id), role, attributes(id, "raftAttributes")).apply(&mut members);
@@ -95,9 +99,10 @@ impl ConfChange {
             return Self::publication(data);
         }
 
-        let attributes = serde_json::from_slice(part(data, 4)).unwrap_or_default();
-        let member = MemberId(number(data, 3));
-        match number(data, 2) {
+        let attributes =
+            serde_json::from_slice(part(data, conf_change::CONTEXT)).unwrap_or_default();
+        let member = MemberId(number(data, conf_change::NODE_ID));
+        match number(data, conf_change::TYPE) {
             0 => Some(Self::List(member, Role::Voter, attributes)),
             1 => Some(Self::Remove(member)),
             2 => Some(Self::Describe(member, attributes)),
@@ -142,17 +147,26 @@ impl ConfChange {
     /// `ClusterMemberAttrSetRequest` later. They may be missing from the database (seen on 3.5.16).
     fn publication(request: &[u8]) -> Option<Self> {
         let text = |bytes| std::str::from_utf8(bytes).ok();
-        if let Some(request) = parts(request, 1301).next() {
-            let (member, published) = (MemberId(number(request, 1)), part(request, 2));
-            let client_urls = parts(published, 2).filter_map(text).map(Url::observed).collect();
-            let (name, client_urls) = (text(part(published, 1))?.to_owned(), Some(client_urls));
-            let published = MemberAttributes { name, client_urls, ..MemberAttributes::default() };
+        if let Some(request) = parts(request, internal_raft_request::CLUSTER_MEMBER_ATTR_SET).next()
+        {
+            let member = MemberId(number(request, member_attr_set::MEMBER_ID));
+            let published = part(request, member_attr_set::MEMBER_ATTRIBUTES);
+            let client_urls = parts(published, attributes::CLIENT_URLS)
+                .filter_map(text)
+                .map(Url::observed)
+                .collect();
+            let name = text(part(published, attributes::NAME))?.to_owned();
+            let published = MemberAttributes {
+                name,
+                client_urls: Some(client_urls),
+                ..MemberAttributes::default()
+            };
             return Some(Self::Describe(member, published));
         }
 
-        let path = text(part(request, 3))?.strip_prefix("/0/members/")?;
+        let path = text(part(request, v2_request::PATH))?.strip_prefix("/0/members/")?;
         let member = path.strip_suffix("/attributes")?.parse().ok()?;
-        Some(Self::Describe(member, serde_json::from_slice(part(request, 4)).ok()?))
+        Some(Self::Describe(member, serde_json::from_slice(part(request, v2_request::VAL)).ok()?))
     }
 
     pub(super) fn apply(&self, members: &mut MembersById) {

@@ -12,6 +12,7 @@ use prost::encoding::{bytes, uint64};
 use serde_json::json;
 
 use super::bbolt::BoltDatabase;
+use super::field_numbers::{raft_snapshot, snapshot_metadata};
 use super::protobuf::encode;
 use super::wal::Wal;
 use super::{SnapAndWalDirs, entries};
@@ -102,11 +103,11 @@ fn snapshot_of(database: &BoltDatabase, at: LogPosition) -> Vec<u8> {
     }
 
     let mut metadata = encode(&[], &configuration(database));
-    uint64::encode(2, &at.index, &mut metadata);
-    uint64::encode(3, &at.term, &mut metadata);
+    uint64::encode(snapshot_metadata::INDEX, &at.index, &mut metadata);
+    uint64::encode(snapshot_metadata::TERM, &at.term, &mut metadata);
 
     let mut snapshot = encode(&[], json!({ "Root": root }).to_string().as_bytes());
-    bytes::encode(2, &metadata, &mut snapshot);
+    bytes::encode(raft_snapshot::METADATA, &metadata, &mut snapshot);
     encode(&[crc32c::crc32c(&snapshot).into()], &snapshot)
 }
 

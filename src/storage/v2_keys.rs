@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use super::field_numbers::v2_request::{DIR, METHOD, PATH, PREV_INDEX, PREV_VALUE, RECURSIVE};
 use super::protobuf::{number, part};
 
 /// The names at the top level of the clients' keys. Those of directories end in a slash.
@@ -16,14 +17,6 @@ pub(super) enum V2Write {
     Set(String),
     Delete { name: String, is_recursive: bool },
 }
-
-/// The field numbers of `etcdserverpb.Request`.
-const METHOD: u32 = 2;
-const PATH: u32 = 3;
-const DIR: u32 = 5;
-const PREV_VALUE: u32 = 6;
-const PREV_INDEX: u32 = 7;
-const RECURSIVE: u32 = 12;
 
 impl V2Write {
     pub(super) fn read(request: &[u8]) -> Option<Self> {

@@ -11,6 +11,7 @@ use std::io::{self, BufReader, Read, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use super::entries;
+use super::field_numbers::{entry, hard_state, metadata, record, wal_snapshot};
 use super::member_list::ConfChange;
 use super::protobuf::{number, part};
 use super::v2_keys::V2Write;
@@ -173,15 +174,15 @@ impl Wal {
                 return Ok(is_torn(&frame, begin));
             }
 
-            pass_on(number(record, 1), part(record, 3))?;
+            pass_on(number(record, record::TYPE), part(record, record::DATA))?;
             self.end = begin + frame.len();
         }
     }
 
     /// Processes one record (kind, checksum, data). Returns false if the checksum does not match.
     fn take(&mut self, record: &[u8]) -> bool {
-        let (kind, data) = (number(record, 1), part(record, 3));
-        let Ok(recorded) = u32::try_from(number(record, 2)) else { return false };
+        let (kind, data) = (number(record, record::TYPE), part(record, record::DATA));
+        let Ok(recorded) = u32::try_from(number(record, record::CRC)) else { return false };
         if kind == CHECKSUM {
             // A segment begins with the checksum of the one before.
             let is_next = self.checksum == 0 || self.checksum == recorded;
@@ -195,14 +196,20 @@ impl Wal {
         self.checksum = recorded;
 
         match kind {
-            METADATA => self.owner = Some((MemberId(number(data, 1)), ClusterId(number(data, 2)))),
+            METADATA => {
+                let member = MemberId(number(data, metadata::NODE_ID));
+                let cluster = ClusterId(number(data, metadata::CLUSTER_ID));
+                self.owner = Some((member, cluster));
+            }
             ENTRY => self.append(data),
             STATE => {
-                [self.term, self.vote, self.log.committed] =
-                    [1, 2, 3].map(|field| number(data, field));
+                self.term = number(data, hard_state::TERM);
+                self.vote = number(data, hard_state::VOTE);
+                self.log.committed = number(data, hard_state::COMMIT);
             }
             SNAPSHOT => {
-                let (index, term) = (number(data, 1), number(data, 2));
+                let index = number(data, wal_snapshot::INDEX);
+                let term = number(data, wal_snapshot::TERM);
                 self.snapshots.push(LogPosition { term, index });
                 // This snapshot came from the leader, and the log restarts after it.
                 if index > self.log.committed {
@@ -219,7 +226,7 @@ impl Wal {
 
     /// Appends an entry. It replaces all entries from its index on, which were never committed.
     fn append(&mut self, entry: &[u8]) {
-        let (term, index) = (number(entry, 2), number(entry, 3));
+        let (term, index) = (number(entry, entry::TERM), number(entry, entry::INDEX));
         if index <= self.continues || index - 1 > self.log.last {
             self.continues = index.saturating_sub(1);
             self.log.terms.clear();
@@ -232,7 +239,7 @@ impl Wal {
         }
         self.log.last = index;
 
-        let (kind, data) = (number(entry, 1), part(entry, 4));
+        let (kind, data) = (number(entry, entry::TYPE), part(entry, entry::DATA));
         if self.log.beginning.is_none_or(|(first, _)| index <= first) {
             let is_first_request =
                 kind != ConfChange::KIND && !data.is_empty() && self.log.terms.contains_key(&1);
@@ -308,9 +315,10 @@ fn was_synced(remainder: &[u8]) -> bool {
             frame.get(..length)
         };
 
-        let entry = next().filter(|record| number(record, 1) == ENTRY)?;
-        let state = next().filter(|record| number(record, 1) == STATE)?;
-        let mut wal = Wal { checksum: number(entry, 2).try_into().ok()?, ..Wal::default() };
+        let entry = next().filter(|record| number(record, record::TYPE) == ENTRY)?;
+        let state = next().filter(|record| number(record, record::TYPE) == STATE)?;
+        let mut wal =
+            Wal { checksum: number(entry, record::CRC).try_into().ok()?, ..Wal::default() };
         Some(wal.take(state) && wal.take(next()?))
     };
 

@@ -8,6 +8,8 @@ use super::{BUFFER, CHECKSUM, ENTRY, METADATA, SNAPSHOT, STATE, Wal, segments};
 use crate::cluster::member::MemberId;
 use crate::cluster::survey::LogPosition;
 use crate::storage::bbolt::BoltDatabase;
+use crate::storage::field_numbers::internal_raft_request::{HEADER, PUT, TXN};
+use crate::storage::field_numbers::{entry, wal_snapshot};
 use crate::storage::member_list::ConfChange;
 use crate::storage::protobuf::{encode, number, part, parts};
 
@@ -30,7 +32,8 @@ impl Wal {
 
         let (mut copy, mut checksum) = (new_log(new)?, 0);
         let wal = Self::read_records(&segments(dir)?, &mut |kind, data| {
-            let is_left_out = kind == SNAPSHOT && number(data, 1) > 0 && !has_database;
+            let is_left_out =
+                kind == SNAPSHOT && number(data, wal_snapshot::INDEX) > 0 && !has_database;
             if kind == CHECKSUM || is_left_out {
                 return Ok(());
             }
@@ -61,10 +64,10 @@ impl Wal {
         let mut last = applied;
         Self::read_records(&self.segments, &mut |kind, data| match kind {
             METADATA => write(kind, data),
-            ENTRY if (applied + 1..=last + 1).contains(&number(data, 3)) => {
-                last = number(data, 3);
-                match ConfChange::read(number(data, 1), part(data, 4)) {
-                    Some(_) => write(kind, &encode(&[0, number(data, 2), last], &[])),
+            ENTRY if (applied + 1..=last + 1).contains(&number(data, entry::INDEX)) => {
+                last = number(data, entry::INDEX);
+                match ConfChange::read(number(data, entry::TYPE), part(data, entry::DATA)) {
+                    Some(_) => write(kind, &encode(&[0, number(data, entry::TERM), last], &[])),
                     None => write(kind, data),
                 }
             }
@@ -125,14 +128,12 @@ fn new_log(dir: &Path) -> io::Result<BufWriter<File>> {
 /// be as large as the database. The replacement is a read and not an empty entry, because a leader renews all
 /// leases at each empty entry.
 fn shortened(entry: &[u8], applied: u64) -> Option<Vec<u8>> {
-    // The fields of `InternalRaftRequest`. A request of the v2 API has no header.
-    const PUT: u32 = 4;
-    const TXN: u32 = 6;
-    const HEADER: u32 = 100;
     const EMPTY_RANGE_AND_HEADER: [u8; 5] = [0x1a, 0, 0xa2, 0x06, 0];
 
-    let [kind, term, index] = [1, 2, 3].map(|field| number(entry, field));
-    let has = |field| parts(part(entry, 4), field).next().is_some();
+    let [kind, term, index] =
+        [entry::TYPE, entry::TERM, entry::INDEX].map(|field| number(entry, field));
+    let has = |field| parts(part(entry, entry::DATA), field).next().is_some();
+    // A request of the v2 API has no header.
     let is_in_database = kind == 0 && index <= applied && has(HEADER) && (has(PUT) || has(TXN));
     is_in_database.then(|| encode(&[kind, term, index], &EMPTY_RANGE_AND_HEADER))
 }
