@@ -27,7 +27,7 @@ fn a_relay_forwards_until_it_is_ended() {
     member.accept().unwrap().0.write_all(b"hello").unwrap();
     let mut heard = String::new();
     caller.read_to_string(&mut heard).unwrap();
-    Command::new("kill").arg(relay.id().to_string()).status().unwrap();
+    Command::new("kill").arg(relay.id().to_string()).output().unwrap();
     assert_eq!((relay.wait().unwrap().code(), &*heard), (Some(130), "hello"));
 }
 

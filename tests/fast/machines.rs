@@ -55,8 +55,7 @@ members:
     fn program(&self, name: &str, text: &str) {
         let source = self.path("program.txt");
         fs::write(&source, format!("#!/bin/sh\n{text}\n")).unwrap();
-        let install = Command::new("install").arg(source).arg(self.path(name)).status();
-        assert!(install.unwrap().success());
+        support::assert_succeeds(Command::new("install").arg(source).arg(self.path(name)));
     }
 
     fn machines(&self) -> Machines {

@@ -125,7 +125,7 @@ async fn a_packed_backup_is_restored_with_what_it_holds() {
         stage.servers.etcdctl(&["snapshot", "save", saved.to_str().unwrap()]);
         let whole = fs::read(&saved).unwrap();
         fs::write(saved.with_file_name("no-digest"), &whole[..whole.len() - 32]).unwrap();
-        assert!(Command::new("gzip").arg(&saved).status().unwrap().success());
+        support::assert_succeeds(Command::new("gzip").arg(&saved));
         stage.servers.kill(1);
         stage.write("m1");
         let run = |line: &str, password: &str, code| {
@@ -323,9 +323,9 @@ fn a_signal_leaves_no_part_of_a_backup() {
         let is_empty = || fs::read_dir(&folder).unwrap().next().is_none();
         let mut backup = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
         backup.args(["backup", "--endpoints", &format!("http://{door}")]).arg(folder.path());
-        let mut backup = backup.stderr(Stdio::null()).spawn().unwrap();
+        let mut backup = backup.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         crate::drills::until("the database arrives", &|| relay.has_failed() && !is_empty());
-        Command::new("kill").args([signal, &backup.id().to_string()]).status().unwrap();
+        Command::new("kill").args([signal, &backup.id().to_string()]).output().unwrap();
         assert!(!backup.wait().unwrap().success());
         crate::drills::until("the copy is deleted", &is_empty);
     }

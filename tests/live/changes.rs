@@ -96,7 +96,7 @@ impl Stage {
         let folders = members.iter().map(|member| self.folder.path().join("hosts").join(member));
         let pids: Vec<_> = folders.flat_map(|folder| crate::runs::pids(&folder)).collect();
         // All at once, or the survivors could elect a leader in between.
-        Command::new("kill").arg("-KILL").args(&pids).status().unwrap();
+        Command::new("kill").arg("-KILL").args(&pids).output().unwrap();
         while !pids.iter().all(|pid| has_ended(pid)) {
             sleep(Duration::from_millis(10));
         }
@@ -173,7 +173,7 @@ impl Drop for Stage {
             println!("journals, logs and data: {}", self.folder.path().display());
         }
         for pid in crate::runs::pids(&self.folder.path().join("hosts")) {
-            let _ = Command::new("kill").args(["-KILL", &pid]).status();
+            let _ = Command::new("kill").args(["-KILL", &pid]).output();
         }
     }
 }

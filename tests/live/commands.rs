@@ -93,8 +93,8 @@ fn what_is_left_to_a_person_is_no_error() {
         // A full disk must not leave a partial file that would block the next attempt.
         let mut full = Command::new("sh");
         full.args(["-c", "trap '' XFSZ; ulimit -f 0; exec \"$@\"", "sh"]);
-        full.arg(env!("CARGO_BIN_EXE_etcdplan")).args(adopt.split(' ')).stderr(Stdio::null());
-        assert_eq!(full.current_dir(desk.folder.path()).status().unwrap().code(), Some(1));
+        full.arg(env!("CARGO_BIN_EXE_etcdplan")).args(adopt.split(' '));
+        assert_eq!(full.current_dir(desk.folder.path()).output().unwrap().status.code(), Some(1));
         assert!(!file.exists());
 
         // The script that stops the removed member is never run.
@@ -161,7 +161,7 @@ fn ctrl_c_before_the_first_step() {
     let mut apply = apply.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(apply.stderr.take().unwrap()).lines();
     assert!(lines.any(|line| line.unwrap().contains("somebody")), "it does not wait for the lock");
-    Command::new("kill").args(["-INT", &apply.id().to_string()]).status().unwrap();
+    Command::new("kill").args(["-INT", &apply.id().to_string()]).output().unwrap();
     assert_eq!(apply.wait().unwrap().code(), Some(130));
 }
 

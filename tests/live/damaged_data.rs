@@ -187,8 +187,7 @@ impl History {
         self.stage.write("m1");
         fs::create_dir_all(self.data_dir()).unwrap();
         let member = self.stage.servers.data_dir(1).join("member");
-        let copied = Command::new("cp").arg("-a").args([member, self.data_dir()]).status();
-        assert!(copied.unwrap().success());
+        support::assert_succeeds(Command::new("cp").arg("-a").args([member, self.data_dir()]));
     }
 
     fn damage(&self, damage: Damage) {

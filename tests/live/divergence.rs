@@ -53,7 +53,7 @@ async fn restored(program: &Program, keys: [&str; 3]) -> Stage {
             r#""$0" --bcrypt-cost 4 --data-dir "$PWD/data" >etcd.log 2>&1 & echo $! >etcd.pid"#,
         ]);
         start.arg(program.path("etcd")).current_dir(home).envs(Job::at_home(entry).settings());
-        assert!(start.status().unwrap().success());
+        support::assert_succeeds(&mut start);
     }
     let endpoints = topology.connect.endpoints;
     let cluster = Cluster::new(Settings { endpoints, ..Settings::default() }).unwrap();

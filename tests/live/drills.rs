@@ -166,10 +166,11 @@ fn nothing_is_left_after_a_signal() {
     for signal in ["-INT", "-KILL"] {
         fs::write(&pid_file, "").unwrap();
         let mut drill = verify(&servers, "saved.db --etcd ./etcd");
-        let mut drill = drill.env("PATH", "/usr/bin:/bin").stderr(Stdio::null()).spawn().unwrap();
+        drill.env("PATH", "/usr/bin:/bin").stdout(Stdio::null()).stderr(Stdio::null());
+        let mut drill = drill.spawn().unwrap();
         let pid = || fs::read_to_string(&pid_file).unwrap();
         until("etcd starts", &|| pid().ends_with('\n'));
-        Command::new("kill").args([signal, &drill.id().to_string()]).status().unwrap();
+        Command::new("kill").args([signal, &drill.id().to_string()]).output().unwrap();
         let code = drill.wait().unwrap().code();
         assert!(signal == "-KILL" || (code == Some(130) && is_empty(&scratch(&servers))));
         until("the directory is deleted", &|| is_empty(&scratch(&servers)));

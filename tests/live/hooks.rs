@@ -143,6 +143,7 @@ fn failures_behind_haproxy(program: &Program, has_hooks: bool) -> Failures {
     let mut haproxy = Command::new("haproxy")
         .arg("-f")
         .arg(folder.join("haproxy.cfg"))
+        .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()
         .unwrap();

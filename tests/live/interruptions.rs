@@ -38,7 +38,7 @@ fn crash(stage: &Stage) {
     let home = stage.folder.path().join("hosts/m2").join(stage.servers.address(2));
     let mut shell = Command::new("bash");
     shell.args(["-c", script]).arg(stage.servers.program.path("etcd")).current_dir(home);
-    assert!(shell.stdin(Stdio::null()).status().unwrap().success());
+    support::assert_succeeds(shell.stdin(Stdio::null()));
 }
 
 fn edit(stage: &Stage, from: &str, to: &str) {

@@ -36,7 +36,7 @@ impl Sandbox {
     /// Returns once the process has ended.
     fn signal(&self, member: usize, signal: &str) {
         let pid = fs::read_to_string(self.path(member, "etcd.pid")).unwrap();
-        assert!(Command::new("kill").args([signal, pid.trim()]).status().unwrap().success());
+        support::assert_succeeds(Command::new("kill").args([signal, pid.trim()]));
         while fs::read_link(format!("/proc/{}/exe", pid.trim())).is_ok() {
             std::thread::sleep(Duration::from_millis(20));
         }
@@ -227,7 +227,7 @@ fn doctor_says_at_once_who_does_not_answer() {
     let sandbox = Sandbox::up(&Program::all()[0]);
     sandbox.signal(2, "-TERM");
     let mut doctor = sandbox.desk.command(&format!("doctor {FILE} --window 10m"));
-    let mut doctor = doctor.stderr(Stdio::piped()).spawn().unwrap();
+    let mut doctor = doctor.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let first = BufReader::new(doctor.stderr.take().unwrap()).lines().next().unwrap().unwrap();
     assert!(doctor.try_wait().unwrap().is_none(), "{first}");
     doctor.kill().unwrap();

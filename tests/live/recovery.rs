@@ -300,6 +300,6 @@ fn a_replay_that_was_killed_is_repeated() {
     fs::set_permissions(&etcd, Permissions::from_mode(0o755)).unwrap();
     let mut salvage = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
     salvage.args("salvage m1 --etcd ./etcd -o saved.db".split(' ')).current_dir(servers.file(""));
-    assert!(salvage.status().unwrap().success());
+    support::assert_succeeds(&mut salvage);
     assert!(fs::read(file).unwrap().windows(12).any(|bytes| bytes == b"acknowledged"));
 }

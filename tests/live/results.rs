@@ -32,7 +32,7 @@ fn result(apply: Child, outcome: &str, code: i32) -> Value {
 }
 
 fn terminate(child: &Child) {
-    assert!(Command::new("kill").arg(child.id().to_string()).status().unwrap().success());
+    support::assert_succeeds(Command::new("kill").arg(child.id().to_string()));
 }
 
 fn steps(result: &Value) -> [usize; 2] {

@@ -64,7 +64,7 @@ async fn programs_read_the_status() {
 
     // Watching outlasts the cluster, and ends with its reader.
     let mut watch = stage.command(&format!("{command} --watch 100ms"));
-    let mut watch = watch.stdout(Stdio::piped()).spawn().unwrap();
+    let mut watch = watch.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     let lines = BufReader::new(watch.stdout.take().unwrap()).lines();
     let mut looks = lines.map(|line| line.unwrap().parse::<Value>().unwrap());
     assert!(looks.any(|look| look["standing"]["voters"] == 3));

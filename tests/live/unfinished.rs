@@ -49,7 +49,7 @@ fn follow(desk: &Desk, told: &str, words: &str) {
         for command in commands.split(" && ") {
             match command.split_once(' ').unwrap() {
                 ("sudo", line) => {
-                    assert!(Command::new("sh").args(["-c", line]).status().unwrap().success());
+                    support::assert_succeeds(Command::new("sh").args(["-c", line]));
                 }
                 (_, line) if line.starts_with("apply") => _ = desk.run(&format!("{line} --yes"), 0),
                 (_, line) if line.starts_with("recover") || line.starts_with("plan") => {
@@ -63,7 +63,7 @@ fn follow(desk: &Desk, told: &str, words: &str) {
 }
 
 fn signal(signal: &str, pids: &[String]) {
-    assert!(Command::new("kill").arg(signal).args(pids).status().unwrap().success());
+    support::assert_succeeds(Command::new("kill").arg(signal).args(pids));
 }
 
 fn restore_until(desk: &Desk, step: usize) {

@@ -124,7 +124,7 @@ fn with_removed_member_back(snapshot_count: u32) -> Sandbox {
     );
     let mut rescue = Command::new("sh");
     rescue.args(["-c", &script]).arg(old.path("etcd")).current_dir(sandbox.desk.folder.path());
-    assert!(rescue.status().unwrap().success());
+    support::assert_succeeds(&mut rescue);
     sandbox.etcdctl("3", 0, "--command-timeout 60s --dial-timeout 60s get key");
     write();
     let file = sandbox.desk.folder.path().join(FILE);
@@ -141,7 +141,7 @@ fn with_removed_member_back(snapshot_count: u32) -> Sandbox {
     let mut by_hand = Command::new("sh");
     by_hand.args(["-c", restart]).arg(new.path("etcd")).arg(snapshot_count.to_string());
     by_hand.current_dir(sandbox.desk.folder.path());
-    assert!(by_hand.status().unwrap().success());
+    support::assert_succeeds(&mut by_hand);
     sandbox.etcdctl("3", 1, "--command-timeout 60s --dial-timeout 60s get key");
     assert!(sandbox.desk.run(&format!("status -f {FILE}"), 3).contains("E0335"));
     write();
@@ -171,13 +171,7 @@ fn a_member_that_keeps_a_removed_one_is_replaced() {
     );
     let script = "pid=$(cat sandbox/members/infra1/*/etcd.pid); kill $pid; while [ -e /proc/$pid/exe ]; do sleep 0.1; done";
     let mut stop = Command::new("sh");
-    assert!(
-        stop.args(["-c", script])
-            .current_dir(sandbox.desk.folder.path())
-            .status()
-            .unwrap()
-            .success()
-    );
+    support::assert_succeeds(stop.args(["-c", script]).current_dir(sandbox.desk.folder.path()));
     sandbox.apply("--replace infra1", 0);
     sandbox.finish(&old);
 }
@@ -239,13 +233,8 @@ fn a_cluster_that_is_lost_during_its_downgrade_is_recovered_with_3_5() {
     sandbox.apply("--downgrade --until 1", 0);
     let script =
         "cd sandbox/members; sleep 1; kill -KILL $(cat */*/etcd.pid); sleep 1; rm -r infra1 infra2";
-    assert!(
-        Command::new("sh")
-            .args(["-c", script])
-            .current_dir(&sandbox.desk.folder)
-            .status()
-            .unwrap()
-            .success()
+    support::assert_succeeds(
+        Command::new("sh").args(["-c", script]).current_dir(&sandbox.desk.folder),
     );
     sandbox.desk.run(&format!("recover -f {FILE} --lost infra1 --lost infra2 -o recovery.json"), 0);
     sandbox.desk.run("apply recovery.json --yes", 0);

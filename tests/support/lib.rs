@@ -13,6 +13,7 @@
 pub mod advice;
 pub mod bed;
 mod certificates;
+mod commands;
 mod network;
 mod openssl;
 mod program;
@@ -23,6 +24,7 @@ mod slow_link;
 pub mod writers;
 
 pub use certificates::Tls;
+pub use commands::assert_succeeds;
 pub use network::Network;
 pub use openssl::{Order, Pki};
 pub use program::Program;

@@ -156,7 +156,8 @@ fn a_member_that_dies_or_returns_in_the_window() {
     let mut problems_if = |event: fn(&mut Servers, usize)| {
         let mut doctor = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
         doctor.args(["doctor", "--format=json", "--no-keys", "--window=15s", "--endpoints"]);
-        let doctor = doctor.arg(servers.client_url(1)).stdout(Stdio::piped()).spawn().unwrap();
+        doctor.arg(servers.client_url(1)).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let doctor = doctor.spawn().unwrap();
         sleep(Duration::from_secs(10));
         event(&mut servers, 3);
         let seen: Value =

@@ -256,7 +256,7 @@ impl Scene {
         start.arg(self.path("bin/etcd")).current_dir(home).envs(job.settings());
         // An upgrade appends entries until each member has written a raft snapshot.
         start.envs((self.kind == Kind::Upgrade).then_some(("ETCD_SNAPSHOT_COUNT", "1000")));
-        assert!(start.status().unwrap().success());
+        support::assert_succeeds(&mut start);
     }
 
     pub(super) fn install(&self, program: &Program) {
