@@ -63,6 +63,7 @@ mod settings;
 mod shape;
 mod skips;
 mod small_clusters;
+mod stored_texts;
 mod topology;
 mod two_applies;
 mod urls;

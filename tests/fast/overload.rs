@@ -9,6 +9,7 @@ use etcdplan::survey::Survey;
 
 use crate::plans::inputs;
 
+/// Makes the leaderless members slow. Stored recordings have "it has a leader", so do not reword it.
 fn slow_down(live: &mut Observation, backlog: u64) {
     for member in live.members.iter_mut().filter(|member| member.health == Health::Leaderless) {
         (member.reason, member.lag) = (Some("it has a leader, and is slow".into()), Some(backlog));

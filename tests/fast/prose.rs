@@ -1,5 +1,5 @@
-//! English is for people. The code decides nothing by a hint, a message or a prefix of a code, and the few texts that it
-//! reads back from stored documents, or hashes, never change.
+//! English is for people. The code decides nothing by a hint, a message or a prefix of a code. `stored_texts.rs` tests
+//! the few texts that it reads back from stored documents, or hashes.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -118,33 +118,4 @@ fn the_parser_accepts_every_printed_command() {
         etcdplan::cli::parser().try_get_matches_from(words).is_err_and(|why| why.use_stderr())
     });
     assert!(commands.is_empty(), "{commands:#?}");
-}
-
-/// Open pull requests hold change ids, so a reworded effect would refuse their merge. Add lines, but change none.
-#[test]
-fn the_text_of_a_change_id_is_pinned() {
-    let source = fs::read_to_string("src/plan/change_id.rs").unwrap();
-    let hashed: Vec<_> = source.split('"').skip(1).step_by(2).collect();
-    assert_eq!(hashed, include_str!("hashed.txt").lines().collect::<Vec<_>>());
-}
-
-#[test]
-fn text_that_is_read_back_is_pinned() {
-    for (file, text) in [
-        // From recordings.
-        ("cluster/overload", r#"HAS_LEADER: &str = "it has a leader";"#),
-        // From comments.
-        (
-            "rollout/markers/results",
-            r#""- Reviewed, but not done, and not among the files of this job: ""#,
-        ),
-        ("rollout/markers/results", r#"": a newer commit has changed it""#),
-        ("rollout/markers/results", r#""**Stopped after**""#),
-        ("rollout/markers/results", r#""> [!WARNING]""#),
-        ("report/rollout", r#""Warning for {}: "#),
-        ("cli/ci/merge/comments", r#""- Warning for {}""#),
-    ] {
-        let source = fs::read_to_string(format!("src/{file}.rs")).unwrap();
-        assert!(source.contains(text), "stored documents have {text}, which {file}.rs must keep");
-    }
 }
