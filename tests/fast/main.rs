@@ -67,6 +67,7 @@ mod stored_texts;
 mod topology;
 mod two_applies;
 mod urls;
+mod variables;
 mod whole_truth;
 mod world;
 

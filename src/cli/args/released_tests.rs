@@ -1,4 +1,6 @@
 //! The command line of every release still works. The lists in `tests/released` never change.
+//!
+//! `tests/fast/variables.rs` checks the environment variables, because it can run the program.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -52,15 +54,6 @@ fn no_command_flag_or_value_is_removed() {
         fs::write(file, Vec::from_iter(today.clone()).join("\n") + "\n").unwrap();
     }
     assert_eq!(&released("flags.txt") - &today, BTreeSet::new());
-}
-
-#[test]
-fn no_variable_is_removed() {
-    for name in released("variables.txt") {
-        let mut search = std::process::Command::new("grep");
-        search.args(["-rqF", &format!("\"{name}\""), "src"]);
-        assert!(search.status().unwrap().success(), "nothing reads {name}");
-    }
 }
 
 #[test]

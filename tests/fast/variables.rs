@@ -1,0 +1,127 @@
+//! Every environment variable of a release still has an effect, or is still passed to the operator's programs.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+use std::{env, fs};
+
+use etcdplan::internal::{Hook, HookCall, HostOperations, Job, PlanDocument};
+use etcdplan::machines::Machines;
+use etcdplan::text::Text;
+use serde_json::json;
+
+use crate::machines::block_on;
+use crate::plans::inputs;
+use crate::sessions::{desk, run};
+use crate::stored_texts::{UNREACHABLE_CLUSTER, rerun_apply_job};
+
+const STATUS: &str = "etcdplan status --endpoints https://127.0.0.1:1";
+const LOGIN: &str = "etcdplan status --endpoints http://127.0.0.1:1 --user root";
+const APPLY_ON_TERMINAL: &str = "script -qec 'etcdplan apply plan.json' /dev/null <answer";
+const RECOVER_OVER_SSH: &str = "PATH=$PWD:$PATH etcdplan recover -f ssh.yaml";
+
+/// The variables that belong to no flag: an assignment, a command, and a text that it prints only with the assignment.
+const EFFECTS: [(&str, &str, &str); 14] = [
+    ("CI=true", APPLY_ON_TERMINAL, "cannot ask for confirmation"),
+    ("ETCDCTL_CACERT=missing.crt", STATUS, "cannot use `missing.crt`"),
+    ("ETCDCTL_CERT=client.crt", STATUS, "the client key is missing"),
+    ("ETCDCTL_ENDPOINTS=127.0.0.1:1", "etcdplan status", "http://127.0.0.1:1"),
+    ("ETCDCTL_KEY=client.key", STATUS, "the client certificate is missing"),
+    ("ETCDCTL_PASSWORD=planted", LOGIN, "no member of the cluster answers"),
+    ("ETCDCTL_USER=alice", STATUS, "no password for user `alice`"),
+    ("ETCDPLAN_COMPLETE=fish", "etcdplan", "complete --"),
+    ("ETCDPLAN_FILE=ssh.yaml", "etcdplan validate", "ssh.yaml: valid"),
+    ("ETCDPLAN_LOG=loud", "etcdplan show", "invalid value `loud`"),
+    ("ETCDPLAN_PASSWORD=planted", LOGIN, "no member of the cluster answers"),
+    ("ETCDPLAN_STATE_DIR=$PWD/elsewhere", "etcdplan show", "/elsewhere"),
+    ("ETCDPLAN_SUDO_PASSWORD='one\ntwo'", RECOVER_OVER_SSH, "has more than one line"),
+    ("XDG_STATE_HOME=$PWD/elsewhere", "etcdplan show", "/elsewhere/etcdplan"),
+];
+
+/// Stands in for `ssh` to a host on which sudo needs a password.
+const SSH: &str = r#"#!/bin/sh
+case " $* " in *" -G "*) echo 'stricthostkeychecking true'; exit;; esac
+echo 'sudo: a password is required' >&2; exit 1
+"#;
+
+#[test]
+fn no_variable_is_removed() {
+    let mut working = variables_of_flags(&etcdplan::cli::parser());
+    working.extend(variables_that_change_output());
+    working.extend(variables_given_to_programs());
+    if action_script_gets_token() {
+        working.insert("ETCDPLAN_CI_TOKEN".to_owned());
+    }
+
+    for release in include_str!("../released/list").lines() {
+        let names = fs::read_to_string(format!("tests/released/{release}/variables.txt")).unwrap();
+        for name in names.lines() {
+            assert!(working.contains(name), "{name} of release {release} has no effect");
+        }
+    }
+}
+
+/// Returns the variables that set a flag of this command or its subcommands.
+fn variables_of_flags(command: &clap::Command) -> BTreeSet<String> {
+    let own = command.get_arguments().filter_map(clap::Arg::get_env);
+    let own = own.map(|name| name.to_string_lossy().into_owned());
+    own.chain(command.get_subcommands().flat_map(variables_of_flags)).collect()
+}
+
+/// Checks each of `EFFECTS` with and without its variable, and returns the names.
+fn variables_that_change_output() -> Vec<String> {
+    let desk = desk();
+    let folder = desk.path();
+    fs::write(folder.join("ssh.yaml"), format!("{UNREACHABLE_CLUSTER}driver: {{ kind: ssh }}\n"))
+        .unwrap();
+    fs::write(folder.join("ssh.txt"), SSH).unwrap();
+    fs::write(folder.join("answer"), "no\n").unwrap();
+    let setup = run(
+        folder,
+        "install ssh.txt ssh && etcdplan plan -f replace.yaml --live live.json -o plan.json",
+    );
+    assert!(setup.ends_with("exit code 0\n\n"), "{setup}");
+
+    let mut names = Vec::new();
+    for (assignment, command, effect) in EFFECTS {
+        let without = run(folder, command);
+        assert!(!without.contains(effect), "{command}\n{without}");
+
+        let with = run(folder, &format!("{assignment} {command}"));
+        assert!(with.contains(effect), "{assignment} {command}\n{with}");
+        names.push(assignment.split_once('=').unwrap().0.to_owned());
+    }
+    names
+}
+
+/// Returns the variables that a hook receives. It is run for the jobs of a recovery, which have the most variables.
+fn variables_given_to_programs() -> Vec<String> {
+    let folder = tempfile::tempdir().unwrap();
+    let mut restart = inputs("voters=(m1* m2 m3)", "m1 m2 m3 --restart m2");
+    restart.request.hooks =
+        serde_json::from_value(json!({ "afterStart": ["sh", "-c", "env >>received"] })).unwrap();
+    let plan = restart.document();
+    let machines = Machines::new(&plan.topology, folder.path()).unwrap();
+
+    let recovery = include_str!("../released/2985948c/plans/recovery-backup.json");
+    for start in Job::all(&PlanDocument::from_json(recovery).unwrap()) {
+        let call = HookCall { hook: Hook::AfterStart, version: "3.6.0".parse().ok(), start };
+        let (limit, mut ignore) = (Duration::from_secs(100), |_: Text| {});
+        block_on(HostOperations::run_hook(&machines, &plan, &call, limit, &mut ignore)).unwrap();
+    }
+
+    let received = fs::read_to_string(folder.path().join("received")).unwrap();
+    let mut names = Vec::new();
+    for (name, value) in received.lines().filter_map(|line| line.split_once('=')) {
+        let is_inherited = env::var(name).is_ok_and(|own| own == value);
+        if !is_inherited {
+            names.push(name.to_owned());
+        }
+    }
+    names
+}
+
+fn action_script_gets_token() -> bool {
+    let folder = tempfile::tempdir().unwrap();
+    rerun_apply_job(folder.path());
+    fs::read_to_string(folder.path().join("token")).unwrap() == "planted"
+}
