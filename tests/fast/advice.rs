@@ -48,6 +48,12 @@ fn advice_leads_on() {
 }
 
 #[test]
+#[should_panic(expected = "leaves [E0002], not []")]
+fn a_hint_that_leads_to_an_unstated_error_fails() {
+    follow("E0001: try again\n  try again => E0002: something else", str::to_owned);
+}
+
+#[test]
 fn files_are_repaired_as_they_are_told_to() {
     let mut repaired = BTreeSet::new();
     for line in lines(parts()[1]) {
