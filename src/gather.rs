@@ -26,14 +26,13 @@ use crate::evidence::settings_record::SettingsRecord;
 use crate::plan::diff::pair::fits;
 use crate::plan::job::Job;
 use crate::plan::progress::interrupted_move;
-use crate::topology::{Hook, Hooks, Topology};
+use crate::topology::{Hook, Topology, TopologyFile};
 
 use look::{explain_silence, is_no_answer, look};
 
 /// A topology file, and the hosts that it names.
 pub(crate) struct TopologyWithHosts<'a, H> {
-    pub topology: &'a Topology,
-    pub hooks: &'a Hooks,
+    pub topology: &'a TopologyFile,
     pub hosts: &'a H,
 }
 
@@ -43,7 +42,7 @@ pub(crate) async fn recording(
     cluster: &impl Etcd,
 ) -> Result<Recording, Vec<Finding>> {
     let file = file.as_ref();
-    let topology = file.map(|file| file.topology);
+    let topology: Option<&Topology> = file.map(|file| &**file.topology);
     let began = cluster.now();
     let mut live = match look(cluster).await {
         Ok(live) => live,
@@ -66,7 +65,7 @@ pub(crate) async fn recording(
         Box::pin(last_apply::settings(cluster, &live))
     );
 
-    let has_hook = |hook| file.is_some_and(|file| file.hooks.program(hook).is_some());
+    let has_hook = |hook| file.is_some_and(|file| file.topology.hooks.program(hook).is_some());
     let mut checks = Vec::new();
     if has_hook(Hook::Install)
         && let Err(unread) = &installs

@@ -21,7 +21,7 @@ pub use crate::plan::make::make;
 pub use crate::plan::progress::Progress;
 pub use crate::plan::progress::done::restarts::RestartTracker;
 pub use crate::plan::purpose::PlanPurpose;
-pub use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask, UpkeepRequest};
+pub use crate::plan::request::{ChangeRequest, DriftMode, PlanRequest, PlanTask, UpkeepRequest};
 pub use crate::plan::unfinished::UnfinishedWork;
 pub use crate::report::doctor::{checkup_page, checkup_text};
 pub use crate::report::plan::{in_detail as detailed_report, of_plan as report_of_plan};
@@ -32,6 +32,8 @@ pub use crate::rollout::decision::{
 pub use crate::rollout::footprint::Footprint;
 pub use crate::rollout::markers::PullRequestComment;
 pub use crate::rollout::stop::{JobEnd, RolloutAttempt, RolloutStop, fixed_rollouts};
+pub use crate::topology::extra_keys::ExtraPolicy;
+pub use crate::topology::file::TopologyFile;
 pub use crate::topology::schema::file_schema;
 
 // The backend traits, and the command phases that are built on them.

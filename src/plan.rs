@@ -77,6 +77,7 @@ use crate::topology::{Cluster, MemberSpec, Topology};
 // The paths of earlier releases.
 pub use crate::compat::paths::{graph, recipe};
 pub use crate::compat::planning::{PlanOptions, build};
+pub use crate::topology::file::Source;
 
 /// What will be done to a cluster, and everything that people need to judge it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -115,15 +116,6 @@ pub struct Plan {
     /// The cluster before each step, and after the last one.
     #[serde(skip)]
     pub stages: Vec<ClusterModel>,
-}
-
-/// Where a plan comes from.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Source {
-    /// The topology file, as the user named it.
-    pub file: String,
-    /// The digest of its text.
-    pub sha256: String,
 }
 
 /// A plan in numbers.

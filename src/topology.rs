@@ -7,7 +7,8 @@ pub(crate) mod access;
 mod deserialize;
 mod driver;
 mod extends;
-mod extra_keys;
+pub(crate) mod extra_keys;
+pub(crate) mod file;
 mod findings;
 pub(crate) mod hooks;
 mod load;
@@ -38,10 +39,11 @@ pub(crate) use access::SshAccess;
 pub use driver::{Driver, DriverKind, Exec, Process, Ssh};
 pub(crate) use extends::merged_values;
 pub(crate) use extra_keys::ExtraPolicy;
+pub(crate) use file::TopologyFile;
 pub(crate) use hooks::{Hook, Hooks};
 pub use load::{Loaded, load};
 pub(crate) use load::{
-    TopologyContents, TopologyFile, check_policy, errors_in, load_file, load_values, not_a_cluster,
+    TopologyContents, check_policy, errors_in, load_file, load_values, not_a_cluster,
 };
 pub use members::{DataPolicy, Host, HostDefaults, MemberSpec, SettingsPolicy};
 pub(crate) use paths::{SharedFiles, is_yaml};

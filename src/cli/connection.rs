@@ -171,7 +171,7 @@ impl ConnectionFlags {
             ..Settings::default()
         };
 
-        if let Some(LoadedTopology { topology, .. }) = wanted {
+        if let Some(topology) = wanted.map(|wanted| &wanted.topology) {
             let client_urls = topology.members.iter().flat_map(|member| &member.client_urls);
             settings.members = client_urls.chain(&topology.connect.endpoints).cloned().collect();
             settings.cluster = topology.cluster.id;

@@ -94,7 +94,11 @@ async fn of_cluster(args: &DoctorArgs, console: Console) -> Result<DoctorReport,
             let (mut verdict, evidence) =
                 (examined.verdict(&Evidence::default()), examined.evidence);
             let file = Some(&examined.topology);
-            verdict.risks.extend(large_wal(&evidence, &Examination::default(), file));
+            verdict.risks.extend(large_wal(
+                &evidence,
+                &Examination::default(),
+                file.map(|it| &it.topology),
+            ));
 
             let is_seen = evidence.reports.iter().any(|report| report.last_start.is_some());
             if !is_seen || !(verdict.has_a_cause || apply.exists()) {
@@ -206,8 +210,8 @@ async fn measure(
     let Some((mut verdict, examined)) = on_hosts else {
         status.defer_to(&apply);
         let mut checkup = DoctorReport::of_cluster(name, &status, examination, &[]);
-        hosts::with_file_for_advice(wanted, &live, |file, request| {
-            checkup.check_advice(file, request, &status);
+        hosts::with_file_for_advice(wanted, &live, |file| {
+            checkup.check_advice(file, &status);
         });
         checkup.add_unfinished(&apply);
         return Ok(checkup);
@@ -232,7 +236,7 @@ async fn measure(
     status.defer_to(&apply);
     let checkup = DoctorReport::of_cluster(name, &status, examination, &verdict.explained);
     let mut checkup = checkup.with_hosts(examined.evidence, verdict);
-    checkup.check_advice(&examined.topology, &examined.request, &status);
+    checkup.check_advice(&examined.topology, &status);
     checkup.add_unfinished(&apply);
     Ok(checkup)
 }

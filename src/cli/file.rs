@@ -5,6 +5,7 @@ mod write;
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, Read as _};
+use std::ops::Deref;
 use std::path::{Path, PathBuf, absolute};
 
 use crate::backend::journal::ParsedJournalLine;
@@ -18,36 +19,33 @@ use crate::evidence::debug_log;
 use crate::evidence::recording::Recording;
 use crate::evidence::secret_values::{self, Secrets};
 use crate::machines::Machines;
-use crate::plan::Source;
 use crate::plan::document::PlanDocument;
-use crate::plan::request::{PlanRequest, PlanTask};
 use crate::report::{PlanView, pasteable_commands};
-use crate::topology::{
-    self, Driver, ExtraPolicy, Hooks, SharedFiles, SshAccess, Topology, TopologyContents,
-    TopologyFile,
-};
+use crate::topology::{self, Driver, SharedFiles, Topology, TopologyContents, TopologyFile};
 
 pub(super) use write::{read_back, replace, save};
 
 /// The size limit for input files. It is generous: a member or a step takes a few kilobytes.
 const LARGEST: u64 = 64 << 20;
 
-/// A topology file that has been loaded and validated.
+/// A topology file, with its secrets and the other details that only the command line needs.
 #[derive(Clone, Debug)]
 pub(super) struct LoadedTopology {
-    /// The file, and its digest.
-    pub(super) source: Source,
+    /// What the file says, with values that look secret withheld.
+    pub(super) file: TopologyFile,
     /// The digest of the file's text. Plans of earlier releases store this digest even if the file holds secrets.
     text_digest: String,
-    /// The file's topology, with values that look secret withheld.
-    pub(super) topology: Topology,
-    /// The driver as the file has it. In `topology`, the ssh flags may have overridden it.
+    /// The driver as the file's text has it. In `file`, the ssh flags may have overridden it.
     pub(super) own_driver: Driver,
     secrets: Secrets,
-    pub(super) extra_policy: ExtraPolicy,
-    pub(super) hooks: Hooks,
-    pub(super) access: SshAccess,
-    pub(super) warnings: Vec<Finding>,
+}
+
+impl Deref for LoadedTopology {
+    type Target = TopologyFile;
+
+    fn deref(&self) -> &TopologyFile {
+        &self.file
+    }
 }
 
 impl LoadedTopology {
@@ -56,25 +54,6 @@ impl LoadedTopology {
     pub(super) fn folder(&self) -> PathBuf {
         let file = absolute(&self.source.file).unwrap_or_default();
         file.parent().map(Path::to_owned).unwrap_or_default()
-    }
-
-    /// A request to plan this file.
-    pub(super) fn request(&self, task: PlanTask) -> PlanRequest {
-        PlanRequest {
-            task,
-            source: self.source.clone(),
-            warnings: self.warnings.clone(),
-            allow_outage: false,
-            removes_failed_joins: self.extra_policy.removes_failed_joins,
-            syncs_settings: self.extra_policy.syncs_settings,
-            allows_restart_outage: self.extra_policy.allows_restart_outage,
-            min_healthy_time: self.extra_policy.min_healthy_time,
-            refreshes: self.extra_policy.refreshes,
-            listed_listeners: self.extra_policy.listed_listeners.clone(),
-            hooks: self.hooks.clone(),
-            reboot_program: self.extra_policy.reboot_program.clone(),
-            access: self.access.clone(),
-        }
     }
 
     /// Creates the driver for this file's hosts. A command should reuse the result, because it keeps the ssh logins.
@@ -122,20 +101,18 @@ impl LoadedTopology {
                 .help("put the plan's topology file at that path: only its secrets are read"));
         }
 
-        // A saved plan has these among its requirements.
-        let (extra_policy, hooks) = Default::default();
-        let (text_digest, warnings) = (source.sha256.clone(), Vec::from_iter(changed));
-        let access = plan.requires().ssh_access.clone();
-        Ok(Self {
+        // A run takes the hooks and the extra policies from the plan's requirements.
+        let file = TopologyFile {
             source,
-            text_digest,
-            own_driver: topology.driver.clone(),
-            topology,
+            access: plan.requires().ssh_access.clone(),
+            warnings: Vec::from_iter(changed),
+            ..topology.into()
+        };
+        Ok(Self {
+            text_digest: file.source.sha256.clone(),
+            own_driver: file.driver.clone(),
+            file,
             secrets,
-            extra_policy,
-            hooks,
-            access,
-            warnings,
         })
     }
 }
@@ -201,38 +178,29 @@ fn parse_contents(
             .into());
     }
 
-    let TopologyFile { mut topology, extra_policy, hooks, access, warnings } =
-        match topology::load_file(file, bytes, extended)? {
-            TopologyContents::Cluster(cluster) => cluster,
-            TopologyContents::Shared { warnings } => {
-                return Ok(TopologyContents::Shared { warnings });
-            }
-        };
-
-    let (secrets, text_digest) = (Secrets::withhold(&mut topology), sha256(bytes));
-    secrets.values().for_each(|secret| debug_log::hide(secret));
-
-    // The digest of a file with secrets could be used to verify guesses of those secrets.
-    let sha256 = match secret_values::first_withheld(&topology) {
-        // With `extends`, hash the merged result. That also leaves out any secret that is overridden.
-        _ if !extended.paths.is_empty() => {
-            sha256(json::write(&(&topology, &extra_policy, &hooks)).as_bytes())
+    let mut file = match topology::load_file(file, bytes, extended)? {
+        TopologyContents::Cluster(cluster) => cluster,
+        TopologyContents::Shared { warnings } => {
+            return Ok(TopologyContents::Shared { warnings });
         }
-        Some(_) => sha256(json::write(&topology).as_bytes()),
-        None => text_digest.clone(),
     };
 
-    Ok(TopologyContents::Cluster(LoadedTopology {
-        source: Source { file: file.to_owned(), sha256 },
-        text_digest,
-        own_driver: topology.driver.clone(),
-        topology,
-        secrets,
-        extra_policy,
-        hooks,
-        access,
-        warnings,
-    }))
+    let secrets = Secrets::withhold(&mut file.topology);
+    secrets.values().for_each(|secret| debug_log::hide(secret));
+
+    let text_digest = sha256(bytes);
+    file.source.sha256 = if !extended.paths.is_empty() {
+        // With `extends`, hash the merged result. That also leaves out any secret that is overridden.
+        sha256(json::write(&(&file.topology, &file.extra_policy, &file.hooks)).as_bytes())
+    } else if secret_values::first_withheld(&file.topology).is_some() {
+        // The digest of the text could be used to verify guesses of the secrets.
+        sha256(json::write(&file.topology).as_bytes())
+    } else {
+        text_digest.clone()
+    };
+
+    let own_driver = file.driver.clone();
+    Ok(TopologyContents::Cluster(LoadedTopology { file, text_digest, own_driver, secrets }))
 }
 
 /// Reads a recorded observation.

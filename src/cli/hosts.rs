@@ -16,9 +16,8 @@ use crate::evidence::hosts::{MemberSite, MemberSites, StoredCluster};
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::settings_record::SettingsBase;
 use crate::machines::{DiscoveredRoute, Machines};
-use crate::plan::request::{PlanRequest, PlanTask};
 use crate::report::adopt::{self, ReachedHosts};
-use crate::topology::{Connect, Driver, DriverKind, Host, MemberSpec, Ssh, Topology};
+use crate::topology::{Connect, Driver, DriverKind, Host, MemberSpec, Ssh, Topology, TopologyFile};
 
 /// The inputs that a command uses to find the hosts and log in to them.
 #[derive(Clone, Copy)]
@@ -37,8 +36,7 @@ pub(super) struct HostSource<'a> {
 /// The evidence from the hosts, including each member's last start, and the topology that remedies are planned with.
 pub(super) struct ExaminedHosts {
     pub evidence: HostEvidence,
-    pub topology: Topology,
-    pub request: PlanRequest,
+    pub topology: TopologyFile,
     /// The record that the only voter's new host keeps while that voter is down for its move.
     pub move_of_only_voter: Option<Recording>,
     has_file: bool,
@@ -48,7 +46,6 @@ impl ExaminedHosts {
     pub(super) fn verdict(&self, evidence: &Evidence) -> HostVerdict {
         self.evidence.verdict(RemedyPlanInput {
             topology: &self.topology,
-            request: &self.request,
             exists: self.has_file,
             evidence,
         })
@@ -76,8 +73,7 @@ impl HostSource<'_> {
             };
             return Ok(ExaminedHosts {
                 evidence,
-                topology: wanted.topology.clone(),
-                request: request_for_advice(wanted),
+                topology: file_for_advice(wanted),
                 move_of_only_voter,
                 has_file: true,
             });
@@ -95,7 +91,7 @@ impl HostSource<'_> {
 
         // Only the hosts show the name of a member that has never started.
         let reached = ReachedHosts { ssh: &Ssh::default(), hosts: &evidence.sites() };
-        let topology = adopted(&known, self.route, Some(reached)).map(|it| it.topology);
+        let topology = adopted(&known, self.route, Some(reached)).map(|it| it.file.topology);
         for site in evidence.reports.iter_mut().map(|report| &mut report.site) {
             let entry = topology.as_ref().and_then(|it| entry_of(site, &probed, &known, it));
             site.entry = entry.or(site.entry.take());
@@ -103,8 +99,7 @@ impl HostSource<'_> {
 
         Ok(ExaminedHosts {
             evidence,
-            topology: topology.unwrap_or(probed),
-            request: PlanRequest::default(),
+            topology: topology.unwrap_or(probed).into(),
             move_of_only_voter: None,
             has_file: false,
         })
@@ -180,24 +175,26 @@ fn adopted(
     file::parse_topology("-", text.as_bytes()).ok()
 }
 
-/// Calls `check` with the topology and request that hints are planned with: those of the operator's file, or else of
+/// Calls `check` with the file that hints are planned with: the operator's file, or else
 /// the file that `adopt` would write as the hint's first step.
 pub(super) fn with_file_for_advice(
     file: Option<&LoadedTopology>,
     live: &Observation,
-    check: impl FnOnce(&Topology, &PlanRequest),
+    check: impl FnOnce(&TopologyFile),
 ) {
     let reached = ReachedHosts { ssh: &Ssh::default(), hosts: &MemberSites::default() };
     let drafted =
         file.is_none().then(|| adopted(live, &DiscoveredRoute::default(), Some(reached))).flatten();
     if let Some(wanted) = file.or(drafted.as_ref()) {
-        check(&wanted.topology, &request_for_advice(wanted));
+        check(&file_for_advice(wanted));
     }
 }
 
-/// Builds the request that hints are planned with. It compares no settings, because their record is not available.
-fn request_for_advice(wanted: &LoadedTopology) -> PlanRequest {
-    PlanRequest { refreshes: false, syncs_settings: false, ..wanted.request(PlanTask::default()) }
+/// Returns the file without `policy.syncSettings`, because hints are planned without the record of the settings.
+fn file_for_advice(wanted: &LoadedTopology) -> TopologyFile {
+    let mut file = wanted.file.clone();
+    file.extra_policy.syncs_settings = false;
+    file
 }
 
 /// Returns the name in the `adopted` topology of the member on `site`, which was read using the `probed` topology.
@@ -244,7 +241,7 @@ pub(super) fn topology_with_login(
     login: &HostLoginFlags,
 ) -> Result<LoadedTopology, Vec<Finding>> {
     let mut wanted = file::topology(path)?;
-    wanted.topology.driver.ssh = Some(ssh_settings(login, &wanted.topology)?);
+    wanted.file.driver.ssh = Some(ssh_settings(login, &wanted.topology)?);
     Ok(wanted)
 }
 

@@ -29,9 +29,10 @@ pub(super) fn observe(args: &args::ObserveArgs, console: Console) -> Result<Exit
 
     let live = block_on(async {
         let cluster = args.cluster.connection.cluster(wanted.as_ref(), console).await?;
-        let file = wanted.as_ref().zip(machines.as_ref()).map(|(wanted, hosts)| {
-            TopologyWithHosts { topology: &wanted.topology, hooks: &wanted.hooks, hosts }
-        });
+        let file = wanted
+            .as_ref()
+            .zip(machines.as_ref())
+            .map(|(wanted, hosts)| TopologyWithHosts { topology: &wanted.file, hosts });
 
         let mut live = gather::recording(file, &cluster).await?;
         if args.check_data {

@@ -18,7 +18,7 @@ use crate::plan::advice::make_with_advice;
 use crate::plan::cluster_identity::offer_bootstrap;
 use crate::plan::diff;
 use crate::plan::document::PlanDocument;
-use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
+use crate::plan::request::{ChangeRequest, DriftMode, PlanRequest, PlanTask};
 use crate::report::{self, PlanView, failure, github, html, markdown, outage};
 
 pub(super) fn run(args: &args::PlanArgs, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -217,7 +217,7 @@ impl<'a> FilePlanner<'a> {
                 .into());
         }
 
-        Ok(make_with_advice(&wanted.topology, &live, request))
+        Ok(make_with_advice(&wanted.file, &live, request))
     }
 
     /// Prints and saves the plan, and suggests the next command.
@@ -327,7 +327,7 @@ pub(super) async fn plan_file(
 ) -> Result<PlanDocument, Vec<Finding>> {
     let on_wait = || console.note("Waiting for a member that is still defragmenting.");
     wait_for_defragmentation(request, patience, cluster, on_wait).await;
-    let made = Box::pin(plan_live(&wanted.topology, request, flags, cluster, machines)).await;
+    let made = Box::pin(plan_live(&wanted.file, request, flags, cluster, machines)).await;
     let file = &wanted.topology;
     made.map_err(|why| unfinished::explain(offer_bootstrap(why, file), Some(wanted)))
 }
@@ -352,7 +352,6 @@ pub(super) fn request(
         reboots,
         trust: requests.trust.clone(),
         downgrade: requests.downgrade,
-        has_sync_flag: flags.sync_settings,
         continues_bootstrap: requests.bootstrap,
         ..ChangeRequest::default()
     };
@@ -366,7 +365,12 @@ pub(super) fn request(
     };
 
     let refreshes = flags.refresh || (wanted.extra_policy.refreshes && !flags.no_refresh);
-    PlanRequest { allow_outage: requests.allow_outage, refreshes, ..wanted.request(task) }
+    let drift = if flags.sync_settings && matches!(task, PlanTask::Change(_)) {
+        DriftMode::Sync { otherwise_refreshes: refreshes }
+    } else {
+        DriftMode::refresh_if(refreshes)
+    };
+    PlanRequest { task, allow_outage: requests.allow_outage, drift }
 }
 
 /// Reports why there is no plan: on standard error, and in the output format if that can show errors.

@@ -27,20 +27,21 @@ use crate::report::{Depth, text};
 use crate::storage::{
     BackupContents, UnpackedBackup, WalReplay, contents, count_keys, inspection, possible_loss,
 };
-use crate::topology::Driver;
+use crate::topology::{Driver, TopologyFile};
 
 /// `etcdplan recover`: surveys the surviving members and disks, and plans a recovery. Changes nothing.
 pub(super) fn run(args: &RecoverArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = file::topology(&args.file)?;
     let (recording, sites) = gather(args, &wanted, console)?;
 
+    // Warnings about the file would distract from an outage.
+    let file = TopologyFile { warnings: Vec::new(), ..wanted.file.clone() };
     let request = PlanRequest {
-        // Warnings about the file would distract from an outage.
-        warnings: Vec::new(),
+        task: PlanTask::Recover { in_place: args.in_place },
         allow_outage: args.allow_outage,
-        ..wanted.request(PlanTask::Recover { in_place: args.in_place })
+        ..PlanRequest::without_flags(&file)
     };
-    let plan = make_with_advice(&wanted.topology, &recording, &request);
+    let plan = make_with_advice(&file, &recording, &request);
 
     let restores = plan.has_step(|op| matches!(op, Op::Restore { .. }));
     let is_continued = restores

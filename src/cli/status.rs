@@ -116,7 +116,7 @@ pub(super) fn run(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec
 
             let own = status.findings.iter_mut().chain(&mut status.warnings);
             sites.adapt_help(own.chain(&mut verdict.risks));
-            status.check_advice(&examined.topology, &examined.request, Some((sites, &mut verdict)));
+            status.check_advice(&examined.topology, Some((sites, &mut verdict)));
             status.add_unfinished(&apply);
             warn_of_hosts(&status.hosts, verdict.risks, console);
         } else {
@@ -219,8 +219,8 @@ fn add_duplicates(all: &mut [FleetClusterStatus], files: &[&FleetFile], fleet: &
 fn with_checked_advice(mut status: ClusterStatus, file: Option<&LoadedTopology>) -> ClusterStatus {
     if status.findings.iter().chain(&status.warnings).any(|finding| !finding.help.is_empty()) {
         let live = &status.live.clone();
-        hosts::with_file_for_advice(file, live, |file, request| {
-            status.check_advice(file, request, None);
+        hosts::with_file_for_advice(file, live, |file| {
+            status.check_advice(file, None);
         });
     }
     status

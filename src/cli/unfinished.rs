@@ -15,11 +15,9 @@ use crate::diagnosis::unfinished::{LocalRun, UnfinishedApply};
 use crate::etcd::Cluster;
 use crate::evidence::hosts::MemberSites;
 use crate::plan::document::PlanDocument;
-use crate::plan::request::PlanTask;
 use crate::plan::unfinished::UnfinishedWork;
 use crate::report::ClusterStatus;
 use crate::report::runs::{action_line, change};
-use crate::topology::Topology;
 
 /// Collects the evidence of an unfinished apply from a cluster that answers.
 pub(super) async fn in_cluster(
@@ -61,10 +59,13 @@ pub(super) fn work(
     live: Option<&Observation>,
     sites: MemberSites,
 ) -> UnfinishedWork {
+    let as_written = |loaded: &LoadedTopology| {
+        let mut file = loaded.file.clone();
+        file.driver = loaded.own_driver.clone();
+        file
+    };
     UnfinishedWork {
-        file: file
-            .map(|file| Topology { driver: file.own_driver.clone(), ..file.topology.clone() }),
-        request: file.map(|file| file.request(PlanTask::default())).unwrap_or_default(),
+        file: file.map(as_written),
         live: live.cloned(),
         sites,
         ..UnfinishedWork::default()

@@ -20,8 +20,7 @@ use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
 use crate::plan::summary::AffectedMembers;
 use crate::plan::{Plan, Source, Step, cluster_identity, order, saved};
 use crate::safety::{Limits, NamedEvidence, judge};
-use crate::topology::SshAccess;
-use crate::topology::{Hooks, Topology};
+use crate::topology::{Topology, TopologyFile};
 
 /// The inputs to a plan besides the file and the cluster.
 #[derive(Clone, Debug, Default)]
@@ -38,7 +37,13 @@ pub struct PlanOptions {
 
 /// Plans the steps from the live cluster to the wanted one. If no safe plan exists, its findings say why.
 pub fn build(topology: &Topology, live: &Observation, options: &PlanOptions) -> Plan {
-    in_format_2(make(topology, &live.clone().into(), &options.clone().into()))
+    let file = TopologyFile {
+        source: options.source.clone(),
+        warnings: options.warnings.clone(),
+        ..topology.clone().into()
+    };
+    let request = change_request(options.requests.clone(), options.allow_outage);
+    in_format_2(make(&file, &live.clone().into(), &request))
 }
 
 /// Plans a recovery. If none is possible, the plan says why, and what would help.
@@ -59,11 +64,8 @@ pub fn recover(topology: &Topology, survey: &Survey, source: &Source) -> Plan {
         RecoveryEvidence { survey: survey.clone(), v2_keys, ..RecoveryEvidence::default() };
 
     let task = PlanTask::Recover { in_place: false };
-    in_format_2(make(
-        topology,
-        &recording,
-        &PlanRequest { task, source: source.clone(), ..PlanRequest::default() },
-    ))
+    let file = TopologyFile { source: source.clone(), ..topology.clone().into() };
+    in_format_2(make(&file, &recording, &PlanRequest { task, ..PlanRequest::default() }))
 }
 
 /// Converts to a `Plan` of format 2, and recomputes its id.
@@ -76,26 +78,10 @@ fn in_format_2(document: PlanDocument) -> Plan {
     Plan { plan_id: json::digest(&plan), ..plan }
 }
 
-impl From<PlanOptions> for PlanRequest {
-    fn from(PlanOptions { source, warnings, requests, allow_outage }: PlanOptions) -> Self {
-        let change =
-            ChangeRequest { members: requests, omits_disarm: true, ..ChangeRequest::default() };
-        Self {
-            task: PlanTask::Change(change),
-            source,
-            warnings,
-            allow_outage,
-            removes_failed_joins: false,
-            syncs_settings: false,
-            allows_restart_outage: false,
-            min_healthy_time: None,
-            refreshes: false,
-            listed_listeners: [].into(),
-            access: SshAccess::default(),
-            hooks: Hooks::default(),
-            reboot_program: None,
-        }
-    }
+/// Returns the request for a change that a plan of format 1 or 2 can hold.
+pub(super) fn change_request(members: Requests, allow_outage: bool) -> PlanRequest {
+    let change = ChangeRequest { members, omits_disarm: true, ..ChangeRequest::default() };
+    PlanRequest { task: PlanTask::Change(change), allow_outage, ..PlanRequest::default() }
 }
 
 /// Compares the topology with the live cluster, and returns a change for every member, sorted by name.

@@ -26,9 +26,8 @@ use crate::evidence::hosts::{
 };
 use crate::evidence::recording::Evidence;
 use crate::plan::job::Job;
-use crate::plan::request::PlanRequest;
 use crate::plan::start_obstacles::FailureCause;
-use crate::topology::{MemberSpec, Topology};
+use crate::topology::{MemberSpec, Topology, TopologyFile};
 
 pub(crate) use crash::describe_crash;
 pub(crate) use fault::MemberFault;
@@ -61,8 +60,7 @@ pub(crate) struct HostVerdict {
 /// The inputs for planning remedies, other than the host reports.
 #[derive(Clone, Copy)]
 pub(crate) struct RemedyPlanInput<'a> {
-    pub topology: &'a Topology,
-    pub request: &'a PlanRequest,
+    pub topology: &'a TopologyFile,
     /// Whether a topology file exists. If not, `topology` is what `adopt` would write, possibly with entries for other
     /// hosts that were read.
     pub exists: bool,
@@ -189,8 +187,7 @@ impl HostEvidence {
 /// The problems that `doctor --hosts` finds on the hosts, for the tests.
 pub fn host_problems(evidence: &HostEvidence, topology: &Topology) -> Vec<Finding> {
     let file = RemedyPlanInput {
-        topology,
-        request: &PlanRequest::default(),
+        topology: &topology.clone().into(),
         exists: true,
         evidence: &Evidence::default(),
     };

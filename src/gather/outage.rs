@@ -26,7 +26,7 @@ pub(super) fn request_to_start(
 
     let mut all = ChangeRequest::default();
     all.members.restart = topology.members.iter().map(|entry| entry.name.clone()).collect();
-    let start = PlanRequest { task: PlanTask::Change(all), allow_outage: false, ..request.clone() };
+    let start = request.for_other_task(PlanTask::Change(all));
 
     let stays_down = match made {
         Ok(plan) if plan.applyable && !plan.steps.is_empty() => false,

@@ -23,7 +23,7 @@ use crate::plan::make::make;
 use crate::plan::recovery::stopped_members;
 use crate::plan::repairs;
 use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
-use crate::topology::Topology;
+use crate::topology::{Topology, TopologyFile};
 
 /// The flags that control how much evidence is gathered.
 #[derive(Clone, Copy, Debug, Default)]
@@ -39,21 +39,19 @@ pub struct EvidenceFlags {
 impl EvidenceFlags {
     /// Whether all hosts are read before the first plan is made.
     fn reads_hosts(self, request: &PlanRequest) -> bool {
-        self.checks_hosts
-            || request.refreshes
-            || request.change().is_some_and(|it| it.has_sync_flag)
+        self.checks_hosts || request.drift.reads_hosts()
     }
 }
 
 /// Gathers the evidence that a request needs from the live cluster and its hosts, and makes the plan.
 pub async fn plan_live(
-    topology: &Topology,
+    file: &TopologyFile,
     request: &PlanRequest,
     mut flags: EvidenceFlags,
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
 ) -> Result<PlanDocument, Vec<Finding>> {
-    let mut made = Box::pin(gather_and_plan(topology, request, flags, cluster, hosts)).await;
+    let mut made = Box::pin(gather_and_plan(file, request, flags, cluster, hosts)).await;
     if !flags.is_for_apply {
         return made;
     }
@@ -63,12 +61,12 @@ pub async fn plan_live(
         && has_missed_crashes(plan, request, hosts).await
     {
         flags.checks_hosts = true;
-        made = Box::pin(gather_and_plan(topology, request, flags, cluster, hosts)).await;
+        made = Box::pin(gather_and_plan(file, request, flags, cluster, hosts)).await;
     }
 
     // The command that ends an outage is advised only once its own plan is accepted.
-    let Some(start) = outage::request_to_start(&made, topology, request) else { return made };
-    match Box::pin(gather_and_plan(topology, &start, flags, cluster, hosts)).await {
+    let Some(start) = outage::request_to_start(&made, file, request) else { return made };
+    match Box::pin(gather_and_plan(file, &start, flags, cluster, hosts)).await {
         Ok(plan) if plan.starts_restored_data() => outage::with_first_hint(
             made,
             Hint::ask_doctor("to see how to continue the unfinished restore, or back out of it"),
@@ -106,20 +104,15 @@ async fn has_missed_crashes(
 
 /// One round of gathering evidence and planning from it.
 async fn gather_and_plan(
-    topology: &Topology,
+    file: &TopologyFile,
     request: &PlanRequest,
     flags: EvidenceFlags,
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
 ) -> Result<PlanDocument, Vec<Finding>> {
-    let probes_hosts = topology.driver.capabilities().probes_hosts;
-    let change = request.change();
-    let has_sync_flag = change.is_some_and(|change| change.has_sync_flag);
-    if has_sync_flag && !probes_hosts {
-        return Err(needs_ssh("--sync-settings").into());
-    }
-    if request.refreshes && !probes_hosts {
-        return Err(needs_ssh("--refresh").into());
+    if request.drift.reads_hosts() && !file.driver.capabilities().probes_hosts {
+        let flag = if request.drift.is_sync() { "--sync-settings" } else { "--refresh" };
+        return Err(needs_ssh(flag).into());
     }
 
     let reads_hosts = flags.reads_hosts(request);
@@ -127,11 +120,11 @@ async fn gather_and_plan(
         hosts.log_in_ahead().await;
     }
 
-    let file = TopologyWithHosts { topology, hooks: &request.hooks, hosts: &*hosts };
-    let mut recording = match gather::recording(Some(file), cluster).await {
+    let with_hosts = TopologyWithHosts { topology: file, hosts: &*hosts };
+    let mut recording = match gather::recording(Some(with_hosts), cluster).await {
         Ok(mut recording) => {
             if stopped_members::asked_for(request, &recording.live).is_some() {
-                add_remains(&mut recording, topology, cluster, hosts).await?;
+                add_remains(&mut recording, file, cluster, hosts).await?;
             }
             recording
         }
@@ -139,20 +132,22 @@ async fn gather_and_plan(
         // No member answers. Only a bootstrap, a start and `--destroy` can still be planned.
         Err(silence) => match &request.task {
             PlanTask::Change(change) if change.continues_bootstrap => {
-                return Ok(plan_bootstrap(topology, request, flags, cluster, hosts).await);
+                return Ok(plan_bootstrap(file, request, flags, cluster, hosts).await);
             }
             PlanTask::Change(_) if starts_stopped_cluster(request) => {
-                gather_for_start(silence, topology, request, flags, cluster, hosts).await?
+                gather_for_start(silence, file, request, flags, cluster, hosts).await?
             }
-            PlanTask::Change(_) if topology.driver.reads_disks() => {
+            PlanTask::Change(_) if file.driver.reads_disks() => {
                 return Err(suggest_start(silence));
             }
-            PlanTask::Destroy => gather_for_destroy(topology, cluster, hosts).await,
+            PlanTask::Destroy => gather_for_destroy(file, cluster, hosts).await,
             _ => return Err(silence),
         },
     };
 
-    if !flags.skips_hashes && change.is_some_and(|asked| needs_hashes(asked, &recording.live)) {
+    if !flags.skips_hashes
+        && request.change().is_some_and(|asked| needs_hashes(asked, &recording.live))
+    {
         recording.evidence.data = cluster.verify(&recording.live).await.comparison;
     }
 
@@ -160,10 +155,10 @@ async fn gather_and_plan(
     let is_outage =
         !recording.evidence.remains.survey.disks.is_empty() || recording.live.members.is_empty();
     if reads_hosts && !is_outage {
-        add_host_facts(&mut recording, topology, request, cluster, hosts).await?;
+        add_host_facts(&mut recording, file, request, cluster, hosts).await?;
     }
 
-    Ok(Box::pin(plan_or_repair(topology, recording, request, flags, hosts)).await)
+    Ok(Box::pin(plan_or_repair(file, recording, request, flags, hosts)).await)
 }
 
 /// Whether the request starts members of a cluster in which none answers.
@@ -174,14 +169,14 @@ fn starts_stopped_cluster(request: &PlanRequest) -> bool {
 /// Gathers the evidence for `--restart` when no member answers. Fails with `silence` if no data is found on any disk.
 async fn gather_for_start(
     silence: Vec<Finding>,
-    topology: &Topology,
+    file: &TopologyFile,
     request: &PlanRequest,
     flags: EvidenceFlags,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
 ) -> Result<Recording, Vec<Finding>> {
     let mut recording = without_answer(cluster);
-    add_remains(&mut recording, topology, cluster, hosts).await?;
+    add_remains(&mut recording, file, cluster, hosts).await?;
     let has_data = recording.evidence.remains.survey.disks().next().is_some();
     if has_data {
         return Ok(recording);
@@ -189,7 +184,7 @@ async fn gather_for_start(
 
     // Without any data, the silence itself is the likelier problem.
     if !flags.is_for_apply
-        && let Some(hint) = outage::hint_for_unread_disks(&recording, topology, request)
+        && let Some(hint) = outage::hint_for_unread_disks(&recording, file, request)
     {
         let findings = [silence, recording.evidence.checks].concat();
         return Err(outage::findings_with_first_hint(findings, hint));
@@ -225,7 +220,7 @@ async fn gather_for_destroy(
 /// that start instead.
 async fn add_host_facts(
     recording: &mut Recording,
-    topology: &Topology,
+    file: &TopologyFile,
     request: &PlanRequest,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
@@ -233,40 +228,40 @@ async fn add_host_facts(
     recording.evidence.hosts = gather::host_facts(hosts, recording).await;
 
     // A quorum that comes and goes with a crash loop is an outage too.
-    if let Cow::Owned(down) = repairs::with_crash_loops_down(topology, recording, request)
+    if let Cow::Owned(down) = repairs::with_crash_loops_down(file, recording, request)
         && stopped_members::asked_for(request, &down.live).is_some()
     {
         *recording = down;
         recording.evidence.hosts = None;
-        add_remains(recording, topology, cluster, hosts).await?;
+        add_remains(recording, file, cluster, hosts).await?;
     }
     Ok(())
 }
 
 /// Makes and checks the plan for the whole request. If that is refused, tries the request's repairs alone.
 async fn plan_or_repair(
-    topology: &Topology,
+    file: &TopologyFile,
     recording: Recording,
     request: &PlanRequest,
     flags: EvidenceFlags,
     hosts: &mut impl HostOperations,
 ) -> PlanDocument {
-    let plan = plan_and_check(topology, recording.clone(), request, flags, hosts).await;
+    let plan = plan_and_check(file, recording.clone(), request, flags, hosts).await;
     if plan.applyable {
         return plan;
     }
 
     if !flags.is_for_apply
-        && let Some(hint) = outage::hint_for_unread_disks(&recording, topology, request)
+        && let Some(hint) = outage::hint_for_unread_disks(&recording, file, request)
     {
         return plan.with_way_to_quorum(hint);
     }
 
     // The checks may have refused a host that the repair alone does not need.
-    if let Some(repair) = repairs::only_repairs(topology, &plan.base, request)
+    if let Some(repair) = repairs::only_repairs(file, &plan.base, request)
         && plan.steps.len() > 1
     {
-        let repair = plan_and_check(topology, recording, &repair, flags, hosts).await;
+        let repair = plan_and_check(file, recording, &repair, flags, hosts).await;
         if repair.applyable {
             return repair;
         }
@@ -279,14 +274,14 @@ async fn plan_or_repair(
 ///
 /// The check also tells the `ssh` driver which settings the run may write.
 async fn plan_and_check(
-    topology: &Topology,
+    file: &TopologyFile,
     mut recording: Recording,
     request: &PlanRequest,
     flags: EvidenceFlags,
     hosts: &mut impl HostOperations,
 ) -> PlanDocument {
-    let plan = make_with_advice(topology, &recording, request);
-    let lacks_probes = flags.checks_hosts && !topology.driver.capabilities().probes_hosts;
+    let plan = make_with_advice(file, &recording, request);
+    let lacks_probes = flags.checks_hosts && !file.driver.capabilities().probes_hosts;
     let has_checks = plan.needs_run() || lacks_probes;
     let wants_checks = flags.reads_hosts(request) || flags.is_for_apply;
     if !plan.applyable || !has_checks || !wants_checks {
@@ -298,7 +293,7 @@ async fn plan_and_check(
         let message = "settings, free space, ports and certificates were not checked: that needs the `ssh` driver";
         recording.evidence.checks.push(Finding::warning("W0510", message));
     }
-    make_with_advice(topology, &recording, request)
+    make_with_advice(file, &recording, request)
 }
 
 /// Checks the hosts of a preliminary `plan`, and adds the results to `recording` as evidence for the final plan.
@@ -373,16 +368,15 @@ pub async fn wait_for_defragmentation(
 /// Plans `--bootstrap` when no member answers. A preliminary plan supplies the first member, which the host checks
 /// need.
 async fn plan_bootstrap(
-    topology: &Topology,
+    file: &TopologyFile,
     request: &PlanRequest,
     flags: EvidenceFlags,
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
 ) -> PlanDocument {
-    let request =
-        &PlanRequest { task: PlanTask::Bootstrap, allow_outage: false, ..request.clone() };
+    let request = &request.for_other_task(PlanTask::Bootstrap);
     let mut recording = without_answer(cluster);
-    let plan = make(topology, &recording, request);
+    let plan = make(file, &recording, request);
     if !plan.applyable {
         return plan;
     }
@@ -390,17 +384,17 @@ async fn plan_bootstrap(
     let recorded = recording.evidence.recorded_settings();
     (recording.evidence.hosts, recording.evidence.listening) = tokio::join!(
         hosts.facts(&plan.base, &recorded),
-        gather::listening(topology, &recording.live, cluster)
+        gather::listening(file, &recording.live, cluster)
     );
 
     if recording.evidence.hosts.is_none() {
         add_checks(&mut recording, &plan, hosts).await;
     } else if flags.is_for_apply {
-        let plan_with_facts = make(topology, &recording, request);
+        let plan_with_facts = make(file, &recording, request);
         add_checks(&mut recording, &plan_with_facts, hosts).await;
     }
 
-    make(topology, &recording, request)
+    make(file, &recording, request)
 }
 
 /// Whether a plan needs the members' hashes. A run that finds a difference by hashes advises `--trust` and

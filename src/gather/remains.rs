@@ -191,7 +191,7 @@ fn lost_cluster(topology: &Topology, survey: &Survey) -> Observation {
     recording.evidence.remains.survey = survey.clone();
     let request =
         PlanRequest { task: PlanTask::Recover { in_place: false }, ..PlanRequest::default() };
-    make(topology, &recording, &request).into_plan().base
+    make(&topology.clone().into(), &recording, &request).into_plan().base
 }
 
 async fn add_revision_and_keys(

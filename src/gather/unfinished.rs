@@ -19,9 +19,11 @@ impl UnfinishedWork {
         (self.evidence.settings, self.evidence.originals) = (given, originals);
 
         // With `policy.refresh` the hosts decide, so the record stands in for them only if the apply changes settings.
-        if self.request.refreshes {
-            self.request.refreshes = false;
-            self.request.syncs_settings &=
+        if let Some(file) = &mut self.file
+            && file.extra_policy.refreshes
+        {
+            file.extra_policy.refreshes = false;
+            file.extra_policy.syncs_settings &=
                 self.evidence.intent.iter().any(|it| !it.with_new_settings.is_empty());
         }
 

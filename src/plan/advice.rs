@@ -23,7 +23,7 @@ use crate::plan::purpose::PlanPurpose;
 use crate::plan::recovery::stopped_members;
 use crate::plan::repairs;
 use crate::plan::request::{PlanRequest, PlanTask};
-use crate::topology::Topology;
+use crate::topology::TopologyFile;
 
 pub(crate) use assumed_disks::assumed_remains;
 use offer::HintRequest;
@@ -35,9 +35,9 @@ const DEPTH: usize = 2;
 /// Checks hints by planning their commands from the evidence that was already gathered.
 #[derive(Clone, Copy)]
 pub(crate) struct HintChecker<'a> {
-    pub topology: &'a Topology,
+    pub file: &'a TopologyFile,
     pub seen: &'a Recording,
-    /// The hooks and the policy of the file.
+    /// The command line whose output has the hints.
     pub request: &'a PlanRequest,
     /// Whether the hints belong to a refusal of `request`. If so, a hint with only flags means adding them to that
     /// request.
@@ -47,19 +47,19 @@ pub(crate) struct HintChecker<'a> {
 /// Makes a plan for a person to read. Unlike [`make`], it counts members in a crash loop as dead, and checks the hints
 /// of refusals.
 pub fn make_with_advice(
-    topology: &Topology,
+    file: &TopologyFile,
     recording: &Recording,
     request: &PlanRequest,
 ) -> PlanDocument {
     // This is not part of `make`, because a diagnosis calls `make` for a cluster whose crashes it assumes to be over.
-    let recording = &*repairs::with_crash_loops_down(topology, recording, request);
-    let plan = make(topology, recording, request);
+    let recording = &*repairs::with_crash_loops_down(file, recording, request);
+    let plan = make(file, recording, request);
     if plan.applyable || matches!(request.task, PlanTask::Bootstrap | PlanTask::Destroy) {
         return plan;
     }
 
     let mut draft = PlanDraft::of(plan);
-    let advisor = HintChecker { topology, seen: recording, request, is_refused: true };
+    let advisor = HintChecker { file, seen: recording, request, is_refused: true };
     advisor.check(&mut draft.plan.findings, is_refusal);
     repairs::add_hint(&mut draft, recording, request, |command| {
         advisor.obstacles(command).is_empty()
@@ -97,25 +97,15 @@ impl PlanDocument {
             return;
         }
 
-        let request = PlanRequest {
-            allow_outage: self.limits.allow_outage,
-            ..PlanRequest::with_policy_of(self)
-        };
-        let recording = &live.clone().into();
-        HintChecker {
-            topology: &self.topology,
-            seen: recording,
-            request: &request,
-            is_refused: true,
-        }
-        .check(findings, is_refusal);
-    }
-}
+        let mut file = TopologyFile::from(self.topology.clone());
+        file.hooks = self.hooks().clone();
+        file.extra_policy.allows_restart_outage = self.requires.restart_outage;
 
-impl PlanRequest {
-    fn with_policy_of(plan: &PlanDocument) -> Self {
-        let (hooks, allows_restart_outage) = (plan.hooks().clone(), plan.requires.restart_outage);
-        Self { allows_restart_outage, hooks, ..Self::default() }
+        let request =
+            PlanRequest { allow_outage: self.limits.allow_outage, ..PlanRequest::default() };
+        let recording = &live.clone().into();
+        HintChecker { file: &file, seen: recording, request: &request, is_refused: true }
+            .check(findings, is_refusal);
     }
 }
 
@@ -239,7 +229,7 @@ impl HintChecker<'_> {
             let mut remains = if has_disks {
                 evidence.remains.clone()
             } else {
-                assumed_remains(self.topology, live?, evidence.hosts.as_ref(), &[])
+                assumed_remains(self.file, live?, evidence.hosts.as_ref(), &[])
             };
             remains.survey.lost.extend(offer.lost.iter().cloned());
             Some(remains)
@@ -252,7 +242,7 @@ impl HintChecker<'_> {
             let live = live.cloned().unwrap_or_default();
             let mut recording = Recording { live, evidence: evidence.clone() };
             match stopped_members::asked_for(&offer.request, &recording.live) {
-                Some(_) if self.topology.driver.reads_disks() => {
+                Some(_) if self.file.driver.reads_disks() => {
                     recording.evidence.remains = remains()?;
                 }
                 Some(_) => recording.evidence.remains.survey.disks.clear(),
@@ -262,9 +252,9 @@ impl HintChecker<'_> {
             recording
         };
 
-        let entries = &self.topology.members;
+        let entries = &self.file.members;
         let has_urls = !entries.is_empty() && entries.iter().all(|it| !it.peer_urls.is_empty());
-        has_urls.then(|| make(self.topology, &recording, &offer.request))
+        has_urls.then(|| make(self.file, &recording, &offer.request))
     }
 
     /// Returns the plan's refusals, except those that may only be caused by missing evidence.

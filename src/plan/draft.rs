@@ -12,7 +12,7 @@ use crate::plan::purpose::PlanPurpose;
 use crate::plan::request::{PlanRequest, PlanTask};
 use crate::plan::{Plan, Step, invalid_settings, restart_outage};
 use crate::safety::{Limits, NamedEvidence, missed_floor};
-use crate::topology::Topology;
+use crate::topology::TopologyFile;
 
 /// A plan under construction. This is the only form in which a plan can be edited.
 #[derive(Debug)]
@@ -29,29 +29,30 @@ pub(super) struct ProposedSteps {
 
 impl PlanDraft {
     /// A plan without steps for this cluster.
-    pub(super) fn new(topology: &Topology, base: &Observation, request: &PlanRequest) -> Self {
+    pub(super) fn new(file: &TopologyFile, base: &Observation, request: &PlanRequest) -> Self {
         let plan = Plan {
-            source: request.source.clone(),
-            topology: topology.clone(),
+            source: file.source.clone(),
+            topology: file.topology.clone(),
             base: base.clone(),
-            limits: Limits { allow_outage: request.allow_outage, ..Limits::from(&topology.policy) },
-            findings: request.warnings.clone(),
+            limits: Limits { allow_outage: request.allow_outage, ..Limits::from(&file.policy) },
+            findings: file.warnings.clone(),
             ..Plan::default()
         };
 
         let bootstrap = matches!(request.task, PlanTask::Bootstrap);
-        let reboot =
-            request.reboots().then(|| RebootMethod { program: request.reboot_program.clone() });
+        let reboot = request
+            .reboots()
+            .then(|| RebootMethod { program: file.extra_policy.reboot_program.clone() });
         let requires = Requirements {
             bootstrap,
             reboot,
-            ssh_access: request.access.clone(),
+            ssh_access: file.access.clone(),
             ..Requirements::default()
         };
 
         Self(PlanDocument {
-            extras_digest: request.extras_digest(),
-            min_healthy_time: request.min_healthy_time,
+            extras_digest: file.extras_digest(),
+            min_healthy_time: file.extra_policy.min_healthy_time,
             ..PlanDocument::new(plan, requires, None)
         })
     }

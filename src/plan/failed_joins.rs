@@ -5,13 +5,15 @@ use crate::cluster::member::Role;
 use crate::cluster::op::Op;
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
-use crate::plan::request::PlanRequest;
 use crate::plan::{Plan, Step};
+use crate::topology::TopologyFile;
 
 /// Records `policy.onFailedJoin: remove` as a requirement for `apply`. A plan in which no learner joins is left
 /// unchanged.
-pub(super) fn require_removal(draft: &mut PlanDraft, request: &PlanRequest) {
-    if !request.removes_failed_joins || !draft.steps.iter().any(|step| draft.is_join(step)) {
+pub(super) fn require_removal(draft: &mut PlanDraft, file: &TopologyFile) {
+    if !file.extra_policy.removes_failed_joins
+        || !draft.steps.iter().any(|step| draft.is_join(step))
+    {
         return;
     }
     let limit = draft.topology.policy.step_timeout;

@@ -26,46 +26,46 @@ use crate::plan::{
     failed_joins, hooks, install_hook, kubespray, less_tls, preflight, recovery, repairs,
     restart_outage, upgrade, warnings,
 };
-use crate::topology::{Hook, Topology};
+use crate::topology::{Hook, TopologyFile};
 
 /// Makes a plan. If no safe plan exists, its findings say why.
-pub fn make(topology: &Topology, recording: &Recording, request: &PlanRequest) -> PlanDocument {
-    let plan = make_with_drift(topology, recording, request);
+pub fn make(file: &TopologyFile, recording: &Recording, request: &PlanRequest) -> PlanDocument {
+    let plan = make_with_drift(file, recording, request);
     if plan.applyable {
         return plan;
     }
 
     // Settings that the other members cannot get now must not keep a member down.
-    let Some(repair) = repairs::only_repairs(topology, &recording.live, request) else {
+    let Some(repair) = repairs::only_repairs(file, &recording.live, request) else {
         return plan;
     };
-    let repair = make_with_drift(topology, recording, &repair);
+    let repair = make_with_drift(file, recording, &repair);
     if repair.applyable { repair } else { plan }
 }
 
 /// Makes a plan that corrects as much drift as it can.
 fn make_with_drift(
-    topology: &Topology,
+    file: &TopologyFile,
     recording: &Recording,
     request: &PlanRequest,
 ) -> PlanDocument {
-    let record = recorded::record(topology, recording, request).unwrap_or_default();
-    let sync = SettingsSync::new(topology, recording, &record, request);
+    let record = recorded::record(file, recording, request).unwrap_or_default();
+    let sync = SettingsSync::new(file, recording, &record, request);
 
     // Resuming must not restart more members than the interrupted apply would have.
-    if let Some(members) = begun_restarts(topology, recording)
-        && let Some(plan) = make_with_drift_on(members, topology, recording, request, &sync)
+    if let Some(members) = begun_restarts(file, recording)
+        && let Some(plan) = make_with_drift_on(members, file, recording, request, &sync)
     {
         return plan;
     }
 
-    let plan = make_with(topology, recording, request, &sync);
+    let plan = make_with(file, recording, request, &sync);
     if plan.applyable {
         return plan;
     }
 
     // Drift must not block an unrelated change, so retry without the extra restarts.
-    make_with_drift_on(BTreeSet::new(), topology, recording, request, &sync).unwrap_or(plan)
+    make_with_drift_on(BTreeSet::new(), file, recording, request, &sync).unwrap_or(plan)
 }
 
 /// Makes a plan that corrects drift only on `members`, and on the members that it restarts anyway.
@@ -73,20 +73,20 @@ fn make_with_drift(
 /// Returns `None` if that leaves no restart out, or if the plan is refused or has nothing to do.
 fn make_with_drift_on(
     mut members: BTreeSet<Name>,
-    topology: &Topology,
+    file: &TopologyFile,
     recording: &Recording,
     request: &PlanRequest,
     sync: &SettingsSync,
 ) -> Option<PlanDocument> {
     let selected = sync.only(&members)?;
-    let mut plan = make_with(topology, recording, request, &selected);
+    let mut plan = make_with(file, recording, request, &selected);
 
     // A restart corrects drift whatever its reason, so the plan and its id must cover that.
     let restarts = plan.steps.iter().filter(|step| step.op().restarts());
     members.extend(restarts.map(|step| step.action.member.clone()));
     let widened = sync.only(&members)?;
     if widened.restarts != selected.restarts {
-        plan = make_with(topology, recording, request, &widened);
+        plan = make_with(file, recording, request, &widened);
     }
 
     (plan.applyable && plan.needs_run()).then_some(plan)
@@ -94,28 +94,28 @@ fn make_with_drift_on(
 
 /// Makes one complete plan, which corrects the drift that `sync` selects.
 fn make_with(
-    topology: &Topology,
+    file: &TopologyFile,
     recording: &Recording,
     request: &PlanRequest,
     sync: &SettingsSync,
 ) -> PlanDocument {
-    let may_stop_writes = restart_outage::is_allowed(topology, recording, request);
+    let may_stop_writes = restart_outage::is_allowed(file, recording, request);
     let Resumption { mut draft, notice } =
         interrupted_or_new_plan::interrupted_or_new(recording, request, |recording, adapted| {
-            let mut draft = PlanDraft::new(topology, &recording.live, adapted);
+            let mut draft = PlanDraft::new(file, &recording.live, adapted);
             draft.requires.restart_outage = may_stop_writes;
             let stopped = stopped_members::asked_for(request, &recording.live);
-            if let Err(refusals) = find_steps(&mut draft, recording, adapted, stopped, sync) {
+            if let Err(refusals) = find_steps(&mut draft, recording, file, adapted, stopped, sync) {
                 draft.refuse(refusals);
             }
             draft
         });
-    reverts::decide_in_outage(&mut draft, recording, request);
+    reverts::decide_in_outage(&mut draft, recording, file);
 
     // The plan's id covers the order of its findings, and so the order of these phases.
     warn(&mut draft, recording);
-    add_requirements(&mut draft, recording, request);
-    add_notices(&mut draft, recording, request, notice);
+    add_requirements(&mut draft, recording, file);
+    add_notices(&mut draft, recording, file, request, notice);
     check_steps_and_hosts(&mut draft, recording, request, sync);
     draft.seal()
 }
@@ -126,13 +126,14 @@ fn make_with(
 fn find_steps(
     draft: &mut PlanDraft,
     recording: &Recording,
+    file: &TopologyFile,
     request: &PlanRequest,
     stopped: Option<&Requests>,
     sync: &SettingsSync,
 ) -> Result<(), Vec<Finding>> {
-    recorded::add_record(draft, recording, request);
+    recorded::add_record(draft, recording, file, request);
     if let Some(asked) = stopped {
-        let reverted = repairs::reverted(draft, recording, request);
+        let reverted = repairs::reverted(draft, recording, file);
         return stopped_members::plan(draft, &recording.evidence.remains, asked, &reverted);
     }
 
@@ -142,17 +143,17 @@ fn find_steps(
     }
     cluster_identity::check(draft, &request.task)?;
 
-    let mut drifted = recorded::drifted(draft, recording, request, sync)?;
+    let mut drifted = recorded::drifted(draft, recording, file, request, sync)?;
     let ProposedSteps { purpose, steps, warnings } = match &request.task {
         PlanTask::Change(asked) => {
-            let has_hook = request.hooks.program(Hook::Install).is_some();
+            let has_hook = file.hooks.program(Hook::Install).is_some();
             let none = InstallRecords::default();
             let untried = if has_hook { &recording.evidence.installs } else { &none };
             if asked.only_repairs {
                 draft.add(repairs::postponed(&(&drifted - &asked.members.restart)));
                 drifted.clear();
             }
-            let first = &repairs::first_to_restart(&draft.topology, recording, request);
+            let first = &repairs::first_to_restart(file, recording, request);
             change::propose(
                 draft,
                 recording,
@@ -193,9 +194,9 @@ fn warn(draft: &mut PlanDraft, recording: &Recording) {
 }
 
 /// Records what `apply` must do besides the steps: remove failed joins, run hooks, and stop or start API servers.
-fn add_requirements(draft: &mut PlanDraft, recording: &Recording, request: &PlanRequest) {
-    failed_joins::require_removal(draft, request);
-    hooks::require(draft, &request.hooks, &recording.evidence);
+fn add_requirements(draft: &mut PlanDraft, recording: &Recording, file: &TopologyFile) {
+    failed_joins::require_removal(draft, file);
+    hooks::require(draft, &file.hooks, &recording.evidence);
     install_hook::require(draft, &recording.evidence.installs);
     api_servers::require(draft, &recording.evidence.remains.hosts);
     api_servers::require_starts(draft, recording);
@@ -204,6 +205,7 @@ fn add_requirements(draft: &mut PlanDraft, recording: &Recording, request: &Plan
 fn add_notices(
     draft: &mut PlanDraft,
     recording: &Recording,
+    file: &TopologyFile,
     request: &PlanRequest,
     notice: impl IntoIterator<Item = Finding>,
 ) {
@@ -215,9 +217,9 @@ fn add_notices(
     draft.add(repairs::crash_loop_warnings(draft, recording));
     draft.add(recorded::left_out(draft));
     draft.add(kubespray::from_record(draft, &recording.evidence));
-    draft.add(reverts::without_policy(draft, recording, request));
+    draft.add(reverts::without_policy(draft, recording, file, request));
     // With `policy.syncSettings`, a change has already been refused for the unread keys.
-    if !request.syncs_settings || request.change().is_none() {
+    if !file.extra_policy.syncs_settings || request.change().is_none() {
         draft.add(recording.evidence.unread_keys.as_ref().and_then(UnreadKeys::warning));
     }
     draft.add(recording.evidence.certificates.warnings(&recording.live));

@@ -31,7 +31,7 @@ pub(super) fn joins(
     let alone = LiveMember { health: Health::Healthy, ..as_member(first, id) };
     let cluster = Observation { leader: Some(id), members: vec![alone], ..Observation::default() };
 
-    let mut draft = PlanDraft::new(&topology, &cluster, &PlanRequest::default());
+    let mut draft = PlanDraft::new(&topology.into(), &cluster, &PlanRequest::default());
     let none = ImplicitRestarts {
         drifted: &BTreeSet::new(),
         untried: &InstallRecords::default(),

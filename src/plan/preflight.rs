@@ -32,7 +32,7 @@ use crate::evidence::hosts::{
 use crate::evidence::originals::StartOriginals;
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
-use crate::plan::host_settings::sync::{DriftMode, SettingsSync};
+use crate::plan::host_settings::sync::SettingsSync;
 use crate::plan::host_settings::{SettingsSource, StartSettings, reverts};
 use crate::plan::invalid_settings::{self, ProblemsByMember};
 use crate::plan::job::Job;
@@ -40,6 +40,7 @@ use crate::plan::less_tls;
 use crate::plan::progress::stale::disks::another_recovery;
 use crate::plan::progress::stale::settings::still_to_write;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::request::DriftMode;
 use crate::plan::start_obstacles::{self, StartContext, StartTrigger, as_warning, obstacles};
 use crate::topology::{SettingsPolicy, Topology};
 

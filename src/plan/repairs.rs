@@ -27,11 +27,11 @@ use crate::plan::draft::PlanDraft;
 use crate::plan::progress::stale::health::matches_file;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
-use crate::topology::{MemberSpec, Topology};
+use crate::topology::{MemberSpec, Topology, TopologyFile};
 
 /// The recording in which each member that is in a crash loop counts as dead.
 pub(crate) fn with_crash_loops_down<'r>(
-    topology: &Topology,
+    file: &TopologyFile,
     recording: &'r Recording,
     request: &PlanRequest,
 ) -> Cow<'r, Recording> {
@@ -40,13 +40,13 @@ pub(crate) fn with_crash_loops_down<'r>(
     };
 
     let mut looping = BTreeSet::new();
-    for (entry, member) in kept(topology, &recording.live) {
+    for (entry, member) in kept(file, &recording.live) {
         let Some(facts) = facts_of(member, recording) else { continue };
         // Right after a bad change, a loop has had time for only one crash.
         let is_looping = facts.crash_loop().is_some()
-            || (facts.may_crash_again() && has_other_change(member, topology, recording, request));
+            || (facts.may_crash_again() && has_other_change(member, file, recording));
         // Any other change has fewer steps for a dead member, and would leave its process running.
-        let at_most_restarts = matches_file(member, entry, topology)
+        let at_most_restarts = matches_file(member, entry, file)
             && member.peer_urls == entry.peer_urls
             && member.role == entry.role
             && !change.members.replace.contains(&entry.name);
@@ -86,7 +86,7 @@ pub(super) fn may_be_down_for_its_settings(member: &LiveMember, recording: &Reco
 /// The members that restart before the others, in their order: those with the unfinished change of a different file,
 /// beginning with any whose start did not succeed. An interrupted apply keeps the order that it began with.
 pub(super) fn first_to_restart(
-    topology: &Topology,
+    file: &TopologyFile,
     recording: &Recording,
     request: &PlanRequest,
 ) -> Vec<Name> {
@@ -94,8 +94,8 @@ pub(super) fn first_to_restart(
         return change.begun_order.clone();
     }
 
-    let mut changed = kept(topology, &recording.live);
-    changed.retain(|(_, member)| has_other_change(member, topology, recording, request));
+    let mut changed = kept(file, &recording.live);
+    changed.retain(|(_, member)| has_other_change(member, file, recording));
     changed.sort_by_key(|(_, member)| {
         (!recording.evidence.settings.has_unfinished_start(member.id), recording.live.leads(member))
     });
@@ -106,12 +106,11 @@ pub(super) fn first_to_restart(
 pub(super) fn reverted(
     draft: &PlanDraft,
     recording: &Recording,
-    request: &PlanRequest,
+    file: &TopologyFile,
 ) -> BTreeSet<Name> {
     let mut members = kept(&draft.topology, &recording.live);
     members.retain(|(entry, member)| {
-        has_other_change(member, &draft.topology, recording, request)
-            && has_other_settings(draft, entry, member)
+        has_other_change(member, file, recording) && has_other_settings(draft, entry, member)
     });
     members.into_iter().map(|(entry, _)| entry.name.clone()).collect()
 }
@@ -253,14 +252,9 @@ impl PlanDocument {
 }
 
 /// Whether an unfinished change has started a member with a file other than this one.
-fn has_other_change(
-    member: &LiveMember,
-    topology: &Topology,
-    recording: &Recording,
-    request: &PlanRequest,
-) -> bool {
+fn has_other_change(member: &LiveMember, file: &TopologyFile, recording: &Recording) -> bool {
     let given = recording.evidence.unfinished_starts.get(&member.id);
-    given.is_some_and(|given| *given != file_digest(topology, request.extras_digest().as_deref()))
+    given.is_some_and(|given| *given != file_digest(file, file.extras_digest().as_deref()))
 }
 
 fn has_other_settings(plan: &PlanDocument, entry: &MemberSpec, member: &LiveMember) -> bool {

@@ -2,45 +2,35 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::amount::TimeSpan;
-use crate::base::finding::Finding;
-use crate::base::json;
-use crate::base::text::sha256;
 use crate::cluster::member::Name;
 use crate::evidence::databases::LeastFree;
-use crate::plan::Source;
 use crate::plan::diff::Requests;
-use crate::topology::{Hooks, SshAccess};
+use crate::topology::TopologyFile;
 
-/// What `plan`, `apply -f` or `recover` asks of the planner: the flags, and the file's settings that `Topology` lacks.
+/// What the command line of `plan`, `apply -f` or `recover` asks of the planner.
 #[derive(Clone, Debug, Default)]
 pub struct PlanRequest {
     /// The kind of plan, with its flags.
     pub task: PlanTask,
-    /// The topology file, and its digest.
-    pub source: Source,
-    /// The warnings from loading the topology file.
-    pub warnings: Vec<Finding>,
     /// Whether `--allow-outage` was given.
     pub allow_outage: bool,
-    /// Whether the file sets `policy.onFailedJoin: remove`. `Topology` has no field for this.
-    pub removes_failed_joins: bool,
-    /// Whether the file sets `policy.syncSettings`, or `policy.refresh`, which implies it.
-    pub syncs_settings: bool,
-    /// Whether the file sets `policy.allowOutage`.
-    pub allows_restart_outage: bool,
-    /// The file's `policy.minHealthyTime`: how long a canary must stay healthy.
-    pub min_healthy_time: Option<TimeSpan>,
-    /// Whether the hosts are read for drift: `policy.refresh`, unless `--refresh` or `--no-refresh` overrides it.
-    pub refreshes: bool,
-    /// The listen URLs that the file spells out, by member and variable. A topology cannot tell them from the defaults.
-    pub listed_listeners: BTreeSet<(Name, String)>,
-    /// The file's `hooks`. `Topology` has no field for them.
-    pub hooks: Hooks,
-    /// The file's `driver.exec.reboot`: the program that reboots a host.
-    pub reboot_program: Option<Vec<String>>,
-    /// The file's `connect.via` and `connect.credentials`: how etcd is reached through its hosts.
-    pub access: SshAccess,
+    /// What to do about settings on the hosts that differ from the file.
+    pub drift: DriftMode,
+}
+
+/// Whether a plan corrects drift on the hosts. This is `policy.refresh`, as overridden by the flags.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum DriftMode {
+    /// Drift is only reported, and only if the hosts are read for another reason.
+    #[default]
+    Report,
+    /// The hosts are read, and drift is corrected where possible: `policy.refresh`, or `--refresh`.
+    Refresh,
+    /// Like `Refresh`, but the plan is refused if a running member cannot be compared: `--sync-settings`.
+    Sync {
+        /// Whether the mode would be `Refresh` without the flag. Suggested commands are planned without it.
+        otherwise_refreshes: bool,
+    },
 }
 
 /// The kind of plan that is requested. It selects the planner that proposes the steps.
@@ -72,8 +62,6 @@ pub struct ChangeRequest {
     pub trust: Option<String>,
     /// Whether `--downgrade` allows a return to the previous minor version.
     pub downgrade: bool,
-    /// Whether `--sync-settings` was given: members whose settings differ from the file are restarted.
-    pub has_sync_flag: bool,
     /// Whether `--bootstrap` was given. If a cluster answers, the plan may only finish that bootstrap.
     pub continues_bootstrap: bool,
     /// The plan must not have a `disarm` step, which formats 1 and 2 lack. The removal of a corrupt member then disarms
@@ -108,15 +96,34 @@ impl Default for PlanTask {
     }
 }
 
+impl DriftMode {
+    /// Returns `Refresh` if `refreshes` is true, and otherwise `Report`.
+    pub const fn refresh_if(refreshes: bool) -> Self {
+        if refreshes { Self::Refresh } else { Self::Report }
+    }
+
+    pub(crate) const fn reads_hosts(self) -> bool {
+        !matches!(self, Self::Report)
+    }
+
+    pub(crate) const fn is_sync(self) -> bool {
+        matches!(self, Self::Sync { .. })
+    }
+}
+
 impl PlanRequest {
-    /// Returns a digest of the file's hooks, `onFailedJoin`, `syncSettings` and ssh access, or `None` if all have their
-    /// defaults.
-    pub(super) fn extras_digest(&self) -> Option<String> {
-        let extras = (self.hooks.clone(), self.removes_failed_joins, self.syncs_settings);
-        if self.access.is_needed() {
-            return Some(sha256(json::write(&(extras, &self.access)).as_bytes()));
-        }
-        (!json::is_default(&extras)).then(|| sha256(json::write(&extras).as_bytes()))
+    /// Returns the request of `apply -f` for this file, with no other flag.
+    pub(crate) fn without_flags(file: &TopologyFile) -> Self {
+        Self { drift: DriftMode::refresh_if(file.extra_policy.refreshes), ..Self::default() }
+    }
+
+    /// Returns the request of a separate command for the same file. Only `--refresh` or `--no-refresh` carries over.
+    pub(crate) const fn for_other_task(&self, task: PlanTask) -> Self {
+        let drift = match self.drift {
+            DriftMode::Sync { otherwise_refreshes } => DriftMode::refresh_if(otherwise_refreshes),
+            drift => drift,
+        };
+        Self { task, allow_outage: false, drift }
     }
 
     pub(super) fn reboots(&self) -> bool {

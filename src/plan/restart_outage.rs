@@ -4,22 +4,22 @@ use crate::cluster::op::Op;
 use crate::evidence::recording::Recording;
 use crate::plan::Plan;
 use crate::plan::request::PlanRequest;
-use crate::topology::Topology;
+use crate::topology::TopologyFile;
 
 /// Whether `policy.allowOutage` applies to this request.
 ///
 /// The cluster must have fewer than three voters before and after the change: a larger cluster may inherit the policy,
 /// and be small only temporarily.
 pub(super) fn is_allowed(
-    topology: &Topology,
+    file: &TopologyFile,
     recording: &Recording,
     request: &PlanRequest,
 ) -> bool {
     let begun = recording.evidence.intent.iter().map(|intent| &intent.base);
-    request.allows_restart_outage
+    file.extra_policy.allows_restart_outage
         && !request.allow_outage
         && request.change().is_some_and(|change| !change.reboots)
-        && topology.voters().count() < 3
+        && file.voters().count() < 3
         && begun.chain([&recording.live]).all(|cluster| cluster.voters().count() < 3)
 }
 

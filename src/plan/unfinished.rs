@@ -17,8 +17,7 @@ use crate::cluster::observation::{Disturbance, LastApply, LiveMember, Observatio
 use crate::evidence::hosts::MemberSites;
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Evidence;
-use crate::plan::request::PlanRequest;
-use crate::topology::Topology;
+use crate::topology::TopologyFile;
 
 use remaining::RemainingStep;
 pub(crate) use restore::RestoreStage;
@@ -27,9 +26,7 @@ pub(crate) use restore::RestoreStage;
 #[derive(Debug, Default)]
 pub struct UnfinishedWork {
     /// The operator's topology file.
-    pub file: Option<Topology>,
-    /// The policy and hooks of the topology file.
-    pub request: PlanRequest,
+    pub file: Option<TopologyFile>,
     /// The observed cluster, or `None` if no member answers.
     pub live: Option<Observation>,
     /// The stored intent, and the other evidence from which the suggested commands are planned.

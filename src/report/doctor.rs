@@ -26,7 +26,7 @@ use crate::report::status::{by_cause, check_advice};
 use crate::report::text::{self, CAUTION, PLAIN, STRONG, paint, paragraph};
 use crate::report::{ClusterStatus, Depth, OUTPUT_VERSION, code, counted};
 use crate::safety::known_bugs_of;
-use crate::topology::Topology;
+use crate::topology::TopologyFile;
 
 /// The height of a small terminal, in lines. Longer output repeats its headline at the end.
 const SCREEN: usize = 40;
@@ -183,19 +183,19 @@ impl DoctorReport {
     }
 
     /// Checks each command in the hints by planning it.
-    pub(crate) fn check_advice(
-        &mut self,
-        topology: &Topology,
-        request: &PlanRequest,
-        status: &ClusterStatus,
-    ) {
+    pub(crate) fn check_advice(&mut self, file: &TopologyFile, status: &ClusterStatus) {
         let hosts = self.hosts.as_ref().map(HostEvidence::sites);
         let evidence = Evidence { hosts, ..status.evidence() };
         let recording = &Recording { live: status.live.clone(), evidence };
         for findings in [&mut self.findings, &mut self.warnings] {
             check_advice(
                 findings,
-                HintChecker { topology, seen: recording, request, is_refused: false },
+                HintChecker {
+                    file,
+                    seen: recording,
+                    request: &PlanRequest::default(),
+                    is_refused: false,
+                },
                 &self.causes,
             );
         }

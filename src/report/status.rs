@@ -26,7 +26,7 @@ use crate::plan::request::PlanRequest;
 use crate::report::members::state;
 use crate::report::{Cell, Report, Row, Section, Sign, code};
 use crate::safety::{troubles, unfinished_apply};
-use crate::topology::Topology;
+use crate::topology::TopologyFile;
 
 pub(super) use down::by_cause;
 use down::{down, is_down};
@@ -143,8 +143,7 @@ impl ClusterStatus {
     /// Checks each command in the hints by planning it, including the hints for risks found on the hosts.
     pub(crate) fn check_advice(
         &mut self,
-        topology: &Topology,
-        request: &PlanRequest,
+        file: &TopologyFile,
         hosts: Option<(MemberSites, &mut HostVerdict)>,
     ) {
         let (hosts, verdict) = hosts.unzip();
@@ -154,7 +153,12 @@ impl ClusterStatus {
         for findings in [&mut self.findings, &mut self.warnings].into_iter().chain(risks) {
             check_advice(
                 findings,
-                HintChecker { topology, seen: recording, request, is_refused: false },
+                HintChecker {
+                    file,
+                    seen: recording,
+                    request: &PlanRequest::default(),
+                    is_refused: false,
+                },
                 incidents.unwrap_or_default(),
             );
         }

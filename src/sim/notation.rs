@@ -35,7 +35,7 @@ use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::cluster::model::{ClusterModel, Member};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log, Survey};
-use crate::topology::{DataPolicy, Host, MemberSpec, Topology};
+use crate::topology::{DataPolicy, Host, MemberSpec, Topology, TopologyFile};
 
 impl Health {
     fn mark(self) -> &'static str {
@@ -149,6 +149,14 @@ impl FromStr for Observation {
             .collect();
 
         Ok(Self { cluster_id: OLD, members, leader, disturbances, ..Self::default() })
+    }
+}
+
+impl FromStr for TopologyFile {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        text.parse::<Topology>().map(Self::from)
     }
 }
 

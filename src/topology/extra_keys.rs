@@ -40,28 +40,28 @@ const ALWAYS_RESERVED: [&str; 11] = [
 
 /// The part of a file's policy that [`Policy`](super::Policy) cannot hold.
 #[derive(Clone, Debug, Default, Serialize)]
-pub(crate) struct ExtraPolicy {
+pub struct ExtraPolicy {
     /// Whether a learner that does not join in time is removed (`onFailedJoin: remove`).
-    pub(crate) removes_failed_joins: bool,
+    pub removes_failed_joins: bool,
     /// Whether members restart when their `host.env` changes (`syncSettings`, which `refresh` implies).
-    pub(crate) syncs_settings: bool,
+    pub syncs_settings: bool,
     /// Whether every plan reads the hosts, and corrects their settings (`refresh`).
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) refreshes: bool,
+    pub refreshes: bool,
     /// Whether restarts may stop all writes in a cluster with fewer than three voters (`allowOutage`).
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) allows_restart_outage: bool,
+    pub allows_restart_outage: bool,
     /// How long the first changed member must stay healthy before the next one is changed (`minHealthyTime`).
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) min_healthy_time: Option<TimeSpan>,
+    pub min_healthy_time: Option<TimeSpan>,
     /// The value of `backupDir`, even if `backup: none` prevents plans from using it.
-    pub(crate) backup_dir: Option<String>,
+    pub backup_dir: Option<String>,
     /// The member and variable of each list of listen URLs that the file sets explicitly.
     #[serde(skip)]
-    pub(crate) listed_listeners: BTreeSet<(Name, String)>,
+    pub listed_listeners: BTreeSet<(Name, String)>,
     /// The program that reboots a host (`driver.exec.reboot`).
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) reboot_program: Option<Vec<String>>,
+    pub reboot_program: Option<Vec<String>>,
 }
 
 /// Removes the keys that `Topology` has no field for from a file's values, and returns the policy that they set.

@@ -5,14 +5,15 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::base::finding::{Finding, Severity};
+use crate::base::text::sha256;
 use crate::topology::extends::{self, ExtendsChain};
+use crate::topology::file::{Source, TopologyFile};
 use crate::topology::findings::TopologyFindings;
 use crate::topology::parse::{self, ParsedFile};
 use crate::topology::paths::SharedFiles;
 use crate::topology::source::SourceText;
 use crate::topology::{
-    ExtraPolicy, Hooks, SshAccess, Topology, access, deserialize, extra_keys, hooks, paste_errors,
-    validate,
+    SshAccess, Topology, access, deserialize, extra_keys, hooks, paste_errors, validate,
 };
 
 const MAX_FINDINGS: usize = 100;
@@ -27,18 +28,6 @@ pub struct Loaded {
     pub topology: Topology,
     /// Warnings about the file.
     pub warnings: Vec<Finding>,
-}
-
-/// A valid topology file, including the keys that [`Topology`] has no field for.
-#[derive(Debug)]
-pub(crate) struct TopologyFile {
-    pub(crate) topology: Topology,
-    pub(crate) extra_policy: ExtraPolicy,
-    pub(crate) hooks: Hooks,
-    pub(crate) access: SshAccess,
-    /// Warnings about the file, and violations of [`VOTER_POLICY`]. Those violations block a change, but not a command
-    /// that only reads or recovers.
-    pub(crate) warnings: Vec<Finding>,
 }
 
 impl TopologyFile {
@@ -92,7 +81,7 @@ impl SharedFiles for NoFiles {
 ///
 /// Returns every problem with the file, in the order of the text.
 pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
-    let TopologyFile { topology, extra_policy, hooks, access, mut warnings } =
+    let TopologyFile { topology, extra_policy, hooks, access, mut warnings, .. } =
         load_file(file, bytes, &mut NoFiles)?.cluster(file)?.within_policy()?;
 
     let mut warn = |message| warnings.push(Finding::warning("W0205", message));
@@ -172,7 +161,8 @@ fn load_chain(
         extends::add_placeholders(&mut values, &mut findings);
     }
 
-    let mut read = validated(values, findings);
+    let sha256 = sha256(source.text().as_bytes());
+    let mut read = validated(Source { file: source.file().to_owned(), sha256 }, values, findings);
     if let Some(error) = tolerated_error {
         read = without_locations(read).map_err(|_| error.into());
     }
@@ -186,9 +176,9 @@ fn load_chain(
 }
 
 /// Validates values that do not come from a file's text. The findings have no location.
-pub(crate) fn load_values(file: &str, values: &Value) -> Result<TopologyFile, Vec<Finding>> {
-    let findings = TopologyFindings::without_positions(SourceText::new(file, ""));
-    without_locations(validated(values.clone(), findings))?.within_policy()
+pub(crate) fn load_values(source: &Source, values: &Value) -> Result<TopologyFile, Vec<Finding>> {
+    let findings = TopologyFindings::without_positions(SourceText::new(&source.file, ""));
+    without_locations(validated(source.clone(), values.clone(), findings))?.within_policy()
 }
 
 /// Returns the validation errors that this topology would have as a file. An even number of voters does not count.
@@ -212,6 +202,7 @@ fn without_locations(
 }
 
 fn validated(
+    source: Source,
     mut values: Value,
     mut findings: TopologyFindings,
 ) -> Result<TopologyFile, Vec<Finding>> {
@@ -223,10 +214,14 @@ fn validated(
 
     let blocks =
         |it: &Finding| it.severity != Severity::Warning && !VOTER_POLICY.contains(&&*it.code);
-    let topology = topology.filter(|_| !findings.list.iter().any(blocks));
+    let is_valid = !findings.list.iter().any(blocks);
     let list = in_order(findings.list);
-    let Some(topology) = topology else { return Err(list) };
-    Ok(TopologyFile { topology, extra_policy, hooks, access, warnings: list })
+    match topology {
+        Some(topology) if is_valid => {
+            Ok(TopologyFile { source, topology, extra_policy, hooks, access, warnings: list })
+        }
+        _ => Err(list),
+    }
 }
 
 /// Sorts findings by their position in the text. If there are too many, warnings are left out first.

@@ -35,7 +35,7 @@ fn the_leader_the_time_and_writes_do_not_count() {
             let mut later = inputs(live, wanted);
             later.recording.live.observed_at = "2031-01-01T00:00:00Z".into();
             later.recording.live.raft_index = Some(987_654);
-            later.request.source.file = "/another/checkout/file.yaml".into();
+            later.topology.source.file = "/another/checkout/file.yaml".into();
             assert_eq!(id(&later), first, "{live} -> {wanted}");
         }
     }
@@ -64,8 +64,8 @@ fn all_that_a_reviewer_approves_counts() {
         |all| *all = inputs("voters=(m1* m2 m3!)", "m1 m2 m4"),
         |all| *all = inputs(THREE, "m1 m2 m4 --restart m2"),
         |all| all.request.allow_outage = true,
-        |all| all.request.syncs_settings = true,
-        |all| all.request.hooks = serde_json::from_value(json!({ "install": ["x"] })).unwrap(),
+        |all| all.topology.extra_policy.syncs_settings = true,
+        |all| all.topology.hooks = serde_json::from_value(json!({ "install": ["x"] })).unwrap(),
         |all| all.topology.policy.wipe_removed = true,
         |all| all.topology.connect.ca_file = Some("ca.crt".into()),
     ];

@@ -17,7 +17,7 @@ const START_FAILS: Event = (2, |world| world.fault = Some(Fault::Failed));
 /// Replaces m3 by m4, and returns the last finding and the cluster afterwards.
 fn outcome(removes: bool, event: Event) -> String {
     let mut inputs = inputs("voters=(m1* m2 m3)", "m1 m2 m4");
-    inputs.request.removes_failed_joins = removes;
+    inputs.topology.extra_policy.removes_failed_joins = removes;
     let plan = inputs.document();
     let mut world = SimulatedWorld::new(plan.stages[0].clone(), event);
     let context = &mut Context::from_waker(Waker::noop());

@@ -33,14 +33,18 @@ fn roll_back_with(
     seen.evidence.remains.survey = survey;
     edit(&mut seen);
     let task = PlanTask::Recover { in_place: false };
-    make(&same_as(&list), &seen, &PlanRequest { task, allow_outage, ..PlanRequest::default() })
+    make(
+        &same_as(&list).into(),
+        &seen,
+        &PlanRequest { task, allow_outage, ..PlanRequest::default() },
+    )
 }
 
 pub fn bootstrapped(file: &Topology) -> PlanDocument {
     let nothing =
         Observation { observed_at: "2026-11-28T09:59:04Z".into(), ..Observation::default() };
     make(
-        file,
+        &file.clone().into(),
         &nothing.into(),
         &PlanRequest { task: PlanTask::Bootstrap, ..PlanRequest::default() },
     )

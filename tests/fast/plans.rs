@@ -9,7 +9,7 @@ use etcdplan::diff::ChangeKind;
 use etcdplan::finding::Finding;
 use etcdplan::internal::{
     ChangeRequest, Databases, Evidence, PlanDocument, PlanRequest, PlanTask, Recording,
-    UpkeepRequest, make,
+    TopologyFile, UpkeepRequest, make,
 };
 use etcdplan::member::{ClusterId, MemberId, Name};
 use etcdplan::observation::Observation;
@@ -43,7 +43,7 @@ pub(crate) fn planned(live: &str, wanted: &str) -> Plan {
 
 /// What a plan is made from.
 pub(crate) struct Inputs {
-    pub topology: Topology,
+    pub topology: TopologyFile,
     pub recording: Recording,
     pub request: PlanRequest,
 }
@@ -58,7 +58,7 @@ pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
     let (mut evidence, mut change, mut upkeep) =
         (Evidence::default(), ChangeRequest::default(), None);
     let mut words = wanted.split(" --");
-    let mut topology: Topology = words.next().unwrap().parse().unwrap();
+    let mut topology: TopologyFile = words.next().unwrap().parse().unwrap();
     let mut live: Observation = live.parse().unwrap();
     live.members.iter_mut().for_each(|member| member.started_at = Some(LONG_AGO));
     let (mut request, mut destroys) = (PlanRequest::default(), false);
@@ -312,7 +312,7 @@ fn the_data_of_a_silent_member_is_renamed_and_not_wiped() {
     let mut live: Observation = "voters=(m1* m2 m3!)".parse().unwrap();
     for (is_silent, expected) in [(false, "wipe m3"), (true, "putAside m3")] {
         live.members[2].connected = is_silent;
-        let plan = make(&topology, &live.clone().into(), &PlanRequest::default());
+        let plan = make(&topology.clone().into(), &live.clone().into(), &PlanRequest::default());
         let steps = plan.steps.iter().map(|step| step.action.to_string());
         let of_m3: Vec<_> = steps.filter(|step| step.ends_with("m3")).collect();
         assert_eq!(of_m3, ["remove m3", "stop m3", expected]);

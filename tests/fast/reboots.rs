@@ -32,7 +32,7 @@ fn a_reboot_never_passes_for_a_restart() {
 fn the_program_is_part_of_the_change() {
     let with = |program: &str| {
         let mut inputs = reboot("m2");
-        inputs.request.reboot_program = Some(vec![program.to_owned()]);
+        inputs.topology.extra_policy.reboot_program = Some(vec![program.to_owned()]);
         inputs.document()
     };
     assert_eq!(with("one").summary.manual_steps, 0);
@@ -65,7 +65,7 @@ fn a_reboot_brings_no_version_and_no_settings() {
     upgrade.topology.cluster.version = "3.5.31".parse().ok();
     upgrade.recording.live.members[0].version = "3.5.30".parse().ok();
     let mut settings = reboot("m1 m2 m3");
-    settings.request.syncs_settings = true;
+    settings.topology.extra_policy.syncs_settings = true;
     settings.topology.members[0].host.env.insert("ETCD_LOG_LEVEL".into(), "warn".into());
     assert_eq!([upgrade, settings].map(|inputs| refusal(&inputs).unwrap()), ["E0560"; 2]);
 }

@@ -13,7 +13,7 @@ const THREE: &str = "voters=(m1* m2 m3)";
 /// Every entry has the settings `wanted`, and every member the record `given`.
 fn synced(live: &str, given: &Value, wanted: &Value) -> Inputs {
     let mut inputs = inputs(live, "m1 m2 m3");
-    inputs.request.syncs_settings = true;
+    inputs.topology.extra_policy.syncs_settings = true;
     for entry in &mut inputs.topology.members {
         entry.host.env = serde_json::from_value(wanted.clone()).unwrap();
     }
@@ -55,7 +55,7 @@ fn members_restart_unless_the_record_has_their_settings() {
     ] {
         let mut inputs = synced(THREE, &given, &wanted);
         assert_eq!(restarts(&inputs.document()), expected, "{given} -> {wanted}");
-        inputs.request.syncs_settings = false;
+        inputs.topology.extra_policy.syncs_settings = false;
         assert_eq!(restarts(&inputs.document()), 0);
     }
 }
@@ -164,7 +164,7 @@ fn no_changes_says_what_was_not_compared() {
     let mut inputs = synced(THREE, &secret, &secret);
     let [text, ..] = shown(&inputs);
     assert!(says(&text, "No changes.") && says(&text, "cannot notice a changed secret"), "{text}");
-    inputs.request.syncs_settings = false;
+    inputs.topology.extra_policy.syncs_settings = false;
     let [text, ..] = shown(&inputs);
     assert!(says(&text, "Settings were not compared") && !text.contains("matches"), "{text}");
 }

@@ -7,7 +7,7 @@ use crate::plans::{Inputs, inputs};
 
 fn with_policy(live: &str, wanted: &str) -> Inputs {
     let mut all = inputs(live, wanted);
-    all.request.allows_restart_outage = true;
+    all.topology.extra_policy.allows_restart_outage = true;
     all
 }
 

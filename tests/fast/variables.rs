@@ -97,7 +97,7 @@ fn variables_that_change_output() -> Vec<String> {
 fn variables_given_to_programs() -> Vec<String> {
     let folder = tempfile::tempdir().unwrap();
     let mut restart = inputs("voters=(m1* m2 m3)", "m1 m2 m3 --restart m2");
-    restart.request.hooks =
+    restart.topology.hooks =
         serde_json::from_value(json!({ "afterStart": ["sh", "-c", "env >>received"] })).unwrap();
     let plan = restart.document();
     let machines = Machines::new(&plan.topology, folder.path()).unwrap();

@@ -18,10 +18,10 @@ use etcdplan::amount::TimeSpan;
 use etcdplan::apply::RunOptions;
 use etcdplan::finding::Finding;
 use etcdplan::internal::{
-    ApplyEnding, Backend, EvidenceFlags, Exit, JournalLine, Notices as _, PlanAge, PlanDocument,
-    PlanPurpose, PlanRequest, PlanTask, Recording, SessionFlags, StepKind, check_before_first_step,
-    client_for, end_without_run, host_problems, look, make, plan_live, prepare_recovery,
-    report_of_plan, run_session, status_findings, survey,
+    ApplyEnding, Backend, DriftMode, EvidenceFlags, Exit, ExtraPolicy, JournalLine, Notices as _,
+    PlanAge, PlanDocument, PlanPurpose, PlanRequest, PlanTask, Recording, SessionFlags, StepKind,
+    TopologyFile, check_before_first_step, client_for, end_without_run, host_problems, look, make,
+    plan_live, prepare_recovery, report_of_plan, run_session, status_findings, survey,
 };
 use etcdplan::journal::Fact;
 use etcdplan::member::{ClusterId, Name};
@@ -309,7 +309,7 @@ impl Life {
         let cluster = self.client(&topology, scene);
         scene.with(|state| state.probed_file = self.site.refreshes().then(|| Rc::clone(&topology)));
         let plan = plan_live(
-            &topology,
+            &self.file_of(&topology),
             &request,
             EvidenceFlags { is_for_apply, ..EvidenceFlags::default() },
             &cluster,
@@ -334,7 +334,8 @@ impl Life {
             survey(&topology, remains, [].into(), &cluster, &hosts, drop).await?;
         let request =
             self.request(PlanTask::Recover { in_place: flags.has(Switch::InPlace) }, flags);
-        let plan = make(&topology, &seen, &request);
+        let file = self.file_of(&topology);
+        let plan = make(&file, &seen, &request);
         // The operator names every member whose host is gone, also one that no disk lists.
         let is_unknown = |name: &Name| {
             let says = |words: String| {
@@ -348,7 +349,7 @@ impl Life {
             return Ok(plan);
         }
         seen.evidence.remains.survey.lost.retain(|name| !is_unknown(name));
-        Ok(make(&topology, &seen, &request))
+        Ok(make(&file, &seen, &request))
     }
 
     /// The plan goes through its file, so it must mean the same afterwards.
@@ -465,23 +466,31 @@ impl Life {
     }
 
     fn request(&self, task: PlanTask, flags: &Flags) -> PlanRequest {
+        let drift = DriftMode::refresh_if(self.site.refreshes() && !flags.has(Switch::NoRefresh));
+        PlanRequest { task, allow_outage: flags.has(Switch::AllowOutage), drift }
+    }
+
+    /// Adds the site's hooks and extra policies to a topology.
+    fn file_of(&self, topology: &Topology) -> TopologyFile {
         let program = |is_set: bool| is_set.then_some(["hook"]);
         let (install, drain) =
             (program(self.site.installs()), program(self.site.has(HookKind::Drain)));
         let hooks = json!({ "install": install, "beforeStop": drain,
             "beforeReboot": install, "afterStart": drain });
-        PlanRequest {
-            task,
-            allow_outage: flags.has(Switch::AllowOutage),
+        let extra_policy = ExtraPolicy {
             removes_failed_joins: self.site.policies.contains(&Policy::RemoveFailedJoins),
             allows_restart_outage: self.site.policies.contains(&Policy::AllowOutage),
             syncs_settings: self.site.syncs_settings(),
-            refreshes: self.site.refreshes() && !flags.has(Switch::NoRefresh),
+            refreshes: self.site.refreshes(),
             // A short watch keeps the other lives quick.
             min_healthy_time: self.site.poison.is_none().then_some(TimeSpan(SECOND)),
             reboot_program: Some(vec!["reboot".to_owned()]),
+            ..ExtraPolicy::default()
+        };
+        TopologyFile {
+            extra_policy,
             hooks: serde_json::from_value(hooks).unwrap(),
-            ..PlanRequest::default()
+            ..topology.clone().into()
         }
     }
 }

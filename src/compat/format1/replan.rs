@@ -11,11 +11,11 @@ use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::compat::format1::plan::{Format1Plan, Format1Step, Format1StepKind, HELP};
+use crate::compat::planning::change_request;
 use crate::plan::diff::Requests;
 use crate::plan::document::PlanDocument;
 use crate::plan::make::make;
-use crate::plan::request::PlanRequest;
-use crate::plan::{self, Plan, PlanOptions};
+use crate::plan::{self, Plan};
 use crate::topology::{TopologyFile, load_values};
 
 impl Format1Plan {
@@ -35,30 +35,24 @@ impl Format1Plan {
                 .into());
         }
 
-        let TopologyFile { topology, mut warnings, extra_policy, .. } =
-            load_values(&self.source.file, &as_file(&self.topology))
+        let TopologyFile { source, topology, mut warnings, extra_policy, .. } =
+            load_values(&self.source, &as_file(&self.topology))
                 .map_err(|findings| refused(&findings))?;
 
         let id = &self.plan_id;
         let message = format!("plan {id} has format 1, and was planned again with the same steps");
         warnings.push(Finding::warning("W0410", message));
 
-        let options = PlanOptions {
-            source: self.source.clone(),
-            warnings,
-            requests: Requests {
-                restart: self.requests.restart.clone(),
-                replace: self.requests.replace.clone(),
-            },
-            allow_outage: self.allows_outage(),
-        };
+        // This is the only extra policy that format 1 had.
+        let mut file = TopologyFile { source, warnings, ..topology.into() };
+        file.extra_policy.removes_failed_joins = extra_policy.removes_failed_joins;
 
-        let live = Observation::from_json(&json::write(&self.observation()))?;
-        let request = PlanRequest {
-            removes_failed_joins: extra_policy.removes_failed_joins,
-            ..options.into()
+        let members = Requests {
+            restart: self.requests.restart.clone(),
+            replace: self.requests.replace.clone(),
         };
-        let today = make(&topology, &live.into(), &request);
+        let live = Observation::from_json(&json::write(&self.observation()))?;
+        let today = make(&file, &live.into(), &change_request(members, self.allows_outage()));
 
         self.check_same_steps(&today)?;
         Ok(today)

@@ -19,13 +19,12 @@ use crate::plan::advice::{HintChecker, assumed_remains};
 use crate::plan::diff::pair::fits;
 use crate::plan::request::PlanRequest;
 use crate::plan::start_obstacles::{FailureCause, has_urls};
-use crate::topology::{DataPolicy, HostDefaults, MemberSpec, Topology, errors_in};
+use crate::topology::{DataPolicy, HostDefaults, MemberSpec, TopologyFile, errors_in};
 
 /// The topology, cluster and hosts as they will be once the operator has followed the hints so far.
 #[derive(Clone)]
 pub(super) struct ProjectedCluster {
-    topology: Topology,
-    request: PlanRequest,
+    file: TopologyFile,
     pub live: Observation,
     hosts: MemberSites,
     evidence: Evidence,
@@ -60,8 +59,7 @@ impl ProjectedCluster {
             ..place.site.clone()
         };
         let mut projected = Self {
-            topology,
-            request: outage.file.request.clone(),
+            file: topology,
             live: Observation { members: outage.members.clone(), ..live },
             hosts: MemberSites(outage.places.iter().map(site).collect()),
             // All other evidence is about the members that answer.
@@ -87,7 +85,7 @@ impl ProjectedCluster {
     pub(super) fn with_quorum(mut self, lost: &[MemberId]) -> Self {
         let listed = self.live.members.clone();
         for member in self.live.members.iter_mut().filter(|it| it.health != Health::Unstarted) {
-            let entry = self.topology.members.iter().find(|it| it.peer_urls == member.peer_urls);
+            let entry = self.file.members.iter().find(|it| it.peer_urls == member.peer_urls);
             if let Some(own) = entry
                 && member.is_impersonated(&listed)
             {
@@ -124,7 +122,7 @@ impl ProjectedCluster {
             Some(drafted) => drafted.name == entry.name,
             None => member.is_some_and(|member| entry.peer_urls == member.peer_urls),
         };
-        if self.topology.members.iter().any(is_its) {
+        if self.file.members.iter().any(is_its) {
             return None;
         }
 
@@ -140,7 +138,7 @@ impl ProjectedCluster {
     pub(super) fn add_entries_of_members(&mut self, outage: &OutageContext<'_>) -> Vec<Hint> {
         let mut helps = Vec::new();
         for member in outage.members.iter().filter(|member| member.name.is_some()) {
-            if self.topology.members.iter().any(|entry| fits(entry, member)) {
+            if self.file.members.iter().any(|entry| fits(entry, member)) {
                 continue;
             }
             match outage
@@ -162,7 +160,7 @@ impl ProjectedCluster {
 
     /// Appends an entry to the projected topology, and returns the hint for that edit.
     fn push_entry(&mut self, mut entry: MemberSpec) -> Hint {
-        entry.complete(&self.topology.host, &self.topology.services());
+        entry.complete(&self.file.host, &self.file.services());
         let address = Some(entry.address()).filter(|it| *it != entry.peer_urls.first_host());
         let address = address.map(|address| format!(", host: {{ address: {} }}", json!(address)));
         let fields = format!(
@@ -175,11 +173,11 @@ impl ProjectedCluster {
         let role = if entry.role == Role::Learner { ", role: learner" } else { "" };
 
         let (before, name, urls) =
-            (errors_in(&self.topology), entry.name.clone(), entry.peer_urls.clone());
-        self.topology.members.push(entry);
+            (errors_in(&self.file), entry.name.clone(), entry.peer_urls.clone());
+        self.file.members.push(entry);
 
         // Only the operator knows a zone, or which of two addresses is wrong.
-        let mut errors = errors_in(&self.topology).into_iter();
+        let mut errors = errors_in(&self.file).into_iter();
         if let Some(error) = errors.find(|it| before.iter().all(|old| old.code != it.code)) {
             let fix = error.help.first().unwrap_or(&error.message).as_str();
             return Hint::new(format!("add {name} at `{urls}` to `members`, and {fix}"))
@@ -191,7 +189,7 @@ impl ProjectedCluster {
     /// Removes the entry of a host's member from the projected topology, and returns its name.
     pub(super) fn remove_entry(&mut self, place: &DiagnosedHost<'_>) -> Option<Name> {
         let name = self.site(place)?.entry.take()?;
-        self.topology.members.retain(|entry| entry.name != name);
+        self.file.members.retain(|entry| entry.name != name);
         Some(name)
     }
 
@@ -200,10 +198,9 @@ impl ProjectedCluster {
     /// Without a file, this follows `adopt`, which sets the policy only if the cluster has an even number of voters.
     pub(super) fn allow_even_voters(&mut self, outage: &OutageContext<'_>) -> Option<Hint> {
         let is_even = self.live.standing().voters.is_multiple_of(2);
-        let allows =
-            if outage.file.exists { self.topology.policy.allow_even_voters } else { is_even };
-        let is_needed = !allows && self.topology.voters().count().is_multiple_of(2);
-        self.topology.policy.allow_even_voters |= is_needed;
+        let allows = if outage.file.exists { self.file.policy.allow_even_voters } else { is_even };
+        let is_needed = !allows && self.file.voters().count().is_multiple_of(2);
+        self.file.policy.allow_even_voters |= is_needed;
         is_needed.then(|| {
             Hint::new("allow an even number of voters in the file: `policy.allowEvenVoters: true`")
                 .edits_file()
@@ -212,8 +209,7 @@ impl ProjectedCluster {
 
     /// Returns the members whose data `recover` will not find, named as `recover` names them.
     pub(super) fn without_data(&self) -> BTreeSet<Name> {
-        let disks =
-            assumed_remains(&self.topology, &self.live, Some(&self.hosts), &[]).survey.disks;
+        let disks = assumed_remains(&self.file, &self.live, Some(&self.hosts), &[]).survey.disks;
         let lacks_data = |member: &&LiveMember| {
             member.endpoint.is_none() && disks.values().flatten().all(|it| it.member != member.id)
         };
@@ -238,13 +234,13 @@ impl ProjectedCluster {
 
     /// Calls `question` with an advisor for the projected state.
     fn ask<T>(&self, question: impl FnOnce(HintChecker<'_>) -> T) -> T {
-        let Self { topology, live, hosts, damaged, .. } = self;
-        let remains = assumed_remains(topology, live, Some(hosts), damaged);
+        let Self { file, live, hosts, damaged, .. } = self;
+        let remains = assumed_remains(file, live, Some(hosts), damaged);
         let evidence = Evidence { remains, hosts: Some(hosts.clone()), ..self.evidence.clone() };
         question(HintChecker {
-            topology,
+            file,
             seen: &Recording { live: live.clone(), evidence },
-            request: &self.request,
+            request: &PlanRequest::default(),
             is_refused: false,
         })
     }
@@ -259,7 +255,7 @@ impl ProjectedCluster {
         let moved = place.urls_at_new_address().or_else(|| place.own_urls());
         if fault.cause == FailureCause::OtherAddress
             && let Some((entry, (peers, clients))) =
-                self.topology.members.iter_mut().find(is_own).zip(moved)
+                self.file.members.iter_mut().find(is_own).zip(moved)
         {
             (entry.peer_urls, entry.data) = (peers, DataPolicy::InPlace);
             if !clients.is_empty() {

@@ -6,7 +6,7 @@ use super::HintChecker;
 use crate::base::help::{HintCommand, HintFlag, HintMembers, HintSubcommand};
 use crate::cluster::member::Name;
 use crate::evidence::databases::LeastFree;
-use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask, UpkeepRequest};
+use crate::plan::request::{ChangeRequest, DriftMode, PlanRequest, PlanTask, UpkeepRequest};
 use crate::topology::Topology;
 
 pub(super) struct HintRequest {
@@ -20,16 +20,19 @@ impl HintRequest {
     /// operator, such as a name or a backup.
     pub(super) fn new(command: &HintCommand, advisor: HintChecker<'_>) -> Option<Self> {
         let base = advisor.request;
-        let fresh = |task| PlanRequest { task, allow_outage: false, ..base.clone() };
         let request = match command.verb {
             None => base.clone(),
-            Some(HintSubcommand::Plan | HintSubcommand::Apply) => fresh(PlanTask::default()),
-            Some(HintSubcommand::Recover) => fresh(PlanTask::Recover { in_place: false }),
+            Some(HintSubcommand::Plan | HintSubcommand::Apply) => {
+                base.for_other_task(PlanTask::default())
+            }
+            Some(HintSubcommand::Recover) => {
+                base.for_other_task(PlanTask::Recover { in_place: false })
+            }
             Some(HintSubcommand::Doctor | HintSubcommand::Backup) => return None,
         };
 
         let mut offer = Self { request, lost: BTreeSet::new() };
-        command.flags.iter().try_for_each(|flag| offer.add(flag, advisor.topology))?;
+        command.flags.iter().try_for_each(|flag| offer.add(flag, advisor.file))?;
         Some(offer)
     }
 
@@ -62,7 +65,10 @@ impl HintRequest {
                 asked.replace.extend(names);
             }
             HintFlag::Downgrade => change(task)?.downgrade = true,
-            HintFlag::Refresh => self.request.refreshes = true,
+            HintFlag::Refresh => match &mut self.request.drift {
+                DriftMode::Sync { otherwise_refreshes } => *otherwise_refreshes = true,
+                drift => *drift = DriftMode::Refresh,
+            },
             // These plans need hashes, empty hosts or a backup, and that evidence is not available for a hint.
             HintFlag::Trust
             | HintFlag::Bootstrap

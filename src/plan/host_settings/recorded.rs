@@ -15,64 +15,70 @@ use crate::plan::diff::pair::pair;
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
 use crate::plan::host_settings::reverts;
-use crate::plan::host_settings::sync::{DriftMode, SettingsSync};
+use crate::plan::host_settings::sync::SettingsSync;
 use crate::plan::repairs::may_be_down_for_its_settings;
-use crate::plan::request::{PlanRequest, PlanTask};
-use crate::topology::Topology;
+use crate::plan::request::{DriftMode, PlanRequest, PlanTask};
+use crate::topology::{Topology, TopologyFile};
 
 /// Returns the settings last applied to each member, with the reverts decided. Returns `None` if `policy.syncSettings`
 /// is off, the task starts no member, or the record could not be read.
 pub(crate) fn record(
-    topology: &Topology,
+    file: &TopologyFile,
     recording: &Recording,
     request: &PlanRequest,
 ) -> Option<SettingsBase> {
     let may_start = !matches!(request.task, PlanTask::Upkeep(_) | PlanTask::Destroy);
-    if !request.syncs_settings || !may_start || recording.evidence.unread_keys.is_some() {
+    if !file.extra_policy.syncs_settings || !may_start || recording.evidence.unread_keys.is_some() {
         return None;
     }
 
     let mut base = recording.evidence.recorded_settings();
     if let Some((intent, pairing)) =
-        recording.evidence.intent.as_ref().zip(pair(topology, &recording.live).ok())
+        recording.evidence.intent.as_ref().zip(pair(file, &recording.live).ok())
     {
         for (entry, live) in pairing.kept {
             base.given.recall_listeners(live.id, entry, &intent.settings, &intent.listeners);
         }
     }
 
-    reverts::decide(&mut base, topology, recording, request);
+    reverts::decide(&mut base, file, recording, request);
     Some(base)
 }
 
 /// Adds the recorded settings to the draft. With `policy.syncSettings`, every plan that may start a member shows the
 /// settings that it changes, and records them.
-pub(crate) fn add_record(draft: &mut PlanDraft, recording: &Recording, request: &PlanRequest) {
-    draft.requires.sync_settings = record(&draft.topology, recording, request);
+pub(crate) fn add_record(
+    draft: &mut PlanDraft,
+    recording: &Recording,
+    file: &TopologyFile,
+    request: &PlanRequest,
+) {
+    draft.requires.sync_settings = record(file, recording, request);
 }
 
 /// Returns the members to restart because their settings differ from the file, according to the record or the hosts.
 pub(crate) fn drifted(
     draft: &mut PlanDraft,
     recording: &Recording,
+    file: &TopologyFile,
     request: &PlanRequest,
     on_hosts: &SettingsSync,
 ) -> Result<BTreeSet<Name>, Vec<Finding>> {
     let begun = request.change().and_then(|change| change.begun_restarts.as_ref());
-    if on_hosts.mode != DriftMode::Sync
+    if !on_hosts.mode.is_sync()
         && let Some(begun) = begun
     {
-        if on_hosts.mode == DriftMode::Refresh && !request.syncs_settings {
+        if on_hosts.mode == DriftMode::Refresh && !file.extra_policy.syncs_settings {
             return Ok(begun.clone());
         }
 
         // The intent's record already includes what the hosts showed when that apply began.
-        let in_record = compare(draft, recording, request, &SettingsSync::default())?;
+        let in_record = compare(draft, recording, file, request, &SettingsSync::default())?;
         return Ok(&in_record & begun);
     }
 
     // A new apply restarts each member whose record or host differs from the file.
-    let mut drifted = compare(draft, recording, request, on_hosts)?;
+    let mut drifted = compare(draft, recording, file, request, on_hosts)?;
     drifted.extend(on_hosts.restarts.keys().cloned());
     Ok(drifted)
 }
@@ -82,11 +88,13 @@ pub(crate) fn drifted(
 fn compare(
     draft: &mut PlanDraft,
     recording: &Recording,
+    file: &TopologyFile,
     request: &PlanRequest,
     on_hosts: &SettingsSync,
 ) -> Result<BTreeSet<Name>, Vec<Finding>> {
     let mut restarts = BTreeSet::new();
-    if !request.syncs_settings || !matches!(request.task, PlanTask::Change(_) | PlanTask::Bootstrap)
+    if !file.extra_policy.syncs_settings
+        || !matches!(request.task, PlanTask::Change(_) | PlanTask::Bootstrap)
     {
         return Ok(restarts);
     }

@@ -21,7 +21,7 @@ use crate::plan::draft::PlanDraft;
 use crate::plan::host_settings::{names_a_file, urls};
 use crate::plan::job::Job;
 use crate::plan::request::PlanRequest;
-use crate::topology::{MemberSpec, SettingsPolicy, Topology};
+use crate::topology::{MemberSpec, SettingsPolicy, Topology, TopologyFile};
 
 /// Whether the file's driver keeps the values that it overrides.
 pub(crate) fn keeps_originals(topology: &Topology) -> bool {
@@ -32,22 +32,22 @@ pub(crate) fn keeps_originals(topology: &Topology) -> bool {
 /// Decides the reverts of the live members. Hosts correct the record only if the plan is made from them.
 pub(super) fn decide(
     base: &mut SettingsBase,
-    topology: &Topology,
+    file: &TopologyFile,
     recording: &Recording,
     request: &PlanRequest,
 ) {
-    if !keeps_originals(topology) {
+    if !keeps_originals(file) {
         base.originals.0.clear();
         return;
     }
 
-    let reads_hosts = request.refreshes || request.change().is_some_and(|it| it.has_sync_flag);
+    let reads_hosts = request.drift.reads_hosts();
     let sites = if reads_hosts { recording.evidence.hosts.as_ref() } else { None };
-    for entry in &topology.members {
+    for entry in &file.members {
         for member in recording.live.members.iter().filter(|member| fits(entry, member)) {
             let probed = sites.and_then(|sites| probed_settings(sites, member.id));
             let host = probed.as_ref().or(recording.evidence.local_settings.get(&member.id));
-            MemberReverts { id: member.id, entry, request }.decide(base, host);
+            MemberReverts { id: member.id, entry, file }.decide(base, host);
         }
     }
 }
@@ -56,9 +56,12 @@ pub(super) fn decide(
 pub(in crate::plan) fn decide_in_outage(
     draft: &mut PlanDraft,
     recording: &Recording,
-    request: &PlanRequest,
+    file: &TopologyFile,
 ) {
-    if !draft.is_recovery() || !request.syncs_settings || !keeps_originals(&draft.topology) {
+    if !draft.is_recovery()
+        || !file.extra_policy.syncs_settings
+        || !keeps_originals(&draft.topology)
+    {
         return;
     }
 
@@ -74,7 +77,7 @@ pub(in crate::plan) fn decide_in_outage(
         ) else {
             continue;
         };
-        MemberReverts { id, entry, request }.decide(&mut base, Some(host));
+        MemberReverts { id, entry, file }.decide(&mut base, Some(host));
 
         // The checkout may only be stale, and a quota that is too small would stop all writes.
         let quota = &SettingName::named(QUOTA);
@@ -164,9 +167,10 @@ pub(crate) fn cleanup_jobs(plan: &PlanDocument) -> Vec<Job> {
 pub(in crate::plan) fn without_policy(
     plan: &PlanDocument,
     recording: &Recording,
+    file: &TopologyFile,
     request: &PlanRequest,
 ) -> Option<Finding> {
-    if request.syncs_settings || request.change().is_none() {
+    if file.extra_policy.syncs_settings || request.change().is_none() {
         return None;
     }
 
@@ -199,7 +203,7 @@ fn probed_settings(sites: &MemberSites, id: MemberId) -> Option<HostSettings> {
 struct MemberReverts<'a> {
     id: MemberId,
     entry: &'a MemberSpec,
-    request: &'a PlanRequest,
+    file: &'a TopologyFile,
 }
 
 impl MemberReverts<'_> {
@@ -274,7 +278,12 @@ impl MemberReverts<'_> {
         if !is_listener(key) {
             return true;
         }
-        if self.request.listed_listeners.contains(&(self.entry.name.clone(), key.to_string())) {
+        if self
+            .file
+            .extra_policy
+            .listed_listeners
+            .contains(&(self.entry.name.clone(), key.to_string()))
+        {
             return false;
         }
 

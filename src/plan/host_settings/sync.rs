@@ -16,7 +16,7 @@ use crate::evidence::hosts::{HostFacts, MemberDrift, MemberSite, unchecked};
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
-use crate::plan::request::PlanRequest;
+use crate::plan::request::{DriftMode, PlanRequest};
 use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
 const WITHOUT_HOSTS: &str = "to plan without reading the hosts: `--no-refresh`";
@@ -32,18 +32,6 @@ pub(crate) struct SettingsSync {
     pub matching: BTreeSet<MemberId>,
     /// The differences that no step corrects, and the hosts that were not read.
     unresolved: Vec<UnresolvedDrift>,
-}
-
-/// Whether a plan corrects drift on the hosts, or only reports it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum DriftMode {
-    /// Drift is only reported.
-    #[default]
-    Report,
-    /// Drift is corrected where possible: `policy.refresh`, or `--refresh`.
-    Refresh,
-    /// `--sync-settings`, which refuses any plan if a running member cannot be compared.
-    Sync,
 }
 
 /// A member whose drift no step corrects, or whose host could not be compared with the file.
@@ -78,14 +66,11 @@ impl SettingsSync {
         request: &PlanRequest,
     ) -> Self {
         let Some(change) = request.change() else { return Self::default() };
-        let mode = match (change.has_sync_flag, request.refreshes) {
-            (true, _) => DriftMode::Sync,
-            (false, true)
-                if recording.evidence.hosts.is_some() && recording.live.standing().has_quorum() =>
-            {
-                DriftMode::Refresh
-            }
-            (false, _) => DriftMode::Report,
+        let can_refresh =
+            recording.evidence.hosts.is_some() && recording.live.standing().has_quorum();
+        let mode = match request.drift {
+            DriftMode::Refresh if !can_refresh => DriftMode::Report,
+            mode => mode,
         };
 
         let (mut sync, intent) =
@@ -110,9 +95,7 @@ impl SettingsSync {
         }
 
         // Repeating the command continues the same change, even for members whose settings are already written.
-        if mode == DriftMode::Sync
-            && intent.is_some_and(|it| it.topology_digest == json::digest(topology))
-        {
+        if mode.is_sync() && intent.is_some_and(|it| it.topology_digest == json::digest(topology)) {
             for name in begun {
                 sync.restarts.entry(name).or_default();
             }
@@ -167,7 +150,7 @@ impl SettingsSync {
                     member,
                 });
             }
-            (Err(why), DriftMode::Sync) if live.health.may_run() => {
+            (Err(why), DriftMode::Sync { .. }) if live.health.may_run() => {
                 return self.refuse(member, why.clone());
             }
             (Err(_), _) => return,
@@ -199,7 +182,7 @@ impl SettingsSync {
                 Finding::refusal("E0516", format!("the settings of {name} were not compared"))
                     .details(why);
             match self.mode {
-                DriftMode::Sync => self.refuse(
+                DriftMode::Sync { .. } => self.refuse(
                     member,
                     unread.help(
                         Hint::new("change the settings manually, then restart the members")

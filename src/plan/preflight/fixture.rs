@@ -19,14 +19,14 @@ use crate::evidence::recording::Recording;
 use crate::plan::diff::Requests;
 use crate::plan::document::PlanDocument;
 use crate::plan::make::make;
-use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
+use crate::plan::request::{ChangeRequest, DriftMode, PlanRequest, PlanTask};
 use crate::plan::{self, PlanOptions};
-use crate::topology::{DriverKind, Topology};
+use crate::topology::{DriverKind, TopologyFile};
 
 pub(super) const FILE: &str = "/etc/etcd.env";
 
 pub(super) struct Bed {
-    pub topology: Topology,
+    pub topology: TopologyFile,
     pub live: Observation,
     pub hosts: MemberSites,
     pub requests: Requests,
@@ -52,7 +52,7 @@ impl Bed {
     }
 
     pub(super) fn new(wanted: &str) -> Self {
-        let mut topology: Topology = wanted.parse().unwrap();
+        let mut topology: TopologyFile = wanted.parse().unwrap();
         let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
         topology.driver.kind = DriverKind::Ssh;
         let secure = |urls: &mut Urls| {
@@ -149,11 +149,9 @@ impl Bed {
             PlanTask::Change(ChangeRequest { members: self.requests.clone(), ..<_>::default() });
         let mut seen = self.recording();
         seen.evidence.settings = record.clone();
-        make(
-            &self.topology,
-            &seen,
-            &PlanRequest { task, syncs_settings: true, refreshes: true, ..<_>::default() },
-        )
+        let mut file = self.topology.clone();
+        file.extra_policy.syncs_settings = true;
+        make(&file, &seen, &PlanRequest { task, drift: DriftMode::Refresh, ..<_>::default() })
     }
 
     pub(super) fn recording(&self) -> Recording {

@@ -229,7 +229,7 @@ mod tests {
         for id in [None, Some(ClusterId(7))] {
             let mut topology: Topology = "m1 m2 m3".parse().unwrap();
             topology.cluster.id = id;
-            let plan = make(&topology, &seen, &request);
+            let plan = make(&topology.into(), &seen, &request);
             assert_eq!(plan.steps[3].action.to_string(), "putAside m1");
             assert_eq!(PlanDocument::from_json(&json::write(&plan)), Ok(plan));
         }

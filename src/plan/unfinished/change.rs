@@ -17,8 +17,9 @@ use crate::evidence::recording::Recording;
 use crate::plan::advice::HintChecker;
 use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::reverts::keeps_originals;
+use crate::plan::request::PlanRequest;
 use crate::plan::way_back::{DATA_MAY_HAVE_MOVED, MEMBER_IS_REMOVED, NAME_OLD_VALUES};
-use crate::topology::{MemberSpec, Topology};
+use crate::topology::{MemberSpec, TopologyFile};
 
 impl UnfinishedWork {
     /// Adds the hint for continuing the unfinished change to `finding`.
@@ -181,7 +182,7 @@ impl UnfinishedWork {
     }
 
     /// Adds `--allow-outage` if the apply had an outage too, and the command is refused without it.
-    fn with_outage_if_needed(&self, file: &Topology, command: HintCommand) -> HintCommand {
+    fn with_outage_if_needed(&self, file: &TopologyFile, command: HintCommand) -> HintCommand {
         if self.allowed_outage() && self.plan(file, &command).is_none() {
             return command.with(HintFlag::AllowOutage);
         }
@@ -190,8 +191,8 @@ impl UnfinishedWork {
 
     /// Whether this file is the one that the unfinished apply used, or gives the same steps. An older file would undo
     /// the change.
-    fn continues_with(&self, file: &Topology, intent: &Intent, command: &HintCommand) -> bool {
-        if intent.topology_digest == json::digest(file) || intent.is_upkeep() {
+    fn continues_with(&self, file: &TopologyFile, intent: &Intent, command: &HintCommand) -> bool {
+        if intent.topology_digest == json::digest(&file.topology) || intent.is_upkeep() {
             return true;
         }
         // The steps do not show which values a start writes.
@@ -230,7 +231,7 @@ impl UnfinishedWork {
 
     /// Describes the file edit that undoes the apply. Deleting a line restores a setting only if its original value is
     /// recorded.
-    fn undoing_edit(&self, intent: &Intent, file: &Topology, restarts: bool) -> String {
+    fn undoing_edit(&self, intent: &Intent, file: &TopologyFile, restarts: bool) -> String {
         let lacks_originals = !intent.with_new_settings.is_empty() && !keeps_originals(file);
         if (lacks_originals && !self.evidence.unfinished_starts.is_empty())
             || (restarts && intent.writes_unrecorded_settings)
@@ -241,27 +242,27 @@ impl UnfinishedWork {
     }
 
     /// The plan of a command. Returns `None` if it is refused.
-    fn plan(&self, file: &Topology, command: &HintCommand) -> Option<PlanDocument> {
+    fn plan(&self, file: &TopologyFile, command: &HintCommand) -> Option<PlanDocument> {
         self.ask_planner(file, self.live.as_ref()?, |advisor| advisor.accepted_plan(command))
     }
 
     fn ask_planner<T>(
         &self,
-        file: &Topology,
+        file: &TopologyFile,
         live: &Observation,
         question: impl FnOnce(HintChecker<'_>) -> T,
     ) -> T {
-        let mut topology = file.clone();
+        let mut file = file.clone();
         let mut recording = Recording { live: live.clone(), evidence: self.evidence.clone() };
         if self.restore_stage().is_some() {
             // An earlier hint has corrected the id, and a plan ignores the intent of the replaced cluster.
-            topology.cluster.id = Some(live.cluster_id);
+            file.cluster.id = Some(live.cluster_id);
             recording.evidence.intent.take_if(|intent| intent.base.cluster_id != live.cluster_id);
         }
         question(HintChecker {
-            topology: &topology,
+            file: &file,
             seen: &recording,
-            request: &self.request,
+            request: &PlanRequest::without_flags(&file),
             is_refused: false,
         })
     }
@@ -296,8 +297,13 @@ fn version_to_return_to(intent: &Intent, live: &Observation) -> Option<Version> 
 }
 
 /// Reconstructs the topology from before the change, as far as the intent's member list shows it.
-fn previous_topology(file: &Topology, intent: &Intent, version: Option<Version>) -> Topology {
-    let mut previous = Topology { members: Vec::new(), ..file.clone() };
+fn previous_topology(
+    file: &TopologyFile,
+    intent: &Intent,
+    version: Option<Version>,
+) -> TopologyFile {
+    let mut previous = file.clone();
+    previous.members.clear();
     for old in &intent.base.members {
         let Some(name) = old.name.clone() else { continue };
         let (peer_urls, client_urls) = (old.peer_urls.clone(), old.client_urls.clone());

@@ -1,12 +1,12 @@
 //! Everyone sees the same unfinished work, and a colleague finishes it with the command that `status --hosts` prints.
 
 use etcdplan::finding::{Finding, Severity};
-use etcdplan::internal::{Etcd as _, LocalRun, PlanTask, UnfinishedApply, UnfinishedWork, look};
+use etcdplan::internal::{Etcd as _, LocalRun, UnfinishedApply, UnfinishedWork, look};
 
 use crate::laws::Law;
 use crate::operator::Life;
 use crate::scene::Scene;
-use crate::story::{Command, Flags};
+use crate::story::Command;
 use crate::world::{Power, SECOND};
 
 impl Life {
@@ -67,8 +67,7 @@ impl Life {
             let live = look(&cluster).await.ok();
             let mut work = UnfinishedWork {
                 sites: scene.with(|state| state.world.facts_of_all(&topology, live.as_ref())),
-                file: Some((*topology).clone()),
-                request: self.request(PlanTask::default(), &Flags::default()),
+                file: Some(self.file_of(&topology)),
                 live,
                 ..UnfinishedWork::default()
             };

@@ -1,0 +1,72 @@
+//! A loaded topology file: the one value from which the engine learns what the file says.
+
+use std::ops::{Deref, DerefMut};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::finding::Finding;
+use crate::base::json;
+use crate::base::text::sha256;
+use crate::topology::{ExtraPolicy, Hooks, SshAccess, Topology};
+
+/// Everything that a valid topology file says. It extends the released `Topology`, which cannot get new fields.
+#[derive(Clone, Debug, Default)]
+pub struct TopologyFile {
+    /// The file's name and digest.
+    pub source: Source,
+    /// The keys that plans store in their `topology`.
+    pub topology: Topology,
+    /// The policies that `Policy` has no field for.
+    pub extra_policy: ExtraPolicy,
+    /// The programs that run before and after steps: `hooks`.
+    pub hooks: Hooks,
+    /// How etcd is reached through its hosts: `connect.via` and `connect.credentials`.
+    pub access: SshAccess,
+    /// Warnings about the file, and violations of its voter policy. Those violations block a change, but not a command
+    /// that only reads or recovers.
+    pub warnings: Vec<Finding>,
+}
+
+/// Where a plan comes from.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Source {
+    /// The topology file, as the user named it.
+    pub file: String,
+    /// The digest of its text.
+    pub sha256: String,
+}
+
+impl TopologyFile {
+    /// Returns a digest of the hooks, `onFailedJoin`, `syncSettings` and ssh access, or `None` if all have their
+    /// defaults.
+    pub(crate) fn extras_digest(&self) -> Option<String> {
+        let policy = &self.extra_policy;
+        let extras = (self.hooks.clone(), policy.removes_failed_joins, policy.syncs_settings);
+        if self.access.is_needed() {
+            return Some(sha256(json::write(&(extras, &self.access)).as_bytes()));
+        }
+        (!json::is_default(&extras)).then(|| sha256(json::write(&extras).as_bytes()))
+    }
+}
+
+/// A file that sets no key beyond those of `Topology`.
+impl From<Topology> for TopologyFile {
+    fn from(topology: Topology) -> Self {
+        Self { topology, ..Self::default() }
+    }
+}
+
+impl Deref for TopologyFile {
+    type Target = Topology;
+
+    fn deref(&self) -> &Topology {
+        &self.topology
+    }
+}
+
+impl DerefMut for TopologyFile {
+    fn deref_mut(&mut self) -> &mut Topology {
+        &mut self.topology
+    }
+}
