@@ -43,7 +43,7 @@ use schemars::schema_for;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::evidence::debug_log;
 
 use crate::base::exit_code::Exit;
@@ -148,7 +148,7 @@ fn run(command: &CliCommand, console: Console) -> Result<Exit, Vec<Finding>> {
         CliCommand::Man { dir: None } => {
             let mut page = Vec::new();
             let rendered = clap_mangen::Man::new(Cli::command()).render(&mut page);
-            rendered.map_err(|error| Finding::error("E0002", error))?;
+            rendered.map_err(|error| Code::LocalSystemError.error(error))?;
             console.print(&String::from_utf8_lossy(&page))
         }
         CliCommand::Man { dir: Some(dir) } => {
@@ -186,7 +186,7 @@ pub fn parser() -> clap::Command {
 /// Runs async work to completion on a new runtime.
 fn block_on<T>(work: impl Future<Output = Result<T, Vec<Finding>>>) -> Result<T, Vec<Finding>> {
     let runtime = Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| Finding::error("E0002", error))?;
+    let runtime = runtime.map_err(|error| Code::LocalSystemError.error(error))?;
     let ended = runtime.block_on(work);
 
     // Do not wait for blocking tasks: one may still be reading the answer to a prompt.
@@ -198,7 +198,7 @@ fn block_on<T>(work: impl Future<Output = Result<T, Vec<Finding>>>) -> Result<T,
 async fn until_interrupted<T>(
     work: impl Future<Output = Result<T, Vec<Finding>>>,
 ) -> Result<T, Vec<Finding>> {
-    let listen = |kind| signal(kind).map_err(|error| Finding::error("E0002", error));
+    let listen = |kind| signal(kind).map_err(|error| Code::LocalSystemError.error(error));
     let mut interrupt = listen(SignalKind::interrupt())?;
     let mut terminate = listen(SignalKind::terminate())?;
 
@@ -207,5 +207,5 @@ async fn until_interrupted<T>(
         _ = interrupt.recv() => {}
         _ = terminate.recv() => {}
     }
-    Err(Finding::error(code::INTERRUPTED, "interrupted").into())
+    Err(Code::InterruptedBySignal.error("interrupted").into())
 }

@@ -24,7 +24,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use crate::base::amount::latency;
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, InspectionSubject};
 use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
@@ -70,8 +70,8 @@ pub(crate) fn needs_action(finding: &Finding) -> bool {
 }
 
 /// Builds an error if `is_urgent`, and a warning otherwise.
-fn finding(is_urgent: bool, code: &'static str, message: String) -> Finding {
-    if is_urgent { Finding::error(code, message) } else { Finding::warning(code, message) }
+fn finding(is_urgent: bool, code: Code, message: String) -> Finding {
+    if is_urgent { code.error(message) } else { code.warning(message) }
 }
 
 /// Reports members that answer but whose metrics could not be read, so that they do not pass as healthy unchecked.
@@ -85,7 +85,7 @@ fn missing_metrics(examination: &Examination) -> Option<Finding> {
 
     let message =
         format!("the disk, links and process of {} could not be checked", listed(members));
-    let finding = Finding::problem("W0730", message)
+    let finding = Code::MetricsNotFound.problem(message)
         .detail("the client URL does not serve the member's `/metrics`, as with a proxy or `--listen-client-http-urls`")
         .detail("or the link from this machine is too slow for that page; to rule that out, run doctor closer to the cluster")
         .help("pass a topology file whose `host.env` has the member's `ETCD_LISTEN_CLIENT_HTTP_URLS` or `ETCD_LISTEN_METRICS_URLS`, such as `http://0.0.0.0:2381`");

@@ -5,7 +5,7 @@ mod refusals;
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::ClusterModel;
@@ -51,12 +51,14 @@ impl Servers {
 
         match fault {
             None => return self.perform(action),
-            Some(Fault::Failed) => return Err(Finding::error("E0426", format!("{action} failed"))),
+            Some(Fault::Failed) => {
+                return Err(Code::ManualStepRequired.error(format!("{action} failed")));
+            }
             Some(Fault::AnswerLost) => drop(self.perform(action)),
             Some(Fault::RequestLost) => {}
             Some(Fault::Delayed) => self.late = Some(action.clone()),
         }
-        Err(Finding::not_yet("E0427", "no answer"))
+        Err(Code::OutcomeUnknown.not_yet("no answer"))
     }
 
     /// Performs an action as etcd would. etcd allows more than the safety rules: it promotes even while members are

@@ -29,7 +29,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log, LogPosition};
 use crate::evidence::hosts::{DataDirectory, WalOwner};
@@ -286,7 +286,7 @@ impl SnapAndWalDirs {
     /// Builds the refusal for data without a WAL.
     fn has_no_log(&self) -> Finding {
         let place = self.wal.display();
-        Finding::refusal(code::FILE_DIFFERS_FROM_DISKS, format!("`{place}` has no write-ahead log (WAL), so the member that owns the data is unknown"))
+        Code::FileDiffersFromDisks.refusal(format!("`{place}` has no write-ahead log (WAL), so the member that owns the data is unknown"))
             .help("if etcd runs with `--wal-dir`, set `host.walDir` to that directory in the topology file")
             .help(format!("if the log is lost: make an empty directory `{place}`, and run this again"))
     }
@@ -340,7 +340,7 @@ pub(crate) fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
 
 fn unreadable(path: &Path) -> impl Fn(io::Error) -> Finding {
     let path = path.display().to_string();
-    move |error| Finding::error("E0130", format!("cannot read `{path}`: {error}"))
+    move |error| Code::CannotReadFile.error(format!("cannot read `{path}`: {error}"))
 }
 
 /// Whether etcd has this database open: bbolt locks the file while it is open (`bolt_unix.go`).

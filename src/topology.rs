@@ -28,7 +28,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
 use crate::cluster::action::DataLocation;
@@ -143,7 +143,8 @@ impl Cluster {
     /// Refuses a live cluster whose id differs from `cluster.id`.
     pub(crate) fn check_id(&self, live: &Observation) -> Result<(), Finding> {
         let Some(wanted) = self.id.filter(|id| *id != live.cluster_id) else { return Ok(()) };
-        Err(Finding::refusal(code::OTHER_CLUSTER_ID, "this is not the cluster in the file")
+        Err(Code::ClusterIdMismatch
+            .refusal("this is not the cluster in the file")
             .detail(format!("in the file: {wanted}"))
             .detail(format!("live: {}", live.cluster_id))
             .help("correct `cluster.id`, or the endpoints"))

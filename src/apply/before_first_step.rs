@@ -7,7 +7,7 @@ use crate::apply::run::out_of_time;
 use crate::apply::session::deadline::Deadline;
 use crate::backend::keys::last_apply;
 use crate::backend::{Etcd, HostOperations};
-use crate::base::finding::{Finding, code, permit};
+use crate::base::finding::{Code, Finding, permit};
 use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::cluster::member::Name;
@@ -228,7 +228,7 @@ async fn check_is_alone(plan: &PlanDocument, cluster: &impl Etcd) -> Result<(), 
     {
         return Err(Finding {
             details: other.details,
-            ..Finding::refusal("E0546", "another cluster answers too")
+            ..Code::DestroyTargetUnverified.refusal("another cluster answers too")
         }
         .help("if the endpoints lead to another cluster, correct them"));
     }
@@ -267,12 +267,10 @@ async fn check_rights(plan: &PlanDocument, cluster: &impl Etcd) -> Result<(), Fi
         Err(_) => plan.clone(),
     };
     let Some(Step { action, .. }) = left.steps.iter().find(needs_root) else { return Ok(()) };
-    Err(Finding::refusal(
-        code::NOT_PERMITTED,
-        format!("etcd would refuse a step to this user: {}", action.doing()),
-    )
-    .detail(denial)
-    .help("log in as a user with the `root` role"))
+    Err(Code::PermissionDenied
+        .refusal(format!("etcd would refuse a step to this user: {}", action.doing()))
+        .detail(denial)
+        .help("log in as a user with the `root` role"))
 }
 
 /// Whether this etcd version requires the `root` role to move leadership. Earlier releases allow any user.

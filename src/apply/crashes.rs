@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::apply::run::USUAL_ELECTION;
 use crate::apply::session::aftermath::Aftermath;
 use crate::backend::{Backend, Clock as _, Etcd as _, HostOperations as _};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::text::Text;
 use crate::cluster::member::{MemberId, Name};
@@ -114,7 +114,7 @@ impl ServingProcess {
 
     fn not_checked(&self, reason: &str) -> Finding {
         let message = format!("not checked: whether {} crashed after its start", self.job.member);
-        Finding::warning("W0514", message).detail(reason)
+        Code::CheckSkipped.warning(message).detail(reason)
     }
 
     /// Builds the error for a crash, with the cause found on the member's host.
@@ -139,7 +139,7 @@ impl ServingProcess {
             cause.push(format!("etcd's log on `{}` shows the cause", self.job.place().host).into());
         }
 
-        let finding = Finding::error(code::CRASHED, message).details(cause);
+        let finding = Code::CrashedAfterChange.error(message).details(cause);
         with_remedies(finding, member, plan, live)
     }
 
@@ -169,7 +169,7 @@ pub(super) async fn check_at_end(
     }
     let live = backend.etcd().look().await.map_err(|why| {
         let message = "the cluster stopped answering after the last step";
-        Finding::error(code::UNSTABLE, message).with_causes(why)
+        Code::UnstableAfterChange.error(message).with_causes(why)
     })?;
 
     // The lock is released by now, so another apply may be restarting members.

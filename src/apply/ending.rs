@@ -11,7 +11,7 @@ use crate::apply::session::aftermath::Aftermath;
 use crate::backend::keys::last_apply;
 use crate::backend::{Backend, Etcd, HostOperations as _, Lease as _};
 use crate::base::exit_code::Exit;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::{AlarmKind, Op};
@@ -124,13 +124,13 @@ impl ApplyEnding {
             Ok(_) => Exit::Done,
             Err(findings) if !self.has_acted => Exit::after(findings),
             // Stopping at `--until` is a success.
-            Err(_) if self.is_ended_by(code::STOPPED_AS_ASKED) => Exit::Done,
+            Err(_) if self.is_ended_by(Code::StoppedAsAsked) => Exit::Done,
             Err(_) => Exit::Partial,
         }
     }
 
-    pub(crate) fn is_ended_by(&self, code: &str) -> bool {
-        self.result.as_ref().is_err_and(|why| why.iter().any(|finding| finding.code == code))
+    pub(crate) fn is_ended_by(&self, code: Code) -> bool {
+        self.result.as_ref().is_err_and(|why| why.iter().any(|finding| finding.is(code)))
     }
 }
 
@@ -221,8 +221,11 @@ impl ClusterAfterApply {
         for member in live.members.iter().filter(|member| !member.health.may_run()) {
             if plan.steps_of(&plan.name(member)).any(|step| step.op().starts()) {
                 let message = format!("{member} is down, although this plan started it");
-                self.findings
-                    .push(Finding::warning("W0428", message).detail("etcd's log shows the cause"));
+                self.findings.push(
+                    Code::MemberFailedDuringRun
+                        .warning(message)
+                        .detail("etcd's log shows the cause"),
+                );
             }
         }
     }
@@ -266,7 +269,7 @@ impl ClusterAfterApply {
             {
                 let message = format!("{now} has the client URLs `{}` now", now.client_urls);
                 self.findings
-                    .push(Finding::warning(code::OTHER_SETTINGS, message).help("plan again"));
+                    .push(Code::SettingsDifferFromFile.warning(message).help("plan again"));
                 self.shortfall = Some(Shortfall::OtherClientUrls);
             }
         }
@@ -286,7 +289,8 @@ impl ClusterAfterApply {
             let Some(runs) = member.version.filter(|runs| *runs != wanted) else { continue };
             let message = format!("{member} runs etcd {runs}, and the file has {wanted}");
             self.findings.push(
-                Finding::warning("W0427", message)
+                Code::RunningVersionDiffers
+                    .warning(message)
                     .help("apply the file again, which restarts it with that version"),
             );
             if runs.without_patch() != wanted.without_patch() {

@@ -2,7 +2,7 @@
 
 use crate::backend::Etcd;
 use crate::backend::keys::last_apply;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::evidence::intent::Intent;
 use crate::evidence::reviewed_scope::ReviewedScope;
 use crate::plan::document::PlanDocument;
@@ -46,7 +46,8 @@ pub async fn check_is_expected(
     };
     let cause =
         if scope.id_without_old_values() == expected { WITHOUT_OLD_VALUES } else { DIFFERS };
-    let refusal = Finding::refusal(code::OTHER_CHANGE, message)
+    let refusal = Code::ChangeIdMismatch
+        .refusal(message)
         .detail(format!("expected: {expected}"))
         .detail(format!("this plan: {}", scope.id()));
     if has_other_originals {

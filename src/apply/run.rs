@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::apply::{Look, Next, RunOptions};
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::cluster::action::Action;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Disturbance;
@@ -103,9 +103,10 @@ enum StepCondition {
 
 impl From<&Finding> for StepCondition {
     fn from(finding: &Finding) -> Self {
-        match &*finding.code {
-            code::NO_EFFECT_YET => Self::AwaitsEffect,
-            _ => Self::Blocked { code: finding.code.clone() },
+        if finding.is(Code::StepEffectPending) {
+            Self::AwaitsEffect
+        } else {
+            Self::Blocked { code: finding.code.clone() }
         }
     }
 }
@@ -322,7 +323,7 @@ impl<'p> Run<'p> {
 
         let message = format!("the other members are still connecting to {}", action.member);
         if self.lasts(StepCondition::AwaitsEffect) < USUAL_ELECTION {
-            return Err(Finding::not_yet(code::NO_EFFECT_YET, message));
+            return Err(Code::StepEffectPending.not_yet(message));
         }
         Ok(())
     }
@@ -338,10 +339,8 @@ impl<'p> Run<'p> {
         cluster: &ClusterModel,
         evidence: &NamedEvidence,
     ) -> Result<(), Finding> {
-        let no_effect = Finding::not_yet(
-            code::NO_EFFECT_YET,
-            format!("{} has not taken effect yet", action.doing()),
-        );
+        let no_effect =
+            Code::StepEffectPending.not_yet(format!("{} has not taken effect yet", action.doing()));
 
         if self.turn.sent.as_ref() != Some(action) {
             self.turn.answer = None;
@@ -396,10 +395,7 @@ impl<'p> Run<'p> {
 
         let until = self.options.until.filter(|until| *until <= self.done())?;
         let message = format!("stopped after step {until}, as requested");
-        Some(
-            Finding::error(code::STOPPED_AS_ASKED, message)
-                .help("run it again without --until to continue"),
-        )
+        Some(Code::StoppedAsAsked.error(message).help("run it again without --until to continue"))
     }
 
     /// Whether enough observations support an action. A promotion needs two that find the learner in sync, because etcd
@@ -421,7 +417,7 @@ impl<'p> Run<'p> {
 
 /// The error of a run that Ctrl-C has ended.
 pub(super) fn interrupted() -> Finding {
-    Finding::error(code::INTERRUPTED, "interrupted").help("run it again to continue")
+    Code::InterruptedBySignal.error("interrupted").help("run it again to continue")
 }
 
 /// Whether an action that was accepted is sent again if its effect does not show. Raft may drop a change that etcd

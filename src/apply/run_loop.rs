@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::apply::run::{Run, RunObservation};
 use crate::apply::{Event, Next, RunOptions};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::action::Action;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::quorum::Standing;
@@ -99,7 +99,7 @@ pub async fn run_plan(
 
         if outdated >= MOST_OUTDATED && matches!(next, Next::Act(_)) {
             let message = "observing the cluster takes so long that the result is out of date";
-            next = Next::End(Err(Finding::error(code::LOST_LOCK, message).into()));
+            next = Next::End(Err(Code::LockLost.error(message).into()));
         }
 
         match next {
@@ -133,5 +133,5 @@ pub async fn run_plan(
 
 /// Whether `--until` ends the run, which counts as a success.
 fn is_stop_by_until(why: &[Finding]) -> bool {
-    why.iter().any(|finding| finding.code == code::STOPPED_AS_ASKED)
+    why.iter().any(|finding| finding.is(Code::StoppedAsAsked))
 }

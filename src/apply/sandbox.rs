@@ -12,7 +12,7 @@ use futures_util::future::try_join_all;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::sleep;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::etcd::{Cluster, Settings};
 use crate::machines::Machines;
 use crate::plan::job::Job;
@@ -55,7 +55,8 @@ pub(crate) async fn up_named(sandbox: &Sandbox, name: &str) -> Result<PathBuf, V
     let topology = load(&file.display().to_string(), text.as_bytes())?.topology;
 
     fs::create_dir(folder).and_then(|()| fs::write(&file, &text)).map_err(|error| {
-        Finding::error("E0506", format!("cannot make `{}`: {error}", folder.display()))
+        Code::SandboxOperationFailed
+            .error(format!("cannot make `{}`: {error}", folder.display()))
             .help("remove the earlier sandbox: `etcdplan sandbox down`")
             .help("or name another directory: `--dir DIR`")
     })?;
@@ -92,7 +93,7 @@ async fn start(topology: &Topology, folder: &Path) -> Result<(), Vec<Finding>> {
         sleep(Duration::from_millis(100)).await;
     }
 
-    Err(Finding::error("E0505", "the new members did not elect a leader").into())
+    Err(Code::SandboxHasNoLeader.error("the new members did not elect a leader").into())
 }
 
 /// Stops every process of a sandbox, including members that a plan added, and deletes its folder. Returns the
@@ -100,7 +101,7 @@ async fn start(topology: &Topology, folder: &Path) -> Result<(), Vec<Finding>> {
 pub async fn down(folder: &Path) -> Result<usize, Finding> {
     let count = stop(folder).await?;
     delete(folder).map_err(|error| {
-        Finding::error("E0506", format!("cannot delete `{}`: {error}", folder.display()))
+        Code::SandboxOperationFailed.error(format!("cannot delete `{}`: {error}", folder.display()))
     })?;
     Ok(count)
 }
@@ -126,7 +127,7 @@ pub(crate) async fn stop(folder: &Path) -> Result<usize, Finding> {
     let file = fs::read_to_string(folder.join("topology.yaml")).unwrap_or_default();
     if !file.starts_with(MARK) && !folder.join(MARK_FILE).is_file() {
         let message = format!("`{}` is not a sandbox", folder.display());
-        return Err(Finding::refusal("E0508", message).help("name its directory: `--dir DIR`"));
+        return Err(Code::NotASandbox.refusal(message).help("name its directory: `--dir DIR`"));
     }
 
     let running =
@@ -187,7 +188,7 @@ impl Sandbox {
         if !first.is_loopback() {
             let message = format!("{first} is not a loopback address");
             let help = "a sandbox listens only on this machine: `--first-address 127.0.0.11`";
-            return Err(Finding::error("E0506", message).help(help));
+            return Err(Code::SandboxOperationFailed.error(message).help(help));
         }
 
         // Make the path absolute: in the topology file it would be relative to the sandbox folder.
@@ -197,7 +198,7 @@ impl Sandbox {
             Ok((&self.etcd).into())
         };
         let etcd = etcd.map_err(|error: io::Error| {
-            Finding::error("E0506", format!("cannot use `{}`: {error}", self.etcd))
+            Code::SandboxOperationFailed.error(format!("cannot use `{}`: {error}", self.etcd))
         })?;
         let etcd = serde_json::Value::from(etcd.display().to_string());
 

@@ -38,7 +38,7 @@ use crate::apply::run_loop::{AfterAuxiliaryTasks, RunEnvironment, run_plan};
 use crate::apply::{Event, Look, RunOptions};
 use crate::backend::journal::Fact;
 use crate::backend::{Backend, Clock as _, Etcd as _, HostOperations as _, JournalLine};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::cluster::action::Action;
 use crate::cluster::member::{ClusterId, MemberId, Name};
@@ -218,7 +218,7 @@ impl<B: Backend, O: Operator + Send> RunEnvironment for ApplySession<'_, B, O> {
 
         let waits_for_lock = cluster
             .as_ref()
-            .is_err_and(|why| why.iter().any(|finding| finding.code == code::LOCK_IS_HELD));
+            .is_err_and(|why| why.iter().any(|finding| finding.is(Code::LockIsHeld)));
         let evidence = recording.live.members.iter().filter_map(model::evidence).collect();
         let look = Look { since, cluster, evidence, interrupts: *self.limits.interrupts.borrow() };
 
@@ -255,7 +255,7 @@ impl<B: Backend, O: Operator + Send> RunEnvironment for ApplySession<'_, B, O> {
 
         if let Err(unrecorded) = self.record_intent().await {
             // Unlike a write that timed out, a rejected one is known to have changed nothing.
-            if unrecorded.code == code::STUCK_LOCK {
+            if unrecorded.is(Code::LockOrRecordUnwritable) {
                 self.history.has_acted = self.history.had_acted;
             }
             return Err(unrecorded);
@@ -340,7 +340,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         if let (Err(findings), Some(failed)) = (&mut end, &self.auxiliary.changed.failed)
             && !findings.contains(&failed.why)
         {
-            findings.retain(|finding| finding.code != code::STOPPED_AS_ASKED);
+            findings.retain(|finding| !finding.is(Code::StoppedAsAsked));
             findings.push(failed.why.clone());
         }
 

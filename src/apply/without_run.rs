@@ -8,7 +8,7 @@ use crate::backend::keys::deferred::{self, DeferredWrites};
 use crate::backend::keys::last_apply::{self, ApplyStateToRecord};
 use crate::backend::{Etcd, HostOperations, Lease as _, WriteError};
 use crate::base::exit_code::Exit;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::cluster::observation::Observation;
 use crate::etcd::LockAttempt;
@@ -113,7 +113,7 @@ async fn find_rejected_write(live: &Observation, cluster: &impl Etcd) -> Option<
             && let Err(WriteError::Rejected(why)) =
                 cluster.rewrite_key_through(endpoint, LAST_APPLY_KEY).await
         {
-            let code = code::REJECTS_WRITES;
+            let code = Code::MemberRejectsWrites.as_str();
             return Some(format!("But {member} still rejects writes: {why}  [{code}]").into());
         }
     }
@@ -182,10 +182,7 @@ async fn write_unless_stale(
         now.cluster_id == plan.base.cluster_id && now.last_apply == plan.base.last_apply
     };
     let Some(now) = now.filter(is_current) else {
-        return Err(Finding::refusal(
-            code::STALE_PLAN,
-            "the cluster has changed since this plan was made",
-        ));
+        return Err(Code::StalePlan.refusal("the cluster has changed since this plan was made"));
     };
 
     for job in cleanup_jobs(plan) {

@@ -17,7 +17,7 @@ use rustix::process::geteuid;
 use serde::{Deserialize, Serialize};
 
 use crate::base::amount::{now, seconds};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::json;
 use crate::base::state_folder::state_folder;
 use crate::cluster::action::Action;
@@ -317,5 +317,5 @@ fn own_file(path: &Path) -> io::Result<fs::Metadata> {
 /// Builds the error for a journal that cannot be written.
 fn unwritten(path: &Path, error: &io::Error) -> Finding {
     let message = format!("cannot write the journal `{}`: {error}", path.display());
-    Finding::error("E0433", message).help("free up space there, or set `XDG_STATE_HOME`")
+    Code::CannotWriteJournal.error(message).help("free up space there, or set `XDG_STATE_HOME`")
 }

@@ -1,6 +1,6 @@
 //! Exit codes, and which findings lead to each.
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 
 /// How a command ended. The codes never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,14 +28,14 @@ impl Exit {
     /// Returns the exit code of a command that stops with these findings before changing anything.
     pub fn after(findings: &[Finding]) -> Self {
         let codes = [
-            (code::USAGE, Self::Usage),
-            (code::CANNOT_ASK, Self::Usage),
-            (code::STALE_PLAN, Self::Stale),
-            (code::OTHER_CHANGE, Self::Stale),
-            (code::INTERRUPTED, Self::Interrupted),
-            (code::STOPPED_AS_ASKED, Self::Done),
+            (Code::Usage, Self::Usage),
+            (Code::CannotPrompt, Self::Usage),
+            (Code::StalePlan, Self::Stale),
+            (Code::ChangeIdMismatch, Self::Stale),
+            (Code::InterruptedBySignal, Self::Interrupted),
+            (Code::StoppedAsAsked, Self::Done),
         ];
-        let has = |code| findings.iter().any(|finding| finding.code == code);
+        let has = |code| findings.iter().any(|finding| finding.is(code));
         if let Some((_, exit)) = codes.into_iter().find(|(code, _)| has(*code)) {
             return exit;
         }

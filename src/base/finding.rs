@@ -18,6 +18,8 @@ use crate::base::help::markup::HintMarkup;
 use crate::base::help::{Hint, StockHint};
 use crate::base::text::Text;
 
+pub(crate) use code::Code;
+
 /// An error, refusal or warning reported to the user.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct Finding {
@@ -98,11 +100,6 @@ impl Finding {
         Self::new(Severity::Error, code, message)
     }
 
-    /// Creates a `doctor` finding that needs action. It has the severity of an error, but the code of a warning.
-    pub(crate) fn problem(code: &'static str, message: impl Into<Text>) -> Self {
-        Self::new(Severity::Error, code, message)
-    }
-
     fn new(severity: Severity, code: &'static str, message: impl Into<Text>) -> Self {
         Self {
             severity,
@@ -135,6 +132,14 @@ impl Finding {
         self
     }
 
+    pub(crate) fn is(&self, code: Code) -> bool {
+        self.code == code.as_str()
+    }
+
+    pub(crate) fn is_any_of(&self, codes: &[Code]) -> bool {
+        codes.iter().any(|code| self.is(*code))
+    }
+
     pub(crate) fn into_warning(self) -> Self {
         Self { severity: Severity::Warning, ..self }
     }
@@ -163,6 +168,34 @@ impl Finding {
             self.help.extend(help.into_iter().filter(|line| advised.insert(gist(line))));
         }
         self
+    }
+}
+
+/// The constructors for our own findings. Those of `Finding` take any text as the code, and are for library users.
+impl Code {
+    /// Creates a warning, which blocks nothing.
+    pub(crate) fn warning(self, message: impl Into<Text>) -> Finding {
+        Finding::warning(self.as_str(), message)
+    }
+
+    /// Creates a temporary refusal, for a condition that may clear by itself.
+    pub(crate) fn not_yet(self, message: impl Into<Text>) -> Finding {
+        Finding::not_yet(self.as_str(), message)
+    }
+
+    /// Creates a refusal, for an operation that a rule forbids.
+    pub(crate) fn refusal(self, message: impl Into<Text>) -> Finding {
+        Finding::refusal(self.as_str(), message)
+    }
+
+    /// Creates an error, for something that could not be read, reached or done.
+    pub(crate) fn error(self, message: impl Into<Text>) -> Finding {
+        Finding::error(self.as_str(), message)
+    }
+
+    /// Creates a `doctor` finding that needs action. It has the severity of an error, but the code of a warning.
+    pub(crate) fn problem(self, message: impl Into<Text>) -> Finding {
+        Finding::error(self.as_str(), message)
     }
 }
 

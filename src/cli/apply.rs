@@ -23,7 +23,7 @@ use crate::apply::live::Access;
 use crate::apply::session::{SessionFlags, run_session};
 use crate::apply::without_run::end_without_run;
 use crate::backend::journal::{self, Journal};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::cli::args::{ApplyArgs, LockMode, PlanOutputFormat, TextOrJson};
 use crate::cli::console::Console;
@@ -86,9 +86,7 @@ fn apply_one(
 ) -> Result<Exit, Vec<Finding>> {
     check_can_ask(args, console)?;
     if args.expected_ids().count() > 1 {
-        return Err(
-            Finding::error(code::USAGE, "`--expect` has several ids for one cluster").into()
-        );
+        return Err(Code::Usage.error("`--expect` has several ids for one cluster").into());
     }
 
     let (wanted, input) = &read_input(args, console)?;
@@ -333,7 +331,7 @@ impl Notices for Console {
 fn options(args: &ApplyArgs, plan: &Plan) -> Result<RunOptions, Finding> {
     if let Some(until) = args.until.filter(|until| *until > plan.steps.len()) {
         let message = format!("there is no step {until}: the plan has {}", plan.steps.len());
-        return Err(Finding::error(code::USAGE, message));
+        return Err(Code::Usage.error(message));
     }
 
     let options = RunOptions::from(plan);
@@ -343,7 +341,7 @@ fn options(args: &ApplyArgs, plan: &Plan) -> Result<RunOptions, Finding> {
 
 /// Counts Ctrl-C presses. SIGTERM and SIGHUP raise the count to 1 at most, so they never abort a step.
 fn count_interrupts(console: Console) -> Result<watch::Receiver<u32>, Finding> {
-    let listen = |kind| signal(kind).map_err(|error| Finding::error("E0002", error));
+    let listen = |kind| signal(kind).map_err(|error| Code::LocalSystemError.error(error));
     let mut interrupt = listen(SignalKind::interrupt())?;
     let mut terminate = listen(SignalKind::terminate())?;
     let mut hang_up = listen(SignalKind::hangup())?;

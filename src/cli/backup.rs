@@ -13,7 +13,7 @@ use serde::Serialize;
 use tokio::time::sleep;
 
 use crate::base::amount::{Size, now};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::json;
 use crate::cli::args::{BackupArgs, BackupCommand, TextOrJson};
 use crate::cli::console::Console;
@@ -112,7 +112,8 @@ async fn save(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding>>
 /// Writes the backup to standard output (`backup -`), for example to pipe it into an upload.
 async fn stream(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let refused = |reason| {
-        Finding::error("E0494", format!("cannot stream the backup: {reason}"))
+        Code::CannotStreamBackup
+            .error(format!("cannot stream the backup: {reason}"))
             .help("pipe `etcdplan backup -` into a program, or name a directory instead of `-`")
     };
     if args.keep.is_some() || args.etcdutl.is_some() || args.format != TextOrJson::Text {
@@ -165,7 +166,7 @@ async fn sources(
         let (source, _) = backup_source(&live)?;
         let message = format!("members hold different data: the backup has the data of {source}");
         let help = "to save the data of another member: `--trust NAME`";
-        console.report(&[Finding::warning("W0338", message).details(evidence).help(help)]);
+        console.report(&[Code::DivergedDataExcluded.warning(message).details(evidence).help(help)]);
     } else if let Some(name) = &args.trust {
         live.members.retain(|it| it.name.as_deref() == Some(name) || name.parse() == Ok(it.id));
     }
@@ -173,7 +174,7 @@ async fn sources(
     let (source, _) = backup_source(&live)?;
     if source.health != Health::Healthy {
         let message = format!("the backup may lack the last writes: {source} is {}", source.health);
-        console.report(&[Finding::warning("W0470", message)]);
+        console.report(&[Code::BackupMayBeStale.warning(message)]);
     }
 
     // No backup contains v2 keys.

@@ -8,7 +8,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::{self, time::Uptime};
 use tracing_subscriber::layer::SubscriberExt as _;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::HOW_TO_REPORT;
 use crate::evidence::debug_log;
 
@@ -21,7 +21,8 @@ pub(super) fn start_log() -> Result<(), Finding> {
     };
     if level != "debug" {
         let message = format!("invalid value `{}` for `ETCDPLAN_LOG`", level.display());
-        return Err(Finding::error(code::USAGE, message)
+        return Err(Code::Usage
+            .error(message)
             .help("set `ETCDPLAN_LOG=debug` for a log, or unset the variable"));
     }
 

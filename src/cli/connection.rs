@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use clap::{Args, ValueHint};
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls};
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
@@ -83,7 +83,7 @@ impl ConnectionFlags {
     ) -> Result<DiscoveredCluster, Finding> {
         let Some(host) = ssh.host() else {
             let cluster = match self.cluster(wanted, console).await {
-                Err(why) if ![code::NO_TUNNEL, code::NO_CERTIFICATE].contains(&&*why.code) => {
+                Err(why) if !why.is_any_of(&[Code::NoSshTunnel, Code::NoCertificateFromHost]) => {
                     return Err(why);
                 }
                 cluster => cluster,
@@ -123,7 +123,7 @@ impl ConnectionFlags {
 
         if settings.endpoints.is_empty() {
             let help = "pass `-f FILE` or `--endpoints URL`, or set ETCDPLAN_ENDPOINTS";
-            return Err(Finding::error(code::USAGE, "no cluster given").help(help));
+            return Err(Code::Usage.error("no cluster given").help(help));
         }
         Ok(settings)
     }
@@ -201,7 +201,7 @@ impl ConnectionFlags {
         let has_tls = self.cacert.is_some() || self.cert.is_some();
         let endpoints: Urls = self.endpoints.iter().map(|url| endpoint(url, has_tls)).collect();
         if let Some((_, problem)) = endpoints.problems().next() {
-            let finding = Finding::error(code::USAGE, format!("invalid endpoint{problem}"));
+            let finding = Code::Usage.error(format!("invalid endpoint{problem}"));
             return Err(finding.help("write it as `https://10.0.4.11:2379`"));
         }
 
@@ -287,9 +287,9 @@ fn password(wanted: Option<&LoadedTopology>) -> Result<Option<String>, Finding> 
     let password = text.trim_end_matches(['\r', '\n']);
     if password.contains(char::is_control) {
         let message = "`connect.passwordFile` has more than one line: it is not a password";
-        return Err(
-            Finding::error("E0453", message).help("name a file that contains only the password")
-        );
+        return Err(Code::MissingPassword
+            .error(message)
+            .help("name a file that contains only the password"));
     }
     Ok(Some(password.to_owned()))
 }

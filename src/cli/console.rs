@@ -14,8 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anstyle::AnsiColor;
 use serde_json::json;
 
-use crate::base::finding::Finding;
-use crate::base::finding::code::CANCELLED;
+use crate::base::finding::{Code, Finding};
 use crate::base::text::{Style, Text, acts, escaped};
 use crate::cli::activity::{WIDTH, around_output, around_prompt, columns};
 use crate::cli::invocation::CliInvocation;
@@ -82,7 +81,7 @@ impl Console {
                 Ok(Exit::Done)
             }
             Err(error) => {
-                Err(Finding::error("E0002", "cannot write the result").detail(error).into())
+                Err(Code::LocalSystemError.error("cannot write the result").detail(error).into())
             }
             Ok(()) => Ok(Exit::Done),
         }
@@ -91,8 +90,9 @@ impl Console {
     /// Returns standard output as a file for binary data, or `None` if it is a terminal.
     pub(super) fn binary_output() -> Result<Option<File>, Finding> {
         let stdout = io::stdout().as_fd().try_clone_to_owned();
-        let stdout = stdout
-            .map_err(|error| Finding::error("E0002", "cannot write the result").detail(error))?;
+        let stdout = stdout.map_err(|error| {
+            Code::LocalSystemError.error("cannot write the result").detail(error)
+        })?;
         Ok((!stdout.is_terminal()).then(|| stdout.into()))
     }
 
@@ -139,7 +139,8 @@ impl Console {
         if self.reports_json && !findings.is_empty() {
             write_stderr(&format!("{:#}\n", json!({ "diagnostics": diagnostics(findings) })));
         } else if findings == [cancelled()] {
-            write_stderr(&format!("Apply cancelled. Nothing was changed.  [{CANCELLED}]\n"));
+            let code = Code::NotConfirmed.as_str();
+            write_stderr(&format!("Apply cancelled. Nothing was changed.  [{code}]\n"));
         } else {
             write_stderr(&self.drawn(findings));
         }
@@ -198,7 +199,7 @@ impl LoginTerminal for Console {
 
 /// Returns the finding for a prompt that the operator declined. `report` prints it as a plain line, not as an error.
 pub(super) fn cancelled() -> Finding {
-    Finding::error(CANCELLED, "cancelled: nothing was changed")
+    Code::NotConfirmed.error("cancelled: nothing was changed")
 }
 
 /// Applies `--color`, which overrides the environment.

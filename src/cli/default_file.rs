@@ -9,7 +9,7 @@ use std::path::Path;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command, ValueHint, value_parser};
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 
 /// The clap id of the positional argument that names the topology file.
 pub(super) const ARGUMENT: &str = "topology";
@@ -51,7 +51,7 @@ pub(super) fn add_to(
     let is_no_file =
         |it: &OsString| it.as_encoded_bytes().contains(&b':') && !Path::new(it).exists();
     if arguments.iter().any(|it| is_no_file(it) || !values(given, "file").is_empty()) {
-        return Err(Finding::error(code::USAGE, "unexpected argument").detail(
+        return Err(Code::Usage.error("unexpected argument").detail(
             "the only argument is a topology file, in place of `-f`; a URL needs `--endpoints`, and a list of members needs commas",
         ));
     }

@@ -19,7 +19,7 @@ use miette::{
 };
 use textwrap::{WordSeparator, WordSplitter};
 
-use crate::base::finding::{Finding, Location, Severity, code};
+use crate::base::finding::{Code, Finding, Location, Severity};
 use crate::base::text::{Text, acts, without_userinfo};
 use crate::report::label;
 
@@ -82,7 +82,7 @@ pub(super) fn usage(error: &clap::Error) -> Finding {
     // A mistyped flag is not meant as a value.
     let help = help.filter(|line| !line.starts_with("tip: to pass "));
     let help = help.map(|line| line.trim_start_matches("tip: ").trim_start_matches("Usage: "));
-    let finding = Finding::error(code::USAGE, message).details(lines);
+    let finding = Code::Usage.error(message).details(lines);
     help.fold(finding, Finding::help)
 }
 

@@ -8,8 +8,7 @@ use tokio::fs::File;
 use tokio::time::Instant;
 
 use crate::base::amount::{Size, date, seconds};
-use crate::base::finding::code::NEVER_CLUSTERED;
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::json;
 use crate::base::text::Text;
 use crate::cli::args::{DoctorArgs, DoctorFormat};
@@ -227,7 +226,7 @@ async fn measure(
     // Without `--hosts`, host problems are only warnings, so that they do not change a script's exit code. The
     // exception is members that never formed one cluster.
     for risk in &mut verdict.risks {
-        if !args.login.hosts && risk.code != NEVER_CLUSTERED {
+        if !args.login.hosts && !risk.is(Code::ClusterNeverFormed) {
             risk.severity = Severity::Warning;
         }
     }

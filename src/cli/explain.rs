@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::base::finding::code::is_warning;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::spelling::nearest;
 use crate::base::text::Text;
 use crate::cli::Exit;
@@ -48,7 +48,7 @@ fn find(asked: &str) -> Result<&'static str, Finding> {
             Some(code) => format!("did you mean `{code}`?"),
             None => "list all codes: `etcdplan explain`".to_owned(),
         };
-        Finding::error(code::USAGE, format!("unknown code `{asked}`")).help(help)
+        Code::Usage.error(format!("unknown code `{asked}`")).help(help)
     })
 }
 

@@ -9,8 +9,7 @@ use std::ops::Deref;
 use std::path::{Path, PathBuf, absolute};
 
 use crate::backend::journal::ParsedJournalLine;
-use crate::base::finding::Finding;
-use crate::base::finding::code::NOT_A_PLAN;
+use crate::base::finding::{Code, Finding};
 use crate::base::json;
 use crate::base::text::sha256;
 use crate::cli::console::Console;
@@ -87,7 +86,8 @@ impl LoadedTopology {
         let is_same = |now: &Self| [&now.source.sha256, &now.text_digest].contains(&&source.sha256);
         let changed = now.as_ref().filter(|now| !now.as_ref().is_ok_and(is_same)).map(|_| {
             let message = format!("`{}` has changed since this plan was made", source.file);
-            Finding::warning("W0422", message)
+            Code::FileChangedSincePlan
+                .warning(message)
                 .details(shared.clone())
                 .help("to apply the file as it is now, plan again with the same flags")
         });
@@ -96,7 +96,8 @@ impl LoadedTopology {
         if let Some(name) = secret_values::first_withheld(&secrets.reveal_all(&topology)) {
             let message =
                 format!("this plan withholds `{name}`, and `{}` does not have it", source.file);
-            return Err(Finding::error("E0416", message)
+            return Err(Code::WithheldSecretMissing
+                .error(message)
                 .details(shared)
                 .help("put the plan's topology file at that path: only its secrets are read"));
         }
@@ -173,7 +174,8 @@ fn parse_contents(
 ) -> Result<TopologyContents<LoadedTopology>, Vec<Finding>> {
     if is_plan(bytes) {
         let plan = shell_words::quote(file);
-        return Err(Finding::error("E0109", format!("`{file}` is a saved plan"))
+        return Err(Code::NotATopologyFile
+            .error(format!("`{file}` is a saved plan"))
             .help(format!("show it, or apply it: `etcdplan show {plan}`, `etcdplan apply {plan}`"))
             .into());
     }
@@ -250,7 +252,7 @@ fn read_plan<T>(
     parse(&text(path)?).map_err(|mut findings| {
         // Only this finding's hints assume that the path names a topology file.
         if let [only] = findings.as_slice()
-            && only.code == NOT_A_PLAN
+            && only.is(Code::NotAPlan)
         {
             pasteable_commands::complete(&mut findings, &path.to_string_lossy(), &[]);
         }
@@ -341,9 +343,9 @@ pub(super) fn text(path: &Path) -> Result<String, Finding> {
 }
 
 pub(super) fn unreadable(path: &Path, reason: &dyn Display) -> Finding {
-    Finding::error("E0130", format!("cannot read `{}`: {reason}", path.display()))
+    Code::CannotReadFile.error(format!("cannot read `{}`: {reason}", path.display()))
 }
 
 pub(super) fn unwritable(path: &Path, reason: &dyn Display) -> Finding {
-    Finding::error("E0003", format!("cannot write `{}`: {reason}", path.display()))
+    Code::CannotWriteFile.error(format!("cannot write `{}`: {reason}", path.display()))
 }

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf, absolute};
 use futures_util::StreamExt as _;
 use futures_util::stream::iter;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
 use crate::cluster::observation::Observation;
@@ -230,10 +230,7 @@ pub(super) fn refuse_flags(for_one_cluster: &[(bool, &str)]) -> Result<(), Findi
     let Some((_, flag)) = for_one_cluster.iter().find(|(is_given, _)| *is_given) else {
         return Ok(());
     };
-    Err(Finding::error(
-        code::USAGE,
-        format!("`{flag}` is for one cluster, and there are several files"),
-    ))
+    Err(Code::Usage.error(format!("`{flag}` is for one cluster, and there are several files")))
 }
 
 /// Runs up to `AT_ONCE` tasks at a time, and returns their results in the original order. A cluster that does not

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Parser as _, Subcommand as _};
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cli::args::{Cli, CliCommand};
 use crate::report::pasteable_commands;
 
@@ -56,7 +56,7 @@ pub(super) fn surprising_path(command: &CliCommand) -> Option<Finding> {
     let name = path?.to_str()?;
     if ["json", "yaml", "wide", "table", "text", "markdown"].contains(&name) {
         let warning =
-            Finding::warning("W0001", format!("`-o {name}` writes to the path `./{name}`"));
+            Code::PathMayBeUnintended.warning(format!("`-o {name}` writes to the path `./{name}`"));
         let has_formats = !matches!(command, CliCommand::Adopt(_));
         return Some(
             warning.details(has_formats.then_some("`--format` chooses the output format")),
@@ -69,9 +69,12 @@ pub(super) fn surprising_path(command: &CliCommand) -> Option<Finding> {
     (matches!(command, CliCommand::Backup(_))
         && (is_file_name || ["restore", "list", "save", "create", "status"].contains(&name)))
     .then(|| {
-        Finding::warning("W0001", format!("`{name}` is used as a directory for the backup")).detail(
-            format!("to choose the file name, use `- > {}` instead", shell_words::quote(name)),
-        )
+        Code::PathMayBeUnintended
+            .warning(format!("`{name}` is used as a directory for the backup"))
+            .detail(format!(
+                "to choose the file name, use `- > {}` instead",
+                shell_words::quote(name)
+            ))
     })
 }
 
@@ -90,7 +93,7 @@ fn flag(word: &str) -> Option<GuessEntry> {
 /// Builds the usage error for a guess, with its hints or the corrected command line.
 fn answer((guess, hints): GuessEntry, words: &[&str]) -> Finding {
     let kind = if guess.starts_with('-') { "flag" } else { "command" };
-    let error = Finding::error(code::USAGE, format!("unknown {kind} `{guess}`"));
+    let error = Code::Usage.error(format!("unknown {kind} `{guess}`"));
     if hints.starts_with("--") {
         let corrected = words.iter().flat_map(|word| match flag(word) {
             Some((guess, own)) if own.starts_with("--") => {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, absolute};
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls};
 use crate::cli::args::HostLoginFlags;
 use crate::cli::console::Console;
@@ -225,7 +225,7 @@ fn of_endpoints(endpoints: &Urls) -> Topology {
 /// Whether an error may mean that the cluster is down, as opposed to a usage or login error. If so, the hosts may show
 /// the cause.
 pub(super) fn may_be_outage(why: &Finding) -> bool {
-    ![code::USAGE, code::WRONG_PASSWORD, code::NOT_PERMITTED].contains(&&*why.code)
+    !why.is_any_of(&[Code::Usage, Code::WrongUserOrPassword, Code::PermissionDenied])
 }
 
 /// Returns the ssh user and config file, each from the flags or else from the topology.

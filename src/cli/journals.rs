@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::backend::journal::{self, JournalLineKind};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cli::file::{self, unreadable};
 use crate::report::runs::{PastRun, RunResult};
 use crate::storage::entries;
@@ -30,12 +30,10 @@ pub(super) fn find(id: &str) -> Result<PathBuf, Finding> {
 
     let error = match found.as_slice() {
         [only] => return Ok(only.clone()),
-        [] => Finding::error(
-            "E0449",
-            format!("`{id}` is neither a file nor the id of a plan that you have applied on this machine"),
+        [] => Code::NoSuchRun.error(format!("`{id}` is neither a file nor the id of a plan that you have applied on this machine"),
         )
         .detail("a run's journal stays with the user and the machine that ran it"),
-        _ => Finding::error("E0449", format!("the ids of several plans begin with `{id}`"))
+        _ => Code::NoSuchRun.error(format!("the ids of several plans begin with `{id}`"))
             .details(found.iter().map(|path| path.display())),
     };
     Err(error.help("list the runs with their ids: `etcdplan show`"))
@@ -55,10 +53,11 @@ pub(super) fn runs(path: &Path) -> Result<Vec<PastRun>, Finding> {
                 has_acted = false;
             }
             (JournalLineKind::End { code }, Some(run)) => {
+                let stops = [Code::InterruptedBySignal, Code::StoppedAsAsked].map(Code::as_str);
                 run.result = match code.as_deref() {
                     _ if !has_acted => RunResult::Unchanged,
                     None => RunResult::Done,
-                    Some(code::INTERRUPTED | code::STOPPED_AS_ASKED) => RunResult::Stopped,
+                    Some(code) if stops.contains(&code) => RunResult::Stopped,
                     Some(_) => RunResult::Incomplete,
                 };
                 run.code = code;

@@ -2,7 +2,7 @@
 
 use anstream::adapter::strip_str;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cli::args::{OutputFile, OutputFlags, PlanOutputFormat};
 use crate::cli::console::Console;
 use crate::cli::file;
@@ -106,7 +106,7 @@ pub(super) fn report_for(
     if format == PlanOutputFormat::Text {
         let goes_ahead = console.invocation.is("apply")
             && matches!(file, Ok(PlanView::Current(plan)) if plan.applyable && !plan.leaves_earlier_work());
-        for earlier in report.findings.iter_mut().filter(|it| it.code == code::UNFINISHED_APPLY) {
+        for earlier in report.findings.iter_mut().filter(|it| it.is(Code::UnfinishedApply)) {
             earlier.help.clear();
             if !goes_ahead {
                 earlier.help.push(

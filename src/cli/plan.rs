@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cli::args::{self, ChangeRequestFlags, HostFlags, PlanOutputFormat};
 use crate::cli::connection::ConnectionFlags;
 use crate::cli::console::Console;
@@ -113,7 +113,7 @@ pub(super) fn files_to_plan<'f>(
     if let Some(list) = &args.changed {
         if list == Path::new("-") && args.file.contains(list) {
             let message = "`--file` and `--changed` cannot both read standard input";
-            return Err(Finding::error(code::USAGE, message));
+            return Err(Code::Usage.error(message));
         }
 
         let changed = ChangedPaths::read(list)?;
@@ -212,7 +212,8 @@ impl<'a> FilePlanner<'a> {
         let HostFlags { refresh, check_hosts, sync_settings, .. } = self.args.hosts;
         if (refresh || check_hosts || sync_settings) && live.evidence.hosts.is_none() {
             let message = format!("`{}` contains no recording of the hosts", recording.display());
-            return Err(Finding::error(code::USAGE, message)
+            return Err(Code::Usage
+                .error(message)
                 .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`")
                 .into());
         }

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::base::amount::TimeSpan;
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::cli::activity::{self, Activity};
 use crate::cli::console::Console;
 use crate::cli::diagnostic::is_unicode;
@@ -130,7 +130,7 @@ impl Operator for ProgressView {
             Event::Look(..) | Event::Answer(_) => {}
             Event::Act(action) => self.catch_up(moves_leader(action)),
             // A canary is watched between two steps, so that time counts for neither.
-            Event::Wait([countdown]) if countdown.code == code::UNSTABLE => {
+            Event::Wait([countdown]) if countdown.is(Code::UnstableAfterChange) => {
                 let since = *self.watch_began.get_or_insert_with(Instant::now);
                 activity::set(Some(Activity {
                     title: bare(&countdown.message),
@@ -215,7 +215,7 @@ impl Operator for ProgressView {
         let next = before.doing();
         let question = format!("    Next: {next}. Press Enter to continue, anything else to stop");
         if self.ask(question).await.is_none_or(|answer| !answer.is_empty()) {
-            return Err(Finding::error(code::INTERRUPTED, "interrupted"));
+            return Err(Code::InterruptedBySignal.error("interrupted"));
         }
         Ok(true)
     }
@@ -267,7 +267,7 @@ impl ProgressView {
     /// Describes what the run is waiting for. While an action takes effect, the details are hidden for `USUAL_WAIT`.
     fn reason_to_wait(&mut self, finding: &Finding) -> String {
         // A member is expected to be down during its reboot, so omit the details.
-        if finding.code == code::NOT_BACK {
+        if finding.is(Code::MemberBlocksReboots) {
             return format!("waiting: {}", bare(&finding.message));
         }
 
@@ -277,7 +277,7 @@ impl ProgressView {
             _ => bare(&finding.message),
         };
 
-        let awaits_effect = [code::NO_EFFECT_YET, code::NO_ANSWER].contains(&&*finding.code);
+        let awaits_effect = finding.is_any_of(&[Code::StepEffectPending, Code::NoMemberResponds]);
         if awaits_effect && let Some((effect, since)) = &mut self.expected {
             if since.get_or_insert_with(Instant::now).elapsed() < USUAL_WAIT {
                 return format!("waiting for {effect}");

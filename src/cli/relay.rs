@@ -3,12 +3,13 @@
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cli::console::Console;
 use crate::cli::{Exit, block_on, until_interrupted};
 
 pub(super) fn run(old: &str, new: &str, console: Console) -> Result<Exit, Vec<Finding>> {
-    let failed = |error| Finding::error("E0492", format!("cannot listen at `{old}`: {error}"));
+    let failed =
+        |error| Code::RelayCannotListen.error(format!("cannot listen at `{old}`: {error}"));
     block_on(until_interrupted(async {
         let listener = TcpListener::bind(old).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::json;
 
 use crate::backend::journal::{self, JournalLineKind, ParsedJournalLine};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::cli::args::{PlanOutputFormat, ShowArgs};
 use crate::cli::console::Console;
@@ -35,7 +35,7 @@ fn list(args: &ShowArgs, console: Console) -> Result<Exit, Vec<Finding>> {
         || !args.output.write.is_empty()
     {
         let message = "the list of runs is printed as text or JSON: for other formats, name a plan";
-        return Err(Finding::error(code::USAGE, message).into());
+        return Err(Code::Usage.error(message).into());
     }
 
     let mut runs = Vec::new();
@@ -94,7 +94,7 @@ fn journal(path: &Path, args: &ShowArgs, console: Console) -> Result<Exit, Vec<F
         _ if is_text => Exit::Done,
         _ => {
             let message = "`--format` is for plans, and this journal holds none";
-            return Err(Finding::error(code::USAGE, message).into());
+            return Err(Code::Usage.error(message).into());
         }
     };
 
@@ -105,8 +105,9 @@ fn journal(path: &Path, args: &ShowArgs, console: Console) -> Result<Exit, Vec<F
     if let Some(first) = unreadable.first() {
         let count = counted(unreadable.len(), "line");
         let message = format!("cannot read {count} of `{}`", path.display());
-        console
-            .report(&[Finding::warning("W0412", message).detail(format!("first: line {first}"))]);
+        console.report(&[Code::UnreadableJournalLines
+            .warning(message)
+            .detail(format!("first: line {first}"))]);
     }
     Ok(exit)
 }

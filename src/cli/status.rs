@@ -8,7 +8,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use crate::base::amount::now;
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::json;
 use crate::cli::args::{self, StatusFormat};
 use crate::cli::console::Console;
@@ -29,7 +29,7 @@ use crate::report::{
 pub(super) fn run(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     if args.watch.is_some() && args.format == StatusFormat::Prometheus {
         let message = "`--watch` prints text or JSON: write metrics with a timer instead";
-        return Err(Finding::error(code::USAGE, message).into());
+        return Err(Code::Usage.error(message).into());
     }
     if fleet::is_many(&args.file, args.recursive) {
         return run_for_many(args, console);
@@ -111,7 +111,7 @@ pub(super) fn run(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec
             status = status.with_hosts(&sites);
             status.explain(&verdict, Severity::Warning);
             // A crash loop belongs in the report, whose table may show that member as healthy.
-            let crash_loops = verdict.risks.extract_if(.., |risk| risk.code == code::CRASH_LOOP);
+            let crash_loops = verdict.risks.extract_if(.., |risk| risk.is(Code::CrashLoop));
             status.warnings.extend(crash_loops.map(Finding::into_warning));
 
             let own = status.findings.iter_mut().chain(&mut status.warnings);
@@ -230,7 +230,7 @@ fn as_text(status: &ClusterStatus, verbose: bool, console: Console) -> String {
     let mut report = status.report();
     console.invocation.complete(&mut report.findings);
 
-    let is_latest = report.findings.iter().all(|it| it.code != code::UNFINISHED_APPLY);
+    let is_latest = report.findings.iter().all(|it| !it.is(Code::UnfinishedApply));
     if let Some(last) = status.live.last_apply.as_ref().filter(|last| last.finished && is_latest) {
         let (plan, by) = (last.plan_id.as_str(), last.by.as_str());
         let outcome = &status.last_outcome;
@@ -262,7 +262,7 @@ fn warn_of_hosts(hosts: &[HostStatus], risks: Vec<Finding>, console: Console) {
     let risks = risks.into_iter().map(Finding::into_warning);
     warnings.extend(risks.filter(|risk| !warnings.contains(risk)).collect::<Vec<_>>());
     if env::var_os("ETCDPLAN_HOST_PROGRAM").is_some_and(|program| !program.is_empty()) {
-        warnings.retain(|warning| warning.code != code::NO_HOST_PROGRAM);
+        warnings.retain(|warning| !warning.is(Code::HostCannotRunEtcdplan));
     }
     console.report(&warnings);
 }

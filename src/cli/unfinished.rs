@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::backend::journal::{self, JournalLineKind};
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::cli::file::LoadedTopology;
 use crate::cli::hosts::ExaminedHosts;
 use crate::cli::{file, journals};
@@ -42,9 +42,8 @@ pub(super) fn on_hosts(file: Option<&LoadedTopology>, hosts: &ExaminedHosts) -> 
 
 /// Adds an apply that is running on this machine to the reasons why no member answers.
 pub(super) fn explain(mut why: Vec<Finding>, file: Option<&LoadedTopology>) -> Vec<Finding> {
-    let is_outage = |it: &Finding| {
-        code::SYMPTOMS_OF_AN_APPLY.contains(&&*it.code) && it.code != code::OTHER_CLUSTER_ID
-    };
+    let is_outage =
+        |it: &Finding| it.is_any_of(Code::SYMPTOMS_OF_AN_APPLY) && !it.is(Code::ClusterIdMismatch);
     if why.iter().any(is_outage) {
         with_history(work(file, None, MemberSites::default()))
             .report_in(&mut why, Severity::Warning);
@@ -121,9 +120,13 @@ fn read(path: &Path) -> Option<(PlanDocument, LocalRun)> {
         _ if is_running => "is still running",
         None => "was killed, or crashed",
         Some(None) => "ended after its last step",
-        Some(Some(code::STALE_PLAN)) => "was refused as stale",
-        Some(Some(code::INTERRUPTED)) => "was interrupted, perhaps on purpose",
-        Some(Some(code::STOPPED_AS_ASKED)) => "was stopped on purpose by `--until`",
+        Some(Some(code)) if code == Code::StalePlan.as_str() => "was refused as stale",
+        Some(Some(code)) if code == Code::InterruptedBySignal.as_str() => {
+            "was interrupted, perhaps on purpose"
+        }
+        Some(Some(code)) if code == Code::StoppedAsAsked.as_str() => {
+            "was stopped on purpose by `--until`"
+        }
         Some(Some(code)) => &format!("failed with {code}"),
     };
 

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::cli::Exit;
 use crate::cli::args::{ValidateArgs, ValidateFormat};
@@ -32,7 +32,7 @@ pub(super) fn run(args: &ValidateArgs, console: Console) -> Result<Exit, Vec<Fin
             }
             Err(findings) => ("invalid", findings.clone()),
         };
-        if read.contents.is_ok() && findings.iter().any(|it| it.code == code::INVALID_VALUE) {
+        if read.contents.is_ok() && findings.iter().any(|it| it.is(Code::InvalidSettingValue)) {
             verdict = "well-formed, but `plan` will refuse to start etcd with these settings";
         }
         if let Some(refusal) = duplicates.as_ref().and_then(|all| all.finding(read)) {

@@ -13,7 +13,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintCommand, HintFlag, HintMembers, HintSubcommand, StockHint};
 use crate::base::text::Text;
 use crate::base::url::Urls;
@@ -142,7 +142,7 @@ impl ClusterModel {
                         "{name} must have an empty data directory, but it is {}",
                         member.health
                     );
-                    return Err(Finding::refusal("E0341", message));
+                    return Err(Code::MemberNotStopped.refusal(message));
                 }
                 self.begin_alone(cluster, name, peer_urls);
             }
@@ -236,7 +236,7 @@ impl ClusterModel {
 
     /// Returns the member with this name, or a refusal if there is none.
     fn listed(&mut self, name: &Name) -> Result<&mut Member, Finding> {
-        let unlisted = || Finding::refusal("E0300", format!("{name} is not a member"));
+        let unlisted = || Code::StepMemberMissing.refusal(format!("{name} is not a member"));
         self.members.get_mut(name).ok_or_else(unlisted)
     }
 
@@ -304,7 +304,8 @@ impl ClusterModel {
             None => |health| health.may_run() && health != Health::Unknown,
         };
         let finding = if !most(Health::may_run) {
-            Finding::not_yet(code::QUORUM_LOST, "the cluster has no quorum")
+            Code::QuorumLost
+                .not_yet("the cluster has no quorum")
                 .help("start the members that are down: a majority brings the cluster back")
                 .help(Hint::when("if their data is lost permanently").run(HintSubcommand::Recover))
         } else if most(could_work) {
@@ -320,17 +321,16 @@ impl ClusterModel {
         } else if self.leader.is_some()
             && most(|health| matches!(health, Health::Healthy | Health::Corrupt))
         {
-            Finding::not_yet(code::QUORUM_LOST, "too few voters are healthy, because a corrupt member does not count")
+            Code::QuorumLost.not_yet("too few voters are healthy, because a corrupt member does not count")
                 .help(Hint::new("start a member that is down").run(HintFlag::Restart(HintMembers::NAME)))
                 .help(Hint::new("if the members that are down are lost: `etcdctl alarm disarm`, then `--trust NAME --replace OTHERS`").changes_flags())
         } else if self.leader.is_some() {
-            look_elsewhere(Finding::not_yet(
-                code::QUORUM_UNSEEN,
-                "too few voters can be reached from here",
-            ))
+            look_elsewhere(
+                Code::QuorumUnreachable.not_yet("too few voters can be reached from here"),
+            )
         } else {
             let message = "quorum may be lost: too few voters answer, and no leader was seen";
-            look_elsewhere(Finding::not_yet(code::QUORUM_UNSEEN, message))
+            look_elsewhere(Code::QuorumUnreachable.not_yet(message))
                 .help("start the members that are down: a majority brings the cluster back")
                 .help(StockHint::Recover)
         };
@@ -382,7 +382,7 @@ pub fn kept_apart() -> Finding {
 
 fn needs_restart(restarts: impl IntoIterator<Item = HintFlag>) -> Finding {
     let restart = HintCommand { verb: None, flags: restarts.into_iter().collect() };
-    Finding::not_yet(code::VOTERS_APART, "enough voters are running, but they cannot all reach each other")
+    Code::VotersPartitioned.not_yet("enough voters are running, but they cannot all reach each other")
         .help("make every member reachable at its peer URL: check `listenPeerURLs`, firewalls and certificates")
         .help(Hint::when("if the fix needs a restart, and at least one member answers").say("use a file that changes nothing else").run(restart.with(HintFlag::AllowOutage)))
         .help("if no member answers: restart etcd manually on each host")

@@ -12,7 +12,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::base::amount::Size;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintMembers, HintSubcommand, StockHint};
 use crate::base::json;
 use crate::base::text::Text;
@@ -245,7 +245,7 @@ impl Observation {
         let others: Vec<_> =
             others.map(|(url, id)| format!("`{url}` has the cluster id {id}")).collect();
         (!others.is_empty()).then(|| {
-            Finding::warning("W0345", "another cluster answers too: clients that reach it get different data")
+            Code::ForeignClusterResponds.warning("another cluster answers too: clients that reach it get different data")
                 .details(others)
                 .help("if a recovery has replaced the other cluster, stop its etcd permanently; otherwise remove that URL from the file")
         })
@@ -345,7 +345,7 @@ impl Observation {
         }
         if ids.len() > MEMBER_LIMIT {
             let message = format!("no cluster has more than {MEMBER_LIMIT} members");
-            return Err(Finding::refusal("E0211", message).help(HELP));
+            return Err(Code::TooManyMembers.refusal(message).help(HELP));
         }
         if let Some(leader) = observation.leader.filter(|id| observation.member(*id).is_none()) {
             return Err(invalid_recording(&format!("the leader {leader} is not a member")));
@@ -358,38 +358,41 @@ impl Observation {
 const HELP: &str = "record the cluster again: `etcdplan observe > live.json`";
 
 pub(crate) fn invalid_recording(reason: &dyn fmt::Display) -> Finding {
-    Finding::error("E0131", "cannot read this as a recorded observation").detail(reason).help(HELP)
+    Code::NotARecording
+        .error("cannot read this as a recorded observation")
+        .detail(reason)
+        .help(HELP)
 }
 
 impl Disturbance {
     /// Describes the disturbance and how to resolve it.
     pub fn finding(self) -> Finding {
         match self {
-            Self::NoSpace => Finding::refusal(code::NO_SPACE, "the cluster is out of space")
+            Self::NoSpace => Code::NoSpaceAlarm.refusal("the cluster is out of space")
                 .detail("the NOSPACE alarm is active: etcd accepts no writes")
                 .help(StockHint::FreeSpace)
                 .help(Hint::when("to change members before you free space").run(HintFlag::AllowOutage)),
-            Self::Corrupt => Finding::refusal("E0331", "members hold different data")
+            Self::Corrupt => Code::CorruptAlarm.refusal("members hold different data")
                 .detail("the CORRUPT alarm is active")
                 .help(Hint::new("replace the member that the alarm names").run(HintFlag::Replace(HintMembers::NAME)))
                 .help(Hint::when("if that member has already left the cluster").say("disarm the alarm").run(HintSubcommand::Apply)),
-            Self::Inconsistent => Finding::refusal("E0331", "most voters may hold corrupt data")
+            Self::Inconsistent => Code::CorruptAlarm.refusal("most voters may hold corrupt data")
                 .help("find the member that differs: `etcdplan status --check-data`")
                 .help(Hint::new("`etcdctl alarm disarm`, and replace that member").run(HintFlag::Replace(HintMembers::NAME)).next())
                 .help(
                     Hint::when("if no member has the right data").say("stop all members, and restore a backup").run(HintSubcommand::Recover.with([HintFlag::Backup("FILE".into())])),
                 ),
-            Self::Downgrade => Finding::refusal("E0332", "a downgrade of etcd is enabled")
+            Self::Downgrade => Code::DowngradeBlocksChange.refusal("a downgrade of etcd is enabled")
                 .detail("a new member would have to be exactly one minor version lower")
                 .help("first set `cluster.version` to the older version to finish the downgrade, or to the newer version to cancel it, and apply only that change"),
-            Self::Election => Finding::not_yet("E0333", "an election is in progress")
+            Self::Election => Code::NoAgreedLeader.not_yet("an election is in progress")
                 .help("try again: an election takes 2 s, or longer with a larger `--election-timeout`")
                 .help("if the election does not end, check the members' network, clocks and certificates"),
-            Self::ListsDiffer => Finding::not_yet("E0335", "members disagree on the member list")
+            Self::ListsDiffer => Code::MemberListsDisagree.not_yet("members disagree on the member list")
                 .help("wait until they agree")
                 .help("if they keep disagreeing during an upgrade to 3.6: set `cluster.version` back, and apply the file")
 .help(Hint::new("if a member still lists removed members after that: stop its etcd, and replace it with `--replace NAME`").changes_flags()),
-            Self::SecondCluster => Finding::refusal("E0337", "two clusters have the same id")
+            Self::SecondCluster => Code::SplitBrain.refusal("two clusters have the same id")
                 .detail("one of the clusters was split off by `--force-new-cluster`, or was restarted on old data")
                 .help(
                     "decide which cluster to keep, and permanently stop every process of the other cluster",

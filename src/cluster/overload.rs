@@ -2,7 +2,7 @@
 //!
 //! The released [`Health`] has no value for them, so they count as `Leaderless`, and their reason tells them apart.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintSubcommand};
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
@@ -31,7 +31,7 @@ impl Observation {
         }
 
         let message = "too few voters serve reads in time, although the cluster has a leader";
-        let finding = Finding::not_yet(code::OVERLOADED, message).detail(standing);
+        let finding = Code::ClusterOverloaded.not_yet(message).detail(standing);
         Some(match slow.iter().filter_map(|voter| voter.lag).max().filter(|lag| *lag > 0) {
             Some(lag) => finding
                 .detail(format!("the longest backlog has {lag} entries that are not applied yet"))

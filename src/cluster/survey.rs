@@ -9,7 +9,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::json;
 use crate::base::url::Urls;
 use crate::cluster::member::{ClusterId, MemberId, Name, Role};
@@ -207,12 +207,10 @@ impl Disk {
     /// Parses what `etcdplan inspect` printed on a member's host. Returns `None` if the host has no data.
     pub fn from_json(member: &Name, text: &str) -> Result<Option<Self>, Finding> {
         json::read(text).map_err(|error| {
-            Finding::error(
-                "E0133",
-                format!("this does not describe the data directory of {member}"),
-            )
-            .detail(error)
-            .help(format!("run on the host of {member}: `etcdplan inspect DIR`"))
+            Code::NotInspectOutput
+                .error(format!("this does not describe the data directory of {member}"))
+                .detail(error)
+                .help(format!("run on the host of {member}: `etcdplan inspect DIR`"))
         })
     }
 }
@@ -253,7 +251,8 @@ pub(crate) fn same_beginning(
     }
 
     let message = "two clusters have the same id: one of them was started on empty disks";
-    Err(Finding::refusal(code::MIXED_DATA, message)
+    Err(Code::ConflictingDiskData
+        .refusal(message)
         .details(clusters.values().map(|disks| disks.join(", ")))
         .help("stop the members of the unwanted cluster, and move their data away"))
 }

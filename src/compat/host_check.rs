@@ -4,7 +4,7 @@ pub(super) mod facts;
 
 use std::collections::BTreeMap;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::member::MemberId;
 use crate::cluster::op::Op;
 use crate::compat::host_check::facts::{Facts, HostCheckKind};
@@ -55,9 +55,8 @@ pub fn judge(plan: &Plan, job: &Job, facts: &Facts, peers: &Peers) -> Vec<Findin
 /// Returns a finding that lists the settings that will change on `host`, if there are any.
 fn changed_settings(host: &str, facts: &Facts) -> Option<Finding> {
     let refused = facts.problems.iter().find(|problem| problem.check == HostCheckKind::Settings);
-    let change = || {
-        Finding::warning(code::SETTINGS_DIFF, format!("the settings of etcd on `{host}` change"))
-    };
+    let change =
+        || Code::SettingsWillChange.warning(format!("the settings of etcd on `{host}` change"));
     let lines = facts.new_settings.iter().flat_map(|(name, new)| {
         let old = facts.settings.get(name).map(|old| format!("- {name}={old}"));
         old.into_iter().chain([format!("+ {name}={new}")])

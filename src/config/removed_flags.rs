@@ -3,7 +3,7 @@
 //! A table is needed because the etcd in an image cannot be asked before it starts. Even an installed binary names only
 //! the first flag that it rejects, and never a variable.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::config::SettingName;
 
@@ -183,9 +183,10 @@ impl UnsupportedSetting {
         let finding = if is_flag || self.value.is_some() {
             let message =
                 format!("{owner} has `--{setting}`, with which etcd {etcd} does not start");
-            Finding::refusal("E0526", message)
+            Code::TargetVersionRejectsSetting.refusal(message)
         } else if runs.is_some_and(has_it) && !is_reserved {
-            Finding::warning("W0526", format!("{owner} has `{key}`, which etcd {etcd} ignores"))
+            Code::TargetVersionIgnoresSetting
+                .warning(format!("{owner} has `{key}`, which etcd {etcd} ignores"))
         } else {
             return None;
         };

@@ -1,7 +1,7 @@
 //! Reports settings that make healthy members treat the same client differently. This check needs the hosts.
 
 use super::differing_settings::difference;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
@@ -111,6 +111,7 @@ impl ServingMember<'_> {
         }
 
         let message = format!("{member} has a listener that its certificate does not cover");
-        (!problems.is_empty()).then(|| Finding::warning("W0736", message).details(problems))
+        (!problems.is_empty())
+            .then(|| Code::CertificateOmitsListener.warning(message).details(problems))
     }
 }

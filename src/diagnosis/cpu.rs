@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::{FlaggedMembers, finding, listed, log_hint};
 use crate::base::amount::{Size, age, latency};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, InspectionSubject};
 use crate::evidence::examination::{Examination, ExaminedMember};
 use crate::evidence::speed::{ProcessMetrics, SpeedMetrics};
@@ -84,7 +84,7 @@ fn expensive_requests(examination: &Examination) -> Option<Finding> {
         FlaggedMembers::find(saturated, |member, _| slow_requests(member))?;
 
     let message = format!("expensive requests use all the CPU that etcd gets on {names}");
-    let finding = Finding::problem("W0714", message).details(evidence);
+    let finding = Code::SlowRequests.problem(message).details(evidence);
     let finding = finding.details(members.iter().copied().filter_map(work)).help(log_hint());
     let has_no_limit = members.iter().flat_map(|member| &member.process).all(uses_all_cores);
     Some(if has_no_limit { finding } else { finding.help(cpu_hint()) })
@@ -211,17 +211,15 @@ fn stalls(examination: &Examination) -> Option<Finding> {
         (late > 0).then(|| format!("heartbeats that {member} has sent late in the window: {late}"))
     });
 
-    let finding = Finding::problem(
-        "W0717",
-        format!("etcd stalls on {names}: it gets too little CPU, or is paused"),
-    )
-    .details(evidence)
-    .details(heartbeats)
-    .details(members.iter().copied().filter_map(work))
-    .detail(format!(
-        "limit: a fifth of the answers {} late, or recurring late heartbeats (etcdplan's own)",
-        latency(PAUSE)
-    ));
+    let finding = Code::CpuStarvedOrPaused
+        .problem(format!("etcd stalls on {names}: it gets too little CPU, or is paused"))
+        .details(evidence)
+        .details(heartbeats)
+        .details(members.iter().copied().filter_map(work))
+        .detail(format!(
+            "limit: a fifth of the answers {} late, or recurring late heartbeats (etcdplan's own)",
+            latency(PAUSE)
+        ));
     Some(
         finding
             .help(cpu_hint())
@@ -245,7 +243,7 @@ fn brief_pauses(examination: &Examination) -> Option<Finding> {
         })?;
 
     let message = format!("etcd often pauses briefly on {names}, as under a CPU limit");
-    Some(Finding::warning("W0717", message).details(evidence).help(cpu_hint()))
+    Some(Code::CpuStarvedOrPaused.warning(message).details(evidence).help(cpu_hint()))
 }
 
 /// Warns about late answers that may come from either the member's CPU or the network.
@@ -255,7 +253,7 @@ fn uneven_answers(examination: &Examination) -> Option<Finding> {
 
     let message =
         format!("answers of {names} are often late: the cause is a CPU, or the network from here");
-    Some(Finding::warning("W0717", message).details(evidence).help(cpu_hint()))
+    Some(Code::CpuStarvedOrPaused.warning(message).details(evidence).help(cpu_hint()))
 }
 
 fn late_heartbeats(examination: &Examination) -> Option<Finding> {
@@ -274,7 +272,7 @@ fn late_heartbeats(examination: &Examination) -> Option<Finding> {
         "earlier, but not now"
     };
     let message = format!("the CPU or the disk has delayed heartbeats of {names} {when}");
-    Some(Finding::warning("W0717", message).details(evidence).help(cpu_hint()))
+    Some(Code::CpuStarvedOrPaused.warning(message).details(evidence).help(cpu_hint()))
 }
 
 fn uses_all_cores(process: &ProcessMetrics) -> bool {
@@ -300,7 +298,7 @@ fn high_use(examination: &Examination) -> Option<Finding> {
     };
 
     let slow: Vec<_> = members.iter().filter_map(|it| slow_requests(it)).collect();
-    let mut finding = finding(is_urgent, "W0717", message)
+    let mut finding = finding(is_urgent, Code::CpuStarvedOrPaused, message)
         .details(evidence)
         .details(slow.clone())
         .detail(format!("limit: {BUSY} % of the cores that etcd may use (etcdplan's own)"));
@@ -326,14 +324,16 @@ fn logins(examination: &Examination) -> Option<Finding> {
     let FlaggedMembers { names, evidence, .. } =
         FlaggedMembers::find(affected, |member, _| work(member))?;
 
-    let finding = finding(is_urgent, "W0718", format!("frequent logins take CPU time on {names}"))
-        .details(evidence)
-        .detail(
-            "each login (`Authenticate`) checks a password with bcrypt, which is slow on purpose",
-        )
-        .detail(format!(
-            "limit: {LOGIN_LIMIT} % of a core, or {LOGIN_COST} % if etcd stalls (etcdplan's own)"
-        ));
+    let finding = finding(
+        is_urgent,
+        Code::FrequentLogins,
+        format!("frequent logins take CPU time on {names}"),
+    )
+    .details(evidence)
+    .detail("each login (`Authenticate`) checks a password with bcrypt, which is slow on purpose")
+    .detail(format!(
+        "limit: {LOGIN_LIMIT} % of a core, or {LOGIN_COST} % if etcd stalls (etcdplan's own)"
+    ));
     Some(
         finding
             .help("make the clients keep their connection and token, or use client certificates"),

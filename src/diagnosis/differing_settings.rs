@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{SETTING_SOURCES, listed, retention};
 use crate::base::amount::{Size, age};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::config::SettingName;
 use crate::evidence::examination::Examination;
@@ -70,7 +70,8 @@ pub(super) fn difference(
     let groups: Vec<_> =
         groups.iter().map(|(value, members)| format!("{value} on {}", listed(members))).collect();
     let message = format!("{what} differs: {}", groups.join("; "));
-    (groups.len() > 1).then(|| Finding::warning("W0725", message).help(same_values_hint()))
+    (groups.len() > 1)
+        .then(|| Code::SettingsDifferAcrossMembers.warning(message).help(same_values_hint()))
 }
 
 /// Warns if several members have the same name, as after copying a settings file. etcd allows that, because it
@@ -81,7 +82,7 @@ fn shared_name(examination: &Examination) -> Option<Finding> {
         let hosts: Vec<_> = alike.map(|other| other.host.as_str()).collect();
         let message = format!("the members on {} are all named {member}", listed(&hosts));
         let help = "give each its own `ETCD_NAME`, and keep the path of its data";
-        (hosts.len() > 1).then(|| Finding::warning("W0725", message).help(help))
+        (hosts.len() > 1).then(|| Code::SettingsDifferAcrossMembers.warning(message).help(help))
     })
 }
 
@@ -110,7 +111,7 @@ fn early_elections(examination: &Examination) -> Option<Finding> {
         listed(timings.filter(|(_, _, timeout)| *timeout == patience).map(|(member, ..)| member));
 
     (patience / HEARTBEATS < interval).then(|| {
-        Finding::problem("W0725", format!("the election timeout of {waiters} is too short for the heartbeat interval of {sender}"))
+        Code::SettingsDifferAcrossMembers.problem(format!("the election timeout of {waiters} is too short for the heartbeat interval of {sender}"))
             .detail(format!("as the leader, {sender} sends a heartbeat every {interval} ms, and an election starts after {patience} ms"))
             .detail(SETTING_SOURCES)
             .detail(format!("limit: {HEARTBEATS} heartbeats in an election timeout (etcd's own rule)"))
@@ -123,16 +124,14 @@ fn clocks(examination: &Examination) -> Option<Finding> {
     let (ahead, most) = examination.clocks().max_by_key(|(_, seconds)| *seconds)?;
     let gap = most.abs_diff(least);
     (gap >= CLOCK_SECONDS).then(|| {
-        Finding::warning(
-            "W0726",
-            format!("the clock of {ahead} is {} ahead of that of {behind}", age(gap)),
-        )
-        .help("on both hosts, check that the clock is synchronized: `timedatectl`")
+        Code::ClockSkew
+            .warning(format!("the clock of {ahead} is {} ahead of that of {behind}", age(gap)))
+            .help("on both hosts, check that the clock is synchronized: `timedatectl`")
     })
 }
 
 fn own_clock(examination: &Examination) -> Option<Finding> {
     let gap = examination.clocks().map(|(_, seconds)| seconds.unsigned_abs()).min()?;
     let message = format!("the clock of this machine differs from the members' by {}", age(gap));
-    (gap >= OWN_CLOCK_SECONDS).then(|| Finding::warning("W0726", message))
+    (gap >= OWN_CLOCK_SECONDS).then(|| Code::ClockSkew.warning(message))
 }

@@ -2,7 +2,7 @@
 
 use super::{finding, listed};
 use crate::base::amount::age;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, InspectionSubject};
 use crate::evidence::examination::{Examination, LastApplyStatus};
 use crate::evidence::speed::{Counter, SpeedMetrics};
@@ -81,7 +81,7 @@ pub(super) fn frequent_elections(examination: &Examination) -> Option<Finding> {
         format!("changes that a client has asked for, as with `etcdctl move-leader`: {requested}")
     });
 
-    let finding = finding(is_urgent, "W0712", message)
+    let finding = finding(is_urgent, Code::FrequentLeaderChanges, message)
         .details(counts.chain(leaders).chain(requested).chain(late))
         .detail(format!("limit: {CHANGES} in 15 minutes (etcd's mixin), or 2 in the window; `--window 5m` shows the recent rate"))
         .help(Hint::new("find in etcd's log which member starts the elections or leader transfers").inspect(InspectionSubject::Log { pattern: "election|transfer" }));
@@ -96,7 +96,7 @@ fn frequent_transfers(examination: &Examination) -> Option<Finding> {
         "leadership was moved on request {count} times in {}, as in maintenance",
         age(uptime)
     );
-    URGENT.is_average(count, uptime).then(|| Finding::warning("W0712", message))
+    URGENT.is_average(count, uptime).then(|| Code::FrequentLeaderChanges.warning(message))
 }
 
 fn transfers(examination: &Examination) -> LeaderChangeCounts {

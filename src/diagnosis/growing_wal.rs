@@ -7,7 +7,7 @@
 use super::outage::HostEvidence;
 use super::{finding, listed};
 use crate::base::amount::Size;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::version::Version;
 use crate::config::SettingName;
@@ -64,7 +64,7 @@ pub fn large_wal(
     let flags =
         [HintFlag::RESTART_ALL].into_iter().chain((voters <= 2).then_some(HintFlag::AllowOutage));
 
-    finding(all.iter().any(|wal| wal.lacks_room), "W0740", message)
+    finding(all.iter().any(|wal| wal.lacks_room), Code::WalTooLarge, message)
         .details(all.iter().map(|wal| &wal.evidence))
         .detail("etcd keeps every write since its last raft snapshot, and at least `--max-wals` files; never delete one manually")
         .help(Hint::when("to let etcd delete the old files").say(format!("write {settings} into `host.env`")).run(HintSubcommand::Apply.with(flags)))

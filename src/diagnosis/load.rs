@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{FlaggedMembers, cpu, finding, log_hint, slow_disk, slow_links};
 use crate::base::amount::{age, latency};
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::evidence::examination::{Examination, ExaminedMember};
 use crate::evidence::speed::{Counter, ReadLatencies};
 
@@ -77,18 +77,13 @@ fn has_cause(examination: &Examination, member: &ExaminedMember) -> bool {
 
 /// Builds the finding for slow requests or reads. A symptom of another problem is only a warning, because it needs no
 /// action of its own and its member may be healthy.
-fn delay(
-    code: &'static str,
-    what: &str,
-    affected: FlaggedMembers<'_>,
-    is_symptom: bool,
-) -> Finding {
+fn delay(code: Code, what: &str, affected: FlaggedMembers<'_>, is_symptom: bool) -> Finding {
     let FlaggedMembers { members, names, evidence } = affected;
     if is_symptom {
-        return Finding::warning(code, format!("as a result, {what} on {names}")).details(evidence);
+        return code.warning(format!("as a result, {what} on {names}")).details(evidence);
     }
 
-    Finding::error(code, format!("{what} on {names}"))
+    code.error(format!("{what} on {names}"))
         .details(evidence)
         .details(members.into_iter().filter_map(cpu::work))
         .help(log_hint())
@@ -106,7 +101,8 @@ fn backlog(examination: &Examination) -> Option<Finding> {
         },
     )?;
 
-    let finding = Finding::problem("W0713", format!("writes pile up on {names}"))
+    let finding = Code::WritesFailingOrQueued
+        .problem(format!("writes pile up on {names}"))
         .details(evidence)
         .detail(format!(
             "limit: {BACKLOG}; with more unapplied entries, etcd answers `too many requests`"
@@ -130,7 +126,7 @@ fn failed_proposals(examination: &Examination) -> Option<Finding> {
     let most = examination.speeds().map(|(_, speed)| speed.failed_proposals.in_window()).max()?;
     let finding = finding(
         most > FAILURES * examination.window_seconds?,
-        "W0713",
+        Code::WritesFailingOrQueued,
         format!("writes fail on {names}"),
     )
     .details(evidence)
@@ -156,7 +152,7 @@ fn slow_applies(examination: &Examination, is_symptom: bool) -> Option<Finding> 
 
     let limit =
         format!("limit: {} to apply a write or to serve a read (etcd's FAQ)", latency(SLOW_APPLY));
-    Some(delay("W0714", "requests take too long", affected, is_symptom).detail(limit))
+    Some(delay(Code::SlowRequests, "requests take too long", affected, is_symptom).detail(limit))
 }
 
 /// Warns about slow requests that are frequent over a member's uptime, but not in the window. A client that lists all
@@ -171,7 +167,7 @@ fn occasional_slow_applies(examination: &Examination) -> Option<Finding> {
     })?;
 
     let message = format!("some requests took more than {} on {names}", latency(SLOW_APPLY));
-    Some(Finding::warning("W0714", message).details(evidence).help(log_hint()))
+    Some(Code::SlowRequests.warning(message).details(evidence).help(log_hint()))
 }
 
 fn is_lasting(slow_applies: &Counter, of_clients: u64) -> bool {
@@ -218,7 +214,10 @@ fn slow_reads(examination: &Examination, is_symptom: bool) -> Option<Finding> {
         "limit: {} (etcd's mixin), plus twice the latency to the leader and its quorum",
         latency(READ_LIMIT)
     );
-    Some(delay("W0715", "linearizable reads are slow", affected, is_symptom).detail(limit))
+    Some(
+        delay(Code::SlowLinearizableReads, "linearizable reads are slow", affected, is_symptom)
+            .detail(limit),
+    )
 }
 
 fn slow_watchers(examination: &Examination) -> Option<Finding> {
@@ -228,7 +227,7 @@ fn slow_watchers(examination: &Examination) -> Option<Finding> {
             (count > 0).then(|| format!("{member}: at least {count} throughout the window"))
         })?;
 
-    let finding = Finding::problem("W0716", format!("watchers fall behind on {names}"))
+    let finding = Code::SlowOrManyWatchers.problem(format!("watchers fall behind on {names}"))
         .details(evidence)
         .detail("limit: no watcher may stay behind for the whole window (etcdplan's own); etcd cancels a watch that is behind the compacted revision")
         .help("on that host, find the client with the longest send queue: `ss -tn 'sport = :2379'`");

@@ -1,6 +1,6 @@
 //! Compares the live members with the topology file.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::plan::diff::pair::{Pairing, pair};
 use crate::topology::{MemberSpec, Topology};
@@ -22,7 +22,7 @@ pub fn members_differ(file: &Topology, live: &Observation) -> Option<Finding> {
     };
 
     let message = format!("the members differ from the file: {}", differences.join(", "));
-    (!differences.is_empty()).then(|| Finding::warning(code::OTHER_MEMBERS, message))
+    (!differences.is_empty()).then(|| Code::MembersDifferFromFile.warning(message))
 }
 
 fn difference(entry: &MemberSpec, member: &LiveMember) -> Option<String> {

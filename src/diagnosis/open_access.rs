@@ -1,7 +1,7 @@
 //! Checks whether clients can connect with neither a certificate nor a password.
 
 use super::FlaggedMembers;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::evidence::examination::Examination;
 
 /// Warns about members that serve unauthenticated reads. This is not an error, because a firewall may be enough, and
@@ -13,7 +13,7 @@ pub(super) fn open_to_everybody(examination: &Examination) -> Option<Finding> {
         Some(format!("{member}: `{url}` has served a read without a certificate and a password"))
     })?;
 
-    Finding::warning("W0741", format!("anybody who reaches {names} can read and change every key"))
+    Code::UnauthenticatedAccess.warning(format!("anybody who reaches {names} can read and change every key"))
         .details(evidence)
         .help("give every client a user and a role, and then turn authentication on: `etcdctl auth enable`")
         .help("or give every client a certificate, use only https client URLs, and set `ETCD_TRUSTED_CA_FILE` and `ETCD_CLIENT_CERT_AUTH` in `host.env`")

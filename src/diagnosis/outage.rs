@@ -18,7 +18,7 @@ mod unused_data;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::cluster::member::{ClusterId, Health, MemberId};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::hosts::{
@@ -170,7 +170,8 @@ impl HostEvidence {
 
         let reports = unread.map(|member| {
             let host = member.peer_urls.first_host().to_owned();
-            let why = Finding::error("E0510", format!("`{host}` was not read: the file lacks it"));
+            let why =
+                Code::SshAccessFailed.error(format!("`{host}` was not read: the file lacks it"));
             let failure = SiteProbeResult::Failure(why.into());
             HostReport {
                 site: MemberSite { host, entry: None, member_id: Some(member.id), seen: failure },

@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use super::{FlaggedMembers, cpu, listed};
 use crate::base::amount::Size;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::speed::ProcessMetrics;
@@ -57,7 +57,7 @@ pub(super) fn findings(examination: &Examination) -> Vec<Finding> {
 /// Reports the given members or URLs as accepting connections without answering. Returns `None` if there are none.
 pub(crate) fn unserved_connections(places: &[impl Display]) -> Option<Finding> {
     places.first()?;
-    let finding = Finding::problem("W0719", format!("new connections to {} get no answer", listed(places)))
+    let finding = Code::FileDescriptorsLow.problem(format!("new connections to {} get no answer", listed(places)))
         .detail("the port is open: etcd may be at its limit of open files, be paused, or still wait for a quorum after its start")
         .detail("at that limit, peers and connected clients keep working");
     Some(finding.help(clients_hint()).help(FILES_HELP))
@@ -88,10 +88,10 @@ fn open_files(examination: &Examination) -> Option<Finding> {
         },
     )?;
 
-    let finding =
-        Finding::problem("W0719", format!("etcd is running out of open files on {names}"))
-            .details(evidence)
-            .detail("limit: 80 % of those connections (etcdplan's own)");
+    let finding = Code::FileDescriptorsLow
+        .problem(format!("etcd is running out of open files on {names}"))
+        .details(evidence)
+        .detail("limit: 80 % of those connections (etcdplan's own)");
     Some(finding.help(clients_hint()).help(FILES_HELP))
 }
 
@@ -113,7 +113,7 @@ fn memory(examination: &Examination) -> Option<Finding> {
         Size(largest.resident_bytes?),
         cause.unwrap_or_default()
     );
-    Some(Finding::warning("W0724", message).details(evidence).detail(format!(
+    Some(Code::HighMemoryUsage.warning(message).details(evidence).detail(format!(
         "etcd holds its watchers, in-flight responses, and the last `--snapshot-count` writes, but at least {KEPT_ENTRIES}"
     )))
 }
@@ -150,7 +150,8 @@ fn watchers(examination: &Examination) -> Option<Finding> {
         })?;
 
     let count = sum(&members, |process| process.watchers);
-    let finding = Finding::warning("W0716", format!("clients hold {count} watchers on {names}"))
+    let finding = Code::SlowOrManyWatchers
+        .warning(format!("clients hold {count} watchers on {names}"))
         .details(evidence)
         .detail("if that number keeps growing, a client does not cancel its watches");
     Some(finding.help(clients_hint()))
@@ -165,7 +166,7 @@ fn traffic(examination: &Examination) -> Option<Finding> {
 
     let bytes = Size(sum(&members, |process| process.per_second.sent_bytes));
     let message = format!("clients read {bytes} a second from {names}");
-    Some(Finding::warning("W0714", message).details(evidence).help(clients_hint()))
+    Some(Code::SlowRequests.warning(message).details(evidence).help(clients_hint()))
 }
 
 fn sum(members: &[&ExaminedMember], figure: impl Fn(&ProcessMetrics) -> u64) -> u64 {

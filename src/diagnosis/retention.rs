@@ -1,7 +1,7 @@
 //! Checks whether auto-compaction takes effect with the members' retention settings.
 
 use super::{FlaggedMembers, finding, harmful_settings};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::config::{CompactionRetention, SettingEffect};
@@ -37,7 +37,7 @@ pub(super) fn endless(examination: &Examination, is_urgent: bool) -> Option<Find
 
     let message = format!("the retention on {names} is too long for its compaction mode");
     Some(
-        finding(is_urgent, "W0720", message)
+        finding(is_urgent, Code::HistoryTooLarge, message)
             .details(evidence)
             .help(Hint::new_settings(COMPACT_HELP)),
     )

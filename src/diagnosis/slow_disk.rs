@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::{FlaggedMembers, cpu, figures, finding, listed};
 use crate::base::amount::{Size, latency};
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintSubcommand};
 use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
@@ -213,7 +213,7 @@ fn hanging(examination: &Examination) -> Option<Finding> {
         },
     )?;
 
-    let finding = Finding::problem("W0710", format!("the disk of {names} is probably hung"));
+    let finding = Code::SlowDisk.problem(format!("the disk of {names} is probably hung"));
     Some(with_help(finding.details(evidence), members))
 }
 
@@ -244,7 +244,7 @@ fn with_verdict(examination: &Examination, verdict: DiskVerdict) -> Option<Findi
         DiskVerdict::IsSlow => format!("{subject} {is} slow"),
     };
 
-    let mut finding = finding(verdict == DiskVerdict::IsSlow, "W0710", message);
+    let mut finding = finding(verdict == DiskVerdict::IsSlow, Code::SlowDisk, message);
     for operation in DiskOperation::ALL {
         let affected =
             members.iter().filter(|(member, _)| operation.verdict(examination, member) == verdict);

@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::differing_settings::DEFAULT_HEARTBEAT_MILLISECONDS;
 use super::{cpu, finding, listed, slow_disk};
 use crate::base::amount::latency;
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::evidence::examination::{Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
@@ -72,7 +72,7 @@ pub(super) fn slow_links(examination: &Examination) -> Option<Finding> {
         None => "the default heartbeat interval, because the configured one is unknown",
     };
     let (from, to) = (one.host.as_str(), shell_words::quote(other.host.as_str()));
-    let finding = finding(is_urgent, "W0711", message)
+    let finding = finding(is_urgent, Code::SlowPeerLink, message)
         .details(named.iter().filter_map(|link| link.evidence()))
         .detail(format!("limit: {}, {source} (etcd's tuning guide)", latency(first.limit())))
         .help(format!("on `{from}`, measure the link: `ping {to}`"));

@@ -1,6 +1,6 @@
 //! Reports unfinished work beside the diagnosis. `plan/unfinished.rs` decides what is left, and what to run.
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{HintCheckStatus, HintStep};
 use crate::base::text::Text;
 use crate::cluster::member::Name;
@@ -71,7 +71,7 @@ impl UnfinishedApply {
         }
 
         if self.work.restore_stage().is_some() {
-            verdict.risks.retain(|risk| risk.code != code::API_SERVER_STOPPED);
+            verdict.risks.retain(|risk| !risk.is(Code::ApiServerStillStopped));
         }
     }
 
@@ -97,7 +97,7 @@ impl UnfinishedApply {
             return;
         }
 
-        findings.retain(|finding| finding.code != code::UNFINISHED_APPLY);
+        findings.retain(|finding| !finding.is(Code::UnfinishedApply));
         let mut finding = Finding { severity, ..self.description() };
 
         if self.runs_here() {
@@ -127,9 +127,7 @@ impl UnfinishedApply {
             return;
         }
 
-        for symptom in
-            findings.iter_mut().filter(|it| code::SYMPTOMS_OF_AN_APPLY.contains(&&*it.code))
-        {
+        for symptom in findings.iter_mut().filter(|it| it.is_any_of(Code::SYMPTOMS_OF_AN_APPLY)) {
             symptom.help.clear();
         }
     }
@@ -159,7 +157,8 @@ impl UnfinishedApply {
             ),
             None => None,
         };
-        Finding::warning(code::UNFINISHED_APPLY, message)
+        Code::UnfinishedApply
+            .warning(message)
             .details(lock)
             .details(self.local_run.iter().flat_map(|run| run.summary.clone()))
             .details(self.work.description())

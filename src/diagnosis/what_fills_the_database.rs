@@ -3,7 +3,7 @@
 use super::retention::{self, COMPACT_HELP};
 use super::{finding, listed};
 use crate::base::amount::{Size, age};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::evidence::examination::{DatabaseState, Examination};
 use crate::evidence::keyspace::{Keyspace, NamedUsage};
@@ -131,7 +131,8 @@ fn uncompacted(examination: &Examination) -> Option<Finding> {
             "its retention is `{}`, if the leader runs with the file's settings",
             retention.as_str()
         );
-        let finding = Finding::warning("W0720", message).details([history.evidence, last, setting]);
+        let finding =
+            Code::HistoryTooLarge.warning(message).details([history.evidence, last, setting]);
         return Some(finding.help(free_space_hint()));
     }
 
@@ -153,7 +154,7 @@ fn uncompacted(examination: &Examination) -> Option<Finding> {
         ),
     };
 
-    let finding = Finding::problem("W0720", "nothing compacts the history, so the database grows until it is full")
+    let finding = Code::HistoryTooLarge.problem("nothing compacts the history, so the database grows until it is full")
         .details([history.evidence, last])
         .details(unused.or(unseen))
         .details(examination.keyspace.as_ref().and_then(most_history))
@@ -173,11 +174,14 @@ fn long_history(examination: &Examination) -> Option<Finding> {
         return None;
     }
 
-    let finding =
-        finding(limit.is_reached(bytes), "W0720", format!("the history takes {}", Size(bytes)))
-            .detail(RevisionHistory::of_snapshot(keys).evidence)
-            .details(most_history(keys))
-            .detail(limit.described);
+    let finding = finding(
+        limit.is_reached(bytes),
+        Code::HistoryTooLarge,
+        format!("the history takes {}", Size(bytes)),
+    )
+    .detail(RevisionHistory::of_snapshot(keys).evidence)
+    .details(most_history(keys))
+    .detail(limit.described);
     Some(finding.help(free_space_hint()))
 }
 
@@ -209,7 +213,7 @@ fn large_prefix(examination: &Examination) -> Option<Finding> {
     // A name with escapes or an ellipsis cannot be typed.
     let typed =
         if name.contains(['\\', '…']) { "PREFIX".into() } else { shell_words::quote(name) };
-    let finding = finding(limit.is_reached(bytes), "W0721", message)
+    let finding = finding(limit.is_reached(bytes), Code::PrefixDominatesData, message)
         .detail(format!("its {} keys take {} of {}", usage.keys, Size(bytes), Size(all)))
         .detail(limit.described)
         .help(format!("list these keys, and ask their owner to delete some: `etcdctl get --prefix --keys-only --limit 20 -- {typed}`"));
@@ -248,7 +252,7 @@ impl QuotaShare {
 fn leases(examination: &Examination) -> Option<Finding> {
     let leases = examination.leases.filter(|leases| leases.count >= MANY_LEASES)?;
     let (count, mut finding) =
-        (leases.count, Finding::problem("W0722", format!("there are {leases}")));
+        (leases.count, Code::TooManyLeases.problem(format!("there are {leases}")));
     if let Some(keys) = &examination.keyspace {
         let with_lease = keys.total.keys_with_lease;
         let owner =
@@ -291,7 +295,7 @@ fn free_pages(examination: &Examination) -> Option<Finding> {
     let sizes = sparse.iter().map(|(member, database)| {
         format!("{member}: {} of {}", Size(database.free_bytes), Size(database.file_bytes))
     });
-    let finding = finding(is_urgent, "W0723", message)
+    let finding = finding(is_urgent, Code::DatabaseFragmented, message)
         .details(sizes)
         .detail(format!(
             "limit: half of the file is free, and either {} are in use (etcd's mixin) or the file has reached half of the quota",

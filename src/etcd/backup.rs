@@ -13,7 +13,7 @@ use tokio::io::{AsyncWriteExt as _, BufWriter};
 
 use super::login::is_auth_error;
 use super::{Cluster, error_message, with_timeout};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
@@ -170,7 +170,7 @@ impl BackupTail {
 }
 
 fn failed(what: &str, reason: &str) -> Finding {
-    let finding = Finding::error("E0473", format!("{what}: {reason}"));
+    let finding = Code::BackupFailed.error(format!("{what}: {reason}"));
     if is_auth_error(reason) {
         return finding.help("log in as a user with the `root` role");
     }
@@ -185,7 +185,7 @@ pub(crate) fn backup_source(live: &Observation) -> Result<(&LiveMember, &Url), F
         (voter.health != Health::Healthy, live.leads(voter), voter.lag.unwrap_or(u64::MAX))
     });
     best.ok_or_else(|| {
-        Finding::not_yet("E0470", "no voter answers, so there is nothing to back up")
+        Code::NoVoterForBackup.not_yet("no voter answers, so there is nothing to back up")
     })
 }
 

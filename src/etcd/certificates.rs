@@ -14,9 +14,9 @@ use rustls::pki_types::ServerName;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use super::tls::{HandshakeResult, PemFiles, UNSUPPORTED_KEY, parsed};
+use super::tls::{HandshakeResult, PemFiles, parsed};
 use super::{Cluster, timeouts};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::SettingName;
@@ -129,7 +129,10 @@ impl Cluster {
 /// Returns why etcd could not load a certificate with this key. An unsupported key type is ignored, because etcd
 /// supports more types than etcdplan does.
 pub(crate) fn fault_of_key_pair(certificate: &Path, key: &Path) -> Option<Finding> {
-    PemFiles::default().identity(certificate, key).err().filter(|why| why.code != UNSUPPORTED_KEY)
+    PemFiles::default()
+        .identity(certificate, key)
+        .err()
+        .filter(|why| !why.is(Code::UnsupportedPrivateKey))
 }
 
 /// The URLs at which a member may have shown a certificate.
@@ -201,7 +204,7 @@ fn add_next_start(found: &mut Certificates, entry: &MemberSpec) -> Option<()> {
             ))
         }
         // etcd supports more key types than etcdplan does.
-        Err(why) if why.code == UNSUPPORTED_KEY => return None,
+        Err(why) if why.is(Code::UnsupportedPrivateKey) => return None,
         Err(why) => NextStartCertificate::Unusable(why.message),
     };
     found.at_next_start.insert(entry.name.clone(), next);

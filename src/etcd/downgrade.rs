@@ -7,7 +7,7 @@ use tokio::time::{sleep, timeout};
 
 use super::maintenance::failure;
 use super::{Cluster, error_message, timeouts};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::cluster::action::Action;
 
@@ -25,10 +25,10 @@ impl Cluster {
         match self.downgrade(DowngradeOptions::Enable(to.without_patch().to_string())).await {
             // The cluster version rises a few seconds after a start or an upgrade.
             Err(error) if error_message(&error).contains("invalid downgrade target") => {
-                Err(Finding::not_yet(
-                    "E0427",
-                    format!("etcd cannot be downgraded to {to} yet: {}", error_message(&error)),
-                ))
+                Err(Code::OutcomeUnknown.not_yet(format!(
+                    "etcd cannot be downgraded to {to} yet: {}",
+                    error_message(&error)
+                )))
             }
             Err(error) if !is_in_progress(&error) => Err(failure(action, &error)),
             Ok(()) | Err(_) => Ok(()),

@@ -24,7 +24,7 @@ use tower::{BoxError, ServiceExt as _, service_fn};
 
 use super::error_message;
 use crate::base::amount::{Size, in_seconds};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::cluster::survey::ListedMember;
 use crate::evidence::remains::BackupFacts;
@@ -91,7 +91,8 @@ impl EtcdPrograms {
         let began = Instant::now();
 
         let failed = |reason: &dyn Display| {
-            Finding::error("E0703", format!("`{}` was not restored", backup.source().display()))
+            Code::TestRestoreFailed
+                .error(format!("`{}` was not restored", backup.source().display()))
                 .detail(reason)
         };
         let with_log = |reason: BoxError| failed(&reason).details(cause_in_log(&folder));
@@ -138,7 +139,8 @@ impl EtcdPrograms {
         }
 
         let (tool, etcd) = (self.restorer.display(), self.version);
-        Err(Finding::error(code::NO_ETCD_FOR_DRILL, format!("`{tool}` is too old for etcd {etcd}"))
+        Err(Code::TestRestoreNeedsEtcd
+            .error(format!("`{tool}` is too old for etcd {etcd}"))
             .detail(
                 "its restore keeps the real members in the database, and etcd would contact them",
             )

@@ -12,7 +12,7 @@ use super::metrics::{Metrics, NO_LEADER};
 use super::network::CONNECT_ERROR;
 use super::{Cluster, error_message, is_late, timeouts, with_timeout};
 use crate::base::amount::TimeSpan;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::StockHint;
 use crate::base::url::{Scheme, Url};
 
@@ -67,7 +67,8 @@ impl Cluster {
             // The member has started between the two requests.
             Ok(_) if message.contains(CONNECT_ERROR) => unreachable(endpoint, &message),
             Ok(page) if page.contains("etcdserver") => rejected(
-                Finding::error("E0409", format!("`{endpoint}` does not serve gRPC"))
+                Code::NotAnEtcdServer
+                    .error(format!("`{endpoint}` does not serve gRPC"))
                     .detail(message)
                     .help("name the member itself, not a proxy that serves only HTTP/1"),
             ),
@@ -76,7 +77,10 @@ impl Cluster {
                 let https = endpoint.with_scheme(Scheme::Https);
                 let problem = format!("`{endpoint}` speaks https, not plain http");
                 rejected(
-                    Finding::error("E0419", problem).detail(error).help(format!("write `{https}`")),
+                    Code::ServerRequiresTls
+                        .error(problem)
+                        .detail(error)
+                        .help(format!("write `{https}`")),
                 )
             }
             Err(error) if self.hangs_up(endpoint, &*error).await => {
@@ -113,7 +117,7 @@ impl Cluster {
         }
 
         let mut explained = self.explain(endpoint, error).await;
-        if explained.finding.code == code::NOT_PERMITTED && self.settings.user.is_some() {
+        if explained.finding.is(Code::PermissionDenied) && self.settings.user.is_some() {
             let why = "users without the `root` role need the `/metrics` page, which this URL does not serve \
                        (as with `--listen-client-http-urls`)";
             explained.finding = explained.finding.detail(why);
@@ -125,39 +129,36 @@ impl Cluster {
     async fn refusal(&self, endpoint: &Url, message: &str) -> Finding {
         let user = self.settings.user.as_deref().unwrap_or_default();
         let finding = if message.contains("no password user") {
-            Finding::error(code::WRONG_PASSWORD, format!("user `{user}` has no password in etcd"))
-                .help(
-                    "leave out `--user`: such a user logs in by the name in the client certificate",
-                )
+            Code::WrongUserOrPassword.error(format!("user `{user}` has no password in etcd")).help(
+                "leave out `--user`: such a user logs in by the name in the client certificate",
+            )
         } else if message.contains("authentication failed") {
             let problem = format!("`{endpoint}` does not accept user `{user}` with this password");
-            Finding::error(code::WRONG_PASSWORD, problem)
-                .help("check `--user` and ETCDPLAN_PASSWORD")
+            Code::WrongUserOrPassword.error(problem).help("check `--user` and ETCDPLAN_PASSWORD")
         } else if !is_auth_error(message) {
-            Finding::not_yet("E0410", format!("`{endpoint}` refuses to answer"))
+            Code::EndpointUnreachable.not_yet(format!("`{endpoint}` refuses to answer"))
         } else if self.is_logged_out(endpoint) {
             let problem = format!("`{endpoint}`: cannot verify the password of user `{user}`");
-            let finding = Finding::not_yet("E0435", &problem);
+            let finding = Code::CannotVerifyLogin.not_yet(&problem);
             let help = "logins need a leader: start the members that are down";
             match self.has_leader(endpoint).await {
                 Some(true) => {
                     let cause =
                         "it has a leader, so it may be overloaded, or have a high `--bcrypt-cost`";
                     let limit = TimeSpan(timeouts::LOGIN);
-                    Finding::not_yet("E0435", format!("{problem} within {limit}: {cause}"))
+                    Code::CannotVerifyLogin.not_yet(format!("{problem} within {limit}: {cause}"))
                 }
                 Some(false) => finding.help(help).help(StockHint::Recover),
                 None => finding.help(help),
             }
         } else if user.is_empty() {
-            Finding::error(code::NOT_PERMITTED, format!("`{endpoint}` requires a login"))
+            Code::PermissionDenied
+                .error(format!("`{endpoint}` requires a login"))
                 .help("name a user and its password: `--user` and ETCDPLAN_PASSWORD")
         } else {
-            Finding::error(
-                code::NOT_PERMITTED,
-                format!("`{endpoint}`: user `{user}` lacks permission"),
-            )
-            .help("log in as a user with the `root` role")
+            Code::PermissionDenied
+                .error(format!("`{endpoint}`: user `{user}` lacks permission"))
+                .help("log in as a user with the `root` role")
         };
         finding.detail(message)
     }
@@ -234,7 +235,7 @@ fn stalled(endpoint: &Url, page: &Metrics) -> EndpointError {
     );
     EndpointError {
         presence: EndpointPresence::Stalled,
-        finding: Finding::not_yet("E0410", problem),
+        finding: Code::EndpointUnreachable.not_yet(problem),
     }
 }
 
@@ -258,17 +259,19 @@ fn unreachable(endpoint: &Url, message: &str) -> EndpointError {
         )
     };
     let problem = format!("cannot reach `{endpoint}`: {message}");
-    EndpointError { presence, finding: Finding::not_yet("E0410", problem).help(help) }
+    EndpointError { presence, finding: Code::EndpointUnreachable.not_yet(problem).help(help) }
 }
 
 fn without_tls(endpoint: &Url) -> Finding {
     let http = endpoint.with_scheme(Scheme::Http);
-    Finding::error("E0418", format!("`{endpoint}` does not speak https"))
+    Code::ServerLacksTls
+        .error(format!("`{endpoint}` does not speak https"))
         .help(format!("if it serves plain http, write `{http}`; else check for a proxy in between"))
 }
 
 pub(super) fn not_etcd(endpoint: &Url) -> Finding {
-    Finding::error("E0409", format!("`{endpoint}` is not an etcd server"))
+    Code::NotAnEtcdServer
+        .error(format!("`{endpoint}` is not an etcd server"))
         .help("name a client URL of a member; its port is 2379 by default")
 }
 

@@ -8,7 +8,7 @@ use futures_util::stream::FuturesUnordered;
 
 use super::network::PortState;
 use super::{Cluster, timeouts};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
@@ -19,7 +19,7 @@ impl Cluster {
         let Some(url) = urls.iter().find(|url| url.is_https()) else { return Ok(()) };
         let Err(error) = self.status(url).await else { return Ok(()) };
         let why = self.explain(url, &error).await.finding;
-        if why.code == code::CERTIFICATE_REJECTED { Err(why) } else { Ok(()) }
+        if why.is(Code::ClientCertificateRequired) { Err(why) } else { Ok(()) }
     }
 
     /// Returns the member list of the first endpoint that answers. It is empty if none does, and the observation then

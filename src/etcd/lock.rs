@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::login::is_auth_error;
 use super::{Cluster, error_message, timeouts};
 use crate::base::amount::TimeSpan;
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::StockHint;
 use crate::cluster::member::ClusterId;
 
@@ -225,7 +225,7 @@ impl Cluster {
 
 /// Builds the error for a run that lost its lock, which another apply may have taken since.
 pub(crate) fn lost_lock() -> Finding {
-    Finding::error(code::LOST_LOCK, LOCK_IS_LOST)
+    Code::LockLost.error(LOCK_IS_LOST)
         .detail("another apply may have changed the cluster meanwhile, so this run records nothing more")
         .help("if this change is still wanted, run the same command again")
 }
@@ -236,8 +236,8 @@ pub(crate) fn check_lock_age(age: Duration, most: Duration) -> Result<(), Findin
         return Ok(());
     }
     // An election can delay the renewal, so the error is temporary until the lease expires.
-    let refuse = if age > TTL { Finding::refusal } else { Finding::not_yet };
-    Err(refuse(code::LOST_LOCK, format!("the lock was not renewed for {}", TimeSpan(most)))
+    let refuse = if age > TTL { Code::refusal } else { Code::not_yet };
+    Err(refuse(Code::LockLost, format!("the lock was not renewed for {}", TimeSpan(most)))
         .help("check that this machine reaches the members and that no other apply is running; then run the same command again"))
 }
 
@@ -333,7 +333,8 @@ pub fn lock_machine(id: ClusterId) -> Result<UnixListener, Finding> {
 /// Always fails: the lock on this machine is an abstract socket, which only Linux has.
 #[cfg(not(target_os = "linux"))]
 pub fn lock_machine(_id: ClusterId) -> Result<UnixListener, Finding> {
-    Err(Finding::not_yet(code::NO_LOCK, "the lock cannot be taken")
+    Err(Code::CannotAcquireLock
+        .not_yet("the lock cannot be taken")
         .detail("an alarm blocks writes to etcd, and the fallback lock needs Linux")
         .detail(
             "`--lock none` runs without a lock, if you are sure that no other apply is running",
@@ -341,7 +342,7 @@ pub fn lock_machine(_id: ClusterId) -> Result<UnixListener, Finding> {
 }
 
 fn held(holder: &str) -> Finding {
-    Finding::not_yet(code::LOCK_IS_HELD, format!("another apply is running: {holder}"))
+    Code::LockIsHeld.not_yet(format!("another apply is running: {holder}"))
         .help("wait for the other apply to finish: `--lock-timeout`")
         .help("if the other apply has lost its terminal, stop its process with `kill -KILL`, and run this command again to continue")
         .help(format!("if the other apply has crashed, its lock expires within {}", TimeSpan(TTL)))
@@ -351,7 +352,8 @@ fn held(holder: &str) -> Finding {
 /// because an overloaded cluster also revokes leases late.
 async fn stuck(cluster: &Cluster, holder: &str) -> Finding {
     let message = "the lock is stuck: its lease has expired, but etcd has not removed it";
-    let finding = Finding::not_yet(code::STUCK_LOCK, message)
+    let finding = Code::LockOrRecordUnwritable
+        .not_yet(message)
         .detail(format!("it was taken by {holder}"))
         .help(StockHint::SkipLock);
 
@@ -375,26 +377,22 @@ pub(crate) fn key_unavailable(message: String) -> Finding {
         return lost_lock();
     }
     if let Some(setting) = exceeded_limit(&message) {
-        return Finding::error(
-            code::STUCK_LOCK,
-            "the cluster rejects writes, so this apply cannot be locked or recorded",
-        )
-        .detail(message)
-        .detail(format!("`{setting}` is too low"))
-        .help(StockHint::SkipLock);
+        return Code::LockOrRecordUnwritable
+            .error("the cluster rejects writes, so this apply cannot be locked or recorded")
+            .detail(message)
+            .detail(format!("`{setting}` is too low"))
+            .help(StockHint::SkipLock);
     }
 
     let finding = if is_auth_error(&message) {
-        Finding::error("E0442", "the etcd user does not have permission to take the lock")
+        Code::LockPermissionDenied.error("the etcd user does not have permission to take the lock")
             .help("log in as a user with the `root` role, which may also change members")
             .help("grant the user's role access to etcdplan's keys: `etcdctl role grant-permission ROLE readwrite etcdplan/ --prefix`")
     } else if is_alarm(&message) {
-        Finding::warning(
-            code::ALARM_BLOCKS_WRITE,
-            "an alarm is active, so the lock only stops other applies on this machine",
-        )
+        Code::AlarmBlocksWrite
+            .warning("an alarm is active, so the lock only stops other applies on this machine")
     } else {
-        Finding::not_yet(code::NO_LOCK, "the lock cannot be taken")
+        Code::CannotAcquireLock.not_yet("the lock cannot be taken")
     };
     finding.detail(message).help("to apply without the lock: `--lock none`")
 }

@@ -13,7 +13,7 @@ use tonic::codegen::http::{HeaderValue, Request};
 
 use super::connection_settings::{Password, Settings};
 use super::error_message;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::evidence::debug_log;
 
 /// How long to wait for an endpoint's token before also trying the other endpoints.
@@ -42,7 +42,8 @@ impl EtcdLogin {
     pub(super) fn new(settings: &Settings) -> Result<Option<Self>, Finding> {
         let Some(user) = settings.user.clone() else { return Ok(None) };
         let Some(password) = settings.password.clone() else {
-            return Err(Finding::error("E0453", format!("there is no password for user `{user}`"))
+            return Err(Code::MissingPassword
+                .error(format!("there is no password for user `{user}`"))
                 .help(
                     "set ETCDPLAN_PASSWORD, or name the file that has it: `connect.passwordFile`",
                 ));

@@ -7,7 +7,6 @@ use etcd_client::{
     AlarmAction, AlarmMember, AlarmOptions, AlarmType, Client, CompactionOptions, Error,
 };
 use futures_util::future::join_all;
-use tonic::Code;
 
 use super::connect::PageEncoding;
 use super::login::is_auth_error;
@@ -15,7 +14,7 @@ use super::membership_calls::not_done_yet;
 use super::metrics::Metrics;
 use super::{Cluster, error_message, is_late, timeouts};
 use crate::base::amount::Size;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
@@ -75,7 +74,7 @@ impl Cluster {
         limit: Duration,
     ) -> Result<(), Finding> {
         let endpoint = member.and_then(|member| member.endpoint.as_ref());
-        let silent = || Finding::not_yet("E0427", format!("{} does not answer", action.member));
+        let silent = || Code::OutcomeUnknown.not_yet(format!("{} does not answer", action.member));
         let defragment = async |mut client: Client| client.defragment().await;
         let endpoint = endpoint.ok_or_else(silent)?;
         let Err(error) = self.ask(endpoint, limit, defragment).await else { return Ok(()) };
@@ -134,21 +133,23 @@ impl Cluster {
 /// for example on a full disk, or that used up its time is not repeated.
 pub(super) fn failure(action: &Action, error: &Error) -> Finding {
     let message = error_message(error);
-    let code = if let Error::GRpcStatus(status) = error { status.code() } else { Code::Unknown };
+    let code =
+        if let Error::GRpcStatus(status) = error { status.code() } else { tonic::Code::Unknown };
     if is_late(error) && matches!(action.op(), Op::Compact { .. } | Op::Defragment { .. }) {
-        return Finding::error("E0427", format!("{} is not done yet: {message}", action.doing()))
+        return Code::OutcomeUnknown.error(format!("{} is not done yet: {message}", action.doing()))
             .detail("etcd continues the operation in the background; `--step-timeout` sets how long etcdplan waits");
     }
 
-    let is_cut_off = matches!(code, Code::DeadlineExceeded | Code::Unavailable | Code::Cancelled);
+    let is_cut_off = matches!(
+        code,
+        tonic::Code::DeadlineExceeded | tonic::Code::Unavailable | tonic::Code::Cancelled
+    );
     if is_cut_off || message.contains("transport error") {
         return not_done_yet(&message);
     }
 
-    let refusal = Finding::refusal(
-        "E0425",
-        format!("etcd refuses the request for {}: {message}", action.doing()),
-    );
+    let refusal = Code::RefusedByEtcd
+        .refusal(format!("etcd refuses the request for {}: {message}", action.doing()));
     if is_auth_error(&message) {
         refusal.help("log in as a user with the `root` role")
     } else if matches!(action.op(), Op::Defragment { .. })

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::login::is_auth_error;
 use super::{Cluster, error_message, is_late, timeouts};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintMembers};
 use crate::cluster::action::MemberCall;
 use crate::cluster::member::{Health, MemberId, Name};
@@ -116,9 +116,7 @@ impl Cluster {
             } else if let (MemberCall::MoveLeader { to }, true) = (call, is_late(&error)) {
                 not_elected(member, to).detail(message)
             } else if message.ends_with("unhealthy cluster") {
-                Finding::not_yet(
-                    "E0427",
-                    "etcd accepts this change only after its members have been connected for 5 s",
+                Code::OutcomeUnknown.not_yet("etcd accepts this change only after its members have been connected for 5 s",
                 )
                 .help(
                     Hint::when("if this lasts (`etcdserver: unhealthy cluster`)")
@@ -134,13 +132,14 @@ impl Cluster {
 
 fn refused(call: &MemberCall, member: &Name, message: &str) -> Finding {
     let call: &str = call.into();
-    Finding::refusal("E0425", format!("etcd refuses {call} {member}: {message}"))
+    Code::RefusedByEtcd.refusal(format!("etcd refuses {call} {member}: {message}"))
 }
 
 /// Builds the refusal for a failed leadership transfer. It is not retried: each attempt can block writes for 1 to 2 s
 /// while the old leader tries to hand over.
 fn not_elected(leader: &Name, to: &Name) -> Finding {
-    Finding::refusal("E0322", format!("{to} did not take over leadership from {leader}"))
+    Code::NextLeaderUnhealthy
+        .refusal(format!("{to} did not take over leadership from {leader}"))
         .help(format!("check that {to} and all other members reach each other"))
         .help(
             "or let another member lead, and run the same command again: `etcdctl move-leader ID`",
@@ -148,7 +147,7 @@ fn not_elected(leader: &Name, to: &Name) -> Finding {
 }
 
 pub(super) fn not_done_yet(message: &str) -> Finding {
-    Finding::not_yet("E0427", format!("etcd has not done this yet: {message}"))
+    Code::OutcomeUnknown.not_yet(format!("etcd has not done this yet: {message}"))
 }
 
 /// The member and the peer URLs that a call is sent with.

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 use tower::{BoxError, Service, ServiceExt as _};
 
 use super::timeouts::{self, CONNECT};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 
 /// The prefix of hyper's error message for a failed connection attempt.
@@ -161,7 +161,7 @@ impl Network {
 /// The error for a cluster all of whose tunnels are broken.
 pub(crate) fn no_tunnel(causes: impl IntoIterator<Item = Finding>) -> Finding {
     let message = "ssh reaches no member, so nothing is known about the cluster";
-    Finding::not_yet(code::NO_TUNNEL, message).with_causes(causes)
+    Code::NoSshTunnel.not_yet(message).with_causes(causes)
 }
 
 async fn open_directly(url: &Url, wait: Duration) -> Result<Box<dyn ByteStream>, PortState> {

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use super::backup::backup_source;
 use super::{Cluster, timeouts};
 use crate::base::amount::Size;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cluster::observation::{Disturbance, Observation};
 
 /// The pause between two requests for the size. A quick snapshot causes none.
@@ -69,7 +69,8 @@ impl Cluster {
             None => "its quota is not known".to_owned(),
         };
         let message = format!("the database of {member} may fill up during the snapshot");
-        let warning = Finding::warning("W0390", message)
+        let warning = Code::SnapshotMayFillDatabase
+            .warning(message)
             .detail(format!("{growth}; {quota}"))
             .detail("etcd reuses no freed page while it sends a snapshot")
             .help("read the snapshot on a member's host or over a faster link, or raise the quota");

@@ -14,14 +14,13 @@ use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, RootCertStore};
 
 use super::Settings;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::StockHint;
 use crate::base::p521;
 use crate::base::url::Url;
 use crate::evidence::hosts::Certificate;
 
 pub(crate) use files::PemFiles;
-pub(super) use files::UNSUPPORTED_KEY;
 pub(super) use verifier::{HandshakeResult, Handshakes};
 use verifier::{RecordingCertVerifier, TrustStore};
 
@@ -44,7 +43,9 @@ impl Tls {
         };
         let config = ClientConfig::builder_with_provider(Arc::new(provider))
             .with_safe_default_protocol_versions()
-            .map_err(|error| Finding::error("E0450", format!("TLS is not available: {error}")))?
+            .map_err(|error| {
+                Code::UnusableCertificateOrKey.error(format!("TLS is not available: {error}"))
+            })?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(RecordingCertVerifier::new(&trust, None)));
 
@@ -57,7 +58,8 @@ impl Tls {
             }
             (one, _) => {
                 let missing = if one.is_some() { "key" } else { "certificate" };
-                return Err(Finding::error("E0455", format!("the client {missing} is missing"))
+                return Err(Code::IncompleteKeyPair
+                    .error(format!("the client {missing} is missing"))
                     .help(StockHint::NameKeyPair));
             }
         };

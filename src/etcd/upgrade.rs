@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 
 use super::connect::PageEncoding;
 use super::{Cluster, error_message, timeouts, with_timeout};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::features::{
@@ -137,7 +137,7 @@ impl Cluster {
 }
 
 fn no_snapshot(evidence: &str) -> Finding {
-    Finding::error("E0371", "cannot make the members write a raft snapshot")
+    Code::NoRaftSnapshot.error("cannot make the members write a raft snapshot")
         .detail(evidence)
         .detail("without a snapshot, a member replays old entries of the raft log, which can crash a newer etcd or fill a new database")
 }

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::amount::{date, seconds};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::StockHint;
 use crate::base::json::is_default;
 use crate::base::text::Text;
@@ -222,7 +222,8 @@ impl Certificates {
 
         let unusable = self.unusable.iter().filter_map(|(id, url)| {
             let message = format!("{} shows no certificate to its peers", live.member(*id)?);
-            let finding = Finding::warning("W0362", message)
+            let finding = Code::NoPeerCertificate
+                .warning(message)
                 .detail(format!("`{url}` answers a handshake with an internal error"))
                 .help("check that its certificate and key are readable, and belong together");
             Some(finding)
@@ -248,12 +249,12 @@ impl Certificates {
             members.filter_map(|(id, _)| Some(live.member(*id)?.to_string())).collect();
         names.sort();
 
-        let mut finding = Finding::warning(
-            "W0364",
-            format!("the peer certificate of {} {lack}", names.join(", ")),
-        )
-        .detail("open connections keep working, but a member that restarts may be unable to rejoin")
-        .help(lack.remedy());
+        let mut finding = Code::UnsuitablePeerCertificate
+            .warning(format!("the peer certificate of {} {lack}", names.join(", ")))
+            .detail(
+                "open connections keep working, but a member that restarts may be unable to rejoin",
+            )
+            .help(lack.remedy());
         if lack == PeerCertificateDefect::ClientAuth {
             finding = finding.help("if the members connect with a second certificate, name it in `host.env`: `ETCD_PEER_CLIENT_CERT_FILE`");
         }
@@ -311,10 +312,12 @@ fn warning(group: &[&CertificateInUse], live: &Observation, now: i64) -> Option<
     let day: String =
         date(first.validity.expires).chars().take_while(|character| *character != 'T').collect();
     let finding = match first.validity.days_left(now) {
-        ..0 => Finding::warning("W0361", format!("{what} expired on {day}")),
-        0 => Finding::warning("W0360", format!("{what} expires on {day}, within a day")),
-        1 => Finding::warning("W0360", format!("{what} expires on {day}, in 1 day")),
-        days => Finding::warning("W0360", format!("{what} expires on {day}, in {days} days")),
+        ..0 => Code::CertificateExpired.warning(format!("{what} expired on {day}")),
+        0 => Code::CertificateExpiresSoon.warning(format!("{what} expires on {day}, within a day")),
+        1 => Code::CertificateExpiresSoon.warning(format!("{what} expires on {day}, in 1 day")),
+        days => {
+            Code::CertificateExpiresSoon.warning(format!("{what} expires on {day}, in {days} days"))
+        }
     };
 
     let mut evidence: Vec<_> = group.iter().map(|certificate| &certificate.validity).collect();

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintMembers};
 use crate::base::json;
 use crate::base::text::Text;
@@ -128,7 +128,8 @@ impl Comparison {
                 format!("`--trust {name}` does not name one voter whose data was compared");
             let voters = compared().map(|voter| format!("{voter} ({})", voter.id));
             let voters = voters.collect::<Vec<_>>().join(", ");
-            return Err(Finding::refusal(code::UNKNOWN_NAME, message)
+            return Err(Code::UnknownMemberInFlag
+                .refusal(message)
                 .help(format!("name one of these: {voters}")));
         };
 
@@ -145,7 +146,7 @@ impl Comparison {
 
         let message =
             format!("`--trust {trusted}` needs the members' hashes, which were not compared");
-        Err(Finding::refusal("E0339", message)
+        Err(Code::DataComparisonRequired.refusal(message)
             .details(self.unchecked.iter().map(Text::as_str))
             .help("run the command against the live cluster, without `--no-verify`, as a user with the `root` role"))
     }
@@ -165,7 +166,8 @@ impl Comparison {
 
     /// Returns a warning that lists what could not be compared, if anything.
     pub(crate) fn warning(&self) -> Option<Finding> {
-        let finding = Finding::warning("W0339", "the members' data could not be compared in full");
+        let finding =
+            Code::DataNotCompared.warning("the members' data could not be compared in full");
         (!self.unchecked.is_empty())
             .then(|| finding.details(self.unchecked.iter().map(Text::as_str)))
     }
@@ -208,21 +210,19 @@ impl Divergence {
     pub(crate) fn finding(&self, live: &Observation) -> Finding {
         let (trusted, differing) = (self.trusted(live), self.differing(live));
         if trusted.is_empty() {
-            return Finding::refusal(
-                "E0338",
-                "members hold different data, and no majority agrees",
-            )
-            .details(self.evidence(live))
-            .help(
-                Hint::new("name the member with the right data, and replace the others")
-                    .run(HintFlag::Trust.and(HintFlag::Replace(HintMembers::OTHERS))),
-            );
+            return Code::DataDiverged
+                .refusal("members hold different data, and no majority agrees")
+                .details(self.evidence(live))
+                .help(
+                    Hint::new("name the member with the right data, and replace the others")
+                        .run(HintFlag::Trust.and(HintFlag::Replace(HintMembers::OTHERS))),
+                );
         }
 
         let has_alarm = trusted.iter().all(|member| member.health == Health::Corrupt);
         let others = names(differing.clone(), ", ");
         let message = format!("the data of {others} differs from that of {}", names(trusted, ", "));
-        let finding = Finding::refusal("E0338", message).details(self.evidence(live)).help(
+        let finding = Code::DataDiverged.refusal(message).details(self.evidence(live)).help(
             Hint::new(
                 "replace the differing members while they are running, so that their data is kept",
             )

@@ -14,7 +14,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::amount::Size;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, StockHint};
 use crate::base::json;
 use crate::cluster::member::MemberId;
@@ -174,7 +174,8 @@ pub(crate) fn may_be_full(before: &Observation, live: &Observation) -> Option<Fi
     let doubtful = || live.members.iter().filter(is_doubtful);
     let size = doubtful().filter_map(|member| member.db_size).max()?;
 
-    let finding = Finding::warning("W0388", "little space was freed, so the alarm may return")
+    let finding = Code::AlarmMayReturn
+        .warning("little space was freed, so the alarm may return")
         .details(doubtful().filter_map(LiveMember::fullness));
     Some(with_more_room(finding, size))
 }
@@ -183,7 +184,8 @@ pub(crate) fn may_be_full(before: &Observation, live: &Observation) -> Option<Fi
 pub(crate) fn nearly_full(live: &Observation) -> Option<Finding> {
     let full = || live.members.iter().filter(|member| member.is_nearly_full());
     let percent = full().filter_map(LiveMember::percent_of_quota).max()?;
-    let finding = Finding::warning("W0383", format!("the database is at {percent} % of its quota"))
+    let finding = Code::DatabaseNearlyFull
+        .warning(format!("the database is at {percent} % of its quota"))
         .details(full().filter_map(LiveMember::fullness))
         .help(StockHint::FreeSpace);
 

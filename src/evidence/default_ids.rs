@@ -3,7 +3,7 @@
 //! etcd derives its ids from its first peer URL and token, so every unconfigured etcd has the same ones. It keeps them when
 //! it is configured later. Matching default ids therefore prove nothing, and data with these ids may still be in real use.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::base::url::Urls;
@@ -71,7 +71,7 @@ pub(crate) fn describe(keys: Option<u64>) -> String {
 /// Refuses to put a member where an unconfigured etcd has its data. `remedy` comes from [`rename_hints`].
 pub(crate) fn obstruction(host: &str, keys: Option<u64>, remedy: Vec<Text>) -> Finding {
     let message = format!("`{host}` has the data of {}", describe(keys));
-    Finding { help: remedy, ..Finding::refusal(code::UNCONFIGURED_DATA, message) }.detail(
+    Finding { help: remedy, ..Code::UnconfiguredEtcdData.refusal(message) }.detail(
         "installing the package starts such an etcd; all of them have the same member and cluster id",
     )
 }

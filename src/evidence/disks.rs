@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::amount::Size;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::cluster::member::Name;
@@ -118,6 +118,6 @@ impl DiskInspections {
 
         let message = format!("not checked on {}: {what}", unseen.join(", "));
         (!unseen.is_empty())
-            .then(|| Finding::warning("W0514", message).details(reasons).details(cannot))
+            .then(|| Code::CheckSkipped.warning(message).details(reasons).details(cannot))
     }
 }

@@ -26,7 +26,7 @@ mod unpublished;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::cluster::member::{MemberId, Name};
 
 pub use api_server::{ApiReadiness, ApiServer, ControlPlane};
@@ -58,7 +58,11 @@ pub(crate) use unpublished::UnpublishedMember;
 
 /// Turns the failure to probe a host into a warning, for a plan that does not depend on that host.
 pub(crate) fn unchecked(why: &Finding) -> Finding {
-    Finding { severity: Severity::Warning, code: "W0510".into(), ..why.clone() }
+    Finding {
+        severity: Severity::Warning,
+        code: Code::HostNotChecked.as_str().into(),
+        ..why.clone()
+    }
 }
 
 /// Every location where a member runs or will run.

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::cluster::member::MemberId;
 use crate::cluster::model::is_same_start;
@@ -76,7 +76,7 @@ impl InstallRecords {
             let message = format!("it is unknown which etcd the next start of {member} will use");
             let is_older = member.version.is_some_and(|runs| version.is_minor_before(runs));
 
-            Finding::warning(code::UNTRIED_INSTALL, message)
+            Code::InstalledVersionUnknown.warning(message)
                 .detail(format!("the `install` hook was called for etcd {version} on its host, and {member} has not started with that since"))
                 .details(is_older.then(|| format!("etcd {version} cannot start there once a downgrade to it is cancelled")))
                 .help("to install `cluster.version` there and restart that member, apply a file that has this hook")

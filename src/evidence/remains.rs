@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::amount::Size;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Disturbance;
@@ -106,11 +106,11 @@ impl BackupFacts {
         }
 
         let wrote = format!("{}.{}", wrote.major, wrote.minor);
-        Err(Finding::refusal(
-            "E0496",
-            format!("etcd {etcd} does not start on a backup of etcd {wrote}"),
-        )
-        .help(format!("restore it with etcd {wrote}, or take a backup from before the upgrade")))
+        Err(Code::BackupVersionTooNew
+            .refusal(format!("etcd {etcd} does not start on a backup of etcd {wrote}"))
+            .help(format!(
+                "restore it with etcd {wrote}, or take a backup from before the upgrade"
+            )))
     }
 }
 

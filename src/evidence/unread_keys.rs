@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 
 const GRANT: &str = "let one of the user's roles read them: `etcdctl role grant-permission ROLE read etcdplan/ --prefix`";
@@ -25,14 +25,20 @@ impl UnreadKeys {
     pub(crate) fn warning(&self) -> Option<Finding> {
         let Self::Denied(why) = self else { return None };
         let message = "this user may not read the keys under `etcdplan/`, so an unfinished apply goes unnoticed";
-        Some(Finding::warning("W0430", message).detail(why.as_str()).help(GRANT).help(ADD_ROLE))
+        Some(
+            Code::RecordsPermissionDenied
+                .warning(message)
+                .detail(why.as_str())
+                .help(GRANT)
+                .help(ADD_ROLE),
+        )
     }
 
     /// Refuses a plan that needs the record of the members' settings.
     pub(crate) fn refusal(&self) -> Finding {
         let message =
             "`policy.syncSettings` needs the keys under `etcdplan/`, and they cannot be read";
-        let refusal = Finding::refusal("E0448", message);
+        let refusal = Code::RecordedSettingsUnreadable.refusal(message);
         let refusal = match self {
             Self::Denied(why) => refusal.detail(why.as_str()).help(GRANT).help(ADD_ROLE),
             Self::Failed(why) => refusal.detail(why.as_str()),

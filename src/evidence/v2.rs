@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::amount::Size;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::json;
 use crate::base::version::Version;
 use crate::cluster::member::{MemberId, Name};
@@ -147,7 +147,7 @@ pub(crate) fn warning(
     };
 
     let message = format!("{product} will not have the v2 API keys");
-    Some(Finding::warning("W0489", message).detail(evidence))
+    Some(Code::V2KeysNotKept.warning(message).detail(evidence))
 }
 
 fn enables_v2(topology: &Topology) -> bool {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 
 use crate::backend::Etcd;
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::url::Urls;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
@@ -109,7 +109,7 @@ pub(super) async fn look_until_settled(
 
 /// Whether an observation has failed only because no member answers.
 pub(crate) fn is_no_answer(why: &[Finding]) -> bool {
-    why.iter().all(|finding| finding.code == code::NO_ANSWER)
+    why.iter().all(|finding| finding.is(Code::NoMemberResponds))
 }
 
 /// Whether to keep waiting to see if a member is silent. The wait is limited, because each new leader restarts the

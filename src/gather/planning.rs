@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use crate::backend::{Etcd, HostOperations};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand, StockHint};
 use crate::base::json;
 use crate::cluster::member::Health;
@@ -291,7 +291,7 @@ async fn plan_and_check(
     add_checks(&mut recording, &plan, hosts).await;
     if lacks_probes {
         let message = "settings, free space, ports and certificates were not checked: that needs the `ssh` driver";
-        recording.evidence.checks.push(Finding::warning("W0510", message));
+        recording.evidence.checks.push(Code::HostNotChecked.warning(message));
     }
     make_with_advice(file, &recording, request)
 }
@@ -336,7 +336,8 @@ async fn add_remains(
 
 /// The refusal of a flag that needs the facts of the hosts.
 pub(crate) fn needs_ssh(flag: &str) -> Finding {
-    Finding::refusal("E0519", format!("`{flag}` needs the `ssh` driver"))
+    Code::SshDriverRequired
+        .refusal(format!("`{flag}` needs the `ssh` driver"))
         .help("write `driver: { kind: ssh }` into the file")
         .help(
             Hint::when("to give every member the file's settings with this driver")

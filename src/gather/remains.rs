@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use crate::backend::{Etcd, HostOperations};
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::cluster::observation::{LiveMember, Observation};
@@ -125,8 +125,8 @@ async fn add_members(
     let is_unknown = lost.members.is_empty();
     let is_no_answer = |why: &Finding| {
         why.severity == Severity::NotYet
-            && why.code != code::NO_TUNNEL
-            && (why.code != code::MAY_HAVE_QUORUM || is_unknown)
+            && !why.is(Code::NoSshTunnel)
+            && (!why.is(Code::MayHaveQuorum) || is_unknown)
     };
 
     let is_down = shows_majority_down(&remains.survey, topology, &lost, &cluster).await;

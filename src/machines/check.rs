@@ -5,7 +5,7 @@ use std::path::Path;
 
 use futures_util::future::join_all;
 
-use crate::base::finding::{Finding, Severity, permit};
+use crate::base::finding::{Code, Finding, Severity, permit};
 use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
@@ -181,7 +181,7 @@ impl Machines {
                     "not checked on {}: whether the `stop` program acts on this member's data",
                     job.member
                 );
-                Err(Finding::warning("W0514", message).detail(unread.message.as_str()))
+                Err(Code::CheckSkipped.warning(message).detail(unread.message.as_str()))
             }
             inspected => data_owner::check_owner(job, async { inspected }).await,
         }
@@ -204,11 +204,11 @@ fn check_key_pairs(plan: &PlanDocument, jobs: &[Job]) -> Vec<Finding> {
         .collect();
 
     if !plan.topology.driver.capabilities().runs_locally {
-        let unchecked =
-            Finding::warning("W0514", "the certificates were not compared with their keys")
-                .details(
-                    pairs.iter().map(|(certificate, key)| format!("`{certificate}` needs `{key}`")),
-                );
+        let unchecked = Code::CheckSkipped
+            .warning("the certificates were not compared with their keys")
+            .details(
+                pairs.iter().map(|(certificate, key)| format!("`{certificate}` needs `{key}`")),
+            );
         // The paths may also be in the host's own settings.
         let mut urls = entries.flat_map(|entry| entry.peer_urls.iter().chain(&entry.client_urls));
         let has_tls = !pairs.is_empty() || urls.any(Url::is_https);
@@ -220,7 +220,7 @@ fn check_key_pairs(plan: &PlanDocument, jobs: &[Job]) -> Vec<Finding> {
         paths.filter(|(certificate, key)| certificate.is_absolute() && key.is_absolute());
     let faults = absolute.filter_map(|(certificate, key)| fault_of_key_pair(certificate, key));
     let refusal =
-        |fault: Finding| Finding::refusal("E0512", "etcd would not start").detail(fault.message);
+        |fault: Finding| Code::HostNotReady.refusal("etcd would not start").detail(fault.message);
     faults.map(refusal).collect()
 }
 

@@ -1,7 +1,7 @@
 //! What a driver finds in the data directory of a member, and whether a job may work on that data.
 
 use crate::base::amount::Size;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
@@ -93,7 +93,8 @@ pub async fn check_owner(
     }
 
     let message = format!("`{}` has the data of another member, not of {live}", job.place().host);
-    Err(Finding::refusal("E0344", message)
+    Err(Code::WrongMemberOnHost
+        .refusal(message)
         .detail(format!(
             "the data belongs to member {member} of cluster {cluster}, but {live} has the id {}",
             live.id
@@ -139,7 +140,7 @@ pub async fn check_before_start(
     let moved = Hint::when("if an abandoned move left its data on another host")
         .say("replace it too")
         .run(HintFlag::replace(&job.member));
-    let refusal = Finding::refusal("E0342", format!("`{}` {problem}", job.member)).help(help);
+    let refusal = Code::MemberDataMissing.refusal(format!("`{}` {problem}", job.member)).help(help);
     Err(if is_empty && !job.replaces_cluster() { refusal.help(moved) } else { refusal })
 }
 
@@ -155,10 +156,8 @@ pub(super) fn check_room_for_restore(
     }
 
     let (free, needed) = (Size(free), Size(needed));
-    Err(Finding::refusal(
-        "E0489",
-        format!("`{host}`: {free} are free in `{path}`, and the restore needs {needed}"),
-    )
-    .detail("the old data is kept, and the restore makes two copies")
-    .help("free up space for etcd's data, or mount a larger disk"))
+    Err(Code::NotReadyForRestore
+        .refusal(format!("`{host}`: {free} are free in `{path}`, and the restore needs {needed}"))
+        .detail("the old data is kept, and the restore makes two copies")
+        .help("free up space for etcd's data, or mount a larger disk"))
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Say;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
@@ -165,7 +165,7 @@ impl ExecDriver {
             folder: &self.folder,
             variables: variables(&self.topology, action, job),
         };
-        call.run(limit, on_line).await.map_err(|problem| Finding::error("E0511", problem))
+        call.run(limit, on_line).await.map_err(|problem| Code::HostTaskFailed.error(problem))
     }
 
     fn program(&self, job: &Job) -> Option<&[String]> {

@@ -3,7 +3,7 @@
 //! This module searches this machine for the flag, for the `process` and `exec` drivers. A script that the operator
 //! runs does the same search on its host. Over ssh, the probe reports the flag among the facts of a host.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::machines::local;
 use crate::machines::script::{Script, ScriptInputs};
 use crate::plan::job::Job;
@@ -15,7 +15,7 @@ pub(super) async fn check(job: &Job, host: &ScriptInputs) -> Result<(), Finding>
     let lines = output.strip_suffix("end\n").ok_or_else(|| {
         let message = format!("the check of `{}` ended before it was complete", script.host);
         let last = output.lines().next_back().unwrap_or("it printed nothing");
-        Finding::error("E0511", message).detail(last).help("run the same command again")
+        Code::HostTaskFailed.error(message).detail(last).help("run the same command again")
     })?;
     first_problem(&script.host, lines).map_or(Ok(()), Err)
 }
@@ -24,8 +24,8 @@ pub(super) async fn check(job: &Job, host: &ScriptInputs) -> Result<(), Finding>
 fn first_problem(host: &str, output: &str) -> Option<Finding> {
     let mut lines = output.lines();
     let (check, message) = lines.find_map(|line| line.strip_prefix("problem "))?.split_once(' ')?;
-    let code = if check == "is_not_forced" { "E0515" } else { "E0512" };
+    let code = if check == "is_not_forced" { Code::ForceNewClusterSet } else { Code::HostNotReady };
     let following = lines.take_while(|line| !line.starts_with("problem "));
     let help = following.filter_map(|line| line.strip_prefix("help "));
-    Some(help.fold(Finding::refusal(code, format!("`{host}`: {message}")), Finding::help))
+    Some(help.fold(code.refusal(format!("`{host}`: {message}")), Finding::help))
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::base::awaited::AwaitedGuard;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Say;
 use crate::machines::run_hook_or_exec::{ProgramInvocation, variables};
 use crate::machines::{HostDriver, Machines, local};
@@ -36,7 +36,8 @@ impl Machines {
             .run(limit, on_line)
             .await
             .map_err(|problem| {
-                Finding::error(code::HOOK_FAILED, format!("the `{hook}` hook failed for {member}"))
+                Code::HookFailed
+                    .error(format!("the `{hook}` hook failed for {member}"))
                     .detail(problem)
             })
     }
@@ -52,7 +53,7 @@ impl Machines {
             if may_run && !self.is_runnable(name) {
                 let message =
                     format!("the `{hook}` hook cannot run: `{name}` is not an executable file");
-                refusals.push(Finding::refusal(code::HOOK_FAILED, message).detail(
+                refusals.push(Code::HookFailed.refusal(message).detail(
                     "a path is relative to the topology file, and a bare name is looked up on `PATH`",
                 ));
             }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustix::fs::{Access, access};
 use tokio::task::spawn_blocking;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Say;
 use crate::cluster::action::{HostTask, Origin};
 use crate::cluster::op::Op;
@@ -66,7 +66,7 @@ pub(super) async fn unpack_backup(job: &Job) -> Result<(Job, Option<UnpackedBack
         }
         Ok::<_, Finding>(file)
     });
-    let file = unpacking.await.map_err(|error| Finding::error("E0511", error))??;
+    let file = unpacking.await.map_err(|error| Code::HostTaskFailed.error(error))??;
 
     *path = file.path().display().to_string();
     Ok((job, Some(file)))
@@ -94,7 +94,8 @@ fn check_digest(file: &UnpackedBackup, planned: &str) -> Result<(), Finding> {
     if found.sha256 == planned {
         return Ok(());
     }
-    Err(Finding::refusal("E0475", format!("`{}` is not the backup of this plan", found.path))
+    Err(Code::BackupTruncatedOrChanged
+        .refusal(format!("`{}` is not the backup of this plan", found.path))
         .detail(format!("the plan has the SHA-256 digest {planned}"))
         .help("copy the backup that this plan was made from to that path"))
 }

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf, absolute};
 use rustix::fs::statvfs;
 use tokio::process::Command;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Say;
 use crate::base::url::Urls;
 use crate::base::version::Version;
@@ -147,7 +147,8 @@ impl ProcessDriver {
             return Ok(());
         }
 
-        Err(Finding::refusal("E0512", format!("there is no program `{}`", self.etcd.display()))
+        Err(Code::HostNotReady
+            .refusal(format!("there is no program `{}`", self.etcd.display()))
             .help("install etcd at that path"))
     }
 
@@ -211,10 +212,12 @@ impl ProcessDriver {
         if has("etcdutl") || (etcd < Some(Version::new(3, 6, 0)) && has("etcdctl")) {
             return Ok(());
         }
-        Err(Finding::refusal("E0489", "there is no `etcdutl` for the restore").help(format!(
-            "install `etcdutl` in the same directory as `{}`, or on `PATH`",
-            self.etcd.display()
-        )))
+        Err(Code::NotReadyForRestore.refusal("there is no `etcdutl` for the restore").help(
+            format!(
+                "install `etcdutl` in the same directory as `{}`, or on `PATH`",
+                self.etcd.display()
+            ),
+        ))
     }
 
     /// After a change of name or address, stops the member and moves its data to the new directory.
@@ -227,7 +230,7 @@ impl ProcessDriver {
         fs::create_dir_all(&current)
             .and_then(|()| fs::rename(previous.join("data"), current.join("data")))
             .map_err(|error| {
-                Finding::error("E0003", format!("cannot make `{}`: {error}", current.display()))
+                Code::CannotWriteFile.error(format!("cannot make `{}`: {error}", current.display()))
             })
     }
 
@@ -295,7 +298,7 @@ fn check_system(system: &str) -> Result<(), Finding> {
         return Ok(());
     }
     let message = format!("`sandbox` and the `process` driver need Linux, and this is {system}");
-    Err(Finding::refusal("E0512", message))
+    Err(Code::HostNotReady.refusal(message))
 }
 
 /// Turns any name into a single safe path component.

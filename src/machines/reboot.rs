@@ -5,7 +5,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::time::Duration;
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Say;
 use crate::evidence::reboots::BootId;
 use crate::machines::run_hook_or_exec::{ProgramInvocation, variables};
@@ -54,7 +54,7 @@ impl Machines {
         };
         let member = job.name();
         let on_line = &mut |_, line| say(self.secrets.hide(&format!("{member}: {line}").into()));
-        call.run(limit, on_line).await.map_err(|problem| Finding::error("E0511", problem))
+        call.run(limit, on_line).await.map_err(|problem| Code::HostTaskFailed.error(problem))
     }
 
     pub(super) async fn check_reboots_without_probes(&self, plan: &PlanDocument) -> Vec<Finding> {
@@ -69,14 +69,15 @@ impl Machines {
         // Without a program, the operator runs a script that makes its own checks.
         if let Some(name) = plan.reboot_program().and_then(<[_]>::first) {
             findings.push(if self.is_runnable(name) {
-                Finding::warning("W0514", "what the hosts start after a reboot is not checked")
+                Code::CheckSkipped
+                    .warning("what the hosts start after a reboot is not checked")
                     .detail(
                         "the `reboot` program must make sure that etcd starts at boot, unchanged",
                     )
             } else {
                 let message =
                     format!("the `reboot` program cannot run: `{name}` is not an executable file");
-                Finding::refusal("E0511", message)
+                Code::HostTaskFailed.refusal(message)
             });
         }
 

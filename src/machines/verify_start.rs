@@ -1,6 +1,6 @@
 //! Checks that a newly started process has the settings that the plan showed.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::evidence::hosts::{HostFacts, MemberDrift};
 use crate::plan::job::Job;
 
@@ -26,13 +26,13 @@ pub(super) fn compare(start: &Job, mut facts: HostFacts) -> Result<(), Finding> 
 
     let message =
         format!("{} was started, but its settings differ from the topology file", entry.name);
-    Err(Finding::error("E0518", message)
+    Err(Code::StartedWithWrongSettings.error(message)
         .details(drift.lines())
         .help("correct the unit, manifest or wrapper that starts etcd on that host, and run the same command again"))
 }
 
 pub(super) fn not_verified(start: &Job) -> Finding {
-    Finding::warning("W0514", format!("the settings of {} were not verified after its start", start.member))
+    Code::CheckSkipped.warning(format!("the settings of {} were not verified after its start", start.member))
         .detail("its process cannot be read, or it uses a configuration file that is unknown or has changed since")
 }
 
@@ -41,6 +41,7 @@ pub(super) fn not_verified(start: &Job) -> Finding {
 pub(super) fn no_process(start: &Job) -> Finding {
     let (member, host) = (&start.member, &start.place().host);
     let message = format!("{member} was started, but no etcd has opened its data on `{host}`");
-    Finding::not_yet(code::NO_PROCESS, message)
+    Code::EtcdDidNotStart
+        .not_yet(message)
         .help("if its start is only slow, raise `--step-timeout`, and run the same command again")
 }

@@ -10,7 +10,7 @@ mod offer;
 use std::collections::BTreeSet;
 use std::mem;
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintCheckStatus, HintCommand, HintStep, HintSubcommand};
 use crate::base::text::Text;
 use crate::cluster::observation::Observation;
@@ -71,17 +71,17 @@ impl PlanDocument {
     /// Returns this plan with `hint`, which says how to restore the quorum, placed before all other hints.
     pub(crate) fn with_way_to_quorum(self, hint: Hint) -> Self {
         let mut draft = PlanDraft::of(self);
-        let says_so = draft.findings.iter().any(|it| code::NO_QUORUM.contains(&&*it.code));
+        let says_so = draft.findings.iter().any(|it| it.is_any_of(Code::NO_QUORUM));
         if draft.applyable && !says_so {
             let lost = draft.base_model().lost_quorum();
             draft.add(lost.map(Finding::into_warning));
         }
 
         // A lost quorum is shown first, and then the refusals.
-        let rank = |it: &&mut Finding| (!code::NO_QUORUM.contains(&&*it.code), !is_refusal(it));
+        let rank = |it: &&mut Finding| (!it.is_any_of(Code::NO_QUORUM), !is_refusal(it));
         if let Some(first) = draft.plan.findings.iter_mut().min_by_key(rank) {
             // Its other hints are guesses, and its later details say why those would be refused.
-            if code::NO_QUORUM.contains(&&*first.code) {
+            if first.is_any_of(Code::NO_QUORUM) {
                 first.help.clear();
                 first.details.truncate(1);
             }
@@ -156,7 +156,7 @@ impl HintChecker<'_> {
 
         let (known, new): (Vec<_>, Vec<_>) =
             self.refusals(&plan).into_iter().partition(|it| shown.contains(&it.message));
-        if new.iter().any(|obstacle| obstacle.code == code::NOT_LOST) && !offer.lost.is_empty() {
+        if new.iter().any(|obstacle| obstacle.is(Code::MemberNotLost)) && !offer.lost.is_empty() {
             // The condition of this hint is false. If it is the only way out, `recover` says which members are lost.
             if depth == DEPTH && !is_addition {
                 add_once(&mut finding.help, hint.run(HintSubcommand::Recover).unchecked());
@@ -190,7 +190,7 @@ impl HintChecker<'_> {
             }
 
             // The name belongs to a member, so it is not a misspelling.
-            if obstacle.code == code::UNKNOWN_NAME {
+            if obstacle.is(Code::UnknownMemberInFlag) {
                 obstacle.help =
                     vec![Hint::new("add that member to `members` in the file").edits_file().into()];
             }
@@ -272,8 +272,8 @@ impl HintChecker<'_> {
         let Recording { live, evidence } = self.seen;
         let lacks_intent =
             live.last_apply.iter().any(|last| !last.finished) && evidence.intent.is_none();
-        code::LACKS_EVIDENCE.contains(&&*refusal.code)
-            || (refusal.code == code::CANNOT_MOVE && lacks_intent)
+        refusal.is_any_of(Code::LACKS_EVIDENCE)
+            || (refusal.is(Code::CannotMoveDownMember) && lacks_intent)
     }
 }
 
@@ -295,7 +295,7 @@ fn surprises(plan: &PlanDocument, command: &HintCommand, offer: &HintRequest) ->
     let of_file = (!unasked.is_empty())
         .then(|| format!("the command below also applies the file: {}", unasked.join(", ")));
 
-    let is_grave = |finding: &&Finding| finding.code == code::LESS_TLS;
+    let is_grave = |finding: &&Finding| finding.is(Code::WeakensTls);
     let grave = plan.findings.iter().filter(is_grave);
     let grave = grave.map(|it| format!("with the command below, {}", it.message.as_str()));
 

@@ -7,7 +7,7 @@
 //! An API server that runs through a restore keeps objects in its cache that no longer exist. It also hangs without etcd,
 //! and the kubelet waits for its answer before it starts etcd's pod.
 
-use crate::base::finding::Finding;
+use crate::base::finding::Code;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{Disturbance, Observation};
@@ -40,7 +40,7 @@ pub(super) fn require(draft: &mut PlanDraft, hosts: &HostStates) {
     let skipped: Vec<_> = skipped.map(|entry| format!("`{}`", entry.address())).collect();
     if !skipped.is_empty() {
         let message = format!("no API server is stopped on {}", skipped.join(", "));
-        draft.add([Finding::warning("W0572", message).detail(
+        draft.add([Code::ApiServerNotStopped.warning(message).detail(
             "ssh cannot connect; if an API server is still running, it serves outdated objects",
         )]);
     }

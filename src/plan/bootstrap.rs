@@ -2,7 +2,7 @@
 //!
 //! `preflight/emptiness.rs` checks that all hosts are empty.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cluster::member::{Health, first_member};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
@@ -46,7 +46,7 @@ fn may_write_settings(topology: &Topology) -> Result<(), Finding> {
     {
         return Ok(());
     }
-    Err(Finding::refusal("E0543", "a new cluster cannot be made with `host.settings: check`")
+    Err(Code::BootstrapMustWriteSettings.refusal("a new cluster cannot be made with `host.settings: check`")
         .detail(
             "the first member needs a new cluster token, and its settings must change after its first start",
         )

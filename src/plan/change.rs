@@ -6,7 +6,7 @@ mod downgrade;
 use std::collections::BTreeSet;
 use std::mem;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::GROW_FIRST;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Disturbance;
@@ -138,8 +138,8 @@ fn without_future_outage(draft: &PlanDraft, mut refusals: Vec<Finding>) -> Vec<F
         for refusal in refusals.iter_mut().filter(|it| it.code == election) {
             refusal.clone_from(&lost);
         }
-    } else if refusals.iter().any(|it| !code::NO_QUORUM.contains(&&*it.code)) {
-        refusals.retain(|it| !code::NO_QUORUM.contains(&&*it.code));
+    } else if refusals.iter().any(|it| !it.is_any_of(Code::NO_QUORUM)) {
+        refusals.retain(|it| !it.is_any_of(Code::NO_QUORUM));
     }
     refusals
 }

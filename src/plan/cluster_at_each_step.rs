@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cluster::member::Name;
 use crate::cluster::model::{ClusterModel, is_same_process};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -57,7 +57,7 @@ impl Plan {
         if self.position(self.goal()) != Some(id) {
             let message = format!("after step {id} the cluster matches an earlier stage");
             let help = "split the change into two files, and apply them one at a time";
-            return Err(Finding::refusal("E0302", message).help(help).into());
+            return Err(Code::PlanNotResumable.refusal(message).help(help).into());
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Checks that the cluster that answers is the one in the topology file, and that nothing else uses the file's
 //! addresses.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::url::Url;
 use crate::cluster::member::ClusterId;
@@ -48,7 +48,7 @@ pub(super) fn check_changes(draft: &PlanDraft, task: &PlanTask) -> Result<(), Fi
 pub(super) fn warning(draft: &PlanDraft, task: &PlanTask) -> Option<Finding> {
     let is_unproven = matches!(task, PlanTask::Change(_)) && !is_tied_to_file(draft);
     let Finding { message, details, help, .. } = is_unproven.then(|| unrelated_cluster(draft))?;
-    Some(Finding { details, help, ..Finding::warning("W0544", message.as_str()) })
+    Some(Finding { details, help, ..Code::MayBeWrongCluster.warning(message.as_str()) })
 }
 
 /// Reports processes that already listen where a new member will start.
@@ -61,12 +61,12 @@ pub(super) fn ports_in_use(
     listening: &[Url],
 ) -> Option<Finding> {
     let (finding, urls): (_, Vec<_>) = if matches!(task, PlanTask::Bootstrap) {
-        let finding =
-            Finding::refusal("E0542", "a process already listens at an address of the new cluster")
-                .help(
-                    Hint::when("if it is an etcd that has lost its quorum")
-                        .run(HintSubcommand::Recover),
-                );
+        let finding = Code::BootstrapUrlInUse
+            .refusal("a process already listens at an address of the new cluster")
+            .help(
+                Hint::when("if it is an etcd that has lost its quorum")
+                    .run(HintSubcommand::Recover),
+            );
         (finding, listening.iter().collect())
     } else {
         // A plan that continues an apply may still have to stop the process of a removed member.
@@ -77,11 +77,9 @@ pub(super) fn ports_in_use(
             let mut entries = started.filter_map(|step| draft.topology.member(&step.action.member));
             entries.any(|entry| entry.peer_urls.contains(url) || entry.client_urls.contains(url))
         };
-        let finding = Finding::warning(
-            "W0542",
-            "a process already listens at the address where a member will start",
-        )
-        .help("if it is the process of a removed member: stop it, and move its data away");
+        let finding = Code::NewMemberUrlTaken
+            .warning("a process already listens at the address where a member will start")
+            .help("if it is the process of a removed member: stop it, and move its data away");
         (finding, listening.iter().filter(|url| starts_there(url) && !stops_there(url)).collect())
     };
 
@@ -105,13 +103,11 @@ pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result
         let is_ours = |id: ClusterId| id == live.cluster_id || (is_there && id.known().is_none());
         let is_taken = |url: &&Url| live.strangers.get(url).is_some_and(|id| !is_ours(*id));
         if let Some(url) = client_urls.iter().find(is_taken) {
-            return Err(Finding::refusal(
-                code::SEVERAL_CLUSTERS,
-                format!("the address of {name} is taken"),
-            )
-            .detail(format!("`{url}` leads to {}", live.stranger(url)))
-            .help(format!("give {name} another address or other ports"))
-            .help("if nobody needs that cluster any more, stop its process first"));
+            return Err(Code::EndpointsSpanClusters
+                .refusal(format!("the address of {name} is taken"))
+                .detail(format!("`{url}` leads to {}", live.stranger(url)))
+                .help(format!("give {name} another address or other ports"))
+                .help("if nobody needs that cluster any more, stop its process first"));
         }
     }
 
@@ -122,7 +118,7 @@ pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result
 /// yet.
 pub(crate) fn offer_bootstrap(mut why: Vec<Finding>, topology: &Topology) -> Vec<Finding> {
     let silence = why.iter_mut().find(|finding| {
-        finding.code == code::NO_ANSWER
+        finding.is(Code::NoMemberResponds)
             && finding.hints().any(|hint| hint.runs(HintSubcommand::Recover))
     });
     if let Some(silence) = silence
@@ -157,16 +153,15 @@ pub(super) fn is_lookalike(topology: &Topology, live: &Observation) -> bool {
 /// Builds the refusal for a cluster that nothing ties to the file.
 pub(super) fn unrelated_cluster(draft: &PlanDraft) -> Finding {
     if is_lookalike(&draft.topology, &draft.base) {
-        return Finding::refusal(
-            "E0544",
-            "the cluster that answers has none of the file's members",
-        )
-        .details(draft.base.members.iter().map(located))
-        .detail("its id proves nothing: every etcd that first ran unconfigured has that id")
-        .help("if the endpoints lead to another cluster, correct them");
+        return Code::FileMatchesNoMember
+            .refusal("the cluster that answers has none of the file's members")
+            .details(draft.base.members.iter().map(located))
+            .detail("its id proves nothing: every etcd that first ran unconfigured has that id")
+            .help("if the endpoints lead to another cluster, correct them");
     }
 
-    Finding::refusal("E0544", "the cluster that answers has none of the file's peer URLs")
+    Code::FileMatchesNoMember
+        .refusal("the cluster that answers has none of the file's peer URLs")
         .details(draft.base.members.iter().map(located))
         .help(format!("if it is the right one, set `cluster.id` to `{}`", draft.base.cluster_id))
         .help("if the endpoints lead to another cluster, correct them")
@@ -183,13 +178,11 @@ fn has_only_entries(draft: &PlanDraft) -> Result<(), Finding> {
 }
 
 fn refuse_bootstrap(reasons: impl Iterator<Item = String>) -> Result<(), Finding> {
-    let finding = Finding::refusal(
-        "E0545",
-        "a cluster already answers, and it was not created from this file",
-    )
-    .details(reasons)
-    .help("if the endpoints lead to another cluster, correct them")
-    .help("to change this cluster: leave out `--bootstrap`");
+    let finding = Code::ClusterAlreadyExists
+        .refusal("a cluster already answers, and it was not created from this file")
+        .details(reasons)
+        .help("if the endpoints lead to another cluster, correct them")
+        .help("to change this cluster: leave out `--bootstrap`");
     if finding.details.is_empty() { Ok(()) } else { Err(finding) }
 }
 
@@ -208,11 +201,9 @@ fn is_not_pinned(topology: &Topology) -> Result<(), Finding> {
         return Ok(());
     }
 
-    Err(Finding::refusal(
-        "E0540",
-        "the file names an existing cluster, but that cluster does not answer",
-    )
-    .details(ids)
-    .help(Hint::when("to bring that cluster back").run(HintSubcommand::Recover))
-    .help("if the cluster is gone and nobody needs its data: delete these ids from the file"))
+    Err(Code::BootstrapFileHasIds
+        .refusal("the file names an existing cluster, but that cluster does not answer")
+        .details(ids)
+        .help(Hint::when("to bring that cluster back").run(HintSubcommand::Recover))
+        .help("if the cluster is gone and nobody needs its data: delete these ids from the file"))
 }

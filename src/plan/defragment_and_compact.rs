@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::amount::Size;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{Disturbance, LiveMember};
@@ -64,7 +64,8 @@ fn changes_left_out(plan: &Plan) -> Option<Finding> {
         Err(refusals) => refusals.iter().map(|why| why.message.as_str().to_owned()).collect(),
     };
 
-    let finding = Finding::warning("W0380", "the file has changes that this plan does not make")
+    let finding = Code::FileChangesSkipped
+        .warning("the file has changes that this plan does not make")
         .help("afterwards, apply the file without `--defragment` and `--free-space`");
     (!left_out.is_empty()).then(|| finding.details(left_out))
 }
@@ -184,11 +185,9 @@ impl UpkeepPlanner<'_> {
             all.iter().find(is_named).ok_or_else(|| {
                 let known: Vec<_> =
                     self.plan.changes.iter().map(|change| &*change.member).collect();
-                Finding::refusal(
-                    code::UNKNOWN_NAME,
-                    format!("`--defragment {name}` names no member"),
-                )
-                .help(format!("name one of these: {}", known.join(", ")))
+                Code::UnknownMemberInFlag
+                    .refusal(format!("`--defragment {name}` names no member"))
+                    .help(format!("name one of these: {}", known.join(", ")))
             })
         };
         asked.iter().map(find).collect()
@@ -242,11 +241,9 @@ impl UpkeepPlanner<'_> {
             .map(|revision| others.fold(revision, u64::max));
 
         revision.ok_or_else(|| {
-            Finding::refusal(
-                code::UNKNOWN_REVISION,
-                "the leader's revision is not known, so nothing can be compacted",
-            )
-            .help("record the cluster again: `etcdplan observe > live.json`")
+            Code::LeaderRevisionUnknown
+                .refusal("the leader's revision is not known, so nothing can be compacted")
+                .help("record the cluster again: `etcdplan observe > live.json`")
         })
     }
 
@@ -278,8 +275,8 @@ impl UpkeepPlanner<'_> {
         let members = self.members().ok()?.into_iter();
         let lines: BTreeSet<_> =
             members.filter_map(|member| self.too_little_free(member)).collect();
-        let finding =
-            Finding::warning("W0385", "`--if-free` skips members that have little to free");
+        let finding = Code::LittleSpaceToReclaim
+            .warning("`--if-free` skips members that have little to free");
         (!lines.is_empty()).then(|| finding.details(lines))
     }
 
@@ -292,7 +289,7 @@ impl UpkeepPlanner<'_> {
         });
         let lines: Vec<_> = lines.collect();
 
-        let finding = Finding::warning("W0381", "not every member is defragmented");
+        let finding = Code::DefragmentSkipsMembers.warning("not every member is defragmented");
         let alarm = "any member with a full database raises the alarm again, including a member that returns later";
         let alarm = (*self.request == UpkeepRequest::FreeSpace).then_some(alarm);
         (!lines.is_empty()).then(|| finding.details(lines).details(alarm))
@@ -304,7 +301,7 @@ impl UpkeepPlanner<'_> {
             self.databases.get(member).is_some_and(|database| database.keys.is_none())
         };
         let silent = names(self.plan.base.members.iter().filter(is_silent), ", ");
-        let finding = Finding::warning("W0384", format!("`/metrics` of {silent} could not be read"))
+        let finding = Code::DefragmentWithoutMetrics.warning(format!("`/metrics` of {silent} could not be read"))
             .detail("without the metrics, `apply` may not detect a snapshot transfer in progress, or a quota that is too small");
         (!silent.is_empty()).then_some(finding)
     }

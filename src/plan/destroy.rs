@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::finding::{Finding, code, permit};
+use crate::base::finding::{Code, Finding, permit};
 use crate::base::help::{Hint, HintFlag};
 use crate::base::url::Urls;
 use crate::cluster::member::{ClusterId, Health, Name};
@@ -71,20 +71,20 @@ fn check_request(draft: &PlanDraft) -> Result<ClusterId, Vec<Finding>> {
     let Topology { cluster, members, .. } = &draft.topology;
     let (name, answering) = (&cluster.name, draft.base.cluster_id.known());
     let id = cluster.id.ok_or_else(|| {
-        Finding::refusal("E0546", "`--destroy` needs `cluster.id` in the file")
+        Code::DestroyTargetUnverified
+            .refusal("`--destroy` needs `cluster.id` in the file")
             .details(answering.map(|id| format!("the cluster that answers has the id {id}")))
             .help("make sure that it is the right cluster, and write its id into the file")
     });
     let protected =
         members.iter().filter(|entry| entry.protect).map(|MemberSpec { name, .. }| {
-            Finding::refusal(
-                "E0207",
-                format!("{name} is protected, and would be stopped permanently"),
-            )
-            .help(format!("keep {name} as it is, or delete `protect: true` from it"))
+            Code::ProtectedMember
+                .refusal(format!("{name} is protected, and would be stopped permanently"))
+                .help(format!("keep {name} as it is, or delete `protect: true` from it"))
         });
     let outage = (!draft.limits.allow_outage).then(|| {
-        Finding::refusal("E0311", format!("destroying `{name}` stops all reads and writes"))
+        Code::OutageNotAllowed
+            .refusal(format!("destroying `{name}` stops all reads and writes"))
             .help(Hint::new("accept the outage").run(HintFlag::AllowOutage))
     });
 
@@ -99,17 +99,17 @@ fn check_members_match(topology: &Topology, live: &Observation) -> Result<(), Fi
     let is_listed = |urls: &Urls| live.members.iter().any(|member| member.peer_urls == *urls);
     let unwritten = live.members.iter().filter(|member| !is_in_file(&member.peer_urls));
     let unlisted = topology.members.iter().filter(|entry| !is_listed(&entry.peer_urls));
-    let finding = Finding::refusal(
-        "E0546",
-        "the members of the cluster do not match the members in the file",
-    )
-    .details(
-        unwritten.map(|member| format!("{member} at `{}` is not in the file", member.peer_urls)),
-    )
-    .details(
-        unlisted.map(|entry| format!("{} at `{}` is not a member", entry.name, entry.peer_urls)),
-    )
-    .help("write exactly the members that the cluster has into the file");
+    let finding = Code::DestroyTargetUnverified
+        .refusal("the members of the cluster do not match the members in the file")
+        .details(
+            unwritten
+                .map(|member| format!("{member} at `{}` is not in the file", member.peer_urls)),
+        )
+        .details(
+            unlisted
+                .map(|entry| format!("{} at `{}` is not a member", entry.name, entry.peer_urls)),
+        )
+        .help("write exactly the members that the cluster has into the file");
     if finding.details.is_empty() { Ok(()) } else { Err(finding) }
 }
 
@@ -122,20 +122,16 @@ fn on_disks(
 ) -> Result<Vec<LiveMember>, Finding> {
     let found = || disks.iter().filter_map(|(name, disk)| Some((name, disk.as_ref()?)));
     if let Some((name, disk)) = found().find(|(_, disk)| disk.cluster != id) {
-        return Err(Finding::refusal(
-            "E0546",
-            format!("the data of {name} does not belong to cluster {id}"),
-        )
-        .details(
-            disk.cluster.known().map(|other| format!("the data belongs to cluster {other}")),
-        ));
+        return Err(Code::DestroyTargetUnverified
+            .refusal(format!("the data of {name} does not belong to cluster {id}"))
+            .details(
+                disk.cluster.known().map(|other| format!("the data belongs to cluster {other}")),
+            ));
     }
 
     let (_, newest) = found().max_by_key(|(_, disk)| disk.log.end()).ok_or_else(|| {
-        Finding::refusal(
-            "E0546",
-            format!("no member answers, and no data of cluster {id} was seen"),
-        )
+        Code::DestroyTargetUnverified
+            .refusal(format!("no member answers, and no data of cluster {id} was seen"))
     })?;
 
     let members = newest.list_after_log().iter().map(|listed| {
@@ -162,17 +158,15 @@ impl PlanDocument {
         failed: impl Iterator<Item = &'p Name>,
     ) -> Option<Finding> {
         let entries = failed.filter_map(|name| self.topology.member(name));
-        let finding = Finding::error(
-            code::NOT_DESTROYED,
-            format!("`{}` is not destroyed yet", self.topology.cluster.name),
-        )
-        .details(entries.map(|entry| {
-            format!(
-                "{} on `{}` may still be running, or may start again",
-                entry.name,
-                entry.address()
-            )
-        }));
+        let finding = Code::DestroyIncomplete
+            .error(format!("`{}` is not destroyed yet", self.topology.cluster.name))
+            .details(entries.map(|entry| {
+                format!(
+                    "{} on `{}` may still be running, or may start again",
+                    entry.name,
+                    entry.address()
+                )
+            }));
         (self.purpose() == PlanPurpose::Destroy && !finding.details.is_empty()).then_some(finding)
     }
 }

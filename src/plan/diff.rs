@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::spelling::nearest;
 use crate::base::url::Url;
 use crate::cluster::member::{MemberId, Name, Role};
@@ -188,7 +188,8 @@ fn place_is_taken(change: &Change, topology: &Topology, live: &Observation) -> O
         "{} cannot join at `{new}`: that is the same host and port as `{taken}`",
         wanted.name
     );
-    Finding::refusal("E0205", message)
+    Code::HostUnderTwoNames
+        .refusal(message)
         .help(format!("if you mean the member that already runs there: use `{taken}` in the file"))
         .help("if you mean another machine: correct its address, in DNS or in the file")
         .into()
@@ -241,8 +242,7 @@ impl Requests {
                 Some(near) => format!("did you mean `{near}`?"),
                 None => format!("its members are {}", names.clone().collect::<Vec<_>>().join(", ")),
             };
-            Finding::refusal(code::UNKNOWN_NAME, format!("the file has no member `{name}`"))
-                .help(help)
+            Code::UnknownMemberInFlag.refusal(format!("the file has no member `{name}`")).help(help)
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
@@ -58,7 +58,8 @@ pub(super) fn warning(plan: &PlanDocument) -> Option<Finding> {
 
     let (kept, lost) = (names(divergence.trusted(live), ", "), names(differing, ", "));
     let why = if divergence.trust.is_some() { "as `--trust` says" } else { "the majority" };
-    Finding::warning("W0338", format!("the cluster keeps the data of {kept} ({why})"))
+    Code::DivergedDataExcluded
+        .warning(format!("the cluster keeps the data of {kept} ({why})"))
         .details(divergence.evidence(live))
         .detail(format!("the data of {lost} stays on disk, and is no longer served"))
         .into()

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::amount::TimeSpan;
-use crate::base::finding::{Severity, code};
+use crate::base::finding::{Code, Severity};
 use crate::base::json;
 use crate::cluster::action::Origin;
 use crate::cluster::member::Name;
@@ -175,17 +175,17 @@ impl PlanDocument {
 
     /// Whether an unfinished apply has left work that this plan does not do.
     pub(crate) fn leaves_earlier_work(&self) -> bool {
-        self.findings.iter().any(|finding| finding.code == code::WORK_LEFT)
+        self.findings.iter().any(|finding| finding.is(Code::PlanOmitsUnfinishedWork))
     }
 
     /// Whether the plan starts the data of a half-done restore.
     pub(crate) fn starts_restored_data(&self) -> bool {
-        self.findings.iter().any(|finding| finding.code == code::STARTS_RESTORED_DATA)
+        self.findings.iter().any(|finding| finding.is(Code::StartsRestoredData))
     }
 
     /// Returns the path of the backup that the plan restores, if the restore loses writes.
     pub(crate) fn lossy_backup(&self) -> Option<&str> {
-        self.findings.iter().find(|finding| code::BACK_TO_BACKUP.contains(&&*finding.code))?;
+        self.findings.iter().find(|finding| finding.is_any_of(Code::BACK_TO_BACKUP))?;
         self.steps.iter().find_map(|step| match step.op() {
             Op::Restore { from: Origin::Backup { path, .. }, .. } => Some(path.as_str()),
             _ => None,

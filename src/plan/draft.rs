@@ -2,7 +2,7 @@
 
 use std::ops::{Deref, DerefMut};
 
-use crate::base::finding::{Finding, code, permit};
+use crate::base::finding::{Code, Finding, permit};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::{Op, StepChannel};
 use crate::evidence::hosts::HostSection;
@@ -164,7 +164,7 @@ impl PlanDocument {
     /// planning. A new warning about lost writes replaces the saved one.
     pub(crate) fn as_checked(&self, warnings: Vec<Finding>, hosts: Option<HostSection>) -> Self {
         let mut shown = Self { hosts: self.hosts.clone().or(hosts), ..self.clone() };
-        let is_loss = |finding: &Finding| code::BACK_TO_BACKUP.contains(&&*finding.code);
+        let is_loss = |finding: &Finding| finding.is_any_of(Code::BACK_TO_BACKUP);
         if warnings.iter().any(is_loss) {
             shown.plan.findings.retain(|finding| !is_loss(finding));
         }

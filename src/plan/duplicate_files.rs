@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::Observation;
@@ -56,9 +56,9 @@ impl ClusterIdentity {
 
         let message = format!("`{}` is not the only file for its cluster", self.file);
         let finding = if refuses {
-            Finding::refusal("E0142", message)
+            Code::ConflictingClusterFiles.refusal(message)
         } else {
-            Finding::warning("W0142", message)
+            Code::FilesShareCluster.warning(message)
         };
         let help =
             "keep one file for each cluster: delete the copy, or give it its own id and members";

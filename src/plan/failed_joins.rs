@@ -1,6 +1,6 @@
 //! What a plan announces for a learner that does not join: one restart, and with `policy.onFailedJoin` its removal.
 
-use crate::base::finding::Finding;
+use crate::base::finding::Code;
 use crate::cluster::member::Role;
 use crate::cluster::op::Op;
 use crate::plan::document::PlanDocument;
@@ -18,7 +18,9 @@ pub(super) fn require_removal(draft: &mut PlanDraft, file: &TopologyFile) {
     }
     let limit = draft.topology.policy.step_timeout;
     let message = format!("a learner that does not join within {limit} is stopped and removed");
-    draft.add([Finding::warning("W0411", message).detail("`policy.onFailedJoin` is `remove`")]);
+    draft.add([Code::FailedJoinRemovesLearner
+        .warning(message)
+        .detail("`policy.onFailedJoin` is `remove`")]);
     draft.requires.remove_failed_joins = true;
 }
 

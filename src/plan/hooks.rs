@@ -7,7 +7,7 @@
 //! `install_hook.rs` decides when `install` is due. The plan shows the hooks for the cluster as it was planned. A run
 //! calls the same functions with the current state of the cluster.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::Code;
 use crate::base::version::Version;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::model::ClusterModel;
@@ -36,7 +36,7 @@ pub struct HookCall {
 /// recovers or destroys a cluster: a hook may depend on that very cluster.
 pub(super) fn require(draft: &mut PlanDraft, hooks: &Hooks, evidence: &Evidence) {
     if draft.is_recovery() && !draft.steps.is_empty() && hooks.program(Hook::AfterStart).is_some() {
-        draft.add([Finding::warning("W0426", "this plan runs no hooks, because they may need the cluster")
+        draft.add([Code::RecoverySkipsHooks.warning("this plan runs no hooks, because they may need the cluster")
             .help("if an earlier apply has left a member out of service, run `afterStart` for it manually afterwards")]);
     }
     if draft.is_recovery() || draft.purpose() == PlanPurpose::Destroy {
@@ -50,7 +50,7 @@ pub(super) fn require(draft: &mut PlanDraft, hooks: &Hooks, evidence: &Evidence)
             let message = format!("an apply has not run the `afterStart` hook for {member} yet");
             let detail =
                 "`apply` runs it once that member is healthy, even if there are no changes";
-            waiting.push(Finding::warning(code::OUT_OF_SERVICE, message).detail(detail));
+            waiting.push(Code::AfterStartHookPending.warning(message).detail(detail));
         }
     }
 

@@ -3,7 +3,7 @@
 //! etcd cannot listen on a name, so the default is `0.0.0.0`. For drivers that do not read the hosts, this module keeps
 //! the old address, or warns. For the `ssh` driver, see `host_settings/listeners.rs`.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::cluster::observation::{LiveMember, Observation};
@@ -55,7 +55,8 @@ pub(super) fn keeping_addresses(
 }
 
 pub(super) fn listens_everywhere(member: &Name) -> Finding {
-    Finding::warning("W0551", format!("{member} will listen on all addresses of its host"))
+    Code::ListensOnAllAddresses
+        .warning(format!("{member} will listen on all addresses of its host"))
         .help("set the addresses to listen on: `host.listenPeerURLs`, `host.listenClientURLs`")
 }
 

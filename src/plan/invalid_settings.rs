@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::version::Version;
 use crate::config::{
     MemberSettings, SettingEffect, SettingMistake, SettingName, SettingProblem, SettingValues,
@@ -41,15 +41,15 @@ impl ProblemsByMember {
 /// Builds the warning, without details, for a problem that does not refuse a plan.
 pub(crate) fn warning(problem: &SettingProblem, members: &str) -> Finding {
     let (code, consequence) = match problem.effect {
-        SettingEffect::Exits => (code::HARMFUL_SETTING, "is likely to keep etcd from starting"),
-        SettingEffect::BlocksRequests => (code::HARMFUL_SETTING, "blocks requests"),
-        SettingEffect::Ignored => (code::IGNORED_SETTING, "has no effect"),
+        SettingEffect::Exits => (Code::HarmfulSetting, "is likely to keep etcd from starting"),
+        SettingEffect::BlocksRequests => (Code::HarmfulSetting, "blocks requests"),
+        SettingEffect::Ignored => (Code::EtcdIgnoresSetting, "has no effect"),
         SettingEffect::EndlessRetention => {
-            (code::HARMFUL_SETTING, "effectively disables auto-compaction")
+            (Code::HarmfulSetting, "effectively disables auto-compaction")
         }
-        SettingEffect::Risky => (code::HARMFUL_SETTING, "is probably a mistake"),
+        SettingEffect::Risky => (Code::HarmfulSetting, "is probably a mistake"),
     };
-    Finding::warning(code, format!("a setting of {members} {consequence}"))
+    code.warning(format!("a setting of {members} {consequence}"))
 }
 
 /// Returns the warnings that `validate` prints about the file's settings. Loading the file has already checked the
@@ -70,7 +70,7 @@ pub(crate) fn problems_in(topology: &Topology) -> Vec<Finding> {
 
     let fatal = fatal
         .into_iter()
-        .map(|mistake| Finding::warning(code::INVALID_VALUE, mistake.problem).help(mistake.remedy));
+        .map(|mistake| Code::InvalidSettingValue.warning(mistake.problem).help(mistake.remedy));
     fatal.chain(others.findings(warning)).collect()
 }
 
@@ -79,15 +79,15 @@ pub(super) fn refusals(plan: &PlanDocument) -> Vec<Finding> {
     let findings = PlannedStarts::judge(plan).failing.findings(|problem, members| {
         if problem.effect == SettingEffect::BlocksRequests {
             let message = format!("{members} would reject requests with the settings of the file");
-            return Finding::refusal(code::INEFFECTIVE_SETTINGS, message);
+            return Code::SettingCannotWork.refusal(message);
         }
         if let Some(unseen) = problem.assumed {
             let message =
                 format!("{members} will not start unless the host itself sets `{unseen}`");
-            return Finding::warning("W0590", message);
+            return Code::SettingDependsOnAnother.warning(message);
         }
         let message = format!("{members} would not start with the settings of the file");
-        Finding::refusal(code::INVALID_SETTINGS, message)
+        Code::SettingsPreventStart.refusal(message)
     });
 
     let restored = plan.steps.iter().flat_map(|step| plan.restored_settings(step)).collect();

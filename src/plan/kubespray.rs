@@ -3,7 +3,7 @@
 mod inventory;
 mod template;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::config::SettingName;
@@ -67,7 +67,8 @@ pub(super) fn warning(plan: &PlanDocument) -> Finding {
              one that is too old for the data takes the whole cluster down"
         )
     });
-    Finding::warning(code::UNDONE_BY_KUBESPRAY, "the next run of kubespray may undo this change")
+    Code::KubesprayMayUndoChange
+        .warning("the next run of kubespray may undo this change")
         .detail("kubespray rewrites etcd's configuration from its inventory")
         .details(stale_version)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use strum::{EnumIter, IntoEnumIterator as _};
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::cluster::observation::LiveMember;
 use crate::config::{SettingName, SettingValues};
@@ -155,7 +155,8 @@ fn warning(
     let accepted: Vec<_> = lost.iter().map(ToString::to_string).collect();
     let unlike = if of_peers { "which the other members refuse" } else { "which it refuses now" };
     let message = format!("{} will accept {}, {unlike}", job.member, accepted.join(" and "));
-    let finding = Finding::warning(code::LESS_TLS, message)
+    let finding = Code::WeakensTls
+        .warning(message)
         .detail("whoever reaches that port may then be able to read and change every key");
     Some(match lost.first()? {
         TlsProtection::ClientTls | TlsProtection::PeerTls => {

@@ -19,7 +19,7 @@ mod unconfigured_data;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::amount::Size;
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::NEW_HOST;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::op::Op;
@@ -329,7 +329,7 @@ impl PreflightChecker<'_> {
             "the member leaves anyway; before that host boots again, disable its etcd, and delete `{}/member`",
             facts.data.path
         );
-        Some(as_warning("W0512", blocked).help(help))
+        Some(as_warning(Code::StoppedMemberMayRestart, blocked).help(help))
     }
 
     /// Refuses a start at a different location from the one in use, unless the member is new and that location is
@@ -470,7 +470,8 @@ impl PreflightChecker<'_> {
         let Some(site) = self.hosts.of_job(job) else {
             let message =
                 format!("there is no information about {} on `{}`", job.member, job.place().host);
-            return Err(Finding::refusal(code::UNRECORDED_HOST, message)
+            return Err(Code::HostNotInRecording
+                .refusal(message)
                 .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`"));
         };
         site.facts().map(|facts| facts.for_job(job)).map_err(Clone::clone)

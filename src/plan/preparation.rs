@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
@@ -85,12 +85,10 @@ impl CompletedPreparations {
             return Ok(());
         }
 
-        Err(Finding::refusal(
-            "E0339",
-            "new members copy the leader's data, which could not be compared",
-        )
-        .detail(hashes.obstacle(live))
-        .help("to continue without that check: `--no-verify`"))
+        Err(Code::DataComparisonRequired
+            .refusal("new members copy the leader's data, which could not be compared")
+            .detail(hashes.obstacle(live))
+            .help("to continue without that check: `--no-verify`"))
     }
 
     /// Records a preparation as done. It counts as done as soon as it begins, because a failure ends the run.

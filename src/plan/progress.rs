@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 
 use done::restarts::RestartTracker;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::ClusterModel;
@@ -114,7 +114,7 @@ impl<'p> Progress<'p> {
             && !self.plan.ends_cluster(cluster.id);
         // Members that reject our connection may still have a quorum.
         let is_rejected =
-            |why: &[Finding]| why.iter().any(|finding| finding.code != code::NO_ANSWER);
+            |why: &[Finding]| why.iter().any(|finding| !finding.is(Code::NoMemberResponds));
         if let Some(why) = silence.filter(|why| could_answer || is_rejected(why)) {
             return Err(why);
         }

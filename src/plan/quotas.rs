@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::amount::Size;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::action::Origin;
 use crate::cluster::member::Name;
 use crate::cluster::observation::{Disturbance, Observation};
@@ -151,7 +151,7 @@ impl PlanDocument {
     ) -> QuotaSituation {
         let has_alarm = live.disturbances.contains_key(&Disturbance::NoSpace)
             || remains.databases.values().any(|database| database.has_alarm);
-        let has_warned = self.findings.iter().any(|finding| finding.code == code::QUOTA_TOO_SMALL);
+        let has_warned = self.findings.iter().any(|finding| finding.is(Code::QuotaTooSmall));
         let driver = self.topology.driver.capabilities();
         let is_guess = !driver.runs_locally
             && !driver.probes_hosts
@@ -219,11 +219,9 @@ pub(super) fn differ_from_file(plan: &PlanDocument) -> Option<Finding> {
     } else {
         "--restart all"
     };
-    let finding = Finding::warning(
-        code::OTHER_QUOTA,
-        "the quota differs from the file, and this plan does not change it",
-    )
-    .help(format!("restart the members with the file's settings: `{flag}`"));
+    let finding = Code::QuotaDiffersFromFile
+        .warning("the quota differs from the file, and this plan does not change it")
+        .help(format!("restart the members with the file's settings: `{flag}`"));
     let finding = if plan.settings_base().is_some() {
         finding
     } else {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Finding, code, permit};
+use crate::base::finding::{Code, Finding, permit};
 use crate::base::help::{Hint, HintFlag};
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::observation::{Disturbance, LiveMember};
@@ -67,19 +67,17 @@ pub(super) fn requested_first(graph: &mut Graph<'_>, earlier: &Reboots) {
 /// Refuses reboots if the members run on this host, or an alarm keeps the cluster from recording them.
 fn check_is_possible(plan: &PlanDocument) -> Result<(), Finding> {
     if plan.topology.driver.capabilities().runs_locally {
-        return Err(Finding::refusal(
-            code::OWN_HOST,
-            "the members run on the same host as etcdplan",
-        )
-        .detail("the `process` driver reboots nothing")
-        .help("to restart only etcd, use `--restart` instead of `--reboot`"));
+        return Err(Code::WouldRebootOwnHost
+            .refusal("the members run on the same host as etcdplan")
+            .detail("the `process` driver reboots nothing")
+            .help("to restart only etcd, use `--restart` instead of `--reboot`"));
     }
 
     let alarms = [Disturbance::NoSpace, Disturbance::Corrupt];
     let Some(alarm) = alarms.into_iter().find_map(|alarm| plan.base.disturbance(alarm)) else {
         return Ok(());
     };
-    let refusal = Finding::refusal(code::REBOOT_UNRECORDED, "the cluster cannot record a reboot");
+    let refusal = Code::CannotRecordReboot.refusal("the cluster cannot record a reboot");
     Err(Finding { help: alarm.help, ..refusal.detail(alarm.message.as_str()) })
 }
 
@@ -111,7 +109,8 @@ fn check_changes_nothing_else(
 }
 
 pub(super) fn other_changes() -> Finding {
-    Finding::refusal("E0560", "hosts are rebooted only while the cluster matches the file")
+    Code::RebootWithOtherChanges
+        .refusal("hosts are rebooted only while the cluster matches the file")
         .help("first apply the file without `--reboot`")
 }
 
@@ -123,7 +122,7 @@ fn member_is_down(plan: &PlanDocument, change: &Change, earlier: &Reboots) -> Op
     let serves = matches!(live.health, Health::Healthy | Health::Behind);
     (is_concerned && !serves && !earlier.is_requested(live.id)).then(|| {
         let message = format!("no host is rebooted while {live} is {}", live.health);
-        with_repairs(Finding::refusal(code::NOT_BACK, message), live)
+        with_repairs(Code::MemberBlocksReboots.refusal(message), live)
     })
 }
 
@@ -149,7 +148,8 @@ fn boot_would_not_show(plan: &PlanDocument, change: &Change, earlier: &Reboots) 
 
 pub(crate) fn no_start_time(member: &LiveMember) -> Finding {
     let message = format!("nothing would show that the host of {member} has rebooted");
-    Finding::not_yet(code::REBOOT_UNRECORDED, message)
+    Code::CannotRecordReboot
+        .not_yet(message)
         .detail(format!("the metrics of {member} do not say when its process started"))
 }
 
@@ -168,7 +168,8 @@ fn host_is_shared(plan: &PlanDocument, change: &Change) -> Option<Finding> {
 /// Builds the refusal to reboot a host with two members. A step's rules, hooks and voter counts assume that it stops
 /// only one.
 pub(super) fn shared_host(host: &str, member: &Name, other: &Name) -> Finding {
-    Finding::refusal("E0561", format!("a reboot of `{host}` would stop both {member} and {other}"))
+    Code::MembersShareHost
+        .refusal(format!("a reboot of `{host}` would stop both {member} and {other}"))
         .help("give each member a host of its own, or name only the other members in `--reboot`")
 }
 
@@ -184,7 +185,8 @@ fn continuation(plan: &PlanDocument, earlier: &Reboots) -> Option<Finding> {
     });
 
     let lines: Vec<_> = lines.collect();
-    let warning = Finding::warning("W0560", "this continues the reboots of an unfinished apply");
+    let warning =
+        Code::UnfinishedReboots.warning("this continues the reboots of an unfinished apply");
     (!lines.is_empty()).then(|| warning.details(lines))
 }
 

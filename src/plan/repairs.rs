@@ -10,7 +10,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintCommand, HintFlag, HintMembers, HintSubcommand};
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -148,7 +148,8 @@ pub(super) fn postponed(members: &BTreeSet<Name>) -> Option<Finding> {
     }
 
     let message = "the other members cannot be restarted now, so they keep their settings";
-    let warning = Finding::warning(code::ONLY_REPAIRS, message)
+    let warning = Code::UpdatesOnlyDownMembers
+        .warning(message)
         .details(members.iter().map(|name| format!("the settings of {name} differ from the file")))
         .help("apply the file again once the member is back");
     Some(warning)
@@ -163,7 +164,7 @@ pub(super) fn crash_loop_warnings(draft: &PlanDraft, recording: &Recording) -> V
             && !crash_loop.last.is_failed_start()
         {
             let message = format!("{member} is in a crash loop, so it counts as down");
-            warnings.push(Finding::warning(code::CRASH_LOOP, message).detail(crash_loop));
+            warnings.push(Code::CrashLoop.warning(message).detail(crash_loop));
         }
     }
     warnings
@@ -222,7 +223,7 @@ fn hint_for_dead_members(
 impl PlanDocument {
     /// Whether the plan leaves the file's settings pending on the members that run.
     pub(crate) fn only_repairs(&self) -> bool {
-        self.findings.iter().any(|finding| finding.code == code::ONLY_REPAIRS)
+        self.findings.iter().any(|finding| finding.is(Code::UpdatesOnlyDownMembers))
     }
 
     /// The members that a change counts as dead, and that still crash according to these `sites`.

@@ -13,7 +13,7 @@ use std::fmt::Display;
 use serde::Deserialize;
 
 use crate::base::amount::TimeSpan;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintSubcommand};
 use crate::base::json;
 use crate::evidence::hosts::HostSection;
@@ -161,16 +161,17 @@ impl PlanDocument {
 }
 
 fn unreadable(reason: impl Display) -> Finding {
-    Finding::error(code::NOT_A_PLAN, "cannot read this as a saved plan")
+    Code::NotAPlan
+        .error("cannot read this as a saved plan")
         .detail(reason)
         .help(Hint::when("if it is a topology file").run(HintSubcommand::Apply))
         .help(HELP)
 }
 
 pub(crate) fn unsupported(reason: impl Display) -> Finding {
-    Finding::error(code::NOT_A_PLAN, "this plan needs a newer etcdplan").detail(reason).help(HELP)
+    Code::NotAPlan.error("this plan needs a newer etcdplan").detail(reason).help(HELP)
 }
 
 fn edited() -> Finding {
-    Finding::error("E0413", "the plan was changed after it was made").help(HELP)
+    Code::PlanEdited.error("the plan was changed after it was made").help(HELP)
 }

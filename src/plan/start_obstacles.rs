@@ -20,7 +20,7 @@ mod supervisor;
 
 use std::fmt::Display;
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::cluster::observation::LiveMember;
 use crate::config::SettingValues;
 use crate::evidence::hosts::{HostFacts, HostReadiness, SettingChange};
@@ -199,11 +199,11 @@ impl StartContext<'_> {
     }
 
     fn refusal(&self, problem: impl Display) -> Finding {
-        Finding::refusal("E0512", format!("`{}`: {problem}", self.host()))
+        Code::HostNotReady.refusal(format!("`{}`: {problem}", self.host()))
     }
 
-    fn warning(&self, code: &'static str, problem: impl Display) -> Finding {
-        Finding::warning(code, format!("`{}`: {problem}", self.host()))
+    fn warning(&self, code: Code, problem: impl Display) -> Finding {
+        code.warning(format!("`{}`: {problem}", self.host()))
     }
 
     fn get(&self, setting: &str) -> Option<&str> {
@@ -211,8 +211,8 @@ impl StartContext<'_> {
     }
 }
 
-pub(super) fn as_warning(code: &'static str, finding: Finding) -> Finding {
-    Finding { severity: Severity::Warning, code: code.into(), ..finding }
+pub(super) fn as_warning(code: Code, finding: Finding) -> Finding {
+    Finding { severity: Severity::Warning, code: code.as_str().into(), ..finding }
 }
 
 /// Warns about missing facts. A check passes when its facts are missing, so the operator must be told.
@@ -228,5 +228,5 @@ fn warn_about_skipped_checks(start: &StartContext<'_>) -> Vec<Finding> {
     }
 
     let message = format!("not everything was checked on `{}`", start.host());
-    Vec::from_iter((!gaps.is_empty()).then(|| Finding::warning("W0514", message).details(gaps)))
+    Vec::from_iter((!gaps.is_empty()).then(|| Code::CheckSkipped.warning(message).details(gaps)))
 }

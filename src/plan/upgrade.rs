@@ -1,6 +1,6 @@
 //! Warnings and refusals about a change of etcd's version.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
@@ -72,8 +72,9 @@ fn joins_without_upgrade(
                 format!("{name} will join with the etcd on its host, which may be older than {to}")
             }
         };
-        let finding =
-            Finding::warning("W0528", message).detail("etcdplan installs nothing for a new member");
+        let finding = Code::JoinMayMissUpgrade
+            .warning(message)
+            .detail("etcdplan installs nothing for a new member");
         Some(finding.help(format!(
             "install etcd {to} there first, or apply the file again to upgrade that member"
         )))
@@ -93,10 +94,10 @@ pub(crate) fn stale_members(disks: &DiskInspections) -> Option<Finding> {
     });
 
     let fixed = advised_release(Version::new(3, 5, 26));
-    let finding =
-        Finding::refusal("E0372", "members that were removed would come back with etcd 3.6")
-            .details(lines)
-            .help(format!("upgrade to {fixed} or later first, which deletes them"));
+    let finding = Code::RemovedMembersWouldReturn
+        .refusal("members that were removed would come back with etcd 3.6")
+        .details(lines)
+        .help(format!("upgrade to {fixed} or later first, which deletes them"));
     (!finding.details.is_empty()).then_some(finding)
 }
 
@@ -119,12 +120,12 @@ fn mixed_authentication(is_enabled: Option<bool>) -> Finding {
     let crash = "`etcdctl auth status` crashes the members with 3.4 while others run 3.5";
     let unsupported = "etcd does not support a rolling upgrade from 3.4 with authentication";
     let finding = match is_enabled {
-        Some(false) => Finding::warning("W0371", crash),
-        Some(true) => {
-            Finding::warning("W0371", format!("authentication is enabled, and {unsupported}"))
-                .detail(crash)
-        }
-        None => Finding::warning("W0371", unsupported)
+        Some(false) => Code::AuthUnsafeDuringUpgrade.warning(crash),
+        Some(true) => Code::AuthUnsafeDuringUpgrade
+            .warning(format!("authentication is enabled, and {unsupported}"))
+            .detail(crash),
+        None => Code::AuthUnsafeDuringUpgrade
+            .warning(unsupported)
             .detail("could not check whether authentication is enabled")
             .detail(crash),
     };
@@ -134,9 +135,7 @@ fn mixed_authentication(is_enabled: Option<bool>) -> Finding {
 }
 
 fn raft_snapshot_notice(Version { major, minor, .. }: Version) -> Finding {
-    Finding::warning(
-        code::FORCED_SNAPSHOTS,
-        "before the first start, each member is made to write a raft snapshot",
+    Code::ForcesRaftSnapshots.warning("before the first start, each member is made to write a raft snapshot",
     )
     .detail(format!(
         "the log may still contain v2 requests, which prevent etcd {major}.{minor} from starting"

@@ -2,7 +2,7 @@
 //!
 //! They are all derived from the plan itself, so `apply` shows those that a saved plan lacks.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
 use crate::base::url::Url;
 use crate::cluster::member::Health;
@@ -84,10 +84,8 @@ fn no_voter_to_spare(plan: &Plan) -> Option<Finding> {
         _ => format!("steps {}", runs.collect::<Vec<_>>().join(", ")),
     };
 
-    let finding = Finding::warning(
-        code::NO_SPARE_VOTER,
-        format!("during {steps}, one more voter failure stops the cluster"),
-    );
+    let finding = Code::NoSpareVoter
+        .warning(format!("during {steps}, one more voter failure stops the cluster"));
     if plan.steps.first()?.before.can_lose() > 0 {
         return Some(finding);
     }
@@ -111,9 +109,9 @@ fn less_fault_tolerance(plan: &Plan) -> Option<Finding> {
         1 => "only 1 failure".to_owned(),
         count => format!("only {count} failures"),
     };
-    let mut finding =
-        Finding::warning("W0306", format!("after this plan, the cluster tolerates {failures}"))
-            .detail(format!("it shrinks permanently from {before} voters to {after}"));
+    let mut finding = Code::FaultToleranceReduced
+        .warning(format!("after this plan, the cluster tolerates {failures}"))
+        .detail(format!("it shrinks permanently from {before} voters to {after}"));
     if after == 1 {
         finding =
             finding.detail("losing that voter's disk can lose all data since the last backup");
@@ -145,11 +143,9 @@ fn programs_run_unchecked(plan: &Plan) -> Option<Finding> {
             && step.action.host_task().is_some_and(|task| driver.program(&task).is_some())
     };
 
-    let finding = Finding::warning(
-        "W0346",
-        "etcdplan cannot verify that your programs stop or wipe the correct member",
-    )
-    .help("add the `check` program to `driver.exec`");
+    let finding = Code::NoCheckProgram
+        .warning("etcdplan cannot verify that your programs stop or wipe the correct member")
+        .help("add the `check` program to `driver.exec`");
     (!driver.has_check() && plan.steps.iter().any(is_unchecked)).then_some(finding)
 }
 
@@ -171,7 +167,7 @@ fn a_member_is_down(plan: &PlanDocument, change: &Change) -> Option<Finding> {
     };
 
     let message = format!("{member} is {}, and {so}", live.health);
-    let mut finding = Finding::warning(code::MEMBER_DOWN, message);
+    let mut finding = Code::MemberUnhealthy.warning(message);
     finding.details.extend(live.reason.clone());
     if is_kept && !live.health.may_run() {
         finding = finding.help(Hint::new("start it").run(HintFlag::restart(member)));
@@ -197,7 +193,8 @@ fn data_is_sent_anew(plan: &Plan, change: &Change) -> Option<Finding> {
         return None;
     }
 
-    Finding::warning("W0311", format!("the leader sends {size} to the new {}", entry.name))
+    Code::LargeDatabaseTransfer
+        .warning(format!("the leader sends {size} to the new {}", entry.name))
         .help(format!(
             "to stop the member and copy its data instead: set `data: copy` for {}",
             entry.name
@@ -233,7 +230,7 @@ fn no_certificate(plan: &Plan, change: &Change) -> Option<Finding> {
         entry.name,
         lacking.join(" and no ")
     );
-    let finding = Finding::warning("W0312", message)
+    let finding = Code::NewMemberLacksCertificate.warning(message)
         .detail("etcd does not start without a certificate, so the host's own settings or your start program must provide one")
         .help("write the paths of its certificate, its key and the CA into `host.env`");
     Some(finding)

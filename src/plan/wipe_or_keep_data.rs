@@ -3,7 +3,7 @@
 //! The data of a member that does not answer cannot be compared, and a typo in the settings is enough to silence a member.
 //! So `apply` renames such data where it can, and warns before the confirmation where it cannot.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
@@ -27,7 +27,7 @@ impl UnverifiedWipeReason {
     pub(crate) fn warning(self, member: &LiveMember) -> Finding {
         let message =
             format!("{member} does not answer, so its data is deleted without a comparison");
-        Finding::warning("W0340", message).detail(self)
+        Code::DeletesUncomparedData.warning(message).detail(self)
     }
 }
 

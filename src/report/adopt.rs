@@ -9,7 +9,7 @@ mod settings;
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::{MemberId, Name, Role};
@@ -69,7 +69,7 @@ pub(crate) fn topology_file(
             format!("no member answers, so the list of members is from {}", stored.source());
         file.line(&format!("# Check this list: {}.", Text::from(&source).as_str()));
         let doubt = "it may be stale; `recover` compares it with every disk, and asks every member that one lists";
-        file.warnings.push(Finding::warning("W0602", source).detail(doubt));
+        file.warnings.push(Code::MemberListFromHosts.warning(source).detail(doubt));
     }
 
     file.line("members:");
@@ -228,7 +228,8 @@ impl TopologyFileWriter {
         if !guesses.is_empty() {
             let message = format!("the entry of member {} contains guessed values", member.id);
             let help = "correct the entry, and review the plan before you apply it";
-            self.warnings.push(Finding::warning("W0601", message).details(&guesses).help(help));
+            self.warnings
+                .push(Code::IncompleteAdoptedEntry.warning(message).details(&guesses).help(help));
             for guess in &guesses {
                 self.comment("  ", guess);
             }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use crate::base::amount::now;
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::HintSubcommand;
 use crate::base::text::Text;
 use crate::cluster::member::{ClusterId, Health, MemberId};
@@ -126,7 +126,7 @@ impl DoctorReport {
         let (urgent_bugs, bugs): (Vec<_>, Vec<_>) =
             versions.into_iter().filter_map(bugs_of).partition(needs_action);
         let (notes, warnings): (Vec<_>, Vec<_>) =
-            status.warnings.iter().partition(|it| it.code == code::OTHER_MEMBERS);
+            status.warnings.iter().partition(|it| it.is(Code::MembersDifferFromFile));
         findings.extend(urgent_bugs.into_iter().chain(warnings.into_iter().map(as_error)));
         findings.extend(notes.into_iter().cloned());
 
@@ -271,7 +271,7 @@ impl DoctorReport {
     /// Counts the leading findings that describe an outage, including an unfinished apply. A full database counts if
     /// the hosts were read.
     fn incidents(&self) -> usize {
-        let is_full = self.findings.first().is_some_and(|worst| worst.code == code::NO_SPACE);
+        let is_full = self.findings.first().is_some_and(|worst| worst.is(Code::NoSpaceAlarm));
         let apply = usize::from(self.findings.first().is_some_and(is_apply));
         apply + self.causes.len().max(usize::from(is_full && self.hosts.is_some()))
     }
@@ -311,7 +311,7 @@ impl DoctorReport {
     fn problems(&self) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(|it| {
             (self.causes.is_empty() && !self.findings.first().is_some_and(is_apply))
-                || !code::NO_QUORUM.contains(&&*it.code)
+                || !it.is_any_of(Code::NO_QUORUM)
         })
     }
 
@@ -323,7 +323,7 @@ impl DoctorReport {
                 .unanswered
                 .iter()
                 .flatten()
-                .any(|why| why.code == code::SEVERAL_CLUSTERS) =>
+                .any(|why| why.is(Code::EndpointsSpanClusters)) =>
             {
                 return " The members answer as different clusters.".to_owned();
             }
@@ -339,7 +339,7 @@ impl DoctorReport {
         match healthy.checked_sub(standing.quorum()) {
             Some(0) if healthy == voters => " The cluster has no fault tolerance.".to_owned(),
             _ if healthy == voters => String::new(),
-            None if self.findings.iter().any(|it| it.code == code::OVERLOADED) => {
+            None if self.findings.iter().any(|it| it.is(Code::ClusterOverloaded)) => {
                 format!(" {serve} in time.")
             }
             // A voter can only serve if it has a quorum.
@@ -373,7 +373,7 @@ impl DoctorReport {
 }
 
 fn is_apply(finding: &Finding) -> bool {
-    finding.code == code::UNFINISHED_APPLY
+    finding.is(Code::UnfinishedApply)
 }
 
 fn joined(blocks: &[Vec<String>]) -> String {

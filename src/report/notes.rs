@@ -1,8 +1,7 @@
 //! Notes about a plan as a whole. Notes about a single step are in `effects.rs`.
 
 use crate::base::amount::TimeSpan;
-use crate::base::finding::Finding;
-use crate::base::finding::code::{HOST_DRIFT, NO_SPARE_VOTER};
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::cluster::op::Op;
 use crate::diagnosis::listed;
@@ -24,7 +23,7 @@ pub(super) fn summary(plan: &PlanDocument, worst_problem: Option<&Finding>) -> O
     let steps = counted(plan.steps.len(), "step");
     // That warning says the same as the outlook, and names the steps.
     let is_warned = routine::is_degraded(plan)
-        && plan.findings.iter().any(|finding| finding.code == NO_SPARE_VOTER);
+        && plan.findings.iter().any(|finding| finding.is(Code::NoSpareVoter));
     Some(match plan.purpose() {
         PlanPurpose::Bootstrap => format!("{steps}. The plan creates a new, empty cluster."),
         PlanPurpose::Destroy => {
@@ -90,7 +89,7 @@ fn what_matches(plan: &PlanDocument, worst_problem: Option<&Finding>) -> String 
     let is_compared =
         plan.sites().is_some_and(|sites| {
             sites.0.iter().all(|site| site.facts().is_ok_and(|facts| facts.running().is_some()))
-        }) && plan.findings.iter().all(|finding| !HOST_DRIFT.contains(&&*finding.code));
+        }) && plan.findings.iter().all(|finding| !finding.is_any_of(Code::HOST_DRIFT));
     let (file, spare) = (code(&plan.source.file), counted(plan.summary.min_can_lose, "voter"));
     let matches = if is_compared { "matches" } else { "has the members of" };
     match worst_problem.map(|problem| problem.message.as_str()) {

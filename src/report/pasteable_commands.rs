@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn each_way_has_its_file_written_in_a_step_of_its_own() {
-        let mut findings = [Finding::problem("W0305", "")];
+        let mut findings = [Finding::error("W0305", "")];
         let start = Hint::new("start it").run(HintSubcommand::Apply.with([HintFlag::restart("a")]));
         let helps = [
             Hint::new("stop it"),

@@ -1,6 +1,6 @@
 //! Builds the report of a plan, or of a failure to make one.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::cluster::member::Health;
 use crate::cluster::quorum::Standing;
@@ -119,7 +119,7 @@ const FAILED: &str = "Failed: there is no plan to apply.";
 /// With the counts alone, a rollback would look like a restart. They stay first, for the tools that parse them.
 fn headline_with_loss(plan: &PlanDocument) -> Text {
     let counts = headline(plan.summary, plan.applyable);
-    if plan.applyable && plan.findings.iter().any(|it| code::BACK_TO_BACKUP.contains(&&*it.code)) {
+    if plan.applyable && plan.findings.iter().any(|it| it.is_any_of(Code::BACK_TO_BACKUP)) {
         return format!("{} You lose all writes after the backup.", counts.as_str()).into();
     }
     if plan.applyable && plan.starts_restored_data() {

@@ -1,7 +1,7 @@
 //! Selects the findings of a plan that people see. A warning should call for a decision, so routine ones are left out.
 //! JSON has all of them.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::plan::document::PlanDocument;
 use crate::plan::preflight::installers::is_about_departing_api_server;
@@ -16,15 +16,12 @@ pub(super) fn findings(plan: &PlanDocument) -> Vec<Finding> {
         finding.at.extend(causes.flat_map(|warning| warning.at.clone()).collect::<Vec<_>>());
 
         let has_same_fix = |other: &&Finding| {
-            other.code == code::KNOWN_BUG
-                && other.code == finding.code
-                && other.help == finding.help
+            other.is(Code::KnownEtcdBug) && other.code == finding.code && other.help == finding.help
         };
         if let bugs @ [_, _, ..] =
             &plan.findings.iter().filter(has_same_fix).collect::<Vec<_>>()[..]
         {
-            let merged =
-                Finding::warning(code::KNOWN_BUG, "this plan can trigger known bugs in etcd");
+            let merged = Code::KnownEtcdBug.warning("this plan can trigger known bugs in etcd");
             finding = merged.with_causes(bugs.iter().copied().cloned());
         }
 
@@ -40,7 +37,7 @@ pub(super) fn notes(plan: &PlanDocument, depth: Depth) -> impl Iterator<Item = T
         let all: Vec<_> = [message].into_iter().chain(details).map(Text::as_str).collect();
         let note = match depth {
             Depth::Verbose => format!("Note: {}  [{code}]", all.join("; ")),
-            Depth::Normal if code == code::API_SERVER_PAUSES => {
+            Depth::Normal if code == Code::ApiServerPauses.as_str() => {
                 format!("In Kubernetes, {}.", message.as_str())
             }
             Depth::Normal => return None,
@@ -55,16 +52,19 @@ pub(super) fn is_degraded(plan: &PlanDocument) -> bool {
 }
 
 fn is_routine(finding: &Finding, plan: &PlanDocument) -> bool {
-    match &*finding.code {
-        code::NO_SPARE_VOTER => !is_degraded(plan),
-        code::FORCED_SNAPSHOTS | code::API_SERVER_PAUSES => true,
-        code::UNDONE_BY_KUBEADM => is_about_departing_api_server(finding, plan),
-        _ => plan.findings.iter().any(|refusal| is_refused_by(finding, refusal)),
+    if finding.is(Code::NoSpareVoter) {
+        return !is_degraded(plan);
     }
+    if finding.is(Code::KubeadmMayUndoChange) {
+        return is_about_departing_api_server(finding, plan);
+    }
+    finding.is_any_of(&[Code::ForcesRaftSnapshots, Code::ApiServerPauses])
+        || plan.findings.iter().any(|refusal| is_refused_by(finding, refusal))
 }
 
 /// Whether `refusal` repeats this warning about an invalid value. The warning only adds the location in the file.
 fn is_refused_by(warning: &Finding, refusal: &Finding) -> bool {
-    (&*warning.code, &*refusal.code) == (code::INVALID_VALUE, code::INVALID_SETTINGS)
+    warning.is(Code::InvalidSettingValue)
+        && refusal.is(Code::SettingsPreventStart)
         && refusal.details.contains(&warning.message)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::finding::code::OTHER_QUOTA;
+use crate::base::finding::Code;
 use crate::base::text::Text;
 use crate::config::SettingName;
 use crate::evidence::given_settings::settings_of;
@@ -204,7 +204,7 @@ pub(super) fn not_compared(plan: &PlanDocument, reader: ReportAudience) -> Optio
     // The `process` driver has no hosts.
     let unread = if topology.driver.kind == DriverKind::Process { "" } else { unread };
 
-    let has_quota = plan.findings.iter().any(|finding| finding.code == OTHER_QUOTA);
+    let has_quota = plan.findings.iter().any(|finding| finding.is(Code::QuotaDiffersFromFile));
     let others = if has_quota { "Other settings" } else { "Settings" };
     let note = match plan.settings_base() {
         Some(_) if has_settings => {

@@ -8,7 +8,7 @@ mod fleet;
 mod hosts;
 mod metrics;
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::HintSubcommand;
 use crate::base::text::Text;
 use crate::cluster::observation::{LiveMember, Observation};
@@ -118,9 +118,7 @@ impl ClusterStatus {
             return;
         }
 
-        let finding = Finding::problem(
-            "W0731",
-            "the cluster's health has changed during the window",
+        let finding = Code::HealthChangedDuringCheck.problem("the cluster's health has changed during the window",
         )
         .details(past.iter().map(|then| format!("before it: {}", then.message.as_str())))
         .help(
@@ -187,7 +185,7 @@ impl ClusterStatus {
             found.retain(|finding| !guesses.contains(finding));
         }
 
-        for finding in self.findings.iter_mut().filter(|it| code::NO_QUORUM.contains(&&*it.code)) {
+        for finding in self.findings.iter_mut().filter(|it| it.is_any_of(Code::NO_QUORUM)) {
             finding.help.clear();
         }
 
@@ -210,7 +208,7 @@ impl ClusterStatus {
             }
         }
 
-        self.warnings.retain(|warning| warning.code != code::OTHER_MEMBERS);
+        self.warnings.retain(|warning| !warning.is(Code::MembersDifferFromFile));
     }
 
     pub(crate) fn add_unfinished(&mut self, apply: &UnfinishedApply) {

@@ -1,6 +1,6 @@
 //! Peer URLs must be valid, and reachable by the other members.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
 use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
@@ -22,7 +22,7 @@ fn new_peer_urls<'a>(case: &RuleContext<'a>) -> Option<&'a Urls> {
 pub(super) fn peer_urls_are_valid(case: &RuleContext<'_>) -> Option<Finding> {
     let problem = new_peer_urls(case)?.as_peer_urls().err()?;
     let help = "write scheme, host and port: `http://10.0.4.11:2380`";
-    Some(Finding::refusal("E0325", problem).detail(case.action.doing()).help(help))
+    Some(Code::InvalidPeerUrl.refusal(problem).detail(case.action.doing()).help(help))
 }
 
 /// Refuses a peer URL that another member has. etcd would answer `Peer URLs already exists`.
@@ -30,12 +30,12 @@ pub(super) fn peer_urls_are_free(case: &RuleContext<'_>) -> Option<Finding> {
     for url in new_peer_urls(case)? {
         for (owner, other) in case.other_members() {
             if other.peer_urls.iter().any(|taken| taken.is_at(url)) {
-                return Finding::refusal(
-                    "E0326",
-                    format!("the peer URL `{url}` belongs to {owner}"),
-                )
-                .help(format!("give {owner} another peer URL first, or take it out of the file"))
-                .into();
+                return Code::PeerUrlInUse
+                    .refusal(format!("the peer URL `{url}` belongs to {owner}"))
+                    .help(format!(
+                        "give {owner} another peer URL first, or take it out of the file"
+                    ))
+                    .into();
             }
         }
     }
@@ -57,7 +57,8 @@ pub(super) fn members_find_each_other(case: &RuleContext<'_>) -> Option<Finding>
         }
     })?;
 
-    Finding::refusal("E0328", format!("no other machine reaches {name} at its peer URL `{urls}`"))
+    Code::AdvertisesLocalhost
+        .refusal(format!("no other machine reaches {name} at its peer URL `{urls}`"))
         .help(format!("write the address of its machine into `peerURLs` of {name}"))
         .into()
 }
@@ -77,7 +78,8 @@ pub(super) fn learners_keep_their_urls(case: &RuleContext<'_>) -> Option<Finding
     when(!all_are_fixed)?;
 
     let message = format!("etcd would list the learner {} as a voter", case.member);
-    Finding::refusal("E0324", message)
+    Code::CannotChangeLearnerUrl
+        .refusal(message)
         .detail("etcd issue 21694, fixed in 3.5.31 and 3.6.12")
         .help(
             Hint::new("replace the learner with a new member").run(HintFlag::replace(case.member)),
@@ -100,10 +102,11 @@ pub(super) fn certificates_come_first(case: &RuleContext<'_>) -> Option<Finding>
     let member = case.member;
     if case.limits.allow_outage {
         let message = format!("members that have no certificate yet will not reach {member}");
-        return Some(Finding::warning("W0302", message).detail("allowed by `--allow-outage`"));
+        return Some(Code::WritesWillStop.warning(message).detail("allowed by `--allow-outage`"));
     }
 
-    Finding::refusal("E0327", format!("{member} would be the first member with https for peers"))
+    Code::PeersUnreadyForTls
+        .refusal(format!("{member} would be the first member with https for peers"))
         .detail(format!(
             "{other} uses http, and etcdplan cannot verify that it trusts the certificate"
         ))

@@ -1,7 +1,6 @@
 //! No member changes during an alarm, an election or a downgrade, except by the steps that end it.
 
-use crate::base::finding::Finding;
-use crate::base::finding::code::UNFINISHED_APPLY;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintMembers, StockHint};
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::model::ClusterModel;
@@ -29,7 +28,7 @@ pub fn troubles(live: &Observation) -> Vec<Finding> {
 pub fn unfinished_apply(live: &Observation) -> Option<Finding> {
     let LastApply { plan_id, by, .. } = live.last_apply.as_ref().filter(|last| !last.finished)?;
     let (plan, by) = (plan_id.as_str(), by.as_str());
-    Finding::warning(UNFINISHED_APPLY, format!("an apply has not finished: {by}, plan {plan}"))
+    Code::UnfinishedApply.warning(format!("an apply has not finished: {by}, plan {plan}"))
         .help("if that apply is no longer running: run its command again, with the same file and flags")
         .into()
 }
@@ -92,7 +91,8 @@ pub(super) fn a_corrupt_member_leaves_first(case: &RuleContext<'_>) -> Option<Fi
     when(!comes_back && !never_started)?;
 
     let name = corrupt.first()?;
-    let finding = Finding::refusal("E0331", format!("{name} holds different data from the others"))
+    let finding = Code::CorruptAlarm
+        .refusal(format!("{name} holds different data from the others"))
         .detail("the CORRUPT alarm is active for it");
     // The plan calls a member by its id if a new member takes its name.
     let unasked = corrupt.iter().filter(|name| name.parse::<MemberId>().is_err());

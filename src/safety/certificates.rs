@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::amount::{date, seconds};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::StockHint;
 use crate::cluster::observation::LiveMember;
 use crate::evidence::certificates::{
@@ -67,7 +67,7 @@ fn lacks_name_or_usage(
 
     let message =
         format!("{member} would not be able to rejoin: the peer certificate of {owner} {lack}");
-    let mut finding = Finding::refusal("E0360", message);
+    let mut finding = Code::CertificateBlocksRejoin.refusal(message);
     if lack == PeerCertificateDefect::Name && owner.id != member.id {
         let host = owner.peer_urls.first_host();
         finding = finding.detail(format!(
@@ -150,24 +150,23 @@ fn unchecked(certificates: &Certificates) -> Option<Finding> {
     let hidden =
         certificates.unreached.iter().map(|url| format!("there was no handshake with `{url}`"));
     let message = "the peer certificates were not checked, and a restart needs valid ones";
-    Some(Finding::warning("W0363", message).details(hidden))
+    Some(Code::PeerCertificatesNotChecked.warning(message).details(hidden))
 }
 
 fn refusal(member: &LiveMember, faults: Vec<(&LiveMember, String)>) -> Finding {
     let faults = faults.into_iter().map(|(owner, fault)| format!("{owner}: {fault}"));
     let message = format!("{member} would not be able to rejoin: a peer certificate is not valid");
-    Finding::refusal("E0360", message)
+    Code::CertificateBlocksRejoin
+        .refusal(message)
         .details(faults.collect::<BTreeSet<_>>())
         .help(StockHint::RenewInPlace)
 }
 
 fn ca_has_expired(member: &LiveMember, ca: &CertificateValidity) -> Finding {
     let CertificateValidity { source, subject, expires, .. } = ca;
-    Finding::refusal(
-        "E0360",
-        format!("{member} would not be able to rejoin: the CA of its peers has expired"),
-    )
-    .detail(format!("`{}`: {}, until {}", source.as_str(), subject.as_str(), date(*expires)))
-    .help(AFTER_THE_CA)
-    .help("if the members already have a renewed CA, name its file: `--cacert`")
+    Code::CertificateBlocksRejoin
+        .refusal(format!("{member} would not be able to rejoin: the CA of its peers has expired"))
+        .detail(format!("`{}`: {}, until {}", source.as_str(), subject.as_str(), date(*expires)))
+        .help(AFTER_THE_CA)
+        .help("if the members already have a renewed CA, name its file: `--cacert`")
 }

@@ -1,6 +1,6 @@
 //! The changes in etcd's releases that lock existing clients out, each with its source.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::cluster::observation::Observation;
 use crate::evidence::features::{Features, WITH_GUARDED_CALLS, arrives};
@@ -63,7 +63,8 @@ pub(crate) fn crossed(live: &Observation, features: Features, to: Version) -> Ve
         }
 
         let ClientChange { what, who, help, source, .. } = change;
-        let warning = Finding::warning("W0372", format!("etcd {to} can lock clients out: {what}"))
+        let warning = Code::UpgradeMayBreakClients
+            .warning(format!("etcd {to} can lock clients out: {what}"))
             .detail(*who)
             .detail(format!("source: {source}"))
             .help(*help);

@@ -1,7 +1,7 @@
 //! The rules for compacting and for disarming alarms, apart from the need for a quorum.
 
 use crate::base::amount::Size;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintMembers};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{Disturbance, LiveMember};
@@ -37,7 +37,8 @@ pub(crate) fn alarm_is_back(evidence: &NamedEvidence) -> Finding {
         return finding.into_error();
     }
 
-    let raised = Finding::error("E0383", "the alarm was disarmed, and a write has raised it again");
+    let raised =
+        Code::DatabaseStillFull.error("the alarm was disarmed, and a write has raised it again");
     let mut running = evidence.live.members.iter().filter(|member| member.health.may_run());
     if running.all(|member| member.db_size.is_some())
         && let Some(largest) = evidence.live.db_size()
@@ -61,7 +62,8 @@ fn still_full(evidence: &NamedEvidence, assumed_quota: Option<Size>) -> Option<F
     let full = || live.members.iter().filter(is_full);
     let size = full().filter_map(|member| member.db_size).max()?;
 
-    let finding = Finding::refusal("E0383", "the database is still full, so the alarm stays")
+    let finding = Code::DatabaseStillFull
+        .refusal("the database is still full, so the alarm stays")
         .details(full().filter_map(LiveMember::fullness));
     if full().all(|member| member.role == Role::Learner) {
         let help = "a learner cannot be defragmented, so replace it, with a file that changes nothing else";

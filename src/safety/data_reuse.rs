@@ -1,6 +1,6 @@
 //! The rules that keep a member's data from being used twice, forgotten, or cleared by mistake.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
 use crate::cluster::member::Health;
 use crate::cluster::model::Member;
@@ -11,7 +11,8 @@ use crate::safety::{RuleContext, when};
 /// leaders and lost writes.
 pub(super) fn nobody_starts_without_data(case: &RuleContext<'_>) -> Option<Finding> {
     when(case.op.starts() && case.target()?.health == Health::Wiped)?;
-    Finding::refusal("E0342", format!("the data directory of {} is empty", case.member))
+    Code::MemberDataMissing
+        .refusal(format!("the data directory of {} is empty", case.member))
         .detail("a voter that has forgotten its votes may vote twice")
         .help(Hint::new("let a new member take its place").run(HintFlag::replace(case.member)))
         .into()
@@ -20,12 +21,10 @@ pub(super) fn nobody_starts_without_data(case: &RuleContext<'_>) -> Option<Findi
 /// Refuses to restart a corrupt member. Its alarm and data would not change, so the step would never finish.
 pub(super) fn no_restart_cures_corruption(case: &RuleContext<'_>) -> Option<Finding> {
     when(case.op.restarts() && case.target()?.health == Health::Corrupt)?;
-    Finding::refusal(
-        "E0331",
-        format!("{} holds different data, and a restart does not repair it", case.member),
-    )
-    .help(Hint::new("replace it first").run(HintFlag::replace(case.member)))
-    .into()
+    Code::CorruptAlarm
+        .refusal(format!("{} holds different data, and a restart does not repair it", case.member))
+        .help(Hint::new("replace it first").run(HintFlag::replace(case.member)))
+        .into()
 }
 
 /// Blocks starting a member that may already be running, and moving or reusing the data of one that is not stopped.
@@ -40,18 +39,19 @@ pub(super) fn data_is_used_once(case: &RuleContext<'_>) -> Option<Finding> {
     // If its data has moved to another host, its old process was stopped permanently.
     if matches!(case.op, Op::Start { .. }) && health == Health::Unknown && !data_moved {
         let message = format!("{} may already be running: it is {health}", case.member);
-        return Some(Finding::not_yet("E0341", message));
+        return Some(Code::MemberNotStopped.not_yet(message));
     }
 
     when(takes_data && health != Health::Stopped && !case.cluster.satisfies(case.action))?;
-    Some(Finding::refusal("E0341", format!("{} must be stopped: it is {health}", case.member)))
+    Some(Code::MemberNotStopped.refusal(format!("{} must be stopped: it is {health}", case.member)))
 }
 
 /// Refuses to clear a member's data until it is removed and stopped. The data of a listed member holds its votes.
 pub(super) fn only_data_of_nobody_is_cleared(case: &RuleContext<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::Wipe { .. }) || puts_removed_aside(case))?;
     when(case.cluster.leftover.contains(case.member) || case.target().is_some())?;
-    Finding::refusal("E0340", format!("the data of {} is still in use", case.member))
+    Code::DataInUse
+        .refusal(format!("the data of {} is still in use", case.member))
         .help("remove the member and stop its process first")
         .into()
 }
@@ -61,12 +61,13 @@ pub(super) fn only_a_lost_cluster_is_restored(case: &RuleContext<'_>) -> Option<
     when(matches!(case.op, Op::PutAside { .. }) || case.op.replaces_cluster())?;
     when(!puts_removed_aside(case))?;
     let (name, voter) = case.other_voters().find(|(_, voter)| voter.health.may_run())?;
-    Finding::refusal(
-        code::MAY_BE_ALIVE,
-        format!("the cluster may be alive: {name} is {}", voter.health),
-    )
-    .help(Hint::new(format!("start {name}, or confirm that it is lost")).run(HintFlag::lost(name)))
-    .into()
+    Code::MemberMayBeAlive
+        .refusal(format!("the cluster may be alive: {name} is {}", voter.health))
+        .help(
+            Hint::new(format!("start {name}, or confirm that it is lost"))
+                .run(HintFlag::lost(name)),
+        )
+        .into()
 }
 
 /// Whether the action renames the data of a removed member. A recovery renames and keeps the data of listed members.

@@ -4,7 +4,7 @@
 //! and the leader then judge the step as they judge a restart: leadership moves first, and enough other voters must
 //! be healthy. Unlike a restart, it ends by itself, so `--allow-outage` lets it suspend the quorum of any cluster.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::LiveMember;
@@ -19,7 +19,8 @@ pub(super) fn only_healthy_voters_are_defragmented(case: &RuleContext<'_>) -> Op
     let member = case.target()?;
 
     if member.role == Role::Learner {
-        return Finding::refusal("E0381", format!("cannot defragment {name}: it is a learner"))
+        return Code::CannotDefragmentMember
+            .refusal(format!("cannot defragment {name}: it is a learner"))
             .help(
                 Hint::new(
                     "defragment the voters, then replace the learner so that it copies their data",
@@ -30,7 +31,8 @@ pub(super) fn only_healthy_voters_are_defragmented(case: &RuleContext<'_>) -> Op
     }
 
     when(member.health != Health::Healthy)?;
-    Finding::not_yet("E0381", format!("cannot defragment {name}: it is {}", member.health))
+    Code::CannotDefragmentMember
+        .not_yet(format!("cannot defragment {name}: it is {}", member.health))
         .help(format!("bring back {name}"))
         .into()
 }
@@ -45,7 +47,8 @@ pub(super) fn voters_catch_up_first(case: &RuleContext<'_>) -> Option<Finding> {
         .other_voters()
         .find(|(_, voter)| matches!(voter.health, Health::Behind | Health::Leaderless))?;
     let message = format!("{} must wait: {name} may be catching up", case.action.doing());
-    Finding::not_yet("E0382", message)
+    Code::DefragmentMustWait
+        .not_yet(message)
         .help(Hint::when("if that voter stays disconnected").run(HintFlag::AllowOutage))
         .into()
 }
@@ -62,7 +65,7 @@ pub(super) fn no_snapshot_is_under_way(case: &RuleContext<'_>) -> Option<Finding
 
     let message =
         format!("{} must wait: {member} is sending or receiving a snapshot", case.action.doing());
-    Some(Finding::not_yet("E0382", message))
+    Some(Code::DefragmentMustWait.not_yet(message))
 }
 
 /// Delays a defragmentation while a backup is read from its member. It could not close the old file until the backup
@@ -75,7 +78,7 @@ pub(super) fn no_backup_is_read(case: &RuleContext<'_>) -> Option<Finding> {
 
     let message =
         format!("{} must wait: a client is reading a backup from it", case.action.doing());
-    Finding::not_yet("E0382", message).help("wait for that backup, or cancel it").into()
+    Code::DefragmentMustWait.not_yet(message).help("wait for that backup, or cancel it").into()
 }
 
 #[cfg(test)]

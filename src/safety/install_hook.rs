@@ -1,6 +1,6 @@
 //! Keeps the `install` hook from taking down a second member after it may have broken one.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
 use crate::cluster::op::Op;
 use crate::safety::{RuleContext, when};
@@ -15,16 +15,16 @@ pub(super) fn none_has_failed(case: &RuleContext<'_>) -> Option<Finding> {
 
     let (name, _) =
         case.other_members().find(|(name, other)| is_untried(*name) && !other.health.may_run())?;
-    Finding::refusal(
-        "E0439",
-        format!("{name} has not come back since the `install` hook ran for it"),
-    )
-    .detail(format!("the same could happen to {}", case.member))
-    .help(Hint::new("find the cause in its log, and start it first").run(HintFlag::restart(name)))
-    .help(
-        Hint::when("if it is lost")
-            .say("replace it first, with `cluster.version` set to the running version")
-            .run(HintFlag::replace(name)),
-    )
-    .into()
+    Code::MemberDownAfterInstall
+        .refusal(format!("{name} has not come back since the `install` hook ran for it"))
+        .detail(format!("the same could happen to {}", case.member))
+        .help(
+            Hint::new("find the cause in its log, and start it first").run(HintFlag::restart(name)),
+        )
+        .help(
+            Hint::when("if it is lost")
+                .say("replace it first, with `cluster.version` set to the running version")
+                .run(HintFlag::replace(name)),
+        )
+        .into()
 }

@@ -1,6 +1,6 @@
 //! Members join one at a time, and become voters once they are in sync.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::cluster::member::Health;
 use crate::cluster::model::look_elsewhere;
@@ -17,7 +17,8 @@ pub(super) fn nothing_changes_beside_an_unstarted_voter(case: &RuleContext<'_>) 
 
     let mut others = case.other_voters();
     let (name, _) = others.find(|(_, voter)| voter.health == Health::Unstarted)?;
-    Finding::not_yet("E0314", format!("{name} is listed as a voter and has never started"))
+    Code::VoterNeverStarted
+        .not_yet(format!("{name} is listed as a voter and has never started"))
         .help(format!("start {name}, or take it out of the file"))
         .into()
 }
@@ -29,7 +30,7 @@ pub(super) fn nothing_joins_beside_a_dead_voter(case: &RuleContext<'_>) -> Optio
     let (name, voter) = case.other_voters().find(is_down)?;
 
     let message = format!("cannot add {} while voter {name} is {}", case.member, voter.health);
-    let finding = Finding::not_yet("E0315", message);
+    let finding = Code::DownVoterBlocksJoin.not_yet(message);
     if voter.health == Health::Unknown {
         return Some(look_elsewhere(finding.detail("other members may be connected to it")));
     }
@@ -44,7 +45,8 @@ pub(super) fn nothing_joins_beside_a_dead_voter(case: &RuleContext<'_>) -> Optio
 pub(super) fn one_learner_at_a_time(case: &RuleContext<'_>) -> Option<Finding> {
     when(case.adds())?;
     let (name, _) = case.cluster.learners().find(|(name, _)| *name != case.member)?;
-    Finding::refusal("E0316", format!("cannot add {} while {name} is a learner", case.member))
+    Code::LearnerLimitReached
+        .refusal(format!("cannot add {} while {name} is a learner", case.member))
         .detail("etcd lets one learner join at a time, and a permanent learner counts")
         .help(format!(
             "make {name} a voter, or remove it from the file until the other members have joined"
@@ -60,7 +62,8 @@ pub(super) fn only_members_in_sync_vote(case: &RuleContext<'_>) -> Option<Findin
     when(case.promotes())?;
     let health = case.target()?.health;
     when(health != Health::Healthy)?;
-    Finding::not_yet("E0318", format!("{} cannot vote yet: it is {health}", case.member))
+    Code::LearnerNotInSync
+        .not_yet(format!("{} cannot vote yet: it is {health}", case.member))
         .help("check that it is running, and that the other members can reach its peer URL")
         .into()
 }
@@ -74,9 +77,7 @@ pub(super) fn learners_catch_up_undisturbed(case: &RuleContext<'_>) -> Option<Fi
     let (name, _) = case.cluster.learners().find(|(name, learner)| {
         *name != case.member && learner.health != Health::Healthy && learner.health.may_run()
     })?;
-    Finding::not_yet(
-        "E0320",
-        format!("{} must wait: learner {name} is catching up", case.action.doing()),
+    Code::WouldInterruptLearner.not_yet(format!("{} must wait: learner {name} is catching up", case.action.doing()),
     )
     .help(Hint::new(format!(
         "if the learner never catches up: remove {name} from the file, and apply with `--allow-outage`"

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintSubcommand};
 use crate::base::version::Version;
 use crate::cluster::op::Op;
@@ -183,7 +183,8 @@ pub(super) fn met_by(case: &RuleContext<'_>) -> impl Iterator<Item = Finding> {
         let mut versions = case.cluster.members.values().filter_map(|member| member.version);
         let (version, fixed) =
             versions.find_map(|version| Some((version, bug.fixed_after(version)?)))?;
-        Finding::warning(code::KNOWN_BUG, format!("etcd {version} has a known bug: {}", bug.what))
+        Code::KnownEtcdBug
+            .warning(format!("etcd {version} has a known bug: {}", bug.what))
             .detail(format!("source: {}", bug.source))
             .help(format!("upgrade to {} or later first", advised_release(fixed)))
             .into()
@@ -234,7 +235,7 @@ fn listing(version: Version, message: String) -> Option<Finding> {
     if lines.is_empty() {
         return None;
     }
-    Some(Finding::warning(code::KNOWN_BUG, message).details(lines))
+    Some(Code::KnownEtcdBug.warning(message).details(lines))
 }
 
 impl KnownBug {

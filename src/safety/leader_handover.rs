@@ -1,6 +1,6 @@
 //! The leader hands over leadership before it goes down.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
@@ -10,7 +10,8 @@ use crate::safety::RuleContext;
 /// leader is elected.
 pub(super) fn leader_moves_first(case: &RuleContext<'_>) -> Option<Finding> {
     let first = case.cluster.move_leader_first(case.action, [])?;
-    Finding::refusal("E0321", format!("{} leads the cluster", case.member))
+    Code::MemberIsLeader
+        .refusal(format!("{} leads the cluster", case.member))
         .help(format!("first: {first}"))
         .into()
 }
@@ -27,7 +28,7 @@ pub(super) fn leadership_can_move(case: &RuleContext<'_>) -> Option<Finding> {
     };
 
     let message = format!("leadership cannot move from {} to {to}: {reason}", case.member);
-    Some(Finding::not_yet("E0322", message))
+    Some(Code::NextLeaderUnhealthy.not_yet(message))
 }
 
 /// Blocks a step whose leader has a broken link to a member, or only warns with `--allow-outage`.
@@ -47,11 +48,11 @@ pub(super) fn next_leader_reaches_everyone(case: &RuleContext<'_>) -> Option<Fin
     let message = format!("{other} would be cut off with {leader} as the leader");
     let evidence = format!("the link between {leader} and {other} is broken");
     if case.limits.allow_outage {
-        let finding = Finding::warning("W0329", message).detail(evidence);
+        let finding = Code::NextLeaderIsolatesMember.warning(message).detail(evidence);
         return Some(finding.detail("allowed by `--allow-outage`"));
     }
 
-    Finding::not_yet("E0329", message)
+    Code::WouldIsolateMember.not_yet(message)
         .detail(evidence)
         .help("let both reach each other's peer URL: check firewalls and peer certificates")
         .help(Hint::new("if the repair needs a restart: first restart only the end that needs it, with `--restart NAME`").changes_flags())

@@ -1,6 +1,6 @@
 //! The rules that keep enough healthy voters at every moment.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{GROW_FIRST, Hint, HintFlag};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::model::{ClusterModel, Member, look_elsewhere};
@@ -57,7 +57,8 @@ pub(super) fn quorum_is_needed(case: &RuleContext<'_>) -> Option<Finding> {
 /// Refuses to remove the last voter, as etcd does, because no cluster would be left.
 pub(super) fn last_voter_stays(case: &RuleContext<'_>) -> Option<Finding> {
     when(case.before.voters > 0 && case.after.voters == 0)?;
-    Finding::refusal("E0313", format!("{} is the last voter", case.member))
+    Code::WouldRemoveLastVoter
+        .refusal(format!("{} is the last voter", case.member))
         .help("first add another voter, at a different address")
         .into()
 }
@@ -69,7 +70,7 @@ pub(super) fn last_voter_stays(case: &RuleContext<'_>) -> Option<Finding> {
 pub(super) fn quorum_stays(case: &RuleContext<'_>) -> Option<Finding> {
     let is_lost = case.before.has_quorum() && !case.lowest.has_quorum();
     when(is_lost && case.after.voters > 0 && !is_outage(case))?;
-    Some(refuse(case, "E0310", format!("{} would lose quorum", case.action.doing())))
+    Some(refuse(case, Code::WouldLoseQuorum, format!("{} would lose quorum", case.action.doing())))
 }
 
 /// Blocks an action that causes an outage, or only warns if the operator has allowed it. With one or two voters, every
@@ -81,13 +82,14 @@ pub(super) fn outage_is_allowed(case: &RuleContext<'_>) -> Option<Finding> {
     if case.limits.allow_outage || (is_restart && case.evidence.allows_restart_outage) {
         let by = if case.limits.allow_outage { "--allow-outage" } else { "policy.allowOutage" };
         let message = format!("the cluster accepts no writes while {} is down", case.member);
-        return Some(Finding::warning("W0302", message).detail(format!("allowed by `{by}`")));
+        return Some(Code::WritesWillStop.warning(message).detail(format!("allowed by `{by}`")));
     }
 
     let message = format!("{} stops all writes", case.action.doing());
     let down: Vec<&str> = case.other_voters().filter(is_down).map(|(name, _)| &**name).collect();
     let finding = if down.is_empty() {
-        let mut refusal = Finding::refusal("E0311", message)
+        let mut refusal = Code::OutageNotAllowed
+            .refusal(message)
             .detail(format!("every one of {} voters is needed for quorum", case.before.voters));
         if is_restart {
             refusal = refusal.detail(
@@ -97,7 +99,8 @@ pub(super) fn outage_is_allowed(case: &RuleContext<'_>) -> Option<Finding> {
         // No member can join during an alarm or a downgrade.
         if case.cluster.disturbances.is_empty() { refusal.help(GROW_FIRST) } else { refusal }
     } else {
-        Finding::not_yet("E0311", message)
+        Code::OutageNotAllowed
+            .not_yet(message)
             .detail(format!(
                 "every healthy voter is needed for quorum; not healthy: {}",
                 down.join(", ")
@@ -115,7 +118,10 @@ pub(super) fn enough_can_be_lost(case: &RuleContext<'_>) -> Option<Finding> {
     let lowers = case.lowest.can_lose() < case.before.can_lose();
     when(lowers && case.lowest.can_lose() < floor)?;
     let message = format!("{} goes below `policy.minCanLose: {floor}`", case.action.doing());
-    Some(refuse(case, "E0312", message).help("add members first, or lower `policy.minCanLose`"))
+    Some(
+        refuse(case, Code::ViolatesMinCanLose, message)
+            .help("add members first, or lower `policy.minCanLose`"),
+    )
 }
 
 /// Refuses a plan that ends below `policy.minCanLose`, and warns if it only begins below it.
@@ -125,13 +131,14 @@ pub fn missed_floor(now: &ClusterModel, end: &ClusterModel, limits: &Limits) -> 
     if end.standing().can_lose() >= floor {
         when(now.can_lose() < floor)?;
         let message = format!("`policy.minCanLose: {floor}` is not met yet");
-        return Some(Finding::warning("W0303", message).detail(format!("now: {now}")));
+        return Some(Code::MinCanLoseUnmet.warning(message).detail(format!("now: {now}")));
     }
 
     let down: Vec<&str> = end.voters().filter(is_down).map(|(name, _)| &**name).collect();
     let help =
         if down.is_empty() { "add voters" } else { &format!("bring back {}", down.join(", ")) };
-    Finding::refusal("E0312", format!("the cluster would stay below `policy.minCanLose: {floor}`"))
+    Code::ViolatesMinCanLose
+        .refusal(format!("the cluster would stay below `policy.minCanLose: {floor}`"))
         .detail(format!("at the end: {}", end.standing()))
         .help(format!("{help}, or lower `policy.minCanLose`"))
         .into()
@@ -150,10 +157,10 @@ fn is_outage(case: &RuleContext<'_>) -> bool {
 
 /// Builds a refusal that shows the voter counts and the unhealthy voters. The refusal is temporary if a voter is down,
 /// since the voter may come back. Otherwise it is permanent.
-fn refuse(case: &RuleContext<'_>, code: &'static str, message: String) -> Finding {
+fn refuse(case: &RuleContext<'_>, code: Code, message: String) -> Finding {
     let down: Vec<&str> = case.other_voters().filter(is_down).map(|(name, _)| &**name).collect();
     let all_are_up = down.is_empty();
-    let refuse = if all_are_up { Finding::refusal } else { Finding::not_yet };
+    let refuse = if all_are_up { Code::refusal } else { Code::not_yet };
     let finding = refuse(code, message)
         .detail(format!("now: {}", case.before))
         .detail(format!("then: {}", case.lowest));

@@ -2,7 +2,7 @@
 //! writes, in the whole cluster.
 
 use crate::base::amount::Size;
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::evidence::databases::{DEFAULT_QUOTA, NEARLY_FULL, QUOTA};
 use crate::safety::{RuleContext, when};
@@ -71,7 +71,7 @@ impl NextQuota {
         };
 
         let message = format!("{member} would have a quota of {quota} for its database");
-        let mut finding = Finding::refusal(code::QUOTA_TOO_SMALL, message);
+        let mut finding = Code::QuotaTooSmall.refusal(message);
         if quota == DEFAULT_QUOTA {
             finding = finding.detail(
                 "that is etcd's default, which applies unless the file or the host sets a quota",
@@ -102,7 +102,8 @@ impl NextQuota {
         let percent = size.0.saturating_mul(100).checked_div(quota.0)?;
         when(quota < present && percent >= NEARLY_FULL)?;
 
-        Finding::warning("W0383", format!("the database will be at {percent} % of the new quota"))
+        Code::DatabaseNearlyFull
+            .warning(format!("the database will be at {percent} % of the new quota"))
             .detail(format!("{member} has {size}, and its quota goes from {present} to {quota}"))
             .detail("at 100 %, the NOSPACE alarm blocks all writes")
             .help(format!("write `{QUOTA}: \"{}\"` into `host.env`", present.0))

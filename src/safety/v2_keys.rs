@@ -1,6 +1,6 @@
 //! etcd 3.6 does not start on data that has keys of the v2 API.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::evidence::features::crosses;
 use crate::evidence::v2::{V2Keys, WITHOUT_V2};
 use crate::safety::{NamedEvidence, RuleContext, when};
@@ -20,9 +20,7 @@ pub(super) fn none_block_the_upgrade(case: &RuleContext<'_>) -> Option<Finding> 
     let from = live.members.iter().filter_map(|member| member.version).min()?;
     when(crosses(from, case.op.started_version(*wanted_version)?, WITHOUT_V2))?;
 
-    Finding::refusal(
-        "E0370",
-        "the cluster has v2 API keys, which prevent etcd 3.6 from starting",
+    Code::V2KeysBlockUpgrade.refusal("the cluster has v2 API keys, which prevent etcd 3.6 from starting",
     )
     .detail(evidence)
     .help("move the v2 clients to v3, then delete the v2 keys: `ETCDCTL_API=2 etcdctl rm --recursive KEY`")

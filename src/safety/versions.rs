@@ -1,6 +1,6 @@
 //! Which etcd versions can run in one cluster.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
 use crate::base::version::Version;
 use crate::cluster::member::Name;
@@ -21,7 +21,8 @@ pub(super) fn versions_fit_together(case: &RuleContext<'_>) -> Option<Finding> {
     let newest = newest.max(cluster);
     let message =
         format!("a member with etcd {oldest} is not compatible with a cluster that runs {newest}");
-    Finding::refusal("E0336", message)
+    Code::MemberVersionTooOld
+        .refusal(message)
         .help("upgrade the older members first, one minor version at a time")
         .into()
 }
@@ -46,7 +47,8 @@ pub(super) fn restart_fits_the_cluster(case: &RuleContext<'_>) -> Option<Finding
         case.member
     );
     let next = if to.is_minor_before(cluster) { minor } else { minor + 1 };
-    Finding::refusal("E0213", message)
+    Code::IncompatibleVersion
+        .refusal(message)
         .help(format!("set `cluster.version` to a release of {major}.{next}, and apply that first"))
         .into()
 }
@@ -59,7 +61,7 @@ pub(super) fn all_take_part_in_a_downgrade(case: &RuleContext<'_>) -> Option<Fin
     let down: Vec<_> = down.map(|(name, member)| format!("{name} is {}", member.health)).collect();
     when(!down.is_empty())?;
 
-    Finding::not_yet("E0215", "a downgrade needs every member to be healthy")
+    Code::NotReadyForDowngrade.not_yet("a downgrade needs every member to be healthy")
         .details(down)
         .help("first bring back or remove each unhealthy member, with `cluster.version` set to the running version")
         .into()
@@ -70,7 +72,7 @@ pub(super) fn learners_fit_the_older_etcd(case: &RuleContext<'_>) -> Option<Find
     let Op::EnableDowngrade { to } = case.op else { return None };
     let learners = case.cluster.learners().count();
     when(to < Version::new(3, 6, 0) && learners > 1)?;
-    Finding::refusal("E0215", format!("etcd {to} allows one learner, and there are {learners}"))
+    Code::NotReadyForDowngrade.refusal(format!("etcd {to} allows one learner, and there are {learners}"))
         .help("first promote or remove the extra learners, with `cluster.version` set to the running version")
         .into()
 }
@@ -95,7 +97,8 @@ pub fn unreachable_version(name: &Name, live: Version, wanted: Version) -> Optio
     when(!live.is_beside(wanted))?;
     let (major, next) = (live.major, live.minor + 1);
     let message = format!("{name} runs etcd {live}, and cannot go to {wanted} in one step");
-    Finding::refusal("E0208", message)
+    Code::SkipsMinorVersion
+        .refusal(message)
         .help(format!("go to {major}.{next} first: one minor version at a time"))
         .into()
 }
@@ -103,7 +106,7 @@ pub fn unreachable_version(name: &Name, live: Version, wanted: Version) -> Optio
 /// The refusal of a restart with an earlier minor version. It says how to downgrade, if that is possible.
 fn refuse_downgrade(name: &Name, live: Version, wanted: Version) -> Finding {
     let message = format!("{name} runs etcd {live}: a restart cannot downgrade it to {wanted}");
-    let finding = Finding::refusal("E0209", message);
+    let finding = Code::DowngradeNotAllowed.refusal(message);
     let finding = if can_downgrade(live, wanted) {
         finding.help(
             Hint::when("to downgrade, which converts the members' data first")

@@ -2,7 +2,7 @@
 //!
 //! `tests/fast/servers.txt` holds the answers, which are also checked against real servers.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cluster::action::MemberCall;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::quorum::Standing;
@@ -79,10 +79,10 @@ impl Servers {
 
 /// Returns a temporary refusal unless the condition holds.
 fn passes(holds: bool, words: &'static str) -> Result<(), Finding> {
-    if holds { Ok(()) } else { Err(Finding::not_yet("E0427", words)) }
+    if holds { Ok(()) } else { Err(Code::OutcomeUnknown.not_yet(words)) }
 }
 
 /// Returns a permanent refusal unless the condition holds.
 fn refuse(holds: bool, words: &'static str) -> Result<(), Finding> {
-    if holds { Ok(()) } else { Err(Finding::refusal("E0425", words)) }
+    if holds { Ok(()) } else { Err(Code::RefusedByEtcd.refusal(words)) }
 }

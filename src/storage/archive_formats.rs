@@ -8,7 +8,7 @@ use flate2::read::MultiGzDecoder;
 use zip::ZipArchive;
 
 use super::bbolt::BoltDatabase;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 
 /// A compression or archive format that a backup may be packed with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
@@ -114,30 +114,25 @@ impl UnpackError {
     pub(super) fn finding(self, path: &Path, format: ArchiveFormat) -> Finding {
         let place = path.display();
         match self {
-            Self::Read(error) => {
-                Finding::refusal("E0475", format!("`{place}` cannot be unpacked as {format}"))
-                    .detail(error)
-                    .help(format.help(path))
-                    .help("take another backup, or copy this one again")
-            }
-            Self::Write(error) => Finding::error(
-                "E0003",
-                format!("cannot write the unpacked contents of `{place}`: {error}"),
-            )
-            .detail("tried the archive's directory and the journal directory")
-            .help(format.help(path)),
-            Self::Unsupported => {
-                Finding::refusal("E0493", format!("`{place}` is packed with {format}"))
-                    .help(format.help(path))
-            }
+            Self::Read(error) => Code::BackupTruncatedOrChanged
+                .refusal(format!("`{place}` cannot be unpacked as {format}"))
+                .detail(error)
+                .help(format.help(path))
+                .help("take another backup, or copy this one again"),
+            Self::Write(error) => Code::CannotWriteFile
+                .error(format!("cannot write the unpacked contents of `{place}`: {error}"))
+                .detail("tried the archive's directory and the journal directory")
+                .help(format.help(path)),
+            Self::Unsupported => Code::BackupNeedsUnpacking
+                .refusal(format!("`{place}` is packed with {format}"))
+                .help(format.help(path)),
             Self::NotOneBackup(format, listing) => not_one_backup(path, format, &listing),
-            Self::NoDatabase => {
-                Finding::refusal("E0479", format!("`{place}` is not an etcd backup"))
-                    .detail(format!(
-                        "it is packed with {format}, and does not contain an etcd database"
-                    ))
-                    .help(format.help(path))
-            }
+            Self::NoDatabase => Code::NotABackup
+                .refusal(format!("`{place}` is not an etcd backup"))
+                .detail(format!(
+                    "it is packed with {format}, and does not contain an etcd database"
+                ))
+                .help(format.help(path)),
         }
     }
 }
@@ -151,7 +146,8 @@ fn not_one_backup(path: &Path, format: ArchiveFormat, listing: &ArchiveListing) 
     );
 
     let more = names.len().saturating_sub(SHOWN);
-    let finding = Finding::refusal("E0493", message)
+    let finding = Code::BackupNeedsUnpacking
+        .refusal(message)
         .details(names.iter().take(SHOWN).map(|name| format!("it has `{name}`")))
         .details((more > 0).then(|| format!("and {more} more")))
         .help(format.help(path));

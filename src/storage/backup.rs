@@ -11,7 +11,7 @@ use sha2::{Digest as _, Sha256};
 use super::bbolt::BoltDatabase;
 use super::unpacked_backup::UnpackedBackup;
 use super::unreadable;
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::cluster::survey::{Backup, ListedMember};
 
 /// Reads a backup, and refuses one that is truncated or damaged. If it is packed with gzip or zip, the digest
@@ -56,26 +56,28 @@ impl UnpackedBackup {
     /// Like [`read`](Self::read), but requires the digest that etcd appends to every snapshot that it sends.
     pub(crate) fn verify_snapshot(&self) -> Result<Backup, Finding> {
         let path = self.source();
-        let bad = |code, what| Finding::error(code, format!("`{}` {what}", path.display()));
+        let bad = |code: Code, what| code.error(format!("`{}` {what}", path.display()));
 
         let metadata = self.path().metadata().map_err(unreadable(path))?;
         if metadata.is_file() && metadata.len() == 0 {
-            return Err(bad("E0476", "is empty"));
+            return Err(bad(Code::EmptyBackup, "is empty"));
         }
         if !metadata.is_file() || !BoltDatabase::has_magic(self.path()).map_err(unreadable(path))? {
-            return Err(bad("E0479", "is not an etcd backup"));
+            return Err(bad(Code::NotABackup, "is not an etcd backup"));
         }
         if metadata.len() % 512 != 32 {
             return Err(bad(
-                "E0475",
+                Code::BackupTruncatedOrChanged,
                 "has no digest at its end: the file is truncated, or is a plain copy of a database file",
             ));
         }
 
         self.read().map_err(|finding| match finding.severity {
-            Severity::Refusal => {
-                Finding { severity: Severity::Error, code: "E0474".into(), ..finding }
-            }
+            Severity::Refusal => Finding {
+                severity: Severity::Error,
+                code: Code::DamagedBackup.as_str().into(),
+                ..finding
+            },
             _ => finding,
         })
     }
@@ -104,7 +106,8 @@ pub(super) fn check_is_restorable(database: &BoltDatabase, path: &Path) -> Resul
     }
 
     let message = format!("`{}` has no v3 keys, and etcd cannot restore it", path.display());
-    Err(Finding::refusal("E0479", message)
+    Err(Code::NotABackup
+        .refusal(message)
         .detail("it may be a v2 backup, or the database of a different program")
         .help("use a snapshot instead, such as `snapshot.db` in a backup directory of kubespray"))
 }
@@ -118,7 +121,8 @@ pub(super) fn append_digest(database: &Path) -> io::Result<()> {
 
 /// Builds the refusal for an invalid backup.
 pub(super) fn broken(path: &Path, reason: impl Display) -> Finding {
-    Finding::refusal("E0475", format!("`{}` is not a valid backup: {reason}", path.display()))
+    Code::BackupTruncatedOrChanged
+        .refusal(format!("`{}` is not a valid backup: {reason}", path.display()))
         .help("take another backup, or copy this one again")
 }
 

@@ -9,7 +9,7 @@ use super::field_numbers::{alarm_member, user};
 use super::protobuf::{number, part, parts};
 use super::unpacked_backup::UnpackedBackup;
 use crate::base::amount::Size;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::cluster::survey::ListedMember;
 use crate::evidence::remains::BackupFacts;
@@ -97,7 +97,8 @@ impl BackupContents {
     fn users(&self, user: Option<&str>, password: Option<&str>) -> Finding {
         let message = "authentication is enabled in the backup: \
                        users, passwords and roles will be as they were when the backup was taken";
-        let finding = Finding::warning("W0493", message)
+        let finding = Code::RestoreResetsUsers
+            .warning(message)
             .detail(format!("the backup is at revision {}", self.facts.revision));
 
         let problem = match user {
@@ -132,7 +133,7 @@ impl BackupContents {
 /// after it.
 fn no_digest(size: Size) -> Option<Finding> {
     size.0.is_multiple_of(512).then(|| {
-        Finding::warning("W0496", "the backup has no digest, so its content could not be verified")
+        Code::BackupLacksDigest.warning("the backup has no digest, so its content could not be verified")
             .detail("its pages are consistent, but a damaged key or value would be restored unnoticed")
             .detail("a copy of `member/snap/db` may also lack writes that were only in the member's log")
     })
@@ -144,7 +145,7 @@ fn alarm(kind: u64) -> Option<Finding> {
     let warning = |name| {
         let message =
             format!("the backup has a {name} alarm: the restored cluster will refuse writes");
-        Finding::warning("W0492", message)
+        Code::BackupHasAlarm.warning(message)
     };
     match kind {
         NOSPACE => Some(

@@ -14,7 +14,7 @@ use super::member_list::ConfChange;
 use super::salvage::{WalReplay, stopped};
 use super::wal::Wal;
 use super::{SnapAndWalDirs, entries, unreadable};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cluster::member::Role;
 use crate::cluster::survey::{Disk, ListedMember};
 use crate::evidence::v2::Inspection;
@@ -25,10 +25,12 @@ impl WalReplay<'_> {
         let (directories, before) = stopped(self.data_dir, self.wal_dir)?;
         let place = self.data_dir.display();
         let own = before.disk.survivor().map_err(|reason| {
-            Finding::refusal("E0490", format!("`{place}` cannot be recovered in place: {reason}"))
+            Code::CannotRecoverInPlace
+                .refusal(format!("`{place}` cannot be recovered in place: {reason}"))
         })?;
 
-        let unwritten = |error| Finding::error("E0003", format!("cannot write `{place}`: {error}"));
+        let unwritten =
+            |error| Code::CannotWriteFile.error(format!("cannot write `{place}`: {error}"));
         let owner = fs::metadata(&directories.wal).map_err(unreadable(&directories.wal))?;
 
         directories.commit_log(&before.disk).map_err(unwritten)?;
@@ -39,7 +41,7 @@ impl WalReplay<'_> {
         let (_, after) = stopped(self.data_dir, self.wal_dir)?;
         if let Some(other) = after.disk.list_after_log().iter().find(|member| member.id != own.id) {
             let message = format!("etcd did not remove member {} from `{place}`", other.id);
-            return Err(Finding::error("E0491", message));
+            return Err(Code::WalReplayFailed.error(message));
         }
         Ok(before)
     }

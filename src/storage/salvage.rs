@@ -21,7 +21,7 @@ use super::bbolt::BoltDatabase;
 use super::replay_point::ReplayPoint;
 use super::wal::Wal;
 use super::{SnapAndWalDirs, entries};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::member::Role;
 use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, LogPosition};
 use crate::evidence::v2::Inspection;
@@ -63,16 +63,18 @@ pub(super) fn stopped(
 ) -> Result<(SnapAndWalDirs, Inspection), Finding> {
     let place = data_dir.display();
     let found = SnapAndWalDirs::find(data_dir, wal_dir)?;
-    let (directories, found) = found.ok_or_else(|| {
-        Finding::refusal(code::NOTHING_TO_RESTORE, format!("`{place}` has no etcd data"))
-    })?;
+    let (directories, found) = found
+        .ok_or_else(|| Code::NothingToRestore.refusal(format!("`{place}` has no etcd data")))?;
 
     if found.disk.state == DiskState::Runs {
-        return Err(Finding::refusal("E0341", format!("etcd runs on `{place}`")).help("stop it"));
+        return Err(Code::MemberNotStopped
+            .refusal(format!("etcd runs on `{place}`"))
+            .help("stop it"));
     }
     if found.disk.flaw == Some(Flaw::LostData) {
         let message = format!("`{place}` has neither an intact database nor a complete log");
-        return Err(Finding::refusal(code::NOTHING_TO_RESTORE, message)
+        return Err(Code::NothingToRestore
+            .refusal(message)
             .help("take the data of another member"));
     }
 
@@ -91,8 +93,7 @@ pub(crate) fn possible_loss(found: &Inspection) -> Option<Finding> {
         }
     };
 
-    let warning =
-        Finding::warning(code::MAY_LOSE_WRITES, format!("writes after index {last} may be lost"));
+    let warning = Code::MayLoseWrites.warning(format!("writes after index {last} may be lost"));
     Some(warning.detail(evidence).detail("another member's data or a backup may have later writes"))
 }
 
@@ -110,11 +111,11 @@ impl WalReplay<'_> {
         let disk = &found.disk;
         if file.exists() {
             let message = format!("`{}` already exists", file.display());
-            return Err(Finding::refusal("E0004", message).help("name a new file"));
+            return Err(Code::FileExists.refusal(message).help("name a new file"));
         }
 
         let unwritten = |error: io::Error| {
-            Finding::error("E0003", format!("cannot write `{}`: {error}", file.display()))
+            Code::CannotWriteFile.error(format!("cannot write `{}`: {error}", file.display()))
         };
 
         if self.may_link
@@ -177,7 +178,8 @@ impl WalReplay<'_> {
 
         let message =
             format!("`{}` applied the log, but did not shut down cleanly", self.etcd.display());
-        Err(Finding::error("E0491", message)
+        Err(Code::WalReplayFailed
+            .error(message)
             .help("name the etcd that wrote the data: `--etcd PROGRAM`"))
     }
 
@@ -185,7 +187,7 @@ impl WalReplay<'_> {
     async fn run_etcd(&self, own: &ListedMember, pause: Duration) -> Result<bool, Finding> {
         let Self { etcd, data_dir, .. } = self;
         let failed = |error: io::Error| {
-            Finding::error("E0491", format!("cannot run `{}`: {error}", etcd.display()))
+            Code::WalReplayFailed.error(format!("cannot run `{}`: {error}", etcd.display()))
         };
         let log = NamedTempFile::new_in(data_dir).map_err(failed)?;
         let output = log.reopen().map_err(failed)?;
@@ -220,7 +222,8 @@ impl WalReplay<'_> {
             }
             if let Some(status) = shell.try_wait().map_err(failed)? {
                 let message = format!("`{}` could not apply the log: {status}", etcd.display());
-                return Err(Finding::error("E0491", message)
+                return Err(Code::WalReplayFailed
+                    .error(message)
                     .details(cause_of_failure(&logged))
                     .help("name the etcd that wrote the data: `--etcd PROGRAM`"));
             }

@@ -13,7 +13,7 @@ use rustix::fs::statvfs;
 use tempfile::TempDir;
 
 use crate::base::amount::Size;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 
 /// The upper limit of the space that must stay free beside a copy. etcd may use the same disk, and stops when that is
 /// full.
@@ -104,10 +104,8 @@ fn with_room<T>(Size(size): Size, create: impl Fn(&Path) -> io::Result<T>) -> Re
         }
     }
 
-    Err(Finding::error(
-        "E0701",
-        format!("no temporary directory has {needed} free for a copy of the database"),
-    )
-    .details(reasons)
-    .help("set TMPDIR to a directory with enough free space"))
+    Err(Code::NoTemporarySpace
+        .error(format!("no temporary directory has {needed} free for a copy of the database"))
+        .details(reasons)
+        .help("set TMPDIR to a directory with enough free space"))
 }

@@ -8,7 +8,7 @@ use super::archive_formats::{ArchiveFormat, KUBESPRAY_SNAPSHOT, UnpackError};
 use super::bbolt::BoltDatabase;
 use super::scratch::PrivateFolder;
 use super::{entries, unreadable};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::state_folder::state_folder;
 
 /// A backup that etcd's programs can read. An unpacked copy is deleted when this is dropped.
@@ -65,7 +65,7 @@ impl UnpackedBackup {
     pub(crate) fn refuse_packed(path: &Path) -> Result<(), Finding> {
         let Some(format) = detect_format(path)? else { return Ok(()) };
         let help = format.innermost(File::open(path).map_err(unreadable(path))?).help(path);
-        Err(Finding::refusal("E0493", format!("`{}` is packed with {format}", path.display()))
+        Err(Code::BackupNeedsUnpacking.refusal(format!("`{}` is packed with {format}", path.display()))
             .detail("with this driver you run the restore script manually, and the script needs an unpacked backup")
             .help(help))
     }
@@ -86,7 +86,8 @@ fn sole_snapshot(directory: &Path) -> Result<PathBuf, Finding> {
 
     let message =
         format!("`{}` is a directory, and not one of kubespray's backups", directory.display());
-    Err(Finding::error("E0130", message)
+    Err(Code::CannotReadFile
+        .error(message)
         .help("name the backup file, or a directory whose only backup is `snapshot.db`"))
 }
 

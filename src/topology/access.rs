@@ -6,6 +6,7 @@ use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::base::finding::Code;
 use crate::topology::extra_keys::{add_property, remove, report_misspelt, take_word};
 use crate::topology::findings::TopologyFindings;
 
@@ -47,7 +48,7 @@ pub(super) fn take(file: &mut Value, out: &mut TopologyFindings) -> SshAccess {
     {
         let message = "the file names two sources of the client certificate";
         let help = "delete `credentials`, or `certFile` and `keyFile`";
-        out.report("E0124", ["/connect/credentials", at], message, help);
+        out.report(Code::InconsistentDriverConfig, ["/connect/credentials", at], message, help);
     }
 
     access

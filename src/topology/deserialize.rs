@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use serde_path_to_error::{Path, Segment};
 
+use crate::base::finding::Code;
 use crate::base::spelling::nearest;
 use crate::cluster::member::MemberId;
 use crate::topology::findings::TopologyFindings;
@@ -83,7 +84,7 @@ fn report_and_repair(
             }
             _ => format!("add `{word}: {example}`"),
         };
-        findings.report("E0105", [&field], problem, help);
+        findings.report(Code::MissingField, [&field], problem, help);
         findings.refuse(&field);
         let fields = file.pointer_mut(at)?.as_object_mut()?;
         fields.insert(word.to_owned(), serde_yaml::from_str(example).ok()?);
@@ -91,7 +92,7 @@ fn report_and_repair(
     }
 
     if problem.starts_with("unknown field") {
-        findings.report("E0102", [&format!("{at}#")], problem, hint);
+        findings.report(Code::UnknownField, [&format!("{at}#")], problem, hint);
         let fields = file.pointer_mut(parent)?.as_object_mut()?;
         let value = fields.remove(word)?;
         if let Some(near) = near {
@@ -103,13 +104,13 @@ fn report_and_repair(
     }
 
     if problem.starts_with("unknown variant") {
-        findings.report("E0104", [at], format!("unknown value `{word}`"), hint);
+        findings.report(Code::InvalidFieldValue, [at], format!("unknown value `{word}`"), hint);
     } else if problem.ends_with(": null") {
         missing(at, findings);
     } else if let (true, Err(decimal)) =
         (name == "id" && problem.contains("integer"), word.parse::<MemberId>())
     {
-        findings.report("E0116", [at], decimal, "");
+        findings.report(Code::InvalidId, [at], decimal, "");
     } else if expected.is_empty() {
         findings.report(code(name), [at], problem, "");
     } else {
@@ -119,7 +120,7 @@ fn report_and_repair(
         let is_unquoted = expected == "a string" && found.contains('`');
         let help = if is_unquoted { "write it in quotes" } else { "" };
         let message = format!("expected {}, found {found}", plain(expected));
-        findings.report("E0104", [at], message, help);
+        findings.report(Code::InvalidFieldValue, [at], message, help);
     }
 
     findings.refuse(at);
@@ -147,7 +148,7 @@ fn reject_lenient_values(file: &Value, read: &Value, at: &str, findings: &mut To
     match (file, read) {
         (Value::Null, _) => missing(at, findings),
         (Value::Array(_), Value::Object(_)) => {
-            findings.report("E0104", [at], "expected fields, found a list", "");
+            findings.report(Code::InvalidFieldValue, [at], "expected fields, found a list", "");
         }
         (Value::Array(file), Value::Array(read)) => {
             for (index, (file, read)) in file.iter().zip(read).enumerate() {
@@ -166,7 +167,7 @@ fn reject_lenient_values(file: &Value, read: &Value, at: &str, findings: &mut To
 
 fn missing(at: &str, findings: &mut TopologyFindings) {
     let help = "write a value, or delete the key";
-    findings.report("E0106", [at], "missing value", help);
+    findings.report(Code::MissingValue, [at], "missing value", help);
 }
 
 /// Converts serde's path to a JSON pointer.
@@ -180,13 +181,13 @@ fn pointer(path: &Path) -> String {
 }
 
 /// Returns the error code for an invalid value in a field.
-fn code(field: &str) -> &'static str {
+fn code(field: &str) -> Code {
     match field {
-        "name" => "E0115",
-        "id" => "E0116",
-        "version" => "E0121",
-        "minCanLose" => "E0104",
-        _ => "E0122",
+        "name" => Code::InvalidName,
+        "id" => Code::InvalidId,
+        "version" => Code::InvalidVersion,
+        "minCanLose" => Code::InvalidFieldValue,
+        _ => Code::InvalidSizeOrDuration,
     }
 }
 

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::spelling::nearest;
 use crate::topology::findings::TopologyFindings;
 use crate::topology::parse::{self, ParsedFile};
@@ -77,7 +77,7 @@ impl ExtendsChain<'_> {
             None => paths::is_yaml(path) && parse::has_top_level_api_version(&bytes),
         };
         if !is_topology {
-            let error = Finding::error("E0109", format!("`{file}` is not a topology file"));
+            let error = Code::NotATopologyFile.error(format!("`{file}` is not a topology file"));
             return Err(at_extends(error.help("begin that file with `apiVersion: etcdplan/v1`")));
         }
 
@@ -85,7 +85,12 @@ impl ExtendsChain<'_> {
         let mut parsed = parsed?;
         if parsed.api_version() != Some("etcdplan/v1") {
             let help = "write `apiVersion: etcdplan/v1`";
-            parsed.findings.report("E0123", ["/apiVersion"], "unknown format version", help);
+            parsed.findings.report(
+                Code::UnknownApiVersion,
+                ["/apiVersion"],
+                "unknown format version",
+                help,
+            );
         }
         Ok(parsed)
     }
@@ -102,7 +107,10 @@ impl ExtendsChain<'_> {
 
         let targets = files.iter().skip(1).chain([&next]);
         let links = files.iter().zip(targets).map(|(from, to)| format!("`{from}` extends `{to}`"));
-        Err(Finding::error("E0140", message).details(links).help("delete one of these `extends`"))
+        Err(Code::CircularExtends
+            .error(message)
+            .details(links)
+            .help("delete one of these `extends`"))
     }
 }
 
@@ -150,7 +158,12 @@ fn take_target(file: &mut ParsedFile) -> Result<Option<String>, Vec<Finding>> {
         Some(Value::String(path)) if !path.is_empty() => return Ok(Some(path)),
         Some(_) => {
             let help = "name one file, which may extend another: `extends: ../shared.yaml`";
-            findings.report("E0104", ["/extends"], "expected the path of a file", help);
+            findings.report(
+                Code::InvalidFieldValue,
+                ["/extends"],
+                "expected the path of a file",
+                help,
+            );
         }
         None => {
             let misspelt = fields.keys().find(|key| nearest(key, ["extends"]).is_some());

@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::base::amount::TimeSpan;
+use crate::base::finding::Code;
 use crate::base::json::is_default;
 use crate::base::spelling::nearest;
 use crate::cluster::member::Name;
@@ -148,7 +149,12 @@ fn min_healthy_time(file: &mut Value, out: &mut TopologyFindings) -> Option<Time
 fn check_refresh(file: &Value, sync_settings: Option<bool>, out: &mut TopologyFindings) {
     if file.pointer("/driver/kind").is_none_or(|kind| kind != "ssh") {
         let help = "write `driver: { kind: ssh }`, or use `syncSettings: true` instead, which reads no host";
-        out.report("E0124", ["/policy/refresh"], "`policy.refresh` needs the `ssh` driver", help);
+        out.report(
+            Code::InconsistentDriverConfig,
+            ["/policy/refresh"],
+            "`policy.refresh` needs the `ssh` driver",
+            help,
+        );
     } else if sync_settings == Some(false) {
         out.invalid_value(
             "/policy",
@@ -163,7 +169,12 @@ fn reboot_program(file: &mut Value, out: &mut TopologyFindings) -> Option<Vec<St
     let program = program.ok().filter(|words| words.first().is_some_and(|name| !name.is_empty()));
     if program.is_none() {
         let help = "write a program and its arguments, all as strings: `reboot: [./reboot.sh]`";
-        out.report("E0124", ["/driver/exec/reboot"], "the `reboot` action has no program", help);
+        out.report(
+            Code::InconsistentDriverConfig,
+            ["/driver/exec/reboot"],
+            "the `reboot` action has no program",
+            help,
+        );
     }
     program
 }
@@ -189,7 +200,12 @@ fn unused_programs(file: &mut Value, out: &mut TopologyFindings) {
     for name in UNUSED_PROGRAMS {
         if remove(file, "/driver/exec", name).is_some() {
             let message = format!("the program `{name}` is no longer called");
-            out.report("W0204", [&format!("/driver/exec/{name}#")], message, "delete it");
+            out.report(
+                Code::ObsoleteDriverProgram,
+                [&format!("/driver/exec/{name}#")],
+                message,
+                "delete it",
+            );
         }
     }
 }
@@ -202,7 +218,7 @@ fn ignored_variables(file: &mut Value, at: &str, out: &mut TopologyFindings) {
         let Some(reason) = reason else { return true };
         let message = format!("the variable `{name}` is not passed to etcd");
         let key = format!("{at}/{}#", escaped(name));
-        out.report("W0205", [&key], message, format!("delete it: {reason}"));
+        out.report(Code::UnusedFileSetting, [&key], message, format!("delete it: {reason}"));
         false
     });
 }
@@ -214,7 +230,7 @@ fn backup_dir(file: &mut Value, out: &mut TopologyFindings) -> Option<String> {
         Some("none") if dir.is_some() => drop(remove(file, "/policy", "backupDir")),
         Some("before-apply") if dir.as_ref().is_none_or(String::is_empty) => {
             let help = "add `backupDir: backups`: a directory, relative to this file";
-            out.report("E0105", ["/policy/backup"], "missing field `backupDir`", help);
+            out.report(Code::MissingField, ["/policy/backup"], "missing field `backupDir`", help);
         }
         _ => {}
     }

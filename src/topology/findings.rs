@@ -1,6 +1,6 @@
 //! Collects the errors and warnings about a topology file, each with its position.
 
-use crate::base::finding::{Finding, Location, Severity};
+use crate::base::finding::{Code, Finding, Location, Severity};
 use crate::base::text::Text;
 use crate::topology::source::SourceText;
 use crate::topology::yaml_positions::{PositionTree, escaped};
@@ -24,7 +24,7 @@ impl TopologyFindings {
     /// `/members/0/name#` for the key. Does nothing if one of the values was already refused.
     pub(super) fn report<const N: usize>(
         &mut self,
-        code: &'static str,
+        code: Code,
         at: [&str; N],
         message: impl Into<Text>,
         help: impl AsRef<str>,
@@ -39,12 +39,12 @@ impl TopologyFindings {
     pub(super) fn misspelt(&mut self, section: &str, key: &str, meant: &str) {
         let (at, help) =
             (format!("{section}/{}#", escaped(key)), format!("did you mean `{meant}`?"));
-        self.report("E0102", [&at], format!("unknown field `{key}`"), help);
+        self.report(Code::UnknownField, [&at], format!("unknown field `{key}`"), help);
     }
 
     pub(super) fn invalid_value(&mut self, section: &str, key: &str, help: &str) {
         let message = format!("invalid value of `{key}`");
-        self.report("E0104", [&format!("{section}/{key}")], message, help);
+        self.report(Code::InvalidFieldValue, [&format!("{section}/{key}")], message, help);
     }
 
     /// Returns where a value is written, in this file or one that it extends. A refused value has no location.

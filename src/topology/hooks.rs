@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strum::{Display, IntoStaticStr};
 
+use crate::base::finding::Code;
 use crate::base::spelling::nearest;
 use crate::topology::findings::TopologyFindings;
 use crate::topology::{deserialize, extra_keys};
@@ -90,7 +91,7 @@ pub(super) fn take(file: &mut Value, out: &mut TopologyFindings) -> Hooks {
     {
         let help = format!("write a program and its arguments: `{hook}: [./{hook}.sh]`");
         out.report(
-            "E0124",
+            Code::InconsistentDriverConfig,
             [&format!("/hooks/{hook}/0")],
             format!("the `{hook}` hook has no program"),
             help,

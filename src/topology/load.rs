@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::sha256;
 use crate::topology::extends::{self, ExtendsChain};
 use crate::topology::file::{Source, TopologyFile};
@@ -19,7 +19,7 @@ use crate::topology::{
 const MAX_FINDINGS: usize = 100;
 
 /// The codes for violations of the voter policy: an even number of voters, and voters not spread over zones.
-const VOTER_POLICY: [&str; 2] = ["E0119", "E0120"];
+const VOTER_POLICY: &[Code] = &[Code::EvenVoterCount, Code::ZoneSpreadRequired];
 
 /// A valid topology file, with its warnings.
 #[derive(Debug)]
@@ -66,7 +66,8 @@ struct NoFiles;
 
 impl SharedFiles for NoFiles {
     fn read(&mut self, _path: &Path, _limit: usize) -> Result<Vec<u8>, Finding> {
-        Err(Finding::error("E0130", "only the command line follows `extends`")
+        Err(Code::CannotReadFile
+            .error("only the command line follows `extends`")
             .help("write the shared settings into this file"))
     }
 
@@ -84,7 +85,7 @@ pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
     let TopologyFile { topology, extra_policy, hooks, access, mut warnings, .. } =
         load_file(file, bytes, &mut NoFiles)?.cluster(file)?.within_policy()?;
 
-    let mut warn = |message| warnings.push(Finding::warning("W0205", message));
+    let mut warn = |message| warnings.push(Code::UnusedFileSetting.warning(message));
     if extra_policy.removes_failed_joins {
         warn("`policy.onFailedJoin` takes effect only in plans that the command line makes");
     }
@@ -116,7 +117,7 @@ pub(crate) fn load_file(
     let is_mentioned = bytes.windows(10).any(|part| part == b"etcdplan/v");
     let loaded = is_mentioned.then(|| load_source(&parse::source(file, bytes)?, files));
     loaded.filter(|loaded| loaded.is_ok() || parse::has_api_version(bytes)).unwrap_or_else(|| {
-        Err(Finding::error("E0109", format!("`{file}` is not a topology file"))
+        Err(Code::NotATopologyFile.error(format!("`{file}` is not a topology file"))
             .help("begin the file with `apiVersion: etcdplan/v1`, followed by `cluster` and `members`")
             .help("`etcdplan adopt` writes one from a running cluster")
             .into())
@@ -125,7 +126,8 @@ pub(crate) fn load_file(
 
 /// Returns the error for a shared file where a cluster's file is needed.
 pub(crate) fn not_a_cluster(file: &str) -> Finding {
-    Finding::error("E0141", format!("`{file}` has only shared settings, and no cluster"))
+    Code::SharedFileNotCluster
+        .error(format!("`{file}` has only shared settings, and no cluster"))
         .help("name a file that extends it, or add `cluster.name` and `members`")
 }
 
@@ -212,8 +214,7 @@ fn validated(
     let access = access::take(&mut values, &mut findings);
     let topology = read(values, &access, &mut findings);
 
-    let blocks =
-        |it: &Finding| it.severity != Severity::Warning && !VOTER_POLICY.contains(&&*it.code);
+    let blocks = |it: &Finding| it.severity != Severity::Warning && !it.is_any_of(VOTER_POLICY);
     let is_valid = !findings.list.iter().any(blocks);
     let list = in_order(findings.list);
     match topology {

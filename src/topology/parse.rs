@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::topology::findings::TopologyFindings;
 use crate::topology::paste_errors;
 use crate::topology::source::SourceText;
@@ -48,12 +48,12 @@ pub(super) fn source(file: &str, bytes: &[u8]) -> Result<SourceText, Finding> {
     let source = SourceText::new(file, &String::from_utf8_lossy(bytes));
     if bytes.len() > SIZE_LIMIT {
         let (message, help) = (format!("`{file}` is larger than 1 MiB"), "name the topology file");
-        return Err(source.finding("E0110", None, message, help));
+        return Err(source.finding(Code::FileTooLarge, None, message, help));
     }
 
     let text = str::from_utf8(bytes).map_err(|error| {
         let at = error.valid_up_to();
-        source.finding("E0128", Some(at..at), "invalid UTF-8", "save it as UTF-8")
+        source.finding(Code::NotUtf8, Some(at..at), "invalid UTF-8", "save it as UTF-8")
     })?;
 
     // These characters are line breaks in YAML 1.1 but not in YAML 1.2, so the two parsers would disagree.
@@ -61,7 +61,7 @@ pub(super) fn source(file: &str, bytes: &[u8]) -> Result<SourceText, Finding> {
         Some(at) => {
             let (message, help) =
                 ("invalid YAML: unusual line break", "replace it with an ordinary newline");
-            Err(source.finding("E0101", Some(at..at), message, help))
+            Err(source.finding(Code::InvalidYaml, Some(at..at), message, help))
         }
         None => Ok(source),
     }
@@ -125,7 +125,7 @@ fn values(source: &SourceText, findings: &mut TopologyFindings) -> Option<Value>
         Ok(values @ Value::Object(_)) => Some(with_variables_as_written(values, text)),
         Ok(_) => {
             let help = "begin the file with `apiVersion: etcdplan/v1`, followed by `cluster` and `members`";
-            findings.report("E0104", [""], "expected fields", help);
+            findings.report(Code::InvalidFieldValue, [""], "expected fields", help);
             None
         }
         // The cause is an unknown YAML tag, which has already been reported.
@@ -136,7 +136,7 @@ fn values(source: &SourceText, findings: &mut TopologyFindings) -> Option<Value>
                 format!("invalid YAML: {error}"),
                 "use simpler YAML: plain keys, lists and values",
             );
-            let finding = source.finding("E0101", Some(at..at), message, help);
+            let finding = source.finding(Code::InvalidYaml, Some(at..at), message, help);
             findings.list.push(finding);
             None
         }

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::base::finding::code::is_warning;
-use crate::base::finding::{Finding, Location};
+use crate::base::finding::{Code, Finding, Location};
 use crate::base::text::Text;
 
 /// The name and text of a topology file, which findings point into.
@@ -34,12 +34,12 @@ impl SourceText {
     /// Creates a finding that points at byte ranges of the text. Codes that begin with `W` are warnings.
     pub(super) fn finding(
         &self,
-        code: &'static str,
+        code: Code,
         at: impl IntoIterator<Item = Range<usize>>,
         message: impl Into<Text>,
         help: &str,
     ) -> Finding {
-        let told = if is_warning(code) { Finding::warning } else { Finding::error };
+        let told = if is_warning(code.as_str()) { Code::warning } else { Code::error };
         let mut finding = told(code, message.into());
         finding.help.extend(Some(help).filter(|help| !help.is_empty()).map(Text::from));
         finding.at.extend(at.into_iter().map(|at| self.location(at)));

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::base::finding::code;
+use crate::base::finding::Code;
 use crate::base::url::{Url, Urls, canonical_host};
 use crate::base::version::Version;
 use crate::cluster::member::Role;
@@ -22,7 +22,7 @@ pub(super) fn no_nul(at: &str, value: &Value, out: &mut TopologyFindings) {
         Value::String(text) if text.contains('\0') => {
             let field = at.trim_start_matches('/').replace('/', ".");
             let message = format!("`{field}` contains a NUL character");
-            out.report("E0104", [at], message, "delete the `\\0` from the value");
+            out.report(Code::InvalidFieldValue, [at], message, "delete the `\\0` from the value");
             out.refuse(at);
         }
         Value::Array(items) => {
@@ -43,17 +43,22 @@ pub(super) fn no_nul(at: &str, value: &Value, out: &mut TopologyFindings) {
 pub(super) fn parts(file: &Topology, access: &SshAccess, out: &mut TopologyFindings) {
     if file.members.len() > MEMBER_LIMIT {
         let message = format!("no cluster has more than {MEMBER_LIMIT} members");
-        return out.report("E0211", ["/members#"], message, "write each cluster into its own file");
+        return out.report(
+            Code::TooManyMembers,
+            ["/members#"],
+            message,
+            "write each cluster into its own file",
+        );
     }
 
     if file.api_version != "etcdplan/v1" {
         let message = format!("unknown version `{}` of the format", file.api_version);
         let help = "write `apiVersion: etcdplan/v1`";
-        out.report("E0123", ["/apiVersion"], message, help);
+        out.report(Code::UnknownApiVersion, ["/apiVersion"], message, help);
     }
     if file.cluster.name.trim().is_empty() || file.cluster.name.contains(char::is_control) {
         let help = "write a name for the cluster: `name: prod-eu`";
-        out.report("E0115", ["/cluster/name"], "invalid cluster name", help);
+        out.report(Code::InvalidName, ["/cluster/name"], "invalid cluster name", help);
     }
 
     driver(file, access, out);
@@ -67,7 +72,7 @@ pub(super) fn parts(file: &Topology, access: &SshAccess, out: &mut TopologyFindi
         let help =
             "write the name alone, and the password into ETCDPLAN_PASSWORD or `passwordFile`";
         out.report(
-            "E0115",
+            Code::InvalidName,
             ["/connect/user"],
             "a user's name cannot have `:` without a `passwordFile`",
             help,
@@ -78,7 +83,7 @@ pub(super) fn parts(file: &Topology, access: &SshAccess, out: &mut TopologyFindi
     for (at, member) in members(file) {
         if let Some(problem) = member.name.problem() {
             let help = "write the value of etcd's --name: `name: infra0`";
-            out.report("E0115", [&format!("{at}/name")], problem, help);
+            out.report(Code::InvalidName, [&format!("{at}/name")], problem, help);
         }
         advertised(&format!("{at}/peerURLs"), &member.peer_urls, UnixSocketPolicy::Never, out);
         advertised(
@@ -118,20 +123,30 @@ fn driver(file: &Topology, access: &SshAccess, out: &mut TopologyFindings) {
         if is_there && driver.kind != kind {
             let message = format!("`{section}` belongs to another driver");
             let at = format!("/driver/{section}#");
-            out.report("E0124", ["/driver/kind", &at], message, "delete one of the two");
+            out.report(
+                Code::InconsistentDriverConfig,
+                ["/driver/kind", &at],
+                message,
+                "delete one of the two",
+            );
         }
     }
 
     if driver.kind == DriverKind::Exec && driver.exec.is_none() {
         let help = "add `exec: { start: [./start.sh], stop: [./stop.sh] }`";
         let message = "the `exec` driver has no programs";
-        out.report("E0124", ["/driver/kind"], message, help);
+        out.report(Code::InconsistentDriverConfig, ["/driver/kind"], message, help);
     }
     for (name, program) in driver.exec.iter().flat_map(|exec| exec.programs()) {
         if program.is_some_and(|program| program.first().is_none_or(String::is_empty)) {
             let message = format!("the `{name}` action has no program");
             let help = format!("write a program and its arguments: `{name}: [./{name}.sh]`");
-            out.report("E0124", [&format!("/driver/exec/{name}/0")], message, help);
+            out.report(
+                Code::InconsistentDriverConfig,
+                [&format!("/driver/exec/{name}/0")],
+                message,
+                help,
+            );
         }
     }
 
@@ -150,7 +165,12 @@ fn directories_of_process_driver(file: &Topology, out: &mut TopologyFindings) {
             if dir.is_some() {
                 let message = format!("the `process` driver has no `{name}`");
                 let help = "delete it: data is kept below `process.root`";
-                out.report("E0124", [&format!("{at}/host/{name}")], message, help);
+                out.report(
+                    Code::InconsistentDriverConfig,
+                    [&format!("{at}/host/{name}")],
+                    message,
+                    help,
+                );
             }
         }
     }
@@ -173,7 +193,7 @@ fn urls(at: &str, urls: &Urls, sockets: UnixSocketPolicy, out: &mut TopologyFind
     for (index, problem) in urls.problems().filter(|(index, _)| !is_socket(*index)) {
         let help = "write scheme, host and port: http://10.0.4.11:2380";
         let at = format!("{at}/{index}");
-        out.report("E0112", [&at], format!("invalid URL{problem}"), help);
+        out.report(Code::InvalidUrl, [&at], format!("invalid URL{problem}"), help);
         out.refuse(&at);
     }
 }
@@ -182,14 +202,14 @@ fn urls(at: &str, urls: &Urls, sockets: UnixSocketPolicy, out: &mut TopologyFind
 fn advertised(at: &str, list: &Urls, sockets: UnixSocketPolicy, out: &mut TopologyFindings) {
     if list.is_empty() {
         let help = "write at least one URL: [http://10.0.4.11:2380]";
-        out.report("E0113", [at], "empty list", help);
+        out.report(Code::EmptyUrlList, [at], "empty list", help);
     }
     urls(at, list, sockets, out);
     for (index, url) in list.iter().enumerate().filter(|(_, url)| url.is_wildcard()) {
         let help = "write the address that others connect to; a wildcard address belongs in \
                     `host.listenPeerURLs` and `host.listenClientURLs`";
         let message = format!("invalid URL `{url}`: others cannot reach it");
-        out.report("E0112", [&format!("{at}/{index}")], message, help);
+        out.report(Code::InvalidUrl, [&format!("{at}/{index}")], message, help);
     }
 }
 
@@ -204,7 +224,7 @@ fn environment(
     if has_v2 && file.cluster.version >= Some(Version::new(3, 6, 0)) {
         let message = "etcd 3.6 has no v2 API, and does not start on data that contains v2 keys";
         let help = "check each data directory first: `etcdutl check v2store --data-dir DIR`";
-        out.report("W0203", [&format!("{at}/env/ETCD_ENABLE_V2#")], message, help);
+        out.report(Code::V2ApiEnabled, [&format!("{at}/env/ETCD_ENABLE_V2#")], message, help);
     }
 
     for (name, value) in
@@ -212,11 +232,11 @@ fn environment(
     {
         let (key, at) = (SettingName::from_variable(name), format!("{at}/env/{}", escaped(name)));
         if let Some(SettingMistake { problem, remedy }) = SettingMistake::in_name(&key) {
-            out.report("W0206", [&format!("{at}#")], problem, remedy);
+            out.report(Code::UnknownSettingInFile, [&format!("{at}#")], problem, remedy);
         } else if let Some(SettingMistake { problem, remedy }) =
             SettingMistake::in_value(&key, value, file.cluster.version)
         {
-            out.report(code::INVALID_VALUE, [&at], problem, remedy);
+            out.report(Code::InvalidSettingValue, [&at], problem, remedy);
         }
     }
 
@@ -227,7 +247,12 @@ fn environment(
             None => continue,
         };
         let message = format!("the variable `{name}` cannot be set");
-        out.report("E0127", [&format!("{at}/env/{}#", escaped(name))], message, help);
+        out.report(
+            Code::ReservedVariable,
+            [&format!("{at}/env/{}#", escaped(name))],
+            message,
+            help,
+        );
     }
 }
 
@@ -237,13 +262,13 @@ fn unique(file: &Topology, out: &mut TopologyFindings) {
         let name = &*member.name;
         (name, format!("{at}/name"), format!("the name `{name}`"))
     });
-    once("E0114", names, "give one of them another name", out);
+    once(Code::DuplicateMemberName, names, "give one of them another name", out);
 
     let ids = members(file).filter_map(|(at, member)| {
         let id = member.id?;
         Some((id, format!("{at}/id"), format!("the id {id}")))
     });
-    once("E0117", ids, "delete one of the two", out);
+    once(Code::DuplicateMemberId, ids, "delete one of the two", out);
 
     let services = &file.services();
     let addresses = members(file).flat_map(|(at, member)| {
@@ -262,7 +287,7 @@ fn unique(file: &Topology, out: &mut TopologyFindings) {
         })
     });
     let help = "give each peer URL and each client URL its own address or port";
-    once("E0111", addresses, help, out);
+    once(Code::DuplicateAddress, addresses, help, out);
 
     let directories = members(file).filter_map(|(at, member)| {
         let host = &member.host;
@@ -275,12 +300,12 @@ fn unique(file: &Topology, out: &mut TopologyFindings) {
         Some((place, at, format!("the data directory {dir} of one host")))
     });
     let help = "write another `host.dataDir`, or `host.address` where these are two machines";
-    once::<(String, PathBuf)>("E0126", directories, help, out);
+    once::<(String, PathBuf)>(Code::DuplicateDataDir, directories, help, out);
 }
 
 /// Reports duplicate values. Each item is (value, JSON pointer, description).
 fn once<K: Ord>(
-    code: &'static str,
+    code: Code,
     values: impl Iterator<Item = (K, String, String)>,
     help: &str,
     out: &mut TopologyFindings,
@@ -301,20 +326,20 @@ pub(super) fn voters(file: &Topology, out: &mut TopologyFindings) {
     let count = voters.len();
     if count == 0 {
         let help = "make at least one member a voter, which is the default role";
-        out.report("E0118", ["/members#"], "the file has no voter", help);
+        out.report(Code::NoVoterInFile, ["/members#"], "the file has no voter", help);
     } else if count.is_multiple_of(2) && !file.policy.allow_even_voters {
         let (less, more) = (count - 1, count + 1);
         let message =
             format!("an even number of voters: {count} tolerate no more failures than {less}");
         let help = format!("use {less} or {more}, or set `policy.allowEvenVoters: true`");
-        out.report("E0119", ["/members#"], message, help);
+        out.report(Code::EvenVoterCount, ["/members#"], message, help);
     }
 
     if let [(first, _), (second, _), ..] = learners.as_slice() {
         let help = "etcd allows one learner at a time, unless --max-learners says more";
         let message = "more than one member stays a learner";
         let (first, second) = (format!("{first}/role"), format!("{second}/role"));
-        out.report("W0202", [&first, &second], message, help);
+        out.report(Code::SeveralPermanentLearners, [&first, &second], message, help);
     }
 
     zones(file, &voters, out);
@@ -335,7 +360,7 @@ fn zones(file: &Topology, voters: &[(String, &MemberSpec)], out: &mut TopologyFi
             None if is_required => {
                 let message = format!("`{}` has no zone", member.name);
                 let help = "write `zone:` into every voter, or set `policy.zoneSpread: warn`";
-                out.report("E0120", [&format!("{at}/name")], message, help);
+                out.report(Code::ZoneSpreadRequired, [&format!("{at}/name")], message, help);
             }
             None => {}
         }
@@ -346,7 +371,10 @@ fn zones(file: &Topology, voters: &[(String, &MemberSpec)], out: &mut TopologyFi
         return;
     }
 
-    let (code, all) = (if is_required { "E0120" } else { "W0201" }, voters.len());
+    let (code, all) = (
+        if is_required { Code::ZoneSpreadRequired } else { Code::ZoneLossBreaksQuorum },
+        voters.len(),
+    );
     for (zone, members) in zones {
         if let [first, ..] = members.as_slice()
             && !(Standing { voters: all, healthy: all - members.len() }).has_quorum()

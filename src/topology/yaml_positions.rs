@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use granit_parser::{Event, Parser, StrInput};
 
-use crate::base::finding::{Finding, Location};
+use crate::base::finding::{Code, Finding, Location};
 use crate::topology::source::SourceText;
 
 /// The nesting limit. A topology has six levels, and a YAML parser's time per token grows with the depth.
@@ -51,7 +51,12 @@ impl PositionTree {
                 }
                 (event, at) if event.is_node() => {
                     let message = "the file has more than one YAML document";
-                    return Err(source.finding("E0101", Some(at), message, "keep one of them"));
+                    return Err(source.finding(
+                        Code::InvalidYaml,
+                        Some(at),
+                        message,
+                        "keep one of them",
+                    ));
                 }
                 _ => {}
             }
@@ -126,7 +131,7 @@ impl<'t> PositionReader<'t> {
                 let at = error.marker().byte_offset().unwrap_or(end);
                 let help = "check the indentation, the quotes, and the previous line";
                 let message = format!("invalid YAML: {}", error.info());
-                Err(self.source.finding("E0101", Some(at..at), message, help))
+                Err(self.source.finding(Code::InvalidYaml, Some(at..at), message, help))
             }
             None => Ok((Event::stream_end(), end..end)),
         }
@@ -143,7 +148,7 @@ impl<'t> PositionReader<'t> {
         if depth > MAX_DEPTH {
             let message = format!("the YAML is nested more than {MAX_DEPTH} levels deep");
             return Err(self.source.finding(
-                "E0101",
+                Code::InvalidYaml,
                 Some(at),
                 message,
                 "a topology file needs only six levels",
@@ -154,7 +159,12 @@ impl<'t> PositionReader<'t> {
         self.count(event, &at)?;
         if let Some(tag) = event.tag().filter(|tag| !tag.is_yaml_core_schema()) {
             let message = format!("unknown YAML tag `{tag}`");
-            let finding = self.source.finding("E0107", Some(at), message, "write the value itself");
+            let finding = self.source.finding(
+                Code::UnsupportedYamlTag,
+                Some(at),
+                message,
+                "write the value itself",
+            );
             self.findings.push(finding);
         }
 
@@ -189,7 +199,7 @@ impl<'t> PositionReader<'t> {
 
         let message = "YAML aliases expand the file to more than 2 MiB";
         let help = "use fewer aliases: settings for all members belong in the top-level `host`";
-        Err(self.source.finding("E0101", Some(at.clone()), message, help))
+        Err(self.source.finding(Code::InvalidYaml, Some(at.clone()), message, help))
     }
 
     /// Returns the next item of a list or mapping, or `None` at its end.
@@ -212,7 +222,7 @@ impl<'t> PositionReader<'t> {
     ) -> Result<(), Finding> {
         let (Some((name, _)), None) = (key.scalar(), key.tag()) else {
             let (message, help) = ("a key is not text", "write a name");
-            return Err(self.source.finding("E0104", Some(at), message, help));
+            return Err(self.source.finding(Code::InvalidFieldValue, Some(at), message, help));
         };
 
         self.node(key, at.clone(), depth)?;
@@ -222,12 +232,22 @@ impl<'t> PositionReader<'t> {
 
         if name == "<<" {
             let (message, help) = ("merge keys are not supported", "write the fields out");
-            self.findings.push(self.source.finding("E0108", Some(at.clone()), message, help));
+            self.findings.push(self.source.finding(
+                Code::UnsupportedYamlMerge,
+                Some(at.clone()),
+                message,
+                help,
+            ));
             part.is_refused = true;
         }
         if let Some(first) = map.parts.insert(escaped(name), part) {
             let (message, help) = (format!("duplicate key `{name}`"), "delete one of the two");
-            self.findings.push(self.source.finding("E0103", [first.key, at], message, help));
+            self.findings.push(self.source.finding(
+                Code::DuplicateKey,
+                [first.key, at],
+                message,
+                help,
+            ));
         }
         Ok(())
     }

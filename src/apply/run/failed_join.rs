@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::apply::run::Run;
 use crate::apply::run::how_long_to_wait::LONGEST_PAUSE;
 use crate::apply::{Look, Next};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::model::ClusterModel;
@@ -65,7 +65,7 @@ impl Run<'_> {
             cluster.members.get(&learner)?.health != Health::Healthy || self.turn.sent.is_some();
         let is_late = self.turn.waited >= self.options.step_timeout && is_to_blame;
         let did_not_start = step.op().starts() && matches!(self.turn.answer, Some(Err(_)));
-        let has_crashed = why.iter().any(|finding| finding.code == code::CRASHED);
+        let has_crashed = why.iter().any(|finding| finding.is(Code::CrashedAfterChange));
         if !(is_late || did_not_start || has_crashed) {
             return None;
         }
@@ -124,7 +124,7 @@ impl FailedJoin {
         // A promotion that got no answer may take effect late.
         if listed.role == Role::Voter {
             self.waited = PATIENCE;
-            return Err(Finding::refusal("E0434", "it votes now").into());
+            return Err(Code::LearnerJoinFailed.refusal("it votes now").into());
         }
 
         let remove = Op::Remove.on(&self.learner);
@@ -136,24 +136,22 @@ impl FailedJoin {
 
         let Some(answer) = self.removed.take() else { return Ok(Some(remove)) };
         answer?;
-        Err(Finding::not_yet(code::NO_EFFECT_YET, format!("{remove} has not taken effect yet"))
-            .into())
+        Err(Code::StepEffectPending.not_yet(format!("{remove} has not taken effect yet")).into())
     }
 
     fn was_removed(&self, plan: &Plan) -> Finding {
-        Finding::error("E0434", format!("{} did not join, and was removed again", self.learner))
+        Code::LearnerJoinFailed
+            .error(format!("{} did not join, and was removed again", self.learner))
             .details(self.process(plan))
             .help("fix the cause, empty the member's data directory, and apply again")
     }
 
     /// Builds the error for a learner that could not be removed.
     fn stays(&self, plan: &Plan, obstacles: Vec<Finding>) -> Finding {
-        Finding::error(
-            "E0434",
-            format!("{} did not join in time, and was not removed", self.learner),
-        )
-        .details(obstacles.into_iter().map(|obstacle| obstacle.message))
-        .details(self.process(plan))
+        Code::LearnerJoinFailed
+            .error(format!("{} did not join in time, and was not removed", self.learner))
+            .details(obstacles.into_iter().map(|obstacle| obstacle.message))
+            .details(self.process(plan))
     }
 
     /// Describes the result of stopping the learner's process, if that was tried.

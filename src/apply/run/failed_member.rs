@@ -2,7 +2,7 @@
 
 use crate::apply::Next;
 use crate::apply::run::{Run, RunObservation};
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::cluster::member::Name;
 use crate::cluster::model::ClusterModel;
 use crate::plan::progress::interrupted_move::is_between_hosts;
@@ -61,9 +61,6 @@ impl Run<'_> {
 
         let name = &step.action.member;
         let health = cluster.members.get(name).map(|member| member.health).unwrap_or_default();
-        Err(Finding::not_yet(
-            code::NO_EFFECT_YET,
-            format!("{name} was started, and is {health} now"),
-        ))
+        Err(Code::StepEffectPending.not_yet(format!("{name} was started, and is {health} now")))
     }
 }

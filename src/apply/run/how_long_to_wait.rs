@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::{Run, USUAL_ELECTION};
 use crate::apply::{Look, Next};
 use crate::base::amount::TimeSpan;
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::cluster::member::Health;
 
 /// The shortest pause between two observations. etcd's own background work takes about this long.
@@ -17,7 +17,7 @@ pub(super) const LONGEST_PAUSE: Duration = Duration::from_millis(250);
 
 /// The error of a run that has reached `--timeout`.
 pub(crate) fn out_of_time() -> Finding {
-    Finding::error("E0427", "the run has reached `--timeout`").help("run it again to continue")
+    Code::OutcomeUnknown.error("the run has reached `--timeout`").help("run it again to continue")
 }
 
 impl Run<'_> {

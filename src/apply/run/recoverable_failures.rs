@@ -2,7 +2,7 @@
 //! Clean-ups after removed members are retried at the end, and then left to the operator.
 
 use crate::apply::run::{Run, StepCondition};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::action::Action;
 use crate::cluster::member::Health;
 use crate::cluster::model::ClusterModel;
@@ -22,7 +22,7 @@ impl Run<'_> {
         let Some(step) = self.current() else { return false };
         // A move that has not definitely failed may still take effect.
         let has_failed =
-            matches!(&self.turn.answer, Some(Err(failure)) if failure.code != code::MOVE_HALF_DONE);
+            matches!(&self.turn.answer, Some(Err(failure)) if !failure.is(Code::MoveHalfDone));
         let is_put_back = matches!(step.op(), Op::MoveData { .. }) && has_failed;
         let goes_on = is_put_back || self.is_cleaning_up();
         if !goes_on || self.failed.contains_key(&step.id) {

@@ -3,7 +3,7 @@
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd as _};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::member::Health;
 use crate::cluster::model::is_same_process;
 use crate::cluster::observation::LiveMember;
@@ -51,7 +51,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             // The plan is stale, but the cluster was seen.
             Err(_) if has_answered => self.progress.seen.standing(),
             Err(why) => {
-                let hidden = why.into_iter().find(|why| why.code == code::NO_TUNNEL);
+                let hidden = why.into_iter().find(|why| why.is(Code::NoSshTunnel));
                 let warning = hidden.map(Finding::into_warning);
                 return Aftermath {
                     standing: None,
@@ -134,7 +134,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             return None;
         }
 
-        let finding = Finding::warning("W0428", "a member went down unexpectedly");
+        let finding = Code::MemberFailedDuringRun.warning("a member went down unexpectedly");
         Some(finding.details(lines).detail("etcd's log shows the cause"))
     }
 

@@ -15,7 +15,7 @@ use crate::apply::session::ApplySession;
 use crate::apply::session::when_to_lock::LONG_ABSENCE;
 use crate::backend::{Backend, Clock as _, HostOperations as _};
 use crate::base::amount::TimeSpan;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::op::Op;
@@ -102,7 +102,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             let message = format!("the API server on `{}` was not stopped", paused.host);
             self.show_and_journal(format!("{message}, and the recovery continues"))?;
             let warning =
-                Finding::warning("W0572", message).detail(why.message).details(why.details);
+                Code::ApiServerNotStopped.warning(message).detail(why.message).details(why.details);
             let restart = paused.server.restart_command("kube-apiserver*");
             let help = format!("it may serve outdated objects, so restart it: `{restart}`");
             self.auxiliary.api_servers.warnings.push(warning.help(help));
@@ -192,7 +192,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             let why =
                 "its member does not serve with a quorum, or a host serves a different cluster";
             let why = (!state.started.contains(left.host)).then_some(why);
-            return Err(Finding::error("E0573", message)
+            return Err(Code::CannotControlApiServer
+                .error(message)
                 .details(why)
                 .help("run the same command again"));
         }
@@ -208,7 +209,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
         let restart = server.restart_command("kube-[cs]*.yaml");
         warnings.push(
-            Finding::warning("W0576", "Kubernetes' controllers may remember objects that no longer exist")
+            Code::ControllersNeedRestart.warning("Kubernetes' controllers may remember objects that no longer exist")
                 .detail("those that run as pods, such as operators and CoreDNS, need a restart too")
                 .help(format!("restart the controller manager and the scheduler on each control-plane host: `{restart}`"))
                 .help("restart the kubelet on every node: `sudo systemctl restart kubelet`"),
@@ -242,7 +243,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
             let Some(host) = late.first() else { return Ok(()) };
             if *self.limits.interrupts.borrow() > 0 {
-                return Err(Finding::error(code::INTERRUPTED, "interrupted")
+                return Err(Code::InterruptedBySignal
+                    .error("interrupted")
                     .help("run it again to continue"));
             }
             if self.limits.deadline.time_left(&*self.etcd) == Some(Duration::ZERO) {
@@ -291,7 +293,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     fn not_ready(&self, host: &str, limit: Duration) -> Finding {
         let message = format!("the API server on `{host}` is not ready after {}", TimeSpan(limit));
-        let finding = Finding::error("E0574", message).help(
+        let finding = Code::ApiServerNotReady.error(message).help(
             "read its log on that host: `sudo sh -c 'tail /var/log/pods/*/kube-apiserver/*.log'`",
         );
         if self.plan.is_recovery() {

@@ -16,7 +16,7 @@ use crate::apply::session::hooks::HookState;
 use crate::apply::session::install_hook::InstallState;
 use crate::apply::session::reboot::RebootState;
 use crate::apply::session::write_check::WriteCheck;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId, Role};
@@ -298,7 +298,7 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
         let other = others.find(|other| self.state.reboots.record.is_requested(other.id))?;
         let message = format!("the reboot for {other} was requested, and may still happen");
         let help = format!("plan again, and name {other} in `--reboot` too");
-        Some(AuxiliaryTask::Refuse(Finding::refusal(code::NOT_BACK, message).help(help)))
+        Some(AuxiliaryTask::Refuse(Code::MemberBlocksReboots.refusal(message).help(help)))
     }
 
     fn record_reboots(&self) -> Option<AuxiliaryTask<'p>> {

@@ -17,7 +17,7 @@ use crate::apply::session::changed_members::{ChangedMembers, StartedWith};
 use crate::apply::session::last_apply_record::ApplyRecordStatus;
 use crate::backend::Backend;
 use crate::base::amount::TimeSpan;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::observation::LiveMember;
@@ -220,12 +220,13 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         let required = TimeSpan(self.plan.min_healthy_time());
         if self.auxiliary.watch_timer.spent.saturating_sub(healthy_for) > self.limits.step_timeout {
-            let failure = Finding::error(
-                code::UNSTABLE,
-                format!("{member} did not stay healthy after its start"),
-            )
-            .details(member.reason.clone())
-            .detail(format!("waited for {}", TimeSpan::rounded(self.auxiliary.watch_timer.spent)));
+            let failure = Code::UnstableAfterChange
+                .error(format!("{member} did not stay healthy after its start"))
+                .details(member.reason.clone())
+                .detail(format!(
+                    "waited for {}",
+                    TimeSpan::rounded(self.auxiliary.watch_timer.spent)
+                ));
             return Err(self.fail_member(&member, failure));
         }
 
@@ -247,7 +248,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             format!("it is {}", member.health)
         };
         let countdown =
-            Finding::not_yet(code::UNSTABLE, format!("Watching {member}{role}: {status}"));
+            Code::UnstableAfterChange.not_yet(format!("Watching {member}{role}: {status}"));
         self.operator.show(Event::Wait(&[countdown]));
 
         self.auxiliary.watch_timer.pause_began = Some(self.now());

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use crate::backend::Clock;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 
 /// The time limit for an action that begins after the deadline, to undo a failed step.
 const TO_UNDO: Duration = Duration::from_secs(60);
@@ -72,7 +72,8 @@ impl RunLimits {
             Ok(_) = self.interrupts.wait_for(|interrupts| *interrupts > 1) => "was interrupted",
             answer = work => return answer,
         };
-        Err(Finding::not_yet("E0427", format!("{awaited}: the wait {how}"))
+        Err(Code::OutcomeUnknown
+            .not_yet(format!("{awaited}: the wait {how}"))
             .detail("it may still be running"))
     }
 }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
@@ -46,7 +46,8 @@ impl ConvertedMembers {
         let call_off =
             format!("set `cluster.version` to the newer version, and pass `--restart {member}`");
         Some(
-            Finding::refusal("E0215", message)
+            Code::NotReadyForDowngrade
+                .refusal(message)
                 .help(go_on)
                 .help(format!("to cancel the downgrade: {call_off}")),
         )

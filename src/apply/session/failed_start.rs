@@ -6,7 +6,7 @@ use crate::apply::operator::Operator;
 use crate::apply::run_loop::RunEnvironment as _;
 use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd as _, HostOperations as _};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
@@ -127,16 +127,21 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         let was_healthy = self.started_member().is_some_and(|live| live.health == Health::Healthy);
         // After these failures, the last observation may be older than the start.
-        let serves = was_healthy && ![code::NO_ANSWER, code::NO_PROCESS].contains(&&*failure.code);
+        let serves =
+            was_healthy && !failure.is_any_of(&[Code::NoMemberResponds, Code::EtcdDidNotStart]);
         if serves
-            || [code::INTERRUPTED, code::STOPPED_AS_ASKED, code::CRASHED].contains(&&*failure.code)
+            || failure.is_any_of(&[
+                Code::InterruptedBySignal,
+                Code::StoppedAsAsked,
+                Code::CrashedAfterChange,
+            ])
         {
             return;
         }
 
         if let Some((fault, _)) = self.fault_of(&start.job).await {
             // The hints of a timeout are guesses, which a diagnosis replaces.
-            if failure.code == code::NO_EFFECT_YET
+            if failure.is(Code::StepEffectPending)
                 && fault.is_from_facts
                 && fault.cause != FailureCause::Unknown
                 && !fault.repairs.is_empty()
@@ -189,7 +194,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
 
         let message = format!("the etcd that runs as {} belongs to another cluster", start.member);
-        let finding = Finding::error("E0436", message)
+        let finding = Code::JoinedWrongCluster.error(message)
             .detail(format!("`{url}` has the cluster id {other}, and this cluster {}", observation.cluster_id))
             .detail("the cause is `initial-cluster-state: new`, or old data; note that with `--config-file`, etcd reads no ETCD_ variable")
             .help("stop it, move its data away, and let it start with `initial-cluster-state: existing`");
@@ -200,7 +205,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 /// Builds the error for a member that exited after its start.
 fn exit_error(fault: MemberFault, start: &Job) -> Finding {
     let member = &start.member;
-    let mut exit = Finding::error("E0529", format!("{member} exited after starting"));
+    let mut exit = Code::ExitedAfterStart.error(format!("{member} exited after starting"));
     let help = if fault.needs_replacement() && !start.is_new() {
         Hint::replace_if_lost(member)
     } else if !fault.repairs.is_empty() && fault.cause != FailureCause::Unknown {

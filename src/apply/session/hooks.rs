@@ -10,7 +10,7 @@ use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
 use crate::backend::keys::out_of_service;
 use crate::backend::{Backend, Etcd as _, HostOperations as _, JournalLine};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
@@ -83,9 +83,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         // The run is incomplete while `afterStart` is overdue, even if every step is done.
         if is_complete && let Some(member) = overdue {
             let message = format!("the `afterStart` hook has not run for {member}");
-            return Err(
-                Finding::error(code::HOOK_FAILED, message).help("run the same command again")
-            );
+            return Err(Code::HookFailed.error(message).help("run the same command again"));
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use crate::apply::session::ApplySession;
 use crate::apply::session::failed_start::WatchedStart;
 use crate::backend::{Backend, HostOperations as _};
 use crate::base::amount::TimeSpan;
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
 use crate::cluster::action::{Action, HostTask};
 use crate::cluster::member::MemberId;
@@ -24,7 +24,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Does the work of a step on a machine, or has a person do it.
     pub(super) async fn work_on_host(&mut self, action: &Action) -> Result<(), Finding> {
         let mut job = Job::for_action(self.plan, action, &self.progress.seen).ok_or_else(|| {
-            Finding::error("E0426", format!("{} is not a host task of this plan", action.doing()))
+            Code::ManualStepRequired
+                .error(format!("{} is not a host task of this plan", action.doing()))
         })?;
         if let (Op::Wipe { at }, Some(live)) = (action.op(), &job.live)
             && let Some(why) = self.reason_to_keep_data(live.id)
@@ -73,7 +74,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             return Ok(());
         }
 
-        Err(Finding::error("E0426", format!("{} has to be done manually", action.doing()))
+        Err(Code::ManualStepRequired
+            .error(format!("{} has to be done manually", action.doing()))
             .detail("the cluster cannot show whether this step is done")
             .help(format!("run the script above on `{}`", script.host))
             .help("to confirm it and continue: run the same command again, on a terminal"))
@@ -93,7 +95,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let began = self.now();
         loop {
             let missing = match self.backend.hosts().check_started(start).await {
-                Err(why) if why.code == code::NO_PROCESS => why,
+                Err(why) if why.is(Code::EtcdDidNotStart) => why,
                 Err(why) if why.severity == Severity::Warning => {
                     self.history.unverified.push(why);
                     return Ok(());

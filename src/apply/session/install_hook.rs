@@ -13,7 +13,7 @@ use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
 use crate::backend::keys::installs;
 use crate::backend::{Backend, HostOperations as _};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::version::Version;
 use crate::cluster::member::Name;
@@ -133,10 +133,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             && member.health.may_run()
             && !is_marked
         {
-            let finding = Finding::error(
-                "E0429",
-                format!("cannot record that the `install` hook runs for {member}"),
-            );
+            let finding = Code::CannotRecordInstall
+                .error(format!("cannot record that the `install` hook runs for {member}"));
             return Err(finding
                 .detail(why)
                 .help(

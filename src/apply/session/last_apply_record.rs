@@ -9,7 +9,7 @@ use crate::apply::session::settings::SettingsState;
 use crate::backend::keys::last_apply::{self, ApplyStateToRecord, RecordDestination};
 use crate::backend::keys::{deferred, installs, out_of_service};
 use crate::backend::{Backend, Etcd as _};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LastApply, Observation};
 use crate::cluster::op::Op;
@@ -235,7 +235,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             }
             // A run that could write the lock must be able to write this record too, unless an alarm has been raised
             // since. The plan may be the remedy for that alarm.
-            Err(finding) if self.lock.is_held() && finding.code != code::ALARM_BLOCKS_WRITE => {
+            Err(finding) if self.lock.is_held() && !finding.is(Code::AlarmBlocksWrite) => {
                 return Err(finding);
             }
             Err(finding) => self.note_unwritten_intent(&finding),
@@ -250,7 +250,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             return;
         }
 
-        if finding.code == code::STUCK_LOCK {
+        if finding.is(Code::LockOrRecordUnwritable) {
             self.record.status = ApplyRecordStatus::Rejected;
             self.show("the cluster rejects writes, so this apply is recorded only once it accepts them again");
             return;
@@ -307,7 +307,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         };
 
         match written {
-            Err(lost) if lost.code == code::LOST_LOCK => return Err(lost),
+            Err(lost) if lost.is(Code::LockLost) => return Err(lost),
             Err(finding) => self.say_unrecorded("the progress of this apply", &finding),
             Ok(()) => {}
         }
@@ -322,7 +322,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         let flushed = deferred::flush(&*self.etcd, &self.progress.seen).await;
         if let Err(why) = flushed.map_err(key_unavailable)
-            && why.code != code::ALARM_BLOCKS_WRITE
+            && !why.is(Code::AlarmBlocksWrite)
         {
             self.say_unrecorded("the updates queued on this machine", &why);
         }

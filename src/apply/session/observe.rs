@@ -3,7 +3,7 @@
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd as _};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::model::ClusterModel;
 use crate::plan::purpose::PlanPurpose;
 
@@ -15,16 +15,14 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             cluster = self.lock_and_observe().await?;
         }
         if self.lacks_lock(&cluster) {
-            return Err(Finding::not_yet(
-                code::NO_LOCK,
-                "the quorum is back, and the lock is not taken yet",
-            )
-            .into());
+            return Err(Code::CannotAcquireLock
+                .not_yet("the quorum is back, and the lock is not taken yet")
+                .into());
         }
 
         if self.plan.purpose() == PlanPurpose::Recovery && self.etcd.awaits_silence() {
             let message = "checking that the lost members send nothing to the survivors";
-            return Err(Finding::not_yet(code::MAY_HAVE_QUORUM, message).into());
+            return Err(Code::MayHaveQuorum.not_yet(message).into());
         }
 
         let cluster = self.progress.check_age(cluster)?;

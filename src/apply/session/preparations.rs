@@ -7,7 +7,7 @@ use crate::apply::operator::Operator;
 use crate::apply::run::out_of_time;
 use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd as _, HostOperations as _, JournalLine};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
 use crate::machines::CopyProgress;
@@ -38,7 +38,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             done = Box::pin(work) => done,
             () = deadline.passed(&*clock) => Err(out_of_time()),
             Ok(_) = interrupts.wait_for(|interrupts| *interrupts > 0) => {
-                Err(Finding::error(code::INTERRUPTED, "interrupted"))
+                Err(Code::InterruptedBySignal.error("interrupted"))
             }
         }
     }

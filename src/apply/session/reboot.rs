@@ -16,7 +16,7 @@ use crate::apply::run_loop::RunEnvironment as _;
 use crate::apply::session::ApplySession;
 use crate::apply::session::failed_start::WatchedStart;
 use crate::backend::{Backend, HostOperations as _};
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId};
@@ -109,10 +109,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     pub(super) async fn reboot(&mut self, action: &Action) -> Result<(), Finding> {
         let job = Job::for_action(self.plan, action, &self.progress.seen);
         let Some((job, member)) = job.zip(self.progress.member(action).cloned()) else {
-            return Err(Finding::error(
-                "E0426",
-                format!("{} is not a step of this plan", action.doing()),
-            ));
+            return Err(Code::ManualStepRequired
+                .error(format!("{} is not a step of this plan", action.doing())));
         };
 
         if !self.auxiliary.reboots.record.has_begun(member.id) {
@@ -155,7 +153,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Adds the state of each rebooting host to a failure, to show whether the host or only its etcd has not come back.
     pub(super) async fn add_state_of_host(&mut self, failure: &mut Finding) {
-        if failure.code != code::NOT_BACK {
+        if !failure.is(Code::MemberBlocksReboots) {
             return;
         }
 
@@ -259,7 +257,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         if self.auxiliary.reboots.is_stored() {
             return Ok(());
         }
-        Err(Finding::refusal(code::REBOOT_UNRECORDED, "the cluster cannot record a reboot")
+        Err(Code::CannotRecordReboot
+            .refusal("the cluster cannot record a reboot")
             .detail("without that record, a second run would reboot the host again")
             .help("once the cluster accepts writes from this user, run the same command again"))
     }
@@ -301,5 +300,5 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 }
 
 fn awaited(message: String, member: &LiveMember) -> Finding {
-    with_repairs(Finding::not_yet(code::NOT_BACK, message), member)
+    with_repairs(Code::MemberBlocksReboots.not_yet(message), member)
 }

@@ -7,7 +7,7 @@ use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
 use crate::apply::session::last_apply_record::ApplyRecordStatus;
 use crate::backend::{Backend, Clock as _, Etcd, Lease as _};
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::cluster::member::Health;
 use crate::cluster::model::ClusterModel;
@@ -108,7 +108,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             !observation.standing().has_quorum()
                 && observation.voters().any(|voter| !voter.health.may_run())
         };
-        if no_lock.code == code::NO_LOCK && self.etcd.look().await.is_ok_and(lacks_members) {
+        if no_lock.is(Code::CannotAcquireLock) && self.etcd.look().await.is_ok_and(lacks_members) {
             let helps = [
                 "start the members that are down: a majority brings the cluster back",
                 "if the problem is resolved, run it again",
@@ -128,7 +128,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Whether a sole voter has lost its process while this run waited for the lock. Each start renews all leases.
     async fn may_be_in_crash_loop(&self, no_lock: &Finding) -> bool {
         let [voter] = self.plan.base.voters().collect::<Vec<_>>()[..] else { return false };
-        if ![code::LOCK_IS_HELD, code::NO_LOCK].contains(&&*no_lock.code)
+        if !no_lock.is_any_of(&[Code::LockIsHeld, Code::CannotAcquireLock])
             || self.history.has_acted
             || !self.plan.steps.iter().any(|step| step.op().restarts())
         {

@@ -9,7 +9,7 @@ use crate::apply::run_loop::RunEnvironment as _;
 use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd as _, WriteError};
 use crate::base::amount::TimeSpan;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::member::Role;
 use crate::cluster::observation::LiveMember;
 use crate::evidence::intent::LAST_APPLY_KEY;
@@ -99,7 +99,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
 
         let message = format!("{member} has not accepted a write: {why}");
-        let failure = Finding::not_yet(code::REJECTS_WRITES, message);
+        let failure = Code::MemberRejectsWrites.not_yet(message);
         let waited = self.now().saturating_sub(since);
         if waited >= self.limits.step_timeout {
             let failure =
@@ -118,5 +118,5 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 }
 
 fn rejection(member: &LiveMember, why: String) -> Finding {
-    Finding::error(code::REJECTS_WRITES, format!("{member} rejects writes")).detail(why)
+    Code::MemberRejectsWrites.error(format!("{member} rejects writes")).detail(why)
 }

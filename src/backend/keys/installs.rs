@@ -1,7 +1,7 @@
 //! The keys that record the calls of the `install` hook. They must outlast any other apply.
 
 use crate::backend::{Etcd, Keys};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::observation::Observation;
 use crate::evidence::installs::{InstallRecord, InstallRecords};
 
@@ -24,7 +24,8 @@ pub(crate) async fn read(
     let found = found.map_err(|why| {
         let message =
             "it is unknown whether the `install` hook has left a different etcd version on a host";
-        Finding::warning(code::UNTRIED_INSTALL, message)
+        Code::InstalledVersionUnknown
+            .warning(message)
             .detail(format!("the keys under `{PREFIX}` cannot be read: {why}"))
     })?;
 

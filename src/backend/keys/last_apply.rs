@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::backend::keys::deferred::{self, DeferredWrites, START_ORIGINALS, STARTS};
 use crate::backend::{Etcd, Keys};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::json;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::observation::{LastApply, Observation};
@@ -123,7 +123,7 @@ pub(crate) async fn write(
 
     // A reboot must not be repeated from any machine, so only the cluster's own record will do.
     let has_reboots = intent.is_some_and(|intent| !intent.reboots.0.is_empty());
-    if failure.code == code::ALARM_BLOCKS_WRITE
+    if failure.is(Code::AlarmBlocksWrite)
         && !has_reboots
         && let Ok(present) = in_cluster(etcd, observation).await
     {
@@ -218,7 +218,8 @@ async fn read_intent(
     observation: &Observation,
 ) -> Result<Option<Intent>, Finding> {
     let found = read(etcd, observation).await.map_err(|message| {
-        Finding::not_yet("E0443", "cannot read the record of the unfinished apply")
+        Code::LastApplyUnreadable
+            .not_yet("cannot read the record of the unfinished apply")
             .detail(message)
             .help("run the same command again")
     })?;

@@ -1,209 +1,529 @@
-//! The codes that the program acts on. A code that is only printed is a literal where its finding is made.
+//! The table of finding codes. `base/errors.md` explains each one, and `etcdplan explain` prints that text.
 
-/// The arguments are wrong.
-pub(crate) const USAGE: &str = "E0001";
-/// A prompt needs an answer, but the command is not interactive.
-pub(crate) const CANNOT_ASK: &str = "E0005";
-/// The operator did not confirm.
-pub(crate) const CANCELLED: &str = "E0007";
-/// The cluster has no quorum.
-pub(crate) const QUORUM_LOST: &str = "E0301";
-/// This machine sees no quorum.
-pub(crate) const QUORUM_UNSEEN: &str = "E0303";
-pub(crate) const NO_QUORUM: [&str; 2] = [QUORUM_LOST, QUORUM_UNSEEN];
-/// The NOSPACE alarm is active.
-pub(crate) const NO_SPACE: &str = "E0330";
-/// A member's quota would be below the size of the database.
-pub(crate) const QUOTA_TOO_SMALL: &str = "E0343";
-/// No member answers, and nothing shows that a voter runs.
-pub(crate) const NO_ANSWER: &str = "E0402";
-/// The endpoints belong to different clusters.
-pub(crate) const SEVERAL_CLUSTERS: &str = "E0403";
-/// etcd rejects the password.
-pub(crate) const WRONG_PASSWORD: &str = "E0406";
-/// etcd requires a user, or one with more rights.
-pub(crate) const NOT_PERMITTED: &str = "E0407";
-/// etcd rejects the client certificate.
-pub(crate) const CERTIFICATE_REJECTED: &str = "E0417";
-/// The cluster no longer matches the plan.
-pub(crate) const STALE_PLAN: &str = "E0422";
-/// An action was sent, and its full effect is not seen yet.
-pub(crate) const NO_EFFECT_YET: &str = "E0428";
-/// The command was interrupted by Ctrl-C or SIGTERM.
-pub(crate) const INTERRUPTED: &str = "E0430";
-/// The step of `--until` is done.
-pub(crate) const STOPPED_AS_ASKED: &str = "E0431";
-/// The run is no longer sure that it holds the lock.
-pub(crate) const LOST_LOCK: &str = "E0432";
-/// The process of a member that was serving has exited.
-pub(crate) const CRASHED: &str = "E0456";
-/// A member with the change does not accept writes.
-pub(crate) const REJECTS_WRITES: &str = "E0457";
-/// A member with the change has not stayed healthy for `policy.minHealthyTime`.
-pub(crate) const UNSTABLE: &str = "E0458";
-/// A hook failed, or cannot be run.
-pub(crate) const HOOK_FAILED: &str = "E0438";
-/// The plan is not the change that `--expect` names.
-pub(crate) const OTHER_CHANGE: &str = "E0447";
-/// Members may still have a quorum, so the cluster must not be treated as lost.
-pub(crate) const MAY_HAVE_QUORUM: &str = "E0480";
-/// A member was started, and its host shows no process of it.
-pub(crate) const NO_PROCESS: &str = "E0527";
-/// The data of a member may be on both hosts, so its move can only go forward.
-pub(crate) const MOVE_HALF_DONE: &str = "E0533";
-/// Every step of `--destroy` was tried, and a member may still run.
-pub(crate) const NOT_DESTROYED: &str = "E0547";
-/// ssh reaches no member, so nothing is known about etcd.
-pub(crate) const NO_TUNNEL: &str = "E0570";
-/// No host gives a client certificate that works.
-pub(crate) const NO_CERTIFICATE: &str = "E0571";
-/// `/metrics` shows a different quota than the topology file.
-pub(crate) const OTHER_QUOTA: &str = "W0344";
-/// Starting a member would weaken its TLS settings.
-pub(crate) const LESS_TLS: &str = "W0347";
-/// A plan renames data that may contain writes that the cluster lacks.
-pub(crate) const OWN_WRITES: &str = "W0348";
-/// A plan only starts members that are down, and leaves the others with their old settings.
-pub(crate) const ONLY_REPAIRS: &str = "W0477";
-/// An unfinished apply has left work that this plan does not do.
-pub(crate) const WORK_LEFT: &str = "W0423";
-/// The `afterStart` hook has yet to run for a member.
-pub(crate) const OUT_OF_SERVICE: &str = "W0424";
-/// The `install` hook may have installed an etcd binary that has not run yet.
-pub(crate) const UNTRIED_INSTALL: &str = "W0425";
-/// A rollback discards the writes made after its backup.
-pub(crate) const ROLLED_BACK: &str = "W0480";
-/// A recovery from a backup discards the writes made after that backup.
-pub(crate) const RESTORED: &str = "W0482";
-pub(crate) const BACK_TO_BACKUP: [&str; 2] = [ROLLED_BACK, RESTORED];
-/// A plan starts a member on the data of an unfinished restore.
-pub(crate) const STARTS_RESTORED_DATA: &str = "W0498";
-/// The next start of a member would force a new cluster.
-pub(crate) const FORCED_AT_NEXT_START: &str = "W0513";
-/// A member's stored settings were edited after it started.
-pub(crate) const PENDING_SETTINGS: &str = "W0516";
-/// A member would not come back after a restart or a boot.
-pub(crate) const NEXT_START_FAILS: &str = "W0520";
-/// A member's settings differ from the topology file.
-pub(crate) const OTHER_SETTINGS: &str = "W0515";
-/// A host differs from the file, or will not start its member as it runs now.
-pub(crate) const HOST_DRIFT: [&str; 6] = [
-    IGNORED_SETTING,
-    FORCED_AT_NEXT_START,
-    OTHER_SETTINGS,
-    PENDING_SETTINGS,
-    NEXT_START_FAILS,
-    OTHER_BINARY,
-];
-/// The next run of kubespray may undo the plan.
-pub(crate) const UNDONE_BY_KUBESPRAY: &str = "W0582";
-/// A member's data directory holds the data of an etcd that ran unconfigured.
-pub(crate) const UNCONFIGURED_DATA: &str = "E0548";
-/// An etcd that first ran unconfigured ignores the members in its settings.
-pub(crate) const NEVER_CLUSTERED: &str = "W0735";
-/// The installed etcd is not `cluster.version`.
-pub(crate) const OTHER_BINARY: &str = "W0529";
-/// A certificate is not valid for the client URL.
-pub(crate) const CLIENT_NAME: &str = "W0519";
-/// An alarm keeps etcd from writing one of etcdplan's keys.
-pub(crate) const ALARM_BLOCKS_WRITE: &str = "W0441";
-/// This etcdplan cannot run on a host.
-pub(crate) const NO_HOST_PROGRAM: &str = "W0556";
-/// A drill has no etcd that can restore the backup.
-pub(crate) const NO_ETCD_FOR_DRILL: &str = "E0702";
-/// etcdplan runs on the host that is to be rebooted.
-pub(crate) const OWN_HOST: &str = "E0562";
-/// A reboot cannot be recorded.
-pub(crate) const REBOOT_UNRECORDED: &str = "E0564";
-/// A member or its host is not ready, which blocks further reboots.
-pub(crate) const NOT_BACK: &str = "E0565";
-/// During some steps, one more failure stops the cluster.
-pub(crate) const NO_SPARE_VOTER: &str = "W0301";
-pub(crate) const CRASH_LOOP: &str = "W0744";
-/// The last apply has not finished.
-pub(crate) const UNFINISHED_APPLY: &str = "W0420";
-/// An unfinished recovery has stopped an API server.
-pub(crate) const API_SERVER_STOPPED: &str = "W0571";
-/// The cluster has a different id than the file.
-pub(crate) const OTHER_CLUSTER_ID: &str = "E0201";
-/// The findings that other checks report as a side effect of an unfinished restore, or of a planned outage.
-pub(crate) const SYMPTOMS_OF_AN_APPLY: [&str; 7] = [
-    QUORUM_LOST,
-    QUORUM_UNSEEN,
-    NO_ANSWER,
-    MAY_HAVE_QUORUM,
-    OTHER_CLUSTER_ID,
-    API_SERVER_STOPPED,
-    MIXED_DATA,
-];
-/// A member does not serve.
-pub(crate) const MEMBER_DOWN: &str = "W0305";
-/// The members differ from the file.
-pub(crate) const OTHER_MEMBERS: &str = "W0742";
-/// The cluster has a leader, but too few voters serve reads in time.
-pub(crate) const OVERLOADED: &str = "W0743";
-/// A file cannot be read as a saved plan.
-pub(crate) const NOT_A_PLAN: &str = "E0411";
-/// etcd does not accept the client certificate of an API server.
-pub(crate) const API_CERTIFICATE: &str = "W0792";
-/// A flag names a member that the file lacks.
-pub(crate) const UNKNOWN_NAME: &str = "E0210";
-/// A member to be moved is down, and no record shows that a move has stopped it.
-pub(crate) const CANNOT_MOVE: &str = "E0212";
-/// A recovery lacks the writes that only lost members had.
-pub(crate) const MAY_LOSE_WRITES: &str = "W0481";
-/// A value in `host.env` is invalid.
-pub(crate) const INVALID_VALUE: &str = "W0207";
-/// A member would not start with the settings in the file.
-pub(crate) const INVALID_SETTINGS: &str = "E0528";
-/// etcd would start with a setting, but reject requests or ignore it.
-pub(crate) const INEFFECTIVE_SETTINGS: &str = "E0144";
-/// A setting is likely to cause trouble, but does not refuse the plan.
-pub(crate) const HARMFUL_SETTING: &str = "W0143";
-/// etcd runs as if a setting were absent.
-pub(crate) const IGNORED_SETTING: &str = "W0144";
-pub(crate) const KNOWN_BUG: &str = "W0304";
-/// The members must write a raft snapshot before an upgrade.
-pub(crate) const FORCED_SNAPSHOTS: &str = "W0370";
-/// The diff of a settings file.
-pub(crate) const SETTINGS_DIFF: &str = "W0511";
-/// An API server is down while its member is.
-pub(crate) const API_SERVER_PAUSES: &str = "W0573";
-/// `kubeadm upgrade` may undo the change.
-pub(crate) const UNDONE_BY_KUBEADM: &str = "W0583";
-/// Another apply holds the lock.
-pub(crate) const LOCK_IS_HELD: &str = "E0440";
-/// etcd cannot grant the lock.
-pub(crate) const NO_LOCK: &str = "E0441";
-/// The cluster rejects the writes that take or remove the lock, or that record a run.
-pub(crate) const STUCK_LOCK: &str = "E0459";
-/// `--lost` names a member that still runs, or has its data.
-pub(crate) const NOT_LOST: &str = "E0483";
-pub(crate) const RESTART_IS_NOT_ENOUGH: &str = "E0478";
-pub(crate) const VOTERS_APART: &str = "E0481";
-pub(crate) const MAY_BE_ALIVE: &str = "E0482";
-pub(crate) const UNKNOWN_LOST_MEMBER: &str = "E0484";
-pub(crate) const NOTHING_TO_RESTORE: &str = "E0485";
-pub(crate) const FILE_DIFFERS_FROM_DISKS: &str = "E0486";
-pub(crate) const MIXED_DATA: &str = "E0487";
-pub(crate) const UNKNOWN_REVISION: &str = "E0380";
-pub(crate) const UNRECORDED_HOST: &str = "E0517";
-/// The refusals of the recovery planner, as opposed to those of the host checks.
-pub(crate) const RECOVERY_REFUSALS: [&str; 9] = [
-    RESTART_IS_NOT_ENOUGH,
-    MAY_HAVE_QUORUM,
-    VOTERS_APART,
-    MAY_BE_ALIVE,
-    NOT_LOST,
-    UNKNOWN_LOST_MEMBER,
-    NOTHING_TO_RESTORE,
-    FILE_DIFFERS_FROM_DISKS,
-    MIXED_DATA,
-];
-/// The recording lacks evidence that the command would gather from a live cluster.
-pub(crate) const LACKS_EVIDENCE: [&str; 2] = [UNKNOWN_REVISION, UNRECORDED_HOST];
+/// What a warning puts at stake, the worst first. A plan shows its warnings in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Stake {
+    /// TLS gets weaker.
+    Security,
+    /// Writes are discarded, the wrong data may be used or wiped, or a second cluster may form.
+    Data,
+    /// Writes stop, in this cluster or in another one.
+    Outage,
+    /// A voter is missing, or may not come back.
+    FaultTolerance,
+    Other,
+}
 
 /// Whether a code belongs to a warning, which is the case if it begins with `W`.
 pub(crate) const fn is_warning(code: &str) -> bool {
     matches!(code.as_bytes(), [b'W', ..])
+}
+
+/// Defines `Code` and its lookups from the table below.
+macro_rules! codes {
+    (
+        errors { $($error_text:literal $error:ident,)* }
+        warnings { $($(#[$attribute:meta])* $warning_text:literal $warning:ident: $stake:ident,)* }
+    ) => {
+        /// The kind of a finding. `Finding.code` holds its text, because a stored finding may come from a later release.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(crate) enum Code {
+            $($error,)*
+            $($(#[$attribute])* $warning,)*
+        }
+
+        impl Code {
+            #[cfg(test)]
+            const ALL: &[Self] = &[$(Self::$error,)* $(Self::$warning,)*];
+
+            /// Returns the code as users see it, such as `E0310`.
+            pub(crate) const fn as_str(self) -> &'static str {
+                match self {
+                    $(Self::$error => $error_text,)*
+                    $(Self::$warning => $warning_text,)*
+                }
+            }
+        }
+
+        // A warning among the errors would have no stake.
+        const _: () = { $(assert!(!is_warning($error_text));)* };
+
+        impl Stake {
+            /// Returns the stake of a warning with this code.
+            pub(crate) fn of(code: &str) -> Self {
+                match code {
+                    $($warning_text => Self::$stake,)*
+                    unknown if is_warning(unknown) => Self::Other,
+                    // A safety rule's refusal that does not block this plan: an alarm, or a lost quorum.
+                    _ => Self::Outage,
+                }
+            }
+        }
+    };
+}
+
+codes! {
+    errors {
+        "E0001" Usage,
+        "E0002" LocalSystemError,
+        "E0003" CannotWriteFile,
+        "E0004" FileExists,
+        "E0005" CannotPrompt,
+        "E0007" NotConfirmed,
+        "E0009" CannotSavePlan,
+        "E0010" RepositoryCallFailed,
+        "E0101" InvalidYaml,
+        "E0102" UnknownField,
+        "E0103" DuplicateKey,
+        "E0104" InvalidFieldValue,
+        "E0105" MissingField,
+        "E0106" MissingValue,
+        "E0107" UnsupportedYamlTag,
+        "E0108" UnsupportedYamlMerge,
+        "E0109" NotATopologyFile,
+        "E0110" FileTooLarge,
+        "E0111" DuplicateAddress,
+        "E0112" InvalidUrl,
+        "E0113" EmptyUrlList,
+        "E0114" DuplicateMemberName,
+        "E0115" InvalidName,
+        "E0116" InvalidId,
+        "E0117" DuplicateMemberId,
+        "E0118" NoVoterInFile,
+        "E0119" EvenVoterCount,
+        "E0120" ZoneSpreadRequired,
+        "E0121" InvalidVersion,
+        "E0122" InvalidSizeOrDuration,
+        "E0123" UnknownApiVersion,
+        "E0124" InconsistentDriverConfig,
+        "E0126" DuplicateDataDir,
+        "E0127" ReservedVariable,
+        "E0128" NotUtf8,
+        "E0130" CannotReadFile,
+        "E0131" NotARecording,
+        "E0133" NotInspectOutput,
+        "E0140" CircularExtends,
+        "E0141" SharedFileNotCluster,
+        "E0142" ConflictingClusterFiles,
+        "E0143" RolloutOrderUndefined,
+        "E0144" SettingCannotWork,
+        "E0201" ClusterIdMismatch,
+        "E0202" UnknownMemberId,
+        "E0203" IdPeerUrlConflict,
+        "E0204" AmbiguousMemberEntry,
+        "E0205" HostUnderTwoNames,
+        "E0207" ProtectedMember,
+        "E0208" SkipsMinorVersion,
+        "E0209" DowngradeNotAllowed,
+        "E0210" UnknownMemberInFlag,
+        "E0211" TooManyMembers,
+        "E0212" CannotMoveDownMember,
+        "E0213" IncompatibleVersion,
+        "E0215" NotReadyForDowngrade,
+        "E0300" StepMemberMissing,
+        "E0301" QuorumLost,
+        "E0302" PlanNotResumable,
+        "E0303" QuorumUnreachable,
+        "E0310" WouldLoseQuorum,
+        "E0311" OutageNotAllowed,
+        "E0312" ViolatesMinCanLose,
+        "E0313" WouldRemoveLastVoter,
+        "E0314" VoterNeverStarted,
+        "E0315" DownVoterBlocksJoin,
+        "E0316" LearnerLimitReached,
+        "E0318" LearnerNotInSync,
+        "E0320" WouldInterruptLearner,
+        "E0321" MemberIsLeader,
+        "E0322" NextLeaderUnhealthy,
+        "E0324" CannotChangeLearnerUrl,
+        "E0325" InvalidPeerUrl,
+        "E0326" PeerUrlInUse,
+        "E0327" PeersUnreadyForTls,
+        "E0328" AdvertisesLocalhost,
+        "E0329" WouldIsolateMember,
+        "E0330" NoSpaceAlarm,
+        "E0331" CorruptAlarm,
+        "E0332" DowngradeBlocksChange,
+        "E0333" NoAgreedLeader,
+        "E0335" MemberListsDisagree,
+        "E0336" MemberVersionTooOld,
+        "E0337" SplitBrain,
+        "E0338" DataDiverged,
+        "E0339" DataComparisonRequired,
+        "E0340" DataInUse,
+        "E0341" MemberNotStopped,
+        "E0342" MemberDataMissing,
+        "E0343" QuotaTooSmall,
+        "E0344" WrongMemberOnHost,
+        "E0350" MembersSwapAddresses,
+        "E0360" CertificateBlocksRejoin,
+        "E0370" V2KeysBlockUpgrade,
+        "E0371" NoRaftSnapshot,
+        "E0372" RemovedMembersWouldReturn,
+        "E0380" LeaderRevisionUnknown,
+        "E0381" CannotDefragmentMember,
+        "E0382" DefragmentMustWait,
+        "E0383" DatabaseStillFull,
+        "E0402" NoMemberResponds,
+        "E0403" EndpointsSpanClusters,
+        "E0406" WrongUserOrPassword,
+        "E0407" PermissionDenied,
+        "E0409" NotAnEtcdServer,
+        "E0410" EndpointUnreachable,
+        "E0411" NotAPlan,
+        "E0413" PlanEdited,
+        "E0414" TlsHandshakeFailed,
+        "E0415" SavedPlanWasRefused,
+        "E0416" WithheldSecretMissing,
+        "E0417" ClientCertificateRequired,
+        "E0418" ServerLacksTls,
+        "E0419" ServerRequiresTls,
+        "E0422" StalePlan,
+        "E0424" LessSafeThanPlanned,
+        "E0425" RefusedByEtcd,
+        "E0426" ManualStepRequired,
+        "E0427" OutcomeUnknown,
+        "E0428" StepEffectPending,
+        "E0429" CannotRecordInstall,
+        "E0430" InterruptedBySignal,
+        "E0431" StoppedAsAsked,
+        "E0432" LockLost,
+        "E0433" CannotWriteJournal,
+        "E0434" LearnerJoinFailed,
+        "E0435" CannotVerifyLogin,
+        "E0436" JoinedWrongCluster,
+        "E0437" DownDuringDefragment,
+        "E0438" HookFailed,
+        "E0439" MemberDownAfterInstall,
+        "E0440" LockIsHeld,
+        "E0441" CannotAcquireLock,
+        "E0442" LockPermissionDenied,
+        "E0443" LastApplyUnreadable,
+        "E0444" EncryptedPrivateKey,
+        "E0445" UnsupportedPrivateKey,
+        "E0446" NoServerCertificate,
+        "E0447" ChangeIdMismatch,
+        "E0448" RecordedSettingsUnreadable,
+        "E0449" NoSuchRun,
+        "E0450" UnusableCertificateOrKey,
+        "E0452" CertificateKeyMismatch,
+        "E0453" MissingPassword,
+        "E0455" IncompleteKeyPair,
+        "E0456" CrashedAfterChange,
+        "E0457" MemberRejectsWrites,
+        "E0458" UnstableAfterChange,
+        "E0459" LockOrRecordUnwritable,
+        "E0470" NoVoterForBackup,
+        "E0473" BackupFailed,
+        "E0474" DamagedBackup,
+        "E0475" BackupTruncatedOrChanged,
+        "E0476" EmptyBackup,
+        "E0477" EtcdutlCannotReadBackup,
+        "E0478" RestartCannotRestoreQuorum,
+        "E0479" NotABackup,
+        "E0480" MayHaveQuorum,
+        "E0481" VotersPartitioned,
+        "E0482" MemberMayBeAlive,
+        "E0483" MemberNotLost,
+        "E0484" UnknownLostMember,
+        "E0485" NothingToRestore,
+        "E0486" FileDiffersFromDisks,
+        "E0487" ConflictingDiskData,
+        "E0488" HostUploadFailed,
+        "E0489" NotReadyForRestore,
+        "E0490" CannotRecoverInPlace,
+        "E0491" WalReplayFailed,
+        "E0492" RelayCannotListen,
+        "E0493" BackupNeedsUnpacking,
+        "E0494" CannotStreamBackup,
+        "E0495" ForeignBackupNotAllowed,
+        "E0496" BackupVersionTooNew,
+        "E0497" NoBackupInDirectory,
+        "E0498" BackupTooOld,
+        "E0505" SandboxHasNoLeader,
+        "E0506" SandboxOperationFailed,
+        "E0508" NotASandbox,
+        "E0510" SshAccessFailed,
+        "E0511" HostTaskFailed,
+        "E0512" HostNotReady,
+        "E0514" CannotKeepMemberStopped,
+        "E0515" ForceNewClusterSet,
+        "E0516" UnsupportedConfigFormat,
+        "E0517" HostNotInRecording,
+        "E0518" StartedWithWrongSettings,
+        "E0519" SshDriverRequired,
+        "E0522" WouldBreakPeerTls,
+        "E0523" MemberLocationDiffers,
+        "E0524" CannotCorrectDrift,
+        "E0525" NewWarningAfterConfirmation,
+        "E0526" TargetVersionRejectsSetting,
+        "E0527" EtcdDidNotStart,
+        "E0528" SettingsPreventStart,
+        "E0529" ExitedAfterStart,
+        "E0530" DataCopyFailed,
+        "E0531" CannotMoveBetweenHosts,
+        "E0532" MoveRecordUnavailable,
+        "E0533" MoveHalfDone,
+        "E0540" BootstrapFileHasIds,
+        "E0541" BootstrapNeedsEmptyHost,
+        "E0542" BootstrapUrlInUse,
+        "E0543" BootstrapMustWriteSettings,
+        "E0544" FileMatchesNoMember,
+        "E0545" ClusterAlreadyExists,
+        "E0546" DestroyTargetUnverified,
+        "E0547" DestroyIncomplete,
+        "E0548" UnconfiguredEtcdData,
+        "E0550" HostLacksProgram,
+        "E0560" RebootWithOtherChanges,
+        "E0561" MembersShareHost,
+        "E0562" WouldRebootOwnHost,
+        "E0563" WouldNotSurviveReboot,
+        "E0564" CannotRecordReboot,
+        "E0565" MemberBlocksReboots,
+        "E0570" NoSshTunnel,
+        "E0571" NoCertificateFromHost,
+        "E0572" HostLacksUniqueMember,
+        "E0573" CannotControlApiServer,
+        "E0574" ApiServerNotReady,
+        "E0575" KubeadmJoinRequired,
+        "E0580" CannotManageContainer,
+        "E0701" NoTemporarySpace,
+        "E0702" TestRestoreNeedsEtcd,
+        "E0703" TestRestoreFailed,
+    }
+    warnings {
+        "W0001" PathMayBeUnintended: Other,
+        "W0141" SubdirectoriesSkipped: Other,
+        "W0142" FilesShareCluster: Other,
+        "W0143" HarmfulSetting: Outage,
+        "W0144" EtcdIgnoresSetting: Other,
+        "W0201" ZoneLossBreaksQuorum: Other,
+        "W0202" SeveralPermanentLearners: Other,
+        "W0203" V2ApiEnabled: Other,
+        "W0204" ObsoleteDriverProgram: Other,
+        "W0205" UnusedFileSetting: Other,
+        "W0206" UnknownSettingInFile: Other,
+        "W0207" InvalidSettingValue: Other,
+        "W0301" NoSpareVoter: FaultTolerance,
+        "W0302" WritesWillStop: Outage,
+        "W0303" MinCanLoseUnmet: FaultTolerance,
+        "W0304" KnownEtcdBug: Other,
+        "W0305" MemberUnhealthy: FaultTolerance,
+        "W0306" FaultToleranceReduced: FaultTolerance,
+        "W0307" TlsSettingReverted: Security,
+        "W0308" QuotaNotReverted: Other,
+        "W0311" LargeDatabaseTransfer: Other,
+        "W0312" NewMemberLacksCertificate: Other,
+        "W0329" NextLeaderIsolatesMember: FaultTolerance,
+        "W0338" DivergedDataExcluded: Data,
+        "W0339" DataNotCompared: Other,
+        "W0340" DeletesUncomparedData: Data,
+        "W0344" QuotaDiffersFromFile: Other,
+        "W0345" ForeignClusterResponds: Other,
+        "W0346" NoCheckProgram: Data,
+        "W0347" WeakensTls: Security,
+        "W0348" MayDiscardUniqueWrites: Data,
+        "W0360" CertificateExpiresSoon: Other,
+        "W0361" CertificateExpired: Outage,
+        "W0362" NoPeerCertificate: FaultTolerance,
+        "W0363" PeerCertificatesNotChecked: Other,
+        "W0364" UnsuitablePeerCertificate: Other,
+        "W0370" ForcesRaftSnapshots: Other,
+        "W0371" AuthUnsafeDuringUpgrade: Other,
+        "W0372" UpgradeMayBreakClients: Other,
+        "W0380" FileChangesSkipped: Other,
+        "W0381" DefragmentSkipsMembers: Other,
+        #[cfg_attr(not(test), expect(dead_code, reason = "only plans of earlier releases have it"))]
+        "W0382" CompactionMayNotSuffice: Other,
+        "W0383" DatabaseNearlyFull: Outage,
+        "W0384" DefragmentWithoutMetrics: Other,
+        "W0385" LittleSpaceToReclaim: Other,
+        "W0388" AlarmMayReturn: Other,
+        "W0390" SnapshotMayFillDatabase: Other,
+        "W0410" OldPlanFormat: Other,
+        "W0411" FailedJoinRemovesLearner: Other,
+        "W0412" UnreadableJournalLines: Other,
+        "W0420" UnfinishedApply: Other,
+        "W0421" ResumingApply: Other,
+        "W0422" FileChangedSincePlan: Other,
+        "W0423" PlanOmitsUnfinishedWork: Other,
+        "W0424" AfterStartHookPending: Other,
+        "W0425" InstalledVersionUnknown: FaultTolerance,
+        "W0426" RecoverySkipsHooks: Other,
+        "W0427" RunningVersionDiffers: Other,
+        "W0428" MemberFailedDuringRun: Other,
+        "W0430" RecordsPermissionDenied: Other,
+        "W0441" AlarmBlocksWrite: Other,
+        "W0470" BackupMayBeStale: Other,
+        "W0477" UpdatesOnlyDownMembers: Other,
+        "W0478" StartsOnlyStoppedMembers: Other,
+        "W0479" ForeignDataIgnored: Other,
+        "W0480" RollbackDiscardsWrites: Data,
+        "W0481" MayLoseWrites: Data,
+        "W0482" RestoreDiscardsWrites: Data,
+        "W0483" RecoveryLeavesMemberStopped: Other,
+        "W0484" ClusterIdWillChange: Other,
+        "W0485" LearnerBecomesVoter: Other,
+        "W0486" DiskListsFormerMember: Data,
+        "W0487" MemberJoinsLater: Other,
+        "W0488" BackupMayBeForeign: Data,
+        "W0489" V2KeysNotKept: Data,
+        "W0490" RecoveryKeepsClusterId: Data,
+        "W0491" RestoresSupersededData: Data,
+        "W0492" BackupHasAlarm: Outage,
+        "W0493" RestoreResetsUsers: Other,
+        "W0494" RevisionMayGoBackwards: Other,
+        "W0495" ClonesAnotherCluster: Other,
+        "W0496" BackupLacksDigest: Other,
+        "W0497" RecoveryMayUpgrade: Other,
+        "W0498" StartsRestoredData: Data,
+        "W0510" HostNotChecked: Other,
+        "W0511" SettingsWillChange: Other,
+        "W0512" StoppedMemberMayRestart: Other,
+        "W0513" ForceNewClusterPending: Data,
+        "W0514" CheckSkipped: Other,
+        "W0515" SettingsDifferFromFile: Other,
+        "W0516" SettingsPendingRestart: Other,
+        "W0517" NewMemberSettingsDiffer: Other,
+        "W0518" SettingUnknownToEtcd: Other,
+        "W0519" CertificateOmitsClientUrl: Other,
+        "W0520" NextStartMayFail: FaultTolerance,
+        "W0521" CreatesDataDir: Other,
+        "W0526" TargetVersionIgnoresSetting: Other,
+        "W0527" JoinStartsUnplannedUpgrade: Other,
+        "W0528" JoinMayMissUpgrade: Other,
+        "W0529" InstalledVersionDiffers: Other,
+        "W0542" NewMemberUrlTaken: Other,
+        "W0544" MayBeWrongCluster: Data,
+        "W0550" HostKeyNotChecked: Other,
+        "W0551" ListensOnAllAddresses: Other,
+        "W0552" RenamesRemovedMemberData: Other,
+        "W0553" SudoLogsData: Other,
+        "W0554" DependentUnitsStop: Other,
+        "W0555" HostLacksEtcdutl: Other,
+        "W0556" HostCannotRunEtcdplan: Other,
+        "W0560" UnfinishedReboots: Other,
+        "W0561" AnotherEtcdOnHost: Outage,
+        "W0562" RebootsJumpHost: Other,
+        "W0563" DataMayNotRemount: FaultTolerance,
+        "W0570" ReachedViaAnotherHost: Other,
+        "W0571" ApiServerStillStopped: Outage,
+        "W0572" ApiServerNotStopped: Other,
+        "W0573" ApiServerPauses: Other,
+        "W0574" ApiServerLosesMember: Outage,
+        "W0575" StopsForKubeadmJoin: Other,
+        "W0576" ControllersNeedRestart: Other,
+        "W0580" ComposeMayRestartMember: Other,
+        "W0581" ContainerLosesChanges: Other,
+        "W0582" KubesprayMayUndoChange: Other,
+        "W0583" KubeadmMayUndoChange: Other,
+        "W0590" SettingDependsOnAnother: Other,
+        "W0601" IncompleteAdoptedEntry: Other,
+        "W0602" MemberListFromHosts: Other,
+        "W0603" AdoptedWithoutSettingsSync: Other,
+        "W0710" SlowDisk: Other,
+        "W0711" SlowPeerLink: Other,
+        "W0712" FrequentLeaderChanges: Other,
+        "W0713" WritesFailingOrQueued: Other,
+        "W0714" SlowRequests: Other,
+        "W0715" SlowLinearizableReads: Other,
+        "W0716" SlowOrManyWatchers: Other,
+        "W0717" CpuStarvedOrPaused: Other,
+        "W0718" FrequentLogins: Other,
+        "W0719" FileDescriptorsLow: Other,
+        "W0720" HistoryTooLarge: Other,
+        "W0721" PrefixDominatesData: Other,
+        "W0722" TooManyLeases: Other,
+        "W0723" DatabaseFragmented: Other,
+        "W0724" HighMemoryUsage: Other,
+        "W0725" SettingsDifferAcrossMembers: Other,
+        "W0726" ClockSkew: Other,
+        "W0730" MetricsNotFound: Other,
+        "W0731" HealthChangedDuringCheck: Other,
+        "W0732" DiskNearlyFull: Other,
+        "W0733" ClientPortUnreachable: Other,
+        "W0734" FormerHostNotRead: Other,
+        "W0735" ClusterNeverFormed: Data,
+        "W0736" CertificateOmitsListener: Other,
+        "W0740" WalTooLarge: Other,
+        "W0741" UnauthenticatedAccess: Other,
+        "W0742" MembersDifferFromFile: Other,
+        "W0743" ClusterOverloaded: Outage,
+        "W0744" CrashLoop: FaultTolerance,
+        "W0790" ForeignPeerTraffic: Data,
+        "W0791" EtcdRejectsClients: Other,
+        "W0792" ApiServerCertificateRejected: Outage,
+    }
+}
+
+/// Groups of codes that the program treats alike.
+impl Code {
+    /// The cluster has no quorum, or this machine sees none.
+    pub(crate) const NO_QUORUM: &[Self] = &[Self::QuorumLost, Self::QuorumUnreachable];
+
+    /// The plan discards the writes made after its backup.
+    pub(crate) const BACK_TO_BACKUP: &[Self] =
+        &[Self::RollbackDiscardsWrites, Self::RestoreDiscardsWrites];
+
+    /// A host differs from the file, or will not start its member as it runs now.
+    pub(crate) const HOST_DRIFT: &[Self] = &[
+        Self::EtcdIgnoresSetting,
+        Self::ForceNewClusterPending,
+        Self::SettingsDifferFromFile,
+        Self::SettingsPendingRestart,
+        Self::NextStartMayFail,
+        Self::InstalledVersionDiffers,
+    ];
+
+    /// The findings that other checks report as a side effect of an unfinished restore, or of a planned outage.
+    pub(crate) const SYMPTOMS_OF_AN_APPLY: &[Self] = &[
+        Self::QuorumLost,
+        Self::QuorumUnreachable,
+        Self::NoMemberResponds,
+        Self::MayHaveQuorum,
+        Self::ClusterIdMismatch,
+        Self::ApiServerStillStopped,
+        Self::ConflictingDiskData,
+    ];
+
+    /// The refusals of the recovery planner, as opposed to those of the host checks.
+    pub(crate) const RECOVERY_REFUSALS: &[Self] = &[
+        Self::RestartCannotRestoreQuorum,
+        Self::MayHaveQuorum,
+        Self::VotersPartitioned,
+        Self::MemberMayBeAlive,
+        Self::MemberNotLost,
+        Self::UnknownLostMember,
+        Self::NothingToRestore,
+        Self::FileDiffersFromDisks,
+        Self::ConflictingDiskData,
+    ];
+
+    /// The recording lacks evidence that the command would gather from a live cluster.
+    pub(crate) const LACKS_EVIDENCE: &[Self] =
+        &[Self::LeaderRevisionUnknown, Self::HostNotInRecording];
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Code;
+
+    const PAGES: &str = include_str!("../errors.md");
+
+    /// The compiler reports a code that nothing uses.
+    #[test]
+    fn each_code_has_one_page() {
+        let pages = PAGES.lines().filter_map(|line| line.strip_prefix("## ")?.split(' ').next());
+        let codes: Vec<_> = Code::ALL.iter().map(|code| code.as_str()).collect();
+        assert_eq!(codes, pages.collect::<Vec<_>>());
+        assert!(codes.is_sorted_by(|one, next| one < next));
+    }
+
+    /// A command must stay on one line to be highlighted and copied.
+    #[test]
+    fn no_page_wraps_a_command() {
+        for line in PAGES.lines() {
+            assert!(line.matches('`').count().is_multiple_of(2), "{line}");
+        }
+    }
 }

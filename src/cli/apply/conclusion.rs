@@ -2,7 +2,7 @@
 
 use crate::apply::ending::{ApplyEnding, ClusterAfterApply, Shortfall};
 use crate::apply::session::aftermath::Aftermath;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::HintFlag;
 use crate::cli::args::ApplyArgs;
 use crate::cli::console::Console;
@@ -27,8 +27,9 @@ pub(super) fn conclude(
     args: &ApplyArgs,
     console: Console,
 ) -> Result<(), Vec<Finding>> {
-    let follow_up =
-        progress.final_findings.iter().filter(|finding| !ending.is_ended_by(&finding.code));
+    let errors = ending.result.as_ref().err().map(Vec::as_slice).unwrap_or_default();
+    let is_new = |finding: &&Finding| errors.iter().all(|error| error.code != finding.code);
+    let follow_up = progress.final_findings.iter().filter(is_new);
     console.report(&follow_up.cloned().map(Finding::into_warning).collect::<Vec<_>>());
 
     let outcome = match &ending.result {
@@ -70,7 +71,7 @@ fn report_stop(
     console: Console,
 ) {
     console.note("");
-    if !ending.is_ended_by(code::INTERRUPTED) && !ending.is_ended_by(code::STOPPED_AS_ASKED) {
+    if !ending.is_ended_by(Code::InterruptedBySignal) && !ending.is_ended_by(Code::StoppedAsAsked) {
         console.report(findings);
     }
     console.report(&ending.aftermath.warnings);
@@ -81,7 +82,7 @@ fn report_stop(
     }
 
     say_how_to_continue(plan, progress, ending, args, console);
-    if !ending.is_ended_by(code::STOPPED_AS_ASKED) {
+    if !ending.is_ended_by(Code::StoppedAsAsked) {
         say_how_to_back_out(plan, &ending.aftermath, console);
     }
 }
@@ -148,7 +149,7 @@ fn say_how_to_continue(
     }
 
     // With a stuck lock, the same command would fail again. The error's hint has the command that works.
-    if !ending.is_ended_by(code::STUCK_LOCK) {
+    if !ending.is_ended_by(Code::LockOrRecordUnwritable) {
         console.note(format!("To continue: `{}`", next_command(plan, done, args, console)));
     }
 

@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal as _};
 use std::thread;
 use std::time::Duration;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cli::args::ApplyArgs;
 use crate::cli::console::{Console, cancelled};
 use crate::cluster::member::Name;
@@ -20,10 +20,11 @@ use crate::report::concerns_data_or_tls;
 pub(super) fn check_can_ask(args: &ApplyArgs, console: Console) -> Result<(), Finding> {
     if args.pause && !console.can_ask {
         let message = "`--pause` needs a terminal: to stop after a step, pass `--until`";
-        return Err(Finding::error(code::CANNOT_ASK, message));
+        return Err(Code::CannotPrompt.error(message));
     }
     if !args.yes && !console.can_ask {
-        return Err(Finding::error(code::CANNOT_ASK, "cannot ask for confirmation: pass `--yes`")
+        return Err(Code::CannotPrompt
+            .error("cannot ask for confirmation: pass `--yes`")
             .detail("there is no terminal, or CI or `--no-input` is set"));
     }
     Ok(())
@@ -44,12 +45,10 @@ pub(super) fn confirm(
     let unseen = |lost: &Name| format!("Could not inspect the machine of `{lost}`.");
     if args.yes && unconfirmed().next().is_some() {
         let flags = shell_words::join(unconfirmed().flat_map(|lost| ["--confirm-lost", lost]));
-        return Err(Finding::error(
-            code::CANNOT_ASK,
-            "`--yes` does not confirm that a member is lost",
-        )
-        .details(unconfirmed().map(unseen))
-        .help(format!("if these members are gone permanently, pass `{flags}`")));
+        return Err(Code::CannotPrompt
+            .error("`--yes` does not confirm that a member is lost")
+            .details(unconfirmed().map(unseen))
+            .help(format!("if these members are gone permanently, pass `{flags}`")));
     }
 
     for lost in unconfirmed() {
@@ -100,12 +99,10 @@ pub(super) fn check_was_confirmed(
         |finding: &&Finding| confirmed.iter().all(|known| known.message != finding.message);
     let grave = plan.findings.iter().filter(|finding| concerns_data_or_tls(finding));
 
-    let refusal = Finding::refusal(
-        "E0525",
-        "this cluster has a new warning about its data or TLS, so it was not changed",
-    )
-    .details(grave.filter(is_new).map(|finding| finding.message.clone()))
-    .help("review the plan above, and run the same command again");
+    let refusal = Code::NewWarningAfterConfirmation
+        .refusal("this cluster has a new warning about its data or TLS, so it was not changed")
+        .details(grave.filter(is_new).map(|finding| finding.message.clone()))
+        .help("review the plan above, and run the same command again");
     if refusal.details.is_empty() { Ok(()) } else { Err(refusal) }
 }
 
@@ -165,24 +162,21 @@ fn loss(plan: &PlanDocument) -> Option<String> {
 fn confirm_destruction(cluster: &str, args: &ApplyArgs, console: Console) -> Result<(), Finding> {
     match &args.confirm_destroy {
         Some(name) if name == cluster => Ok(()),
-        Some(name) => Err(Finding::error(
-            code::CANCELLED,
-            format!("cancelled: this plan destroys `{cluster}`, not `{name}`; nothing was changed"),
-        )),
+        Some(name) => Err(Code::NotConfirmed.error(format!(
+            "cancelled: this plan destroys `{cluster}`, not `{name}`; nothing was changed"
+        ))),
         None if console.can_ask => ask(
             &[format!("This permanently stops every member of `{cluster}`.")],
             "To continue,",
             &[cluster],
             console,
         ),
-        None => Err(Finding::error(
-            code::CANNOT_ASK,
-            "`--yes` does not confirm that a cluster is destroyed",
-        )
-        .help(format!(
-            "name the cluster: `{}`",
-            shell_words::join(["--confirm-destroy", cluster])
-        ))),
+        None => Err(Code::CannotPrompt
+            .error("`--yes` does not confirm that a cluster is destroyed")
+            .help(format!(
+                "name the cluster: `{}`",
+                shell_words::join(["--confirm-destroy", cluster])
+            ))),
     }
 }
 

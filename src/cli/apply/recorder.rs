@@ -8,7 +8,7 @@ use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::base::exit_code::Exit;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::json;
 use crate::cli::apply::ApplyResult;
 use crate::cli::console::{Console, FinalResult};
@@ -70,7 +70,7 @@ impl ResultRecorder {
         let state = Mutex::new(state);
         let recorder: &Self = Box::leak(Box::new(Self(state)));
 
-        let failed = |error| Finding::error("E0002", error);
+        let failed = |error| Code::LocalSystemError.error(error);
         let runtime = Builder::new_current_thread().enable_io().build().map_err(failed)?;
         let listen = |kind| runtime.block_on(async { signal(kind) }).map_err(failed);
         let mut interrupt = listen(SignalKind::interrupt())?;

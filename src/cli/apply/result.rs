@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::apply::ending::ApplyEnding;
 use crate::base::exit_code::Exit;
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
 use crate::cli::apply::conclusion::{DIFFERENT_DATA, reservation};
 use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
@@ -185,7 +185,7 @@ impl ApplyResult {
         for finding in findings {
             if !self.findings.contains(finding) {
                 // The loss that `apply` has recomputed replaces that of the saved plan.
-                if code::BACK_TO_BACKUP.contains(&&*finding.code) {
+                if finding.is_any_of(Code::BACK_TO_BACKUP) {
                     self.findings.retain(|saved| saved.code != finding.code);
                 }
                 self.findings.push(finding.clone());
@@ -237,7 +237,7 @@ impl ApplyResult {
             Ok(_) => ApplyResultOutcome::Unchanged,
             Err(findings) => {
                 self.add_findings(findings);
-                let has_stopped = ending.has_acted || ending.is_ended_by(code::STOPPED_AS_ASKED);
+                let has_stopped = ending.has_acted || ending.is_ended_by(Code::StoppedAsAsked);
                 if has_stopped {
                     ApplyResultOutcome::Stopped
                 } else {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::apply::expected_change_id;
 use crate::backend::keys::last_apply;
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
 use crate::cli::apply::recorder::ResultRecorder;
 use crate::cli::apply::{ApplyResult, apply_one};
@@ -261,9 +261,10 @@ impl RolloutStage<'_> {
     fn learn(&mut self, result: &ApplyResult, exit: Exit) {
         let known = self.plan.iter().flat_map(|plan| &plan.findings);
         let is_news = |finding: &&Finding| {
-            let names_work = [code::WORK_LEFT, code::OTHER_SETTINGS].contains(&&*finding.code);
+            let names_work =
+                finding.is_any_of(&[Code::PlanOmitsUnfinishedWork, Code::SettingsDifferFromFile]);
             finding.severity == Severity::Warning
-                && ![code::SETTINGS_DIFF, code::API_SERVER_PAUSES].contains(&&*finding.code)
+                && !finding.is_any_of(&[Code::SettingsWillChange, Code::ApiServerPauses])
                 && (names_work || known.clone().all(|it| it.message != finding.message))
         };
         let warnings = result.findings().iter().filter(is_news).map(|it| it.message.clone());

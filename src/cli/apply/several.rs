@@ -1,6 +1,6 @@
 //! `apply` for several clusters: shows all plans, asks once, and applies them in order.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cli::Exit;
 use crate::cli::apply::ApplyResult;
 use crate::cli::apply::confirmation::{check_can_ask, confirm_all};
@@ -64,7 +64,7 @@ pub(in crate::cli) fn survey<'f>(
     if ids != 0 && ids != files.len() {
         let message =
             format!("`--expect` needs one id for each cluster: {}, not {ids}", files.len());
-        return Err(Finding::error(code::USAGE, message).into());
+        return Err(Code::Usage.error(message).into());
     }
 
     let flags = (&args.requests, args.hosts, &args.connection);

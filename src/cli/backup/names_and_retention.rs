@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cli::file::unreadable;
 use crate::cluster::member::ClusterId;
 use crate::storage::entries;
@@ -57,7 +57,7 @@ impl BackupNames {
 
         for path in others.into_iter().map(|name| new.with_file_name(name)) {
             fs::remove_file(&path).map_err(|error| {
-                Finding::error("E0003", format!("cannot delete `{}`: {error}", path.display()))
+                Code::CannotWriteFile.error(format!("cannot delete `{}`: {error}", path.display()))
             })?;
             deleted.push(path.display().to_string());
         }

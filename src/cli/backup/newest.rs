@@ -7,7 +7,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::base::amount::{TimeSpan, age, date};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cli::backup::parsed_name::{NamedCluster, NamedTime, ParsedBackupName};
 use crate::cli::file::unreadable;
 use crate::report::code;
@@ -66,11 +66,9 @@ pub(super) fn select(path: &Path) -> Result<Vec<BackupFile>, Finding> {
     }
 
     if newest.is_empty() {
-        return Err(Finding::error(
-            "E0497",
-            format!("there is no backup in {}", code(path.display())),
-        )
-        .help("if the backups are in a subdirectory, or have unusual names, name the files"));
+        return Err(Code::NoBackupInDirectory
+            .error(format!("there is no backup in {}", code(path.display())))
+            .help("if the backups are in a subdirectory, or have unusual names, name the files"));
     }
 
     Ok(newest.into_values().collect())
@@ -109,13 +107,14 @@ impl BackupFile {
     pub(super) fn check_age(&self, limit: TimeSpan, now: i64) -> Result<(), Finding> {
         let file = code(self.path.display());
         let Some(taken_at) = self.taken_at else {
-            return Err(Finding::error("E0498", format!("the age of {file} is unknown")));
+            return Err(Code::BackupTooOld.error(format!("the age of {file} is unknown")));
         };
 
         // Such a file would pass for the newest backup long after the backups have stopped.
         if taken_at > now + CLOCK_SKEW {
             let message = format!("{file} is dated in the future: {}", date(taken_at));
-            return Err(Finding::error("E0498", message)
+            return Err(Code::BackupTooOld
+                .error(message)
                 .help("correct the clock, and move that file to another directory"));
         }
 
@@ -124,7 +123,7 @@ impl BackupFile {
             return Ok(());
         }
 
-        Err(Finding::error("E0498", format!("{file} is {} old", age(seconds)))
+        Err(Code::BackupTooOld.error(format!("{file} is {} old", age(seconds)))
             .detail(format!("`--max-age` is {}", age(limit.0.as_secs())))
             .details(self.cluster.iter().filter(|cluster| !cluster.name.is_empty()).map(
                 |cluster| format!("by its name, it belongs to the cluster {}", code(&cluster.name)),

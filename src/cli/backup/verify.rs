@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio::task::spawn_blocking;
 
 use crate::base::amount::{Size, date, latency, now, seconds};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::cli::args::{BackupArgs, TextOrJson, VerifyArgs};
 use crate::cli::backup::newest::{BackupFile, select};
@@ -135,7 +135,7 @@ fn print(
         console.print(&good.iter().map(VerifiedBackup::text).collect::<String>())?;
         // A backup that this etcd cannot restore may still be intact, so it is not counted as bad.
         let untested =
-            findings.iter().filter(|finding| finding.code == code::NO_ETCD_FOR_DRILL).count();
+            findings.iter().filter(|finding| finding.is(Code::TestRestoreNeedsEtcd)).count();
         let rest = if untested > 0 {
             format!(", {untested} not restored with this etcd")
         } else {
@@ -203,7 +203,7 @@ async fn read(path: &Path) -> Result<(UnpackedBackup, BackupContents, VerifiedBa
         Ok((file, contents, verified))
     });
 
-    let read = read.await.map_err(|error| Finding::error("E0002", error))?;
+    let read = read.await.map_err(|error| Code::LocalSystemError.error(error))?;
     read.map_err(Finding::into_error)
 }
 
@@ -214,7 +214,7 @@ pub(in crate::cli) async fn read_back(
 ) -> Result<(), Finding> {
     let failed = |reason: &dyn Display| {
         let message = format!("`{}` cannot read `{}`", program.display(), file.source().display());
-        Finding::error("E0477", message).detail(reason)
+        Code::EtcdutlCannotReadBackup.error(message).detail(reason)
     };
 
     let mut status = tool_command(program);

@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cli::ci::job::CiJob;
 use crate::cli::fleet::{ChangedPaths, Fleet, FleetFile, resolved};
 
@@ -109,6 +109,7 @@ pub(super) fn check_exists_or_is_deleted(
     if path.exists() || (former.peek().is_some() && !former.any(has_left_job)) {
         return Ok(());
     }
-    Err(Finding::error(code::USAGE, format!("`{}` does not exist", path.display()))
+    Err(Code::Usage
+        .error(format!("`{}` does not exist", path.display()))
         .help("correct the job's `files`"))
 }

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cli::apply::rollout::RolloutStage;
 use crate::cli::fleet::{Fleet, FleetFile};
 use crate::report::rollout::span;
@@ -85,8 +85,7 @@ pub(super) struct ApiTimestamp(pub SystemTime);
 impl CiJob {
     pub(super) fn read() -> Result<Self, Finding> {
         serde_json::from_reader(io::stdin().lock()).map_err(|_| {
-            Finding::error(
-                code::USAGE,
+            Code::Usage.error(
                 "only the action runs this command, and it needs an etcdplan of its own version",
             )
         })
@@ -221,7 +220,8 @@ impl CiJob {
 }
 
 fn failed(call: &str) -> Finding {
-    Finding::error("E0010", format!("the call `{call}` to git, GitHub or GitLab failed"))
+    Code::RepositoryCallFailed
+        .error(format!("the call `{call}` to git, GitHub or GitLab failed"))
         .detail("the job can be re-run once that answers again")
 }
 

@@ -6,7 +6,7 @@ mod outcome;
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cli::Exit;
 use crate::cli::apply::recorder::{ResultFormat, ResultRecorder};
 use crate::cli::apply::rollout::{Rollout, RolloutStage, SurveyedCluster};
@@ -52,7 +52,7 @@ struct ApplyJobRun<'a> {
 pub(super) fn run(args: &ApplyArgs, job: &CiJob, console: Console) -> Result<Exit, Vec<Finding>> {
     if args.no_verify {
         let message = "`--no-verify` would delete data that the reviewed plan keeps";
-        return Err(Finding::error(code::USAGE, message).into());
+        return Err(Code::Usage.error(message).into());
     }
 
     let recorder = ResultRecorder::start(ResultFormat::Text, None, console)?;

@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::text::sha256;
 use crate::cli::Exit;
 use crate::cli::apply::rollout::{Rollout, RolloutStage, SurveyedCluster};
@@ -44,8 +44,7 @@ pub(super) fn run(
     job: &CiJob,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
-    let number =
-        job.request.ok_or_else(|| Finding::error(code::USAGE, "the event has no pull request"))?;
+    let number = job.request.ok_or_else(|| Code::Usage.error("the event has no pull request"))?;
 
     let fleet =
         check_paths_exist(&args.file).and_then(|()| Fleet::in_order(&args.file, args.recursive));

@@ -8,7 +8,7 @@ use std::path::Path;
 use tempfile::NamedTempFile;
 
 use super::{is_descriptor, is_plan, read, unwritable};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::json;
 use crate::plan::document::PlanDocument;
 
@@ -21,7 +21,7 @@ pub(in crate::cli) fn save(plan: &PlanDocument, path: &Path) -> Result<(), Findi
     let exists = path.exists();
     if exists && !is_replaceable(path) {
         let message = format!("`{}` exists and is not a plan", path.display());
-        return Err(Finding::error("E0004", message).help("name another file"));
+        return Err(Code::FileExists.error(message).help("name another file"));
     }
 
     let folder = folder.unwrap_or(Path::new("."));
@@ -42,7 +42,8 @@ pub(in crate::cli) fn save(plan: &PlanDocument, path: &Path) -> Result<(), Findi
 pub(in crate::cli) fn read_back(plan: &PlanDocument) -> Result<(), Finding> {
     let Err(findings) = PlanDocument::from_json(&json::write(plan)) else { return Ok(()) };
     let reasons = findings.into_iter().flat_map(|why| [why.message].into_iter().chain(why.details));
-    Err(Finding::error("E0009", "this plan is not saved, because `apply` could not read it")
+    Err(Code::CannotSavePlan
+        .error("this plan is not saved, because `apply` could not read it")
         .details(reasons)
         .detail("this is a bug in etcdplan; nothing was changed"))
 }

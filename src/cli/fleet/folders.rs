@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cli::file::unreadable;
 use crate::cli::fleet::{in_resolved_folder, resolved};
 use crate::report::{code, counted};
@@ -51,7 +51,7 @@ impl TopologyFileListing {
         let skipped = self.skipped_folders.iter().filter(|folder| has_unread_file(folder, read));
         let (links, folders): (Vec<_>, Vec<_>) = skipped.partition(|folder| folder.is_symlink());
         let message = format!("skipped {}", counted(links.len() + folders.len(), "folder"));
-        let mut warning = Finding::warning("W0141", message);
+        let mut warning = Code::SubdirectoriesSkipped.warning(message);
 
         if !folders.is_empty() {
             let named = |folder: &&PathBuf| format!("{} was not searched", code(folder.display()));

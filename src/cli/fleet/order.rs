@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cli::file;
 use crate::cli::fleet::{FleetFile, in_resolved_folder, resolved};
 use crate::report::code;
@@ -52,7 +52,8 @@ impl RolloutOrder {
         let message = format!("{} is missing from the rollout order", code(file.path.display()));
         let here = resolved(".".as_ref());
         let order = code(self.file.strip_prefix(here).unwrap_or(&self.file).display());
-        Err(Finding::error("E0143", message)
+        Err(Code::RolloutOrderUndefined
+            .error(message)
             .help(format!("add the file or its directory to {order}")))
     }
 
@@ -62,7 +63,8 @@ impl RolloutOrder {
         let message =
             format!("the order of the subdirectories of {} is unknown", code(folder.display()));
         let file = code(folder.join(NAME).display());
-        Finding::error("E0143", message)
+        Code::RolloutOrderUndefined
+            .error(message)
             .help(format!("list them in {file}, one per line, or name each of them in turn"))
     }
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use crate::base::amount::Size;
-use crate::base::finding::{Finding, Location, Severity, code};
+use crate::base::finding::{Code, Finding, Location, Severity};
 use crate::base::json;
 use crate::base::text::Text;
 use crate::base::url::Urls;
@@ -249,7 +249,7 @@ impl Format1Plan {
         }
         if json.get("planID").is_some_and(|id| *id != digest(&json)) {
             let message = "the plan was changed after it was made";
-            return Err(Finding::error("E0413", message).help(HELP));
+            return Err(Code::PlanEdited.error(message).help(HELP));
         }
 
         Self::unchecked(text)
@@ -348,5 +348,5 @@ fn digest(plan: &Value) -> String {
 }
 
 fn unreadable(reason: impl Display) -> Finding {
-    Finding::error(code::NOT_A_PLAN, "cannot read this as a saved plan").detail(reason).help(HELP)
+    Code::NotAPlan.error("cannot read this as a saved plan").detail(reason).help(HELP)
 }

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use crate::base::amount::Size;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::json;
 use crate::base::text::Text;
 use crate::base::url::{Url, Urls};
@@ -103,7 +103,8 @@ impl From<String> for AlarmedMember {
 /// Parses a recording of format 1, and converts it to an observation.
 pub(crate) fn observation(text: &str) -> Result<Observation, Finding> {
     let old: Format1Recording = serde_json::from_str(text).map_err(|error| {
-        Finding::error("E0131", "cannot read this as a recorded observation")
+        Code::NotARecording
+            .error("cannot read this as a recorded observation")
             .detail(error)
             .help("record the cluster again: `etcdplan observe > live.json`")
     })?;

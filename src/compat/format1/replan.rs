@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::json;
 use crate::base::url::Urls;
 use crate::cluster::member::{MemberId, Name};
@@ -25,7 +25,8 @@ impl Format1Plan {
         if !self.applyable {
             let refusals =
                 self.findings().into_iter().filter(|finding| finding.severity > Severity::Warning);
-            let refused = Finding::refusal("E0415", "this plan was refused when it was made");
+            let refused =
+                Code::SavedPlanWasRefused.refusal("this plan was refused when it was made");
             return Err(refused.details(refusals.map(|refusal| refusal.message)).help(HELP).into());
         }
         if self.recovery.is_some() {
@@ -41,7 +42,7 @@ impl Format1Plan {
 
         let id = &self.plan_id;
         let message = format!("plan {id} has format 1, and was planned again with the same steps");
-        warnings.push(Finding::warning("W0410", message));
+        warnings.push(Code::OldPlanFormat.warning(message));
 
         // This is the only extra policy that format 1 had.
         let mut file = TopologyFile { source, warnings, ..topology.into() };
@@ -180,10 +181,8 @@ fn refused(findings: &[Finding]) -> Finding {
 }
 
 fn stale() -> Finding {
-    Finding::refusal(
-        code::STALE_PLAN,
-        "this plan has format 1, and this etcdplan does not find the same steps",
-    )
+    Code::StalePlan
+        .refusal("this plan has format 1, and this etcdplan does not find the same steps")
 }
 
 #[cfg(test)]

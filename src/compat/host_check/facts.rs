@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::evidence::hosts::{Certificate, FileState, HostReadiness, PeerReachability};
 
 /// The results of a read-only check of one host.
@@ -71,12 +71,13 @@ impl Facts {
 
 impl FailedHostCheck {
     fn new(host: &str, check: &str, words: &str) -> Self {
-        let code = if check == "is_not_forced" { "E0515" } else { "E0512" };
+        let code =
+            if check == "is_not_forced" { Code::ForceNewClusterSet } else { Code::HostNotReady };
         let check = match check {
             "may_start" | "ports_are_free" => HostCheckKind::Room,
             "may_write" => HostCheckKind::Settings,
             _ => HostCheckKind::Other,
         };
-        Self { check, finding: Finding::refusal(code, format!("`{host}`: {words}")) }
+        Self { check, finding: code.refusal(format!("`{host}`: {words}")) }
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{DiagnosedHost, OutageContext};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::base::url::{Url, is_localhost};
 use crate::cluster::member::{ClusterId, MemberId};
@@ -54,7 +54,8 @@ impl OutageContext<'_> {
             format!("by the connections to the peer port, that cluster probably runs on {hosts}")
         };
         let names = listed(called.iter().map(|place| &place.name));
-        Finding::problem("W0790", format!("members of another cluster are calling {names}"))
+        Code::ForeignPeerTraffic
+            .problem(format!("members of another cluster are calling {names}"))
             .details(lines)
             .detail(whereabouts)
             .detail(
@@ -82,7 +83,8 @@ impl OutageContext<'_> {
         if lines.is_empty() {
             return None;
         }
-        Finding::warning("W0791", "etcd has rejected clients in the last two minutes")
+        Code::EtcdRejectsClients
+            .warning("etcd has rejected clients in the last two minutes")
             .details(lines.into_iter().take(SHOWN_CLIENTS))
             .help("if they are yours, give them a valid certificate from a CA that etcd trusts")
             .into()

@@ -1,7 +1,7 @@
 //! Reports members that keep crashing, even if they are up at the moment.
 
 use super::{DiagnosedHost, HostFaults, OutageContext};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::evidence::hosts::{CrashLoop, Supervisor};
 use crate::plan::start_obstacles::FailureCause;
@@ -33,7 +33,8 @@ impl OutageContext<'_> {
 fn finding(place: &DiagnosedHost<'_>, supervisor: &Supervisor, crash_loop: CrashLoop) -> Finding {
     let host = format!("`{}`", place.site.host);
 
-    Finding::problem(code::CRASH_LOOP, format!("{} is in a crash loop", place.name))
+    Code::CrashLoop
+        .problem(format!("{} is in a crash loop", place.name))
         .detail(place.at_host(&crash_loop.to_string()))
         .details(crash_loop.last.describe())
         .help(Hint::new("find the cause in its log").run_on_host(log_command(supervisor)).at(host))

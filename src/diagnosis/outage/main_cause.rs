@@ -4,7 +4,7 @@
 use super::MemberFault;
 use super::last_words::describe_last_exit;
 use super::log_patterns::{cause_in, is_start_without_data};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, StockHint};
 use crate::base::text::Text;
 use crate::base::url::{Scheme, Url};
@@ -131,7 +131,8 @@ impl MemberOnHost<'_> {
         }
 
         if self.last_start.is_database_damaged {
-            let finding = Finding::refusal("E0512", self.at_host("its database is damaged"))
+            let finding = Code::HostNotReady
+                .refusal(self.at_host("its database is damaged"))
                 .detail(format!(
                     "`{}/member/snap/db` has no valid header, or is truncated",
                     facts.data.path
@@ -300,7 +301,9 @@ impl MemberOnHost<'_> {
         // A certificate that is not for the client URL is only a risk as long as the member answers there.
         let answers = self.job.live.iter().any(|live| live.endpoint.is_some());
         let mut found = self.obstacles(StartTrigger::AsItIs);
-        found.retain(|it| it.is_certain() || (!answers && it.finding.code == code::CLIENT_NAME));
+        found.retain(|it| {
+            it.is_certain() || (!answers && it.finding.is(Code::CertificateOmitsClientUrl))
+        });
         let mut with = |cause| Some(found.extract_if(.., |it| it.cause == cause).next()?.into());
         if !self.has_settings() && self.facts.running().is_some_and(|values| !has_urls(values)) {
             return with(FailureCause::Settings);

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{DiagnosedHost, MemberFault, OutageContext};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::base::url::{Scheme, Url, Urls, is_localhost};
@@ -262,7 +262,7 @@ impl OutageContext<'_> {
 
         let message =
             format!("{member} is a cluster of its own, although its settings list other members");
-        Finding::problem(code::NEVER_CLUSTERED, message)
+        Code::ClusterNeverFormed.problem(message)
             .detail(place.at_host(&format!("`ETCD_INITIAL_CLUSTER` also has `{peers}`")))
             .detail(format!("the member list has only `{}`", member.peer_urls))
             .detail("etcd first ran unconfigured, and ignores that setting once it has data")
@@ -295,7 +295,8 @@ impl OutageContext<'_> {
             "the settings of {} also name `{url}`, which is not a member, and whose host was not read",
             place.name
         );
-        Finding::warning("W0734", message)
+        Code::FormerHostNotRead
+            .warning(message)
             .help("if that is the member in trouble, give its host to `--from-host`")
             .into()
     }

@@ -3,7 +3,7 @@
 use super::fault::because;
 use super::{DiagnosedHost, MemberOnHost, OutageContext};
 use crate::base::amount::Size;
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::diagnosis::listed;
@@ -66,16 +66,16 @@ impl OutageContext<'_> {
             let message =
                 format!("{names} would not survive a restart or a reboot, {}", because(cause));
             let causes = alike.into_iter().map(|(_, obstacle)| obstacle.finding);
-            findings.push(Finding::problem(code::NEXT_START_FAILS, message).with_causes(causes));
+            findings.push(Code::NextStartMayFail.problem(message).with_causes(causes));
         }
 
         if !full.is_empty() {
             let (names, lines): (Vec<_>, Vec<_>) = full.into_iter().unzip();
-            let finding =
-                Finding::problem("W0732", format!("the disk of {} is nearly full", listed(names)))
-                    .details(lines.iter().map(Text::as_str))
-                    .detail("etcd exits when it cannot write")
-                    .help("free up space for etcd's data, or mount a larger disk");
+            let finding = Code::DiskNearlyFull
+                .problem(format!("the disk of {} is nearly full", listed(names)))
+                .details(lines.iter().map(Text::as_str))
+                .detail("etcd exits when it cannot write")
+                .help("free up space for etcd's data, or mount a larger disk");
             findings.push(finding);
         }
         findings
@@ -88,7 +88,7 @@ impl OutageContext<'_> {
         let finding =
             check_next_version(&place.site.host, facts, member, self.live?, self.file.topology)?;
         // Without a file, nobody has pinned a version.
-        (self.file.exists || finding.code != code::OTHER_BINARY)
+        (self.file.exists || !finding.is(Code::InstalledVersionDiffers))
             .then_some(StartObstacle { cause: FailureCause::Program, finding })
     }
 
@@ -118,7 +118,8 @@ impl OutageContext<'_> {
             "{} is running, but a firewall or the network may keep its clients out",
             place.name
         );
-        Finding::problem("W0733", message)
+        Code::ClientPortUnreachable
+            .problem(message)
             .detail(format!(
                 "its peers cannot connect to `{to}` ({how}), although they reach other client ports"
             ))
@@ -157,7 +158,8 @@ impl MemberOnHost<'_> {
         let command = format!("sudo mkdir -p {dir} && {write} && sudo systemctl daemon-reload");
         let host = format!("`{}`", self.job.place().host);
 
-        let finding = Finding::refusal("E0512", self.at_host(&message))
+        let finding = Code::HostNotReady
+            .refusal(self.at_host(&message))
             .detail("a start by etcdplan lifts that limit only until the next reboot")
             .help(Hint::new("remove the limit").run_on_host(command).at(host));
         Some(StartObstacle { cause: FailureCause::StartTimeout, finding })

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::projected_cluster::ProjectedCluster;
 use super::{DiagnosedHost, MemberFault, OutageContext};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{HOW_TO_REPORT, Hint, HintFlag};
 use crate::base::text::Text;
 use crate::cluster::member::{Name, Role};
@@ -192,7 +192,7 @@ impl<'a> RemedyPlanner<'a> {
     fn described(&self, group: &HostFaultSlice<'_>) -> Option<Incident> {
         let (place, first) = group.first()?;
         let members: Vec<_> = group.iter().map(|(place, _)| place.name.clone()).collect();
-        let mut finding = Finding::problem(code::MEMBER_DOWN, first.headline(&members));
+        let mut finding = Code::MemberUnhealthy.problem(first.headline(&members));
 
         let mut also = Vec::new();
         for (other, fault) in group {
@@ -262,7 +262,7 @@ impl<'a> RemedyPlanner<'a> {
     /// refuses those that would elect no leader, or the wrong one.
     fn find_way_back(&self) -> QuorumRemedy {
         let startable: Vec<_> = self.startable().collect();
-        let is_of_recovery = |it: &Finding| code::RECOVERY_REFUSALS.contains(&&*it.code);
+        let is_of_recovery = |it: &Finding| it.is_any_of(Code::RECOVERY_REFUSALS);
         let obstacles = || self.projected.obstacles(&apply(HintFlag::Restart, &startable));
         if !startable.is_empty() && !obstacles().iter().any(is_of_recovery) {
             return QuorumRemedy::Starts;

@@ -4,7 +4,7 @@
 
 use super::remedy::{HostFaultSlice, IncidentRemedy, RemedyPlanner};
 use super::{DiagnosedHost, Incident, MemberFault, OutageContext};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintOrder};
 use crate::cluster::member::Name;
 use crate::diagnosis::listed;
@@ -58,8 +58,7 @@ impl<'a> OutageContext<'a> {
             Some(place.at_host(&format!("`force-new-cluster` is set in `{file}`")))
         });
         let evidence = strangers.iter().filter_map(|(_, fault)| fault.evidence.first().cloned());
-        let mut finding =
-            Finding::problem(code::MEMBER_DOWN, message).details(forced).details(evidence);
+        let mut finding = Code::MemberUnhealthy.problem(message).details(forced).details(evidence);
 
         let is_contained = ours.places.iter().all(|place| {
             !place.site.may_have_own_writes(&theirs.sites(), &self.sites(), &self.members)
@@ -149,8 +148,7 @@ impl<'a> OutageContext<'a> {
         let mut faults = other_faults.unwrap_or_else(|| faults.to_vec());
         faults.retain(|(_, fault)| !fault.is_vague());
 
-        let mut way =
-            RemedyPlanner::new(outage, &faults).as_one(Finding::problem(code::MEMBER_DOWN, ""));
+        let mut way = RemedyPlanner::new(outage, &faults).as_one(Code::MemberUnhealthy.problem(""));
 
         let mut preparations: Vec<_> =
             outage.places.iter().filter_map(DiagnosedHost::end_of_force).collect();

@@ -6,7 +6,7 @@
 use super::remedy::IncidentRemedy;
 use super::{Incident, OutageContext};
 use crate::base::amount::age;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::Code;
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::diagnosis::listed;
 use crate::plan::start_obstacles::FailureCause;
@@ -39,7 +39,8 @@ impl OutageContext<'_> {
         let go_back = "to go back to the unused data, and lose every write since the switch";
         let keep = "to keep the data in use, and lose the writes that only the unused data has";
 
-        let mut finding = Finding::problem(code::MEMBER_DOWN, message)
+        let mut finding = Code::MemberUnhealthy
+            .problem(message)
             .detail(source.at_host(&used))
             .help(Hint::new("back up the data in use").run(HintSubcommand::Backup))
             .help(Hint::new("back up the unused data").run_on_host(copy).at(&host))

@@ -6,7 +6,7 @@ use std::process::Stdio;
 
 use tokio::process::Command;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 
 /// The programs that a restore needs, by their absolute paths.
@@ -22,7 +22,7 @@ impl EtcdPrograms {
     /// Locates etcd and its restore tool. A program that is not given is searched for beside etcd and on `PATH`.
     pub(crate) async fn find(etcd: Option<&Path>, etcdutl: Option<&Path>) -> Result<Self, Finding> {
         let missing = |what: String| {
-            Finding::error(code::NO_ETCD_FOR_DRILL, format!("a restore needs etcd's programs: {what}"))
+            Code::TestRestoreNeedsEtcd.error(format!("a restore needs etcd's programs: {what}"))
                 .detail("the restore runs `etcd` and `etcdutl`; up to etcd 3.5, `etcdctl` can replace `etcdutl`")
                 .help("put them on `PATH`, or give the path of an etcd binary that has the other programs in its directory: `--etcd PROGRAM`")
         };
@@ -54,12 +54,10 @@ impl EtcdPrograms {
         else {
             return Ok(());
         };
-        Err(Finding::error(
-            code::NO_ETCD_FOR_DRILL,
-            format!("`{}` needs etcd {major}.{minor} or later", backup.display()),
-        )
-        .detail(format!("`{}` is {}", self.etcd.display(), self.version))
-        .help(format!("give the path of an etcd {major}.{minor} binary: `--etcd PROGRAM`")))
+        Err(Code::TestRestoreNeedsEtcd
+            .error(format!("`{}` needs etcd {major}.{minor} or later", backup.display()))
+            .detail(format!("`{}` is {}", self.etcd.display(), self.version))
+            .help(format!("give the path of an etcd {major}.{minor} binary: `--etcd PROGRAM`")))
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{ClusterView, answered, names};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, StockHint};
 use crate::base::url::Url;
 use crate::cluster::member::ClusterId;
@@ -31,10 +31,10 @@ pub(super) fn cluster(answers: &ClusterAnswers) -> Result<ClusterId, Vec<Finding
         return Ok(*id);
     }
 
-    let mut finding =
-        Finding::error(code::SEVERAL_CLUSTERS, "the endpoints belong to different clusters")
-            .help("set `cluster.id` in the topology file to the id of the correct cluster")
-            .help("name endpoints of one cluster");
+    let mut finding = Code::EndpointsSpanClusters
+        .error("the endpoints belong to different clusters")
+        .help("set `cluster.id` in the topology file to the id of the correct cluster")
+        .help("name endpoints of one cluster");
     for (id, urls) in meant {
         let view = ClusterView::new(answers, id);
         let members = view.map(|view| names(&view.listed)).unwrap_or_default();
@@ -65,14 +65,14 @@ pub(super) fn no_members(answers: &ClusterAnswers) -> Vec<Finding> {
     let is_final = endpoint_errors.iter().all(|(_, error)| rejects_us(error));
     // A login error is final too: the unreachable members would require the same credentials.
     let is_login = |error: &EndpointError| {
-        [code::WRONG_PASSWORD, code::NOT_PERMITTED].contains(&&*error.finding.code)
+        error.finding.is_any_of(&[Code::WrongUserOrPassword, Code::PermissionDenied])
     };
     if let Some((_, first)) = endpoint_errors.iter().find(|(_, error)| is_final || is_login(error))
     {
         return vec![first.finding.clone()];
     }
 
-    let mut finding = Finding::not_yet(code::NO_ANSWER, "no member of the cluster answers");
+    let mut finding = Code::NoMemberResponds.not_yet("no member of the cluster answers");
     let mut voters_may_run = false;
     let is_silent = endpoint_errors.iter().any(|(_, error)| error.is_unanswered());
     let is_stalled =
@@ -94,7 +94,7 @@ pub(super) fn no_members(answers: &ClusterAnswers) -> Vec<Finding> {
     }
 
     if voters_may_run {
-        finding.code = code::MAY_HAVE_QUORUM.into();
+        finding.code = Code::MayHaveQuorum.as_str().into();
     } else if is_silent && !is_stalled {
         finding = finding.detail(
             "quorum may be lost: an etcd that starts without quorum does not answer, which looks the same as a firewall",

@@ -12,10 +12,8 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SigningKey};
 use x509_parser::parse_x509_certificate;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::p521;
-
-pub(in crate::etcd) const UNSUPPORTED_KEY: &str = "E0445";
 
 const DAMAGED: &str = "its PEM text is damaged";
 
@@ -61,7 +59,8 @@ impl PemFiles {
         let (_, own) = own.ok_or_else(|| unusable(certificate, "its certificate is damaged"))?;
         if secret.public_key().is_some_and(|public| public.as_ref() != own.public_key().raw) {
             let files = format!("`{}` and `{}`", certificate.display(), key.display());
-            return Err(Finding::error("E0452", format!("cannot use {files} together"))
+            return Err(Code::CertificateKeyMismatch
+                .error(format!("cannot use {files} together"))
                 .detail("the certificate is for a different key")
                 .help("name the certificate and the key that belong together"));
         }
@@ -86,9 +85,11 @@ fn private_key(file: &Path, text: &[u8]) -> Result<Arc<dyn SigningKey>, Finding>
     let path = file.display();
     // PKCS #8, and OpenSSL's older format.
     if has(text, "BEGIN ENCRYPTED PRIVATE KEY") || has(text, "Proc-Type: 4,ENCRYPTED") {
-        return Err(Finding::error("E0444", format!("the key `{path}` is encrypted")).help(
-            format!("name a copy without a passphrase: `openssl pkey -in {path} -out FILE`"),
-        ));
+        return Err(Code::EncryptedPrivateKey
+            .error(format!("the key `{path}` is encrypted"))
+            .help(format!(
+                "name a copy without a passphrase: `openssl pkey -in {path} -out FILE`"
+            )));
     }
 
     let der = PrivateKeyDer::from_pem_slice(text).map_err(|error| match error {
@@ -103,11 +104,9 @@ fn private_key(file: &Path, text: &[u8]) -> Result<Arc<dyn SigningKey>, Finding>
         return Ok(key);
     }
     let key = p521::P521PrivateKey::from_der(der.secret_der()).ok_or_else(|| {
-        Finding::error(
-            UNSUPPORTED_KEY,
-            format!("the key `{path}` is of an unsupported kind or size"),
-        )
-        .help("use RSA with 2048 to 4096 bits, ECDSA on P-256, P-384 or P-521, or Ed25519")
+        Code::UnsupportedPrivateKey
+            .error(format!("the key `{path}` is of an unsupported kind or size"))
+            .help("use RSA with 2048 to 4096 bits, ECDSA on P-256, P-384 or P-521, or Ed25519")
     })?;
     Ok(Arc::new(key))
 }
@@ -117,12 +116,14 @@ fn has(text: &[u8], marker: &str) -> bool {
 }
 
 fn mixed_up(file: &Path, contents: &str) -> Finding {
-    Finding::error("E0450", format!("cannot use `{}`: it has {contents}", file.display()))
+    Code::UnusableCertificateOrKey
+        .error(format!("cannot use `{}`: it has {contents}", file.display()))
         .help("name the certificate with `--cert`, and its key with `--key`")
 }
 
 fn unusable(file: &Path, error: impl Display) -> Finding {
-    let finding = Finding::error("E0450", format!("cannot use `{}`: {error}", file.display()))
+    let finding = Code::UnusableCertificateOrKey
+        .error(format!("cannot use `{}`: {error}", file.display()))
         .help("name a readable file in PEM format: `-----BEGIN ...`");
     if file.exists() {
         return finding;

@@ -4,7 +4,7 @@ use rustls::{AlertDescription as Alert, CertificateError as Reason};
 
 use super::Tls;
 use crate::base::amount::{date, now, seconds};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::StockHint;
 use crate::base::text::Text;
 use crate::base::url::Url;
@@ -15,22 +15,20 @@ impl Tls {
         match error {
             rustls::Error::InvalidCertificate(reason) => untrusted(endpoint, reason),
             rustls::Error::AlertReceived(Alert::InternalError) => {
-                Finding::error("E0446", format!("`{endpoint}` shows no certificate"))
+                Code::NoServerCertificate.error(format!("`{endpoint}` shows no certificate"))
                     .detail("TLS alert: InternalError; etcd sends this alert when it cannot load its certificate or key")
                     .help("check that its certificate and key are readable, and belong together")
             }
             rustls::Error::AlertReceived(
                 alert @ (Alert::HandshakeFailure | Alert::ProtocolVersion),
-            ) => Finding::error(
-                "E0414",
-                format!("`{endpoint}` has no TLS settings in common with etcdplan"),
+            ) => Code::TlsHandshakeFailed.error(format!("`{endpoint}` has no TLS settings in common with etcdplan"),
             )
             .detail(format!("TLS alert: {alert:?}"))
             .help("allow a suite with ECDHE and GCM or ChaCha20 in its --cipher-suites"),
             rustls::Error::AlertReceived(alert) => {
                 self.not_accepted(endpoint).detail(format!("TLS alert: {alert:?}"))
             }
-            other => Finding::error("E0414", format!("`{endpoint}`: TLS failed: {other}")),
+            other => Code::TlsHandshakeFailed.error(format!("`{endpoint}`: TLS failed: {other}")),
         }
     }
 
@@ -42,7 +40,7 @@ impl Tls {
         let problem =
             format!("`{endpoint}` closes the connection once it has seen your client certificate");
         let own = self.own.first();
-        Finding::error(code::CERTIFICATE_REJECTED, problem)
+        Code::ClientCertificateRequired.error(problem)
             .detail("etcd does this if the certificate is revoked, or if it cannot read its --client-crl-file; its log says which")
             .details(own.map(|own| format!("the certificate is for `{}`", own.subject.name)))
             .help("use a client certificate that is not revoked: `--cert` and `--key`")
@@ -52,7 +50,7 @@ impl Tls {
     /// fault, so the cause is derived from the certificate itself.
     fn not_accepted(&self, endpoint: &Url) -> Finding {
         let refusal = |problem: &str| {
-            Finding::error(code::CERTIFICATE_REJECTED, format!("`{endpoint}` {problem}"))
+            Code::ClientCertificateRequired.error(format!("`{endpoint}` {problem}"))
         };
         let help = "use a client certificate signed by a CA in the server's --trusted-ca-file: `--cert` and `--key`";
         let Some(own) = self.own.first() else {
@@ -132,7 +130,8 @@ fn untrusted(endpoint: &Url, reason: &Reason) -> Finding {
         _ => reason.to_string(),
     };
 
-    Finding::error("E0414", format!("`{endpoint}`: the server's certificate {problem}"))
+    Code::TlsHandshakeFailed
+        .error(format!("`{endpoint}`: the server's certificate {problem}"))
         .detail(evidence)
         .help(help)
 }

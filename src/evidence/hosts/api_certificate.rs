@@ -1,7 +1,7 @@
 //! Whether etcd accepts the client certificate of the API server on its host.
 
 use crate::base::amount::date;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::StockHint;
 use crate::evidence::certificates::{CertificateValidity, WARNING_DAYS};
 use crate::evidence::hosts::{Certificate, FileState, HostFacts, MemberSites};
@@ -10,12 +10,10 @@ impl MemberSites {
     /// Checks the API servers' client certificates. Returns at most one finding for the broken ones, and one for those
     /// that expire soon.
     pub(crate) fn api_certificates(&self) -> impl Iterator<Item = Finding> + use<> {
-        let mut broken = Finding::problem(
-            code::API_CERTIFICATE,
-            "the API server has no client certificate that etcd accepts",
-        );
-        let mut ending =
-            Finding::problem("W0360", "the API server's client certificate for etcd expires soon");
+        let mut broken = Code::ApiServerCertificateRejected
+            .problem("the API server has no client certificate that etcd accepts");
+        let mut ending = Code::CertificateExpiresSoon
+            .problem("the API server's client certificate for etcd expires soon");
 
         for site in &self.0 {
             let (Ok(facts), host) = (site.facts(), &site.host) else { continue };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::json::is_default;
 use crate::base::url::Urls;
 use crate::cluster::member::Name;
@@ -62,12 +62,10 @@ impl ApiServer {
         };
         let command = self.manifests.iter().map(put_back).collect::<Vec<_>>().join(" && ");
 
-        Finding::warning(
-            code::API_SERVER_STOPPED,
-            format!("the API server on `{host}` is still stopped"),
-        )
-        .detail("a recovery stopped it, and starts it if you continue with the same plan")
-        .help(format!("or start it on that host, once its member serves: `{command}`"))
+        Code::ApiServerStillStopped
+            .warning(format!("the API server on `{host}` is still stopped"))
+            .detail("a recovery stopped it, and starts it if you continue with the same plan")
+            .help(format!("or start it on that host, once its member serves: `{command}`"))
     }
 }
 

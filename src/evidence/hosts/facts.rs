@@ -6,7 +6,7 @@ use std::env::consts::{ARCH, OS};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::base::json::is_default;
 use crate::base::version::Version;
@@ -463,7 +463,8 @@ impl HostFacts {
     pub(crate) fn lacks_etcdutl(&self, host: &str) -> Option<Finding> {
         let is_needed = self.readiness.version >= Some(Version::new(3, 6, 0));
         (is_needed && self.readiness.lacks_etcdutl).then(|| {
-            Finding::warning("W0555", format!("`{host}` has no `etcdutl`, which a recovery needs"))
+            Code::HostLacksEtcdutl
+                .warning(format!("`{host}` has no `etcdutl`, which a recovery needs"))
                 .help("install it in `/usr/local/bin` on that host, in the same version as etcd")
         })
     }
@@ -473,7 +474,7 @@ impl HostFacts {
         let needed = self.readiness.helper_architecture.as_deref()?;
         (OS != "linux" || ARCH != needed).then(|| {
             let message = format!("this etcdplan cannot run on `{host}`, which a recovery needs");
-            Finding::warning(code::NO_HOST_PROGRAM, message)
+            Code::HostCannotRunEtcdplan.warning(message)
                 .detail(format!("it was built for {OS} on {ARCH}, and the host runs linux on {needed}"))
                 .help("get a build for that host before an outage, and name it in `ETCDPLAN_HOST_PROGRAM` or with `recover --host-program FILE`")
         })
@@ -498,7 +499,8 @@ impl HostFacts {
 
 impl LackingTools {
     pub(crate) fn refusal(host: &str, tools: &[String]) -> Finding {
-        Finding::refusal("E0550", format!("`{host}` lacks `{}`", tools.join("`, `")))
+        Code::HostLacksProgram
+            .refusal(format!("`{host}` lacks `{}`", tools.join("`, `")))
             .help("install GNU coreutils or uutils there, and GNU findutils and util-linux")
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::json::is_default;
 use crate::base::text::Text;
 use crate::base::version::Version;
@@ -137,7 +137,8 @@ impl RejectedSettings {
     }
 
     pub(crate) fn refusal(&self, host: &str, member: &str) -> Finding {
-        Finding::refusal("E0512", format!("`{host}`: etcd rejects the settings of {member}"))
+        Code::HostNotReady
+            .refusal(format!("`{host}`: etcd rejects the settings of {member}"))
             .detail(self.reason.as_str())
             .help("correct it in `host.env`; an empty value there removes a setting")
     }

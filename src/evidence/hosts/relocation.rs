@@ -1,6 +1,6 @@
 //! A member that runs in another directory or unit than its entry names. Only a replacement moves it there.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{GROW_FIRST, Hint, HintFlag};
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{DataState, LocationField, LocationMismatch, Relocation};
@@ -20,8 +20,8 @@ impl Relocation {
         });
         let kept: Vec<_> = all().map(|it| format!("`{}: {}`", it.field, it.in_use)).collect();
 
-        let finding =
-            Finding::refusal("E0523", format!("{member} does not run where the file says"));
+        let finding = Code::MemberLocationDiffers
+            .refusal(format!("{member} does not run where the file says"));
         let finding = if cluster.standing().voters == 1 {
             finding
                 .detail("only a replacement moves it, and the only voter cannot be replaced")
@@ -47,15 +47,13 @@ impl Relocation {
             let owner = found
                 .owner
                 .map(|it| format!("it is that of member {} of cluster {}", it.member, it.cluster));
-            Finding::refusal(
-                "E0512",
-                format!("`{host}`: there is already etcd data in {}", paths.join(" or ")),
-            )
-            .details(owner)
-            .detail(format!(
-                "the new {member} needs an empty directory, and gets its data from the leader"
-            ))
-            .help("if nobody needs that data, move it out of that directory")
+            Code::HostNotReady
+                .refusal(format!("`{host}`: there is already etcd data in {}", paths.join(" or ")))
+                .details(owner)
+                .detail(format!(
+                    "the new {member} needs an empty directory, and gets its data from the leader"
+                ))
+                .help("if nobody needs that data, move it out of that directory")
         })
     }
 }

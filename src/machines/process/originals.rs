@@ -8,7 +8,7 @@ use tempfile::NamedTempFile;
 
 use super::started::running_settings;
 use super::{ProcessDriver, folder_name};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::evidence::originals::OriginalsFile;
 use crate::machines::local_settings::LocalSettings;
 use crate::plan::job::Job;
@@ -43,7 +43,7 @@ impl ProcessDriver {
 
         stored.map_err(|error| {
             let path = folder.join(FILE_NAME);
-            Finding::error("E0003", format!("cannot write `{}`: {error}", path.display()))
+            Code::CannotWriteFile.error(format!("cannot write `{}`: {error}", path.display()))
         })
     }
 

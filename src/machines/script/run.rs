@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::process::Command;
 
 use crate::base::amount::TimeSpan;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::machines::script::Script;
 use crate::machines::subprocess::{self, OnLine, Pipe};
 
@@ -42,7 +42,7 @@ impl Script {
     }
 
     pub(in crate::machines) fn failure(&self) -> Finding {
-        Finding::error("E0511", format!("cannot {} on `{}`", self.purpose, self.host))
+        Code::HostTaskFailed.error(format!("cannot {} on `{}`", self.purpose, self.host))
     }
 }
 

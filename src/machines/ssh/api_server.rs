@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::evidence::hosts::ApiServer;
 use crate::machines::script::for_api_server;
 use crate::machines::{HostDriver, Machines};
@@ -18,7 +18,8 @@ impl Machines {
         host: &str,
         server: &ApiServer,
     ) -> Result<String, Finding> {
-        let failed = Finding::error("E0573", format!("cannot {verb} the API server on `{host}`"));
+        let failed =
+            Code::CannotControlApiServer.error(format!("cannot {verb} the API server on `{host}`"));
         let HostDriver::Ssh(ssh) = &self.driver else { return Err(failed) };
 
         ssh.client.recent.forget();

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::base::amount::{now, seconds};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls};
 use crate::etcd::{Cluster, PemFiles, Settings, Tunnels, no_tunnel};
 use crate::evidence::hosts::variables;
@@ -126,7 +126,8 @@ impl SshGateway {
             return Err(no_tunnel(failures).into_error());
         }
         Err(with_way_out(
-            Finding::error(code::NO_CERTIFICATE, "no host provides a client certificate")
+            Code::NoCertificateFromHost
+                .error("no host provides a client certificate")
                 .with_causes(failures),
         ))
     }
@@ -179,11 +180,9 @@ impl SshGateway {
             }
         }
 
-        Err(Finding::error(
-            code::NO_CERTIFICATE,
-            format!("`{host}` has no client certificate that etcd accepts"),
-        )
-        .with_causes(rejections))
+        Err(Code::NoCertificateFromHost
+            .error(format!("`{host}` has no client certificate that etcd accepts"))
+            .with_causes(rejections))
     }
 }
 
@@ -212,5 +211,5 @@ async fn member_at(
 }
 
 fn no_member(host: &str) -> Finding {
-    Finding::error("E0572", format!("no member was found on `{host}`"))
+    Code::HostLacksUniqueMember.error(format!("no member was found on `{host}`"))
 }

@@ -5,7 +5,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::machines::ssh::probe::ProbedHost;
 use crate::machines::ssh::script_runner::SshClient;
@@ -39,13 +39,14 @@ impl HostProgramUploads {
 
         let installed = probed.installed().await?;
         let Some(path) = &self.program else {
-            let missing = Finding::error("E0511", format!("cannot inspect the data on `{host}`"))
+            let missing = Code::HostTaskFailed
+                .error(format!("cannot inspect the data on `{host}`"))
                 .detail("etcdplan is not installed there");
             return installed.map(|installed| installed.path).ok_or(missing);
         };
 
         let upload = self.source.get_or_init(|| Upload::open(path)).as_ref().map_err(|error| {
-            Finding::error("E0130", format!("cannot read `{}`: {error}", path.display()))
+            Code::CannotReadFile.error(format!("cannot read `{}`: {error}", path.display()))
         })?;
         if let Some(same) = installed.as_ref().filter(|installed| installed.sha256 == upload.sha256)
         {
@@ -57,7 +58,8 @@ impl HostProgramUploads {
         upload.send(ssh, &host, &program, "700").await?;
 
         let does_not_run = |output: &str| {
-            Finding::error("E0488", format!("`{}` does not run on `{host}`", path.display()))
+            Code::HostUploadFailed
+                .error(format!("`{}` does not run on `{host}`", path.display()))
                 .details(output.lines().take(3))
                 .help("use an etcdplan binary that was built for that host: `--host-program FILE`")
         };

@@ -1,6 +1,6 @@
 //! Reads the data directory of a member by running `etcdplan inspect` on its host.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cluster::survey::DiskState;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::default_ids::{DEFAULT_IDS, rename_hints};
@@ -68,7 +68,7 @@ impl SshDriver {
     ) -> Result<Option<Inspection>, Finding> {
         let data = probed.facts.data.clone();
         let cannot =
-            Finding::error("E0511", format!("cannot inspect the data on `{}`", probed.host()));
+            Code::HostTaskFailed.error(format!("cannot inspect the data on `{}`", probed.host()));
         if data.state == DataState::Empty && data.aside.is_empty() {
             // A guessed directory that is empty does not prove that the data is lost. Reporting it as empty could
             // advise the operator to restore a backup while all disks are intact.

@@ -17,7 +17,7 @@ use std::{env, io, mem};
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::machines::LoginTerminal;
 use crate::machines::ssh::shell::{
     FIRST_COMMAND, LoginGreeting, PROMPT, RootShell, SSH_FAILED, ShellFailure,
@@ -178,7 +178,7 @@ impl SshLogin {
         let message = format!(
             "no certificate is read from `{host}`, because {setting} lets any machine pose as it"
         );
-        Err(Finding::error(code::NO_CERTIFICATE, message).help(CHECK_THE_KEY))
+        Err(Code::NoCertificateFromHost.error(message).help(CHECK_THE_KEY))
     }
 
     pub(super) fn warn(&self, warning: Finding) {
@@ -191,7 +191,7 @@ impl SshLogin {
         let mut warned = WARNED.lock().unwrap_or_else(PoisonError::into_inner);
         if to.config.skips_host_key().is_some() && warned.insert(to.host.clone()) {
             let message = format!("the host key of `{}` is not checked", to.host);
-            self.warn(Finding::warning("W0550", message).help(CHECK_THE_KEY));
+            self.warn(Code::HostKeyNotChecked.warning(message).help(CHECK_THE_KEY));
         }
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::{Either, select};
 use tokio::time::{sleep, timeout};
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Say;
 use crate::cluster::action::HostTask;
 use crate::cluster::observation::Observation;
@@ -67,10 +67,8 @@ impl SshDriver {
             self.wait_for_change().await;
         }
 
-        Err(Finding::not_yet(
-            "E0427",
-            format!("{} has not written its write-ahead log (WAL) yet", job.member),
-        ))
+        Err(Code::OutcomeUnknown
+            .not_yet(format!("{} has not written its write-ahead log (WAL) yet", job.member)))
     }
 
     /// Renames a removed member's leftover data in the directory where a new member starts.
@@ -175,11 +173,9 @@ impl SshDriver {
             }
             host.files = probed.files_with(&changes).map_err(|why| {
                 let (member, host) = (&job.member, &job.place().host);
-                Finding::error(
-                    "E0516",
-                    format!("cannot write the settings of {member} on `{host}`"),
-                )
-                .detail(format!("`{}`: {}", why.file, why.why))
+                Code::UnsupportedConfigFormat
+                    .error(format!("cannot write the settings of {member} on `{host}`"))
+                    .detail(format!("`{}`: {}", why.file, why.why))
             })?;
         }
 

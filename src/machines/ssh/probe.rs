@@ -42,7 +42,7 @@ use futures_util::future::join_all;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -266,7 +266,7 @@ async fn read_all<'a>(
         };
         tokio::select! {
             inventory = Box::pin(read(ssh, host, targets)) => inventory,
-            () = patience => Err(Finding::error("E0510", format!("`{host}` did not answer in time, and no step needs it"))),
+            () = patience => Err(Code::SshAccessFailed.error(format!("`{host}` did not answer in time, and no step needs it"))),
         }
     });
     join_all(reads).await

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use crate::base::amount::Size;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Say;
 use crate::base::version::Version;
 use crate::cluster::action::Origin;
@@ -171,11 +171,11 @@ impl<'a> BackupUpload<'a> {
         let unpacked =
             UnpackedBackup::open(Path::new(path)).map_err(|finding| finding.help(help))?;
         let upload = Upload::open(unpacked.path()).map_err(|error| {
-            Finding::error("E0130", format!("cannot read `{path}`: {error}")).help(help)
+            Code::CannotReadFile.error(format!("cannot read `{path}`: {error}")).help(help)
         })?;
         if upload.sha256 != sha256 {
             let message = format!("`{path}` is not the backup of this plan: its digest differs");
-            return Err(Finding::refusal("E0489", message).help(help));
+            return Err(Code::NotReadyForRestore.refusal(message).help(help));
         }
 
         contents(unpacked.path())?.facts.check_etcd(etcd)?;
@@ -223,7 +223,8 @@ fn missing_tool(probed: &ProbedHost<'_>, program: &str, tools: &[EtcdTool]) -> F
         _ => "beside its etcd",
     };
 
-    Finding::refusal("E0489", format!("`{}` has no `{program}` for the restore", probed.host()))
+    Code::NotReadyForRestore
+        .refusal(format!("`{}` has no `{program}` for the restore", probed.host()))
         .detail(format!("searched {places}, on `PATH` and in `/usr/local/bin`"))
         .details(found)
         .help(format!("install it in `{folder}` on that host, in the same version as etcd"))

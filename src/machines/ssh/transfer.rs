@@ -22,7 +22,7 @@ use std::time::Duration;
 use futures_util::future::try_join;
 
 use crate::base::amount::Size;
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
 use crate::cluster::member::Name;
 use crate::evidence::hosts::{DataState, HostFacts};
@@ -201,17 +201,17 @@ impl TransferHost<'_> {
 
 pub(in crate::machines) fn cannot_copy(job: &Job) -> Finding {
     let (member, host) = (&job.member, &job.place().host);
-    Finding::error("E0530", format!("the copy of the data of {member} failed on `{host}`"))
+    Code::DataCopyFailed.error(format!("the copy of the data of {member} failed on `{host}`"))
 }
 
 /// Builds the error for a move that failed when the new host may already have the data. The member must not start on
 /// its old host then, because two processes could run with the same id.
 fn half_done(job: &Job, why: Finding) -> Finding {
     let (member, host) = (&job.member, &job.place().host);
-    Finding::error(
-        code::MOVE_HALF_DONE,
-        format!("{member} stays down, because its data may already be installed on `{host}`"),
-    )
-    .details([why.message].into_iter().chain(why.details))
-    .help("fix that, and run the same command again")
+    Code::MoveHalfDone
+        .error(format!(
+            "{member} stays down, because its data may already be installed on `{host}`"
+        ))
+        .details([why.message].into_iter().chain(why.details))
+        .help("fix that, and run the same command again")
 }

@@ -14,7 +14,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::etcd::{ByteStream, TunnelError, Tunnels};
 use crate::machines::script::quote;
@@ -75,7 +75,7 @@ impl SshTunnels {
     /// Returns the ssh master for a URL's host, logging in first if necessary.
     pub(super) async fn master_for(&self, url: &Url) -> Result<Arc<SshMaster>, Finding> {
         // The member list may hold any text, and ssh passes a host's name to the shell of a `ProxyCommand`.
-        Url::parse(url.as_str()).map_err(|problem| Finding::error("E0510", problem))?;
+        Url::parse(url.as_str()).map_err(|problem| Code::SshAccessFailed.error(problem))?;
         let host = self.host_of(url);
         self.logins.log_in(&host, url).await;
         self.logins.master(&host)
@@ -115,10 +115,10 @@ impl SshTunnels {
                 Err(ForwardingError::Lost) => lost_connection(&host),
                 Err(ForwardingError::Forbidden) => forbidden(&host, url),
                 Err(ForwardingError::Failed(why)) => {
-                    Finding::not_yet("E0510", format!("`{host}` cannot connect to it: {why}"))
+                    Code::SshAccessFailed.not_yet(format!("`{host}` cannot connect to it: {why}"))
                 }
                 Err(ForwardingError::Unanswered) => {
-                    Finding::not_yet("E0510", format!("the connection to `{host}` hangs"))
+                    Code::SshAccessFailed.not_yet(format!("the connection to `{host}` hangs"))
                 }
             },
             Err(why) => why,
@@ -130,8 +130,8 @@ impl SshTunnels {
         };
 
         if self.known().settled.insert(host) {
-            let warning =
-                Finding::warning("W0570", format!("ssh reaches `{url}` only through `{other}`"));
+            let warning = Code::ReachedViaAnotherHost
+                .warning(format!("ssh reaches `{url}` only through `{other}`"));
             self.login.warn(Finding {
                 help: why.help,
                 ..warning.detail(why.message).details(why.details)
@@ -256,7 +256,7 @@ async fn forward(
 }
 
 fn forbidden(host: &str, url: &Url) -> Finding {
-    Finding::error("E0510", format!("sshd on `{host}` forbids forwarding to `{}`", url.authority()))
+    Code::SshAccessFailed.error(format!("sshd on `{host}` forbids forwarding to `{}`", url.authority()))
         .help("set `AllowTcpForwarding local` in its sshd_config, and check `PermitOpen` and the options of your key")
 }
 

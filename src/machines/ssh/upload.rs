@@ -9,7 +9,7 @@ use std::time::Duration;
 use sha2::{Digest as _, Sha256};
 use tokio::io::AsyncReadExt as _;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::machines::script::{UNLIMITED, quote};
 use crate::machines::ssh::script_runner::SshClient;
 
@@ -34,7 +34,7 @@ pub(super) async fn private_folder(
     host: &str,
     size: u64,
 ) -> Result<String, Finding> {
-    let cannot = || Finding::error("E0488", format!("cannot upload a program to `{host}`"));
+    let cannot = || Code::HostUploadFailed.error(format!("cannot upload a program to `{host}`"));
     let script = include_str!("../shell/upload/private_folder.sh");
     let script = format!("NEEDED_KIB={}\n{script}", (size + TOOLS_SIZE) / 1024);
     let call =
@@ -60,7 +60,7 @@ impl Upload {
         mode: &str,
     ) -> Result<(), Finding> {
         let Self { path, size, sha256 } = self;
-        let cannot = || Finding::error("E0488", format!("cannot write `{to}` on `{host}`"));
+        let cannot = || Code::HostUploadFailed.error(format!("cannot write `{to}` on `{host}`"));
         let unreadable = |error: io::Error| cannot().detail(error);
         let mut file = tokio::fs::File::open(path).await.map_err(unreadable)?.take(*size);
 

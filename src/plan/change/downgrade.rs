@@ -6,7 +6,7 @@
 
 use petgraph::algo::has_path_connecting;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::Op;
@@ -53,7 +53,8 @@ pub(super) fn members_first(plan: &Plan, mut refusals: Vec<Finding>) -> Vec<Find
     let Some(refusal) = refusals.iter_mut().find(|it| it.code == code) else { return refusals };
 
     if !plan.base.disturbances.contains_key(&Disturbance::Downgrade) {
-        return Finding::refusal("E0332", "one plan cannot both downgrade and change the members")
+        return Code::DowngradeBlocksChange
+            .refusal("one plan cannot both downgrade and change the members")
             .help("first change the members, with `cluster.version` set to the running version")
             .into();
     }

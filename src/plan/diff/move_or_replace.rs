@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{CONTINUE_THE_MOVE, Hint, HintFlag};
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{LiveMember, Machine};
@@ -78,7 +78,8 @@ pub(super) fn refuse(
     if kind == ChangeKind::Readdress && machine == Machine::Unknown {
         let (new, old) = (&wanted.peer_urls, &live.peer_urls);
         let message = format!("cannot tell whether `{new}` and `{old}` are the same machine");
-        return Finding::refusal("E0205", message)
+        return Code::HostUnderTwoNames
+            .refusal(message)
             .help(format!("if {name} stays on its machine: add `data: inPlace`, or write `{old}`"))
             .help(Hint::when("if it moves to another machine").run(HintFlag::replace(name)))
             .into();
@@ -87,7 +88,7 @@ pub(super) fn refuse(
     // An interrupted move looks the same, and must not become a removal.
     if kind == ChangeKind::Move && matches!(live.health, Health::Dead | Health::Unknown) {
         let message = format!("cannot move the data of {name}: it is {}", live.health);
-        return Finding::refusal(code::CANNOT_MOVE, message)
+        return Code::CannotMoveDownMember.refusal(message)
         .detail("etcdplan did not see the data on the member's host, and has no record of an interrupted move for this command")
         .help(CONTINUE_THE_MOVE)
         .help(format!("start {name} where its data is"))
@@ -98,6 +99,6 @@ pub(super) fn refuse(
     (wanted.protect && kind.removes()).then(|| {
         let message = format!("{name} is protected, and a new member would take its place");
         let help = format!("keep {name} as it is, or delete `protect: true` from it");
-        Finding::refusal("E0207", message).help(help)
+        Code::ProtectedMember.refusal(message).help(help)
     })
 }

@@ -3,7 +3,7 @@
 //! etcd knows a member by its id and finds it by its peer URLs. Names need not be unique. So the
 //! strongest criterion is tried first, and an ambiguous match is refused.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::topology::{MemberSpec, Topology};
@@ -83,7 +83,8 @@ impl<'a> Pairing<'a> {
                 let ids: Vec<_> = members.iter().map(|live| live.id.to_string()).collect();
                 let names: Vec<&str> = entries.iter().map(|wanted| &*wanted.name).collect();
                 let message = format!("the {sign} of {} matches several members", wanted.name);
-                let finding = Finding::refusal("E0204", message)
+                let finding = Code::AmbiguousMemberEntry
+                    .refusal(message)
                     .detail(format!("in the file: {}", names.join(", ")))
                     .detail(format!("live: {}", ids.join(", ")))
                     .help(format!("write `id:` into {}, to say which member it is", wanted.name));
@@ -105,7 +106,9 @@ fn wrong_id(
     let name = &wanted.name;
     if live.member(id).is_none() {
         let message = format!("no live member has the id {id} of {name}");
-        return Some(Finding::refusal("E0202", message).help(format!("delete `id:` from {name}")));
+        return Some(
+            Code::UnknownMemberId.refusal(message).help(format!("delete `id:` from {name}")),
+        );
     }
 
     let other = live.members.iter().find(|other| {
@@ -115,7 +118,8 @@ fn wrong_id(
     })?;
 
     let message = format!("the id and the peer URLs of {name} belong to two different members");
-    Finding::refusal("E0203", message)
+    Code::IdPeerUrlConflict
+        .refusal(message)
         .detail(format!("by id: {id}"))
         .detail(format!("by peer URLs: {} ({other})", other.id))
         .help(format!("correct `id:` or `peerURLs:` of {name}"))

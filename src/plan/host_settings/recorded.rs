@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::member::Name;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::config::SettingName;
@@ -107,7 +107,7 @@ fn compare(
             return Err(unread.refusal().into());
         }
         let message = "the cluster serves no keys, so the settings were not compared";
-        draft.add([Finding::warning(code::OTHER_SETTINGS, message)]);
+        draft.add([Code::SettingsDifferFromFile.warning(message)]);
         return Ok(restarts);
     }
 
@@ -180,7 +180,8 @@ pub(crate) fn left_out(plan: &PlanDocument) -> Vec<Finding> {
 
         let name = &change.member;
         let message = format!("{name} is down, so this plan does not give it the file's settings");
-        let warning = Finding::warning(code::OTHER_SETTINGS, message)
+        let warning = Code::SettingsDifferFromFile
+            .warning(message)
             .details(changes.iter().map(|setting| format!("`{}` may differ", setting.key)))
             .help("apply the file again once the member is back");
         warnings.push(warning);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
@@ -107,7 +107,8 @@ pub(in crate::plan) fn decide_in_outage(
     if !kept.is_empty() {
         let message =
             "the file no longer sets the quota, but the database may not fit the original one";
-        draft.add([Finding::warning("W0308", message)
+        draft.add([Code::QuotaNotReverted
+            .warning(message)
             .details(kept)
             .help("check that your copy of the file is up to date")]);
     }
@@ -189,7 +190,8 @@ pub(in crate::plan) fn without_policy(
 
     let message = "the file has dropped settings that an earlier apply wrote, and this plan does not revert them";
     (!kept.is_empty()).then(|| {
-        Finding::warning(code::OTHER_SETTINGS, message)
+        Code::SettingsDifferFromFile
+            .warning(message)
             .details(kept)
             .help("to revert them, set `policy.syncSettings: true`")
     })
@@ -334,7 +336,7 @@ pub(in crate::plan) fn check_hosts(plan: &PlanDocument, sites: &MemberSites) -> 
     }
 
     let message = "this plan reverts settings that differ between the hosts and the record";
-    let refusal = Finding::refusal(code::STALE_PLAN, message).details(differences);
+    let refusal = Code::StalePlan.refusal(message).details(differences);
     Some(if plan.is_recovery() { refusal.help("plan again") } else { refusal.help(refresh_hint()) })
 }
 
@@ -359,7 +361,8 @@ pub(in crate::plan) fn tls_warning(plan: &PlanDocument) -> Option<Finding> {
 
     let lines: BTreeSet<_> = plan.steps.iter().flat_map(lines_of).collect();
     (!lines.is_empty()).then(|| {
-        Finding::warning("W0307", "this plan restores TLS settings from before the file named them")
+        Code::TlsSettingReverted
+            .warning("this plan restores TLS settings from before the file named them")
             .details(lines)
             .help(
                 "if one is outdated, give it an explicit value in the file, or `\"\"` to remove it",

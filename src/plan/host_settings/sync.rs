@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintFlag, NEW_HOST};
 use crate::base::json;
 use crate::base::url::Urls;
@@ -171,16 +171,16 @@ impl SettingsSync {
         let is_written = facts.stored.is_some()
             && MemberDrift::between(entry, closed, &stored).from_file.is_empty();
         let may_write = topology.host.settings == SettingsPolicy::Write && facts.stored.is_some();
-        let differs = Finding::refusal("E0524", drift.headline(name)).details(drift.lines());
+        let differs = Code::CannotCorrectDrift.refusal(drift.headline(name)).details(drift.lines());
 
         if facts.settings().is_none() && !entry.host.env.is_empty() {
             let why = facts
                 .not_understood
                 .iter()
                 .map(|unread| format!("`{}`: {}", unread.file, unread.why));
-            let unread =
-                Finding::refusal("E0516", format!("the settings of {name} were not compared"))
-                    .details(why);
+            let unread = Code::UnsupportedConfigFormat
+                .refusal(format!("the settings of {name} were not compared"))
+                .details(why);
             match self.mode {
                 DriftMode::Sync { .. } => self.refuse(
                     member,
@@ -226,7 +226,7 @@ impl SettingsSync {
     fn leave(&mut self, member: MemberId, refusal: Finding) {
         let warning = Finding {
             severity: Severity::Warning,
-            code: code::OTHER_SETTINGS.into(),
+            code: Code::SettingsDifferFromFile.as_str().into(),
             ..refusal.clone()
         };
         self.unresolved.push(UnresolvedDrift { refusal, warning: Some(warning), member });

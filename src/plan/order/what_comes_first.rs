@@ -11,7 +11,7 @@ use petgraph::algo::{has_path_connecting, is_cyclic_directed};
 use petgraph::graph::{DiGraph, NodeIndex};
 use petgraph::visit::EdgeRef as _;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::LiveMember;
@@ -79,7 +79,7 @@ pub(crate) fn with_first_restarts<'p>(
     correct_addresses_first(&mut graph, plan);
 
     if is_cyclic_directed(&graph) {
-        return Err(Finding::refusal("E0350", "members would take over each other's addresses or directories, so no order of steps works")
+        return Err(Code::MembersSwapAddresses.refusal("members would take over each other's addresses or directories, so no order of steps works")
             .help("give one of them another host or other ports first, then plan again"));
     }
     Ok(graph)

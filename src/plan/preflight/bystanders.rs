@@ -1,7 +1,7 @@
 //! Checks of the hosts beyond the plan's steps: drift from the file, and anything that would break a member's next
 //! start.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
 use crate::base::url::Urls;
 use crate::cluster::action::DataLocation;
@@ -37,7 +37,7 @@ impl PreflightChecker<'_> {
             if !is_started
                 && let Some(forced) = start_obstacles::forced(&site.host, &live.to_string(), facts)
             {
-                findings.push(as_warning(code::FORCED_AT_NEXT_START, forced));
+                findings.push(as_warning(Code::ForceNewClusterPending, forced));
             }
 
             let entry = site.entry.as_ref().and_then(|name| self.plan.topology.member(name));
@@ -122,7 +122,7 @@ impl PreflightChecker<'_> {
                     FailureCause::Network | FailureCause::Names | FailureCause::Unsupported
                 )
         });
-        found.map(|obstacle| as_warning(code::NEXT_START_FAILS, obstacle.finding)).collect()
+        found.map(|obstacle| as_warning(Code::NextStartMayFail, obstacle.finding)).collect()
     }
 
     /// Warns of a binary that was replaced under a running member. In a refused upgrade, the refusal says more.
@@ -140,8 +140,8 @@ impl PreflightChecker<'_> {
             &plan.base,
             &plan.topology,
         )?;
-        if finding.code != code::OTHER_BINARY {
-            return Some(as_warning(code::NEXT_START_FAILS, finding));
+        if !finding.is(Code::InstalledVersionDiffers) {
+            return Some(as_warning(Code::NextStartMayFail, finding));
         }
         (!plan.is_refused()).then_some(finding)
     }
@@ -150,8 +150,11 @@ impl PreflightChecker<'_> {
     fn of_drift(&self, entry: &MemberSpec, facts: &HostFacts, is_started: bool) -> Vec<Finding> {
         let name = &entry.name;
         if !is_started && let Some(relocation) = &facts.relocation {
-            return as_warning(code::OTHER_SETTINGS, relocation.refusal(name, &self.plan.base))
-                .into();
+            return as_warning(
+                Code::SettingsDifferFromFile,
+                relocation.refusal(name, &self.plan.base),
+            )
+            .into();
         }
 
         let drift = MemberDrift::between(entry, &Urls::default(), facts);
@@ -166,18 +169,18 @@ impl PreflightChecker<'_> {
             };
             let message = drift.headline(name);
             findings.push(
-                Finding::warning(code::OTHER_SETTINGS, message).details(drift.lines()).help(help),
+                Code::SettingsDifferFromFile.warning(message).details(drift.lines()).help(help),
             );
         }
 
         if !drift.pending.is_empty() {
             let message = format!("the settings of {name} were changed after it started");
-            findings.push(Finding::warning(code::PENDING_SETTINGS, message).details(drift.pending));
+            findings.push(Code::SettingsPendingRestart.warning(message).details(drift.pending));
         }
 
         if facts.settings().is_none() && !entry.host.env.is_empty() && !is_started {
             let message = format!("the settings of {name} were not compared");
-            findings.push(Finding::warning("W0514", message).detail(
+            findings.push(Code::CheckSkipped.warning(message).detail(
                 "etcdplan found neither stored settings nor a running process for this member",
             ));
         }

@@ -1,6 +1,6 @@
 //! What a plan does to a Kubernetes control plane on the members' hosts, and what it leaves to kubeadm.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
@@ -31,8 +31,9 @@ impl PreflightChecker<'_> {
 
         // A certificate that has expired goes unnoticed until a restart ends the open connections.
         if plan.steps.iter().any(|step| step.op().starts()) {
-            let broken =
-                hosts.api_certificates().filter(|finding| finding.code == code::API_CERTIFICATE);
+            let broken = hosts
+                .api_certificates()
+                .filter(|finding| finding.is(Code::ApiServerCertificateRejected));
             findings.extend(broken.map(Finding::into_warning));
         }
         findings
@@ -54,7 +55,7 @@ impl PreflightChecker<'_> {
 
         let (host, entry) = (&job.place().host, job.entry.as_ref()?);
         let message = format!("`{host}` has to join the control plane with `kubeadm join`");
-        let mut finding = Finding::refusal("E0575", message).detail(format!(
+        let mut finding = Code::KubeadmJoinRequired.refusal(message).detail(format!(
             "its kubelet runs no pod until then, and kubeadm itself adds the member {}",
             entry.name
         ));
@@ -92,7 +93,8 @@ impl PreflightChecker<'_> {
         let add = self.plan.steps_of(member).find(|it| matches!(it.op(), Op::AddLearner { .. }))?;
         let has_work = steps.iter().take(add.id - 1).any(|step| !step.op().is_upkeep());
         has_work.then(|| {
-            Finding::warning("W0575", format!("`apply` stops before it would add {member}"))
+            Code::StopsForKubeadmJoin
+                .warning(format!("`apply` stops before it would add {member}"))
                 .detail(format!(
                     "`{}` has to join with `kubeadm join`, which adds that member",
                     job.place().host
@@ -124,7 +126,7 @@ impl PreflightChecker<'_> {
             _ => return None,
         };
 
-        let finding = Finding::warning("W0574", message)
+        let finding = Code::ApiServerLosesMember.warning(message)
             .detail("without its member, an API server fails every request, and the Node stays in Kubernetes");
         if self.plan.purpose() == PlanPurpose::Destroy {
             return Some(finding);
@@ -157,7 +159,7 @@ impl PreflightChecker<'_> {
             ),
         };
         let waits = "`apply` waits until an API server that was ready is ready again";
-        Some(Finding::warning(code::API_SERVER_PAUSES, message).detail(waits))
+        Some(Code::ApiServerPauses.warning(message).detail(waits))
     }
 
     /// The members that an API server uses besides its `own`.

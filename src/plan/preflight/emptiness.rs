@@ -1,6 +1,6 @@
 //! A bootstrap needs proof that every host is empty. A host that does not answer does not count as empty.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintSubcommand};
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::BOOTSTRAP_TOKEN;
@@ -103,16 +103,15 @@ fn of_cluster(plan: &Plan, entry: &MemberSpec, cluster: ClusterId) -> Option<Fin
 }
 
 fn unseen(entry: &MemberSpec) -> Finding {
-    Finding::refusal("E0541", format!("the data directory of {} was not inspected", entry.name))
+    Code::BootstrapNeedsEmptyHost
+        .refusal(format!("the data directory of {} was not inspected", entry.name))
         .detail(NOT_SEEN)
 }
 
 fn has_data(entry: &MemberSpec, evidence: String) -> Finding {
-    Finding::refusal(
-        "E0541",
-        format!("the host of {} is not empty: `{}`", entry.name, entry.address()),
-    )
-    .detail(evidence)
-    .help(Hint::when("to bring that cluster back").run(HintSubcommand::Recover))
-    .help(CLEAR_THE_HOST)
+    Code::BootstrapNeedsEmptyHost
+        .refusal(format!("the host of {} is not empty: `{}`", entry.name, entry.address()))
+        .detail(evidence)
+        .help(Hint::when("to bring that cluster back").run(HintSubcommand::Recover))
+        .help(CLEAR_THE_HOST)
 }

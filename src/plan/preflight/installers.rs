@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls};
 use crate::config::SettingName;
 use crate::evidence::hosts::{HostFacts, MemberChanges, MemberSite};
@@ -124,7 +124,7 @@ impl PreflightChecker<'_> {
     }
 
     fn of_kubeadm(&self, written: &[MemberChanges]) -> Finding {
-        let mut finding = Finding::warning(code::UNDONE_BY_KUBEADM, "the next `kubeadm upgrade` may undo this change")
+        let mut finding = Code::KubeadmMayUndoChange.warning("the next `kubeadm upgrade` may undo this change")
             .detail("kubeadm rewrites the manifests from the ClusterConfiguration: `kubectl -n kube-system edit cm kubeadm-config`");
 
         let mut changes = written.iter().flat_map(|member| &member.changes);

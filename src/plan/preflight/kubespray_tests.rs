@@ -3,7 +3,7 @@
 use serde_yaml::Value;
 
 use super::fixture::Bed;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::config::SettingName;
 use crate::evidence::given_settings::GivenSettings;
@@ -33,7 +33,7 @@ fn managed(mut bed: Bed) -> Bed {
 }
 
 fn warning(plan: &PlanDocument) -> Option<Finding> {
-    plan.findings.iter().find(|finding| finding.code == code::UNDONE_BY_KUBESPRAY).cloned()
+    plan.findings.iter().find(|finding| finding.is(Code::KubesprayMayUndoChange)).cloned()
 }
 
 /// Parses the part of the snippet that is meant for one file.

@@ -1,6 +1,6 @@
 //! Checks a move with data. The new host is checked as for a new member that inherits the old host's settings.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
@@ -49,8 +49,8 @@ impl PreflightChecker<'_> {
         let start = job.start_there();
         let (source, target) = (self.facts(&stop)?, self.facts(&start)?);
         let (member, from, to) = (&job.member, &stop.place().host, &job.place().host);
-        let refusal =
-            Finding::refusal("E0531", format!("cannot move {member} from `{from}` to `{to}`"));
+        let refusal = Code::CannotMoveBetweenHosts
+            .refusal(format!("cannot move {member} from `{from}` to `{to}`"));
 
         if source.machine == target.machine {
             return Err(refusal

@@ -1,6 +1,6 @@
 //! Checks what else goes down when a member's host reboots.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::evidence::hosts::HostFacts;
 use crate::plan::job::Job;
 use crate::plan::preflight::PreflightChecker;
@@ -39,7 +39,7 @@ impl PreflightChecker<'_> {
         });
         let behind = behind.collect::<Vec<_>>().join("`, `");
         (!behind.is_empty() && !facts.boot.runs_etcdplan).then(|| {
-            Finding::warning("W0562", format!("`{host}` is the jump host for `{behind}`"))
+            Code::RebootsJumpHost.warning(format!("`{host}` is the jump host for `{behind}`"))
                 .detail("ssh cannot reach those hosts until it has rebooted")
 .details(self.plan.requires().ssh_access.tunnels.then_some("the lock will probably expire meanwhile, and `apply` will stop; run the same command again to continue"))
         })
@@ -49,7 +49,8 @@ impl PreflightChecker<'_> {
 /// Builds the refusal to reboot the host on which etcdplan itself runs.
 pub(crate) fn own_host(job: &Job) -> Finding {
     let message = format!("etcdplan runs on `{}`, the host of {}", job.place().host, job.member);
-    Finding::refusal(code::OWN_HOST, message)
+    Code::WouldRebootOwnHost
+        .refusal(message)
         .detail(
             "the reboot would end this run, and nothing would see whether the member comes back",
         )
@@ -59,7 +60,8 @@ pub(crate) fn own_host(job: &Job) -> Finding {
 fn other_etcd(host: &str, facts: &HostFacts) -> Option<Finding> {
     let others = &facts.boot.other_etcds;
     (!others.is_empty()).then(|| {
-        Finding::warning("W0561", format!("the reboot of `{host}` also stops another etcd"))
+        Code::AnotherEtcdOnHost
+            .warning(format!("the reboot of `{host}` also stops another etcd"))
             .details(others.iter().map(|data| format!("its data is in `{data}`")))
             .detail("etcdplan does not check the quorum of that cluster, or wait for that member")
     })

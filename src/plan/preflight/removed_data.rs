@@ -1,6 +1,6 @@
 //! Checks a join on a host that still has the data of a removed member. That data is renamed first.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::evidence::hosts::{DataState, HostFacts, WalOwner};
 use crate::plan::job::Job;
 use crate::plan::preflight::{PreflightChecker, moves};
@@ -29,7 +29,7 @@ impl PreflightChecker<'_> {
 
         let (host, path, removed) = (&start.place().host, &facts.data.path, job.subject());
         let name = format!("member.{}", owner.removed_suffix());
-        let refusal = |problem: String| Finding::refusal("E0512", format!("`{host}`: {problem}"));
+        let refusal = |problem: String| Code::HostNotReady.refusal(format!("`{host}`: {problem}"));
         let finding = if let Some(process) = &facts.process {
             refusal(format!("{removed} is still running on `{path}`, as process {}", process.pid))
                 .help("if nobody needs that etcd, stop and disable it")
@@ -39,7 +39,7 @@ impl PreflightChecker<'_> {
         } else {
             start_obstacles::stays_down(&job, &facts, self.plan.purpose()).unwrap_or_else(|| {
                 let message = format!("`{host}` still has the data of {removed}");
-                Finding::warning("W0552", message).details(
+                Code::RenamesRemovedMemberData.warning(message).details(
                     start.step.map(|step| format!("step {step} renames it to `{path}/{name}`")),
                 )
             })

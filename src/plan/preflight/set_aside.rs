@@ -1,6 +1,6 @@
 //! Compares the data that a plan renames or deletes with the data that stays.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
@@ -33,7 +33,8 @@ pub(crate) fn warnings(plan: &PlanDocument, jobs: &[Job], hosts: &MemberSites) -
         let message =
             format!("`{host}`: `{path}` may have acknowledged writes that the cluster lacks");
         let revision = site.history().and_then(|history| history.revision);
-        Finding::warning(code::OWN_WRITES, message)
+        Code::MayDiscardUniqueWrites
+            .warning(message)
             .detail("a new member on that host does not take them over")
             .details(revision.map(|revision| format!("that data has revision {revision}")))
             .help(Hint::ask_doctor("to compare both sides first"))

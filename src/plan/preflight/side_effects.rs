@@ -1,6 +1,6 @@
 //! Checks the tools that each step needs on its host, and the step's side effects there.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{HostFacts, LackingTools};
@@ -38,7 +38,7 @@ fn tools(job: &Job, host: &str, facts: &HostFacts) -> Option<Finding> {
 
     let refusal = (!lacking.is_empty()).then(|| LackingTools::refusal(host, &lacking))?;
     let only_cleans_up = job.targets_dead_member() && matches!(job.op(), Op::Stop { .. });
-    Some(if only_cleans_up { as_warning("W0510", refusal) } else { refusal })
+    Some(if only_cleans_up { as_warning(Code::HostNotChecked, refusal) } else { refusal })
 }
 
 /// Warns if sudo may log the data or backup that a job transfers.
@@ -49,7 +49,8 @@ fn io_log(job: &Job, host: &str, facts: &HostFacts) -> Option<Finding> {
         _ => return None,
     };
     facts.has_io_log.then(|| {
-        Finding::warning("W0553", format!("`{host}`: {what} may end up in the I/O log of sudo"))
+        Code::SudoLogsData
+            .warning(format!("`{host}`: {what} may end up in the I/O log of sudo"))
             .detail(
                 "that log needs disk space for the data, and will then contain every key and value",
             )
@@ -62,7 +63,7 @@ fn dependents(host: &str, facts: &HostFacts) -> Option<Finding> {
     let (unit, others) = (facts.unit_to_stop()?, &facts.readiness.dependents);
     let message = format!("`{host}`: `{}` will stop or restart with `{unit}`", others.join("`, `"));
     (!others.is_empty()).then(|| {
-        Finding::warning("W0554", message).detail(
+        Code::DependentUnitsStop.warning(message).detail(
             "a restart restarts them too; after a separate stop step, you must start them yourself",
         )
     })

@@ -1,7 +1,7 @@
 //! Which starts are said to lower TLS.
 
 use super::fixture::Bed;
-use crate::base::finding::code::LESS_TLS;
+use crate::base::finding::Code;
 use crate::base::url::{Scheme, Urls};
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::peer_certificates::PeerCertificateDefect;
@@ -31,7 +31,7 @@ fn secured(mut bed: Bed) -> Bed {
 fn warnings(bed: &Bed) -> [Vec<String>; 2] {
     [bed.review().findings, less_tls::in_file(&bed.plan(), &GivenSettings::default(), None)].map(
         |all| {
-            let about_tls = all.iter().filter(|finding| finding.code == LESS_TLS);
+            let about_tls = all.iter().filter(|finding| finding.is(Code::WeakensTls));
             about_tls.map(|finding| finding.message.as_str().to_owned()).collect()
         },
     )

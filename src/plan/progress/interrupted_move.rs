@@ -12,7 +12,7 @@
 //!
 //! Without any of these, `diff/move_or_replace.rs` refuses to move a member that is down.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::CONTINUE_THE_MOVE;
 use crate::cluster::action::Action;
 use crate::cluster::observation::{LiveMember, Observation};
@@ -62,7 +62,7 @@ pub(crate) fn offer_to_continue(findings: &mut [Finding], now: &Recording) {
     let mut steps = now.evidence.intent.iter().flat_map(|intent| &intent.steps);
     if steps.any(|step| matches!(step.op(), Op::MoveData { .. })) {
         let with_loss = "if a host was lost after a move was interrupted: run `etcdplan recover -f FILE` with exactly the members, each on the host that has its data";
-        for finding in findings.iter_mut().filter(|it| code::NO_QUORUM.contains(&&*it.code)) {
+        for finding in findings.iter_mut().filter(|it| it.is_any_of(Code::NO_QUORUM)) {
             finding.help.splice(0..0, [CONTINUE_THE_MOVE.into(), with_loss.into()]);
         }
     }
@@ -83,7 +83,8 @@ pub(crate) fn check_is_not_moved_twice(plan: &Plan, now: &Recording) -> Option<F
 
     let message = format!("{} has not arrived on the host of its last move", moves.next()?);
     Some(
-        Finding::refusal(code::CANNOT_MOVE, message)
+        Code::CannotMoveDownMember
+            .refusal(message)
             .help("finish that move first, with its own file and flags"),
     )
 }

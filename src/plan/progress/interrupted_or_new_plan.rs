@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::json;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
@@ -266,11 +266,9 @@ fn work_left(plan: &PlanDocument, intent: &Intent, recording: &Recording) -> Opt
         }
     }
 
-    let finding = Finding::warning(
-        code::WORK_LEFT,
-        "the unfinished apply left work that this plan does not do",
-    )
-    .help("finish that apply first, with its own file and flags");
+    let finding = Code::PlanOmitsUnfinishedWork
+        .warning("the unfinished apply left work that this plan does not do")
+        .help("finish that apply first, with its own file and flags");
     (!left.is_empty()).then(|| finding.details(left))
 }
 
@@ -446,21 +444,22 @@ impl InterruptedPlan {
             member.health != Health::Healthy && then.is_some_and(|then| then != member.health)
         });
 
-        Finding::warning(
-            "W0421",
-            format!(
+        Code::ResumingApply
+            .warning(format!(
                 "this continues an apply that has not finished: {done} of {all} steps are done"
-            ),
-        )
-        .details(
-            now.last_apply
-                .iter()
-                .map(|last| format!("that apply was started by {}", last.by.as_str())),
-        )
-        .detail(format!("the plan shows the cluster as it was at {}", self.plan.base.observed_at))
-        .detail(format!("now: {}", now.standing()))
-        .details(
-            unwell.map(|member| format!("{} is {} now", self.plan.name(member), member.health)),
-        )
+            ))
+            .details(
+                now.last_apply
+                    .iter()
+                    .map(|last| format!("that apply was started by {}", last.by.as_str())),
+            )
+            .detail(format!(
+                "the plan shows the cluster as it was at {}",
+                self.plan.base.observed_at
+            ))
+            .detail(format!("now: {}", now.standing()))
+            .details(
+                unwell.map(|member| format!("{} is {} now", self.plan.name(member), member.health)),
+            )
     }
 }

@@ -1,7 +1,7 @@
 //! Checks that a backup belongs to this cluster, and that the restored cluster can serve it. A rollback must know both
 //! while the old cluster still serves.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::survey::ListedMember;
@@ -52,9 +52,9 @@ pub(super) fn check_is_own(roster: &Roster<'_>, is_roll_back: bool) -> Result<()
     }
 
     let listed = backup.members.iter();
-    let mut finding =
-        Finding::refusal("E0495", "the backup has no member in common with this cluster")
-            .details(listed.map(|member| format!("it lists a member at `{}`", member.peer_urls)));
+    let mut finding = Code::ForeignBackupNotAllowed
+        .refusal("the backup has no member in common with this cluster")
+        .details(listed.map(|member| format!("it lists a member at `{}`", member.peer_urls)));
     if has_other_names {
         let flags: Vec<_> = from_backup.map(|entry| format!("--lost {}", entry.name)).collect();
         finding = finding.help(format!(
@@ -78,7 +78,7 @@ pub(super) fn check(
     let Some(backup) = remains.backup else { return Ok(None) };
     backup.check_etcd(roster.topology.cluster.version)?;
     let unknown_revision = (remains.revision.is_none() && !roster.makes_a_copy()).then(|| {
-        Finding::warning("W0494", "no member and no disk shows the revision of the lost cluster")
+        Code::RevisionMayGoBackwards.warning("no member and no disk shows the revision of the lost cluster")
             .detail("if the cluster was restored after this backup was taken, revision numbers will go backwards: restart all watchers")
     });
     Ok(unknown_revision)

@@ -3,7 +3,7 @@
 //! Each blocker is one function, like a safety rule. Its hints must make progress: a test follows them until the
 //! cluster is back, or nothing is left to recover.
 
-use crate::base::finding::{Finding, code, permit};
+use crate::base::finding::{Code, Finding, permit};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{Disturbance, LiveMember};
@@ -52,7 +52,7 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
         let message = format!("the cluster has a quorum: `{member}` serves linearizable reads");
         let help = Hint::new("use an ordinary plan to replace the members that are down")
             .run(HintSubcommand::Plan);
-        let finding = Finding::refusal(code::MAY_HAVE_QUORUM, message).help(help);
+        let finding = Code::MayHaveQuorum.refusal(message).help(help);
         if roster.survey.backup.is_none() {
             return vec![finding];
         }
@@ -72,7 +72,8 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
     }
 
     let Some(evidence) = live.disturbances.get(&Disturbance::Election) else { return Vec::new() };
-    Finding::not_yet(code::MAY_HAVE_QUORUM, "an election is in progress, so there may be a quorum")
+    Code::MayHaveQuorum
+        .not_yet("an election is in progress, so there may be a quorum")
         .detail(evidence.as_str())
         .help("run this again in a few seconds")
         .into()
@@ -107,11 +108,9 @@ fn a_lost_name_is_unknown(roster: &Roster<'_>) -> Vec<Finding> {
     let names: Vec<&str> = roster.members.iter().map(|entry| &*entry.name).collect();
     let unknown = roster.survey.lost.iter().filter(|name| !names.contains(&&***name));
     let finding = |name: &Name| {
-        Finding::refusal(
-            code::UNKNOWN_LOST_MEMBER,
-            format!("`--lost {name}`: there is no such member"),
-        )
-        .help(format!("name one of these: {}", names.join(", ")))
+        Code::UnknownLostMember
+            .refusal(format!("`--lost {name}`: there is no such member"))
+            .help(format!("name one of these: {}", names.join(", ")))
     };
     unknown.map(finding).collect()
 }
@@ -130,7 +129,8 @@ fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
     each(roster, is_there, |entry| {
         let name = &entry.name;
         let finding = |what| {
-            Finding::refusal(code::NOT_LOST, format!("`{name}` is not lost: {what}"))
+            Code::MemberNotLost
+                .refusal(format!("`{name}` is not lost: {what}"))
                 .help(Hint::new(format!("leave out `--lost {name}`")).changes_flags())
         };
         match entry.health() {
@@ -152,7 +152,8 @@ fn a_member_is_not_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
     each(roster, is_missing, |entry| {
         let name = &entry.name;
         let message = format!("`{name}` is a member, but is not in the file: it may be alive");
-        Finding::refusal(code::FILE_DIFFERS_FROM_DISKS, message)
+        Code::FileDiffersFromDisks
+            .refusal(message)
             .help(format!("write `{name}` into the file until the cluster is back"))
             .help(Hint::when("if it is gone permanently").run(HintFlag::lost(name)))
     })
@@ -169,7 +170,7 @@ fn a_member_is_only_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
         let message = format!(
             "`{name}` is in the file, but not in the member list of any disk: it may be alive"
         );
-        look_there(Finding::refusal(code::FILE_DIFFERS_FROM_DISKS, message), name)
+        look_there(Code::FileDiffersFromDisks.refusal(message), name)
             .help(Hint::when("if it never ran, or is gone permanently").run(HintFlag::lost(name)))
     })
 }
@@ -182,12 +183,10 @@ fn a_former_member_runs(roster: &Roster<'_>) -> Vec<Finding> {
         None => entry.listed.is_none() && entry.answers(),
     };
     each(roster, runs, |entry| {
-        Finding::refusal(
-            code::FILE_DIFFERS_FROM_DISKS,
-            format!("`{}` is running, but is no longer a member", entry.name),
-        )
-        .help("stop its process permanently: `systemctl disable --now etcd`")
-        .help("if it is a static pod, move its manifest out of the kubelet's directory")
+        Code::FileDiffersFromDisks
+            .refusal(format!("`{}` is running, but is no longer a member", entry.name))
+            .help("stop its process permanently: `systemctl disable --now etcd`")
+            .help("if it is a static pod, move its manifest out of the kubelet's directory")
     })
 }
 
@@ -223,7 +222,7 @@ pub(super) fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
     let new_id = only.map(|id| Hint::new_cluster_id(id).into());
     Finding {
         help: new_id.into_iter().collect(),
-        ..Finding::refusal(code::MIXED_DATA, "the data comes from more than one cluster")
+        ..Code::ConflictingDiskData.refusal("the data comes from more than one cluster")
     }
     .details(found.iter().map(|(id, what)| format!("cluster {id}: {what}")))
     .details(restored)
@@ -240,14 +239,14 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
         let name = &entry.name;
         let finding = if let Some(address) = entry.elsewhere() {
             let message = format!("`{name}` may be alive at {address}, not where the file says");
-            Finding::refusal(code::FILE_DIFFERS_FROM_DISKS, message)
-                .help("correct its address in the file")
+            Code::FileDiffersFromDisks.refusal(message).help("correct its address in the file")
         } else if entry.is_seen() && entry.answers() {
-            return Finding::refusal(code::MAY_BE_ALIVE, format!("`{name}` is running, but its data is elsewhere"))
+            return Code::MemberMayBeAlive.refusal(format!("`{name}` is running, but its data is elsewhere"))
                 .help("set the path of the member's data: `host.dataDir`")
                 .help(Hint::new("if the data was deleted: run `etcdctl snapshot save FILE`, stop the member, and use `--backup FILE`").changes_flags());
         } else if entry.is_seen() {
-            let finding = Finding::refusal(code::MAY_BE_ALIVE, format!("`{name}` has no data"))
+            let finding = Code::MemberMayBeAlive
+                .refusal(format!("`{name}` has no data"))
                 .help("check that its disk is mounted where the file says")
                 .help(
                     "if a move has left its data on another host: correct its address in the file",
@@ -256,7 +255,7 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
             finding.details(entry.disk.map(other))
         } else {
             let message = format!("`{name}` may be alive: its disk was not inspected");
-            look_there(Finding::refusal(code::MAY_BE_ALIVE, message), name)
+            look_there(Code::MemberMayBeAlive.refusal(message), name)
         };
         finding.help(Hint::when("if it is gone permanently").run(HintFlag::lost(name)))
     })
@@ -277,7 +276,7 @@ fn a_running_member_is_silent(roster: &Roster<'_>) -> Vec<Finding> {
     let is_silent = |entry: &&RosterEntry<'_>| entry.votes() && entry.runs() && !entry.answers();
     each(roster, is_silent, |entry| {
         let message = format!("`{}` is running, but did not answer the quorum check", entry.name);
-        Finding::refusal(code::MAY_BE_ALIVE, message)
+        Code::MemberMayBeAlive.refusal(message)
             .detail("enough voters may be running for a quorum")
             .help(Hint::new("run this command on a machine that can reach the member, or name an address: `--endpoints`").changes_flags())
             .help("if it hangs: stop it, and run this again")

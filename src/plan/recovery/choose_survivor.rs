@@ -5,7 +5,7 @@
 
 use std::cmp::Reverse;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
 use crate::cluster::action::Origin;
 use crate::cluster::member::{Name, Role};
@@ -30,7 +30,8 @@ pub(super) fn choose<'r>(
     let in_file = in_file.filter(|(entry, _)| restored.is_none_or(|name| *name == entry.name));
     let nothing = || {
         let logs = roster.members.iter().filter(|entry| entry.disk.is_some());
-        Finding::refusal(code::NOTHING_TO_RESTORE, "there is nothing to restore the cluster from")
+        Code::NothingToRestore
+            .refusal("there is nothing to restore the cluster from")
             .details(
                 logs.map(|entry| format!("`{}` has a log, but no intact database", entry.name)),
             )
@@ -76,7 +77,7 @@ fn nobody_has_everything(roster: &Roster<'_>) -> Finding {
         let log = &entry.disk?.log;
         Some(format!("`{}`: has {}, committed up to {}", entry.name, log.end(), log.proves()))
     });
-    Finding::refusal(code::MIXED_DATA, message)
+    Code::ConflictingDiskData.refusal(message)
         .details(details)
         .help("repair the disk that has the most complete log")
         .help(Hint::new("to discard the writes that only one disk has: move its data away, and name that member with `--lost`").changes_flags())

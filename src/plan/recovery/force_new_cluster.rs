@@ -1,6 +1,6 @@
 //! `recover --in-place`: the survivor drops the other members, and the cluster keeps its id.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::cluster::op::Op;
 use crate::plan::recovery::FirstMemberRestore;
@@ -13,7 +13,8 @@ pub(super) fn beginning(
     spec: &MemberSpec,
 ) -> Result<FirstMemberRestore, Finding> {
     let refusal = |reason: &str| {
-        Finding::refusal("E0490", format!("`{}` cannot be recovered in place: {reason}", seed.name))
+        Code::CannotRecoverInPlace
+            .refusal(format!("`{}` cannot be recovered in place: {reason}", seed.name))
             .detail("it has the most complete log")
             .help(
                 Hint::new("restore a new cluster from it: leave out `--in-place`").changes_flags(),
@@ -39,7 +40,8 @@ pub(super) fn beginning(
 }
 
 fn warning(seed: &RosterEntry<'_>) -> Finding {
-    Finding::warning("W0490", "the cluster keeps its id: the lost members must never start again")
+    Code::RecoveryKeepsClusterId
+        .warning("the cluster keeps its id: the lost members must never start again")
         .detail("a majority of the lost members would form a second cluster with the same id")
         .detail(format!("the data of `{}` is changed in place, and no copy is kept", seed.name))
         .detail("revisions are not raised: restart clients that watch or cache keys")

@@ -1,6 +1,6 @@
 //! Planning after an unfinished restore: the same request continues it, and other plans warn if they start its data.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::cluster::action::Origin;
 use crate::cluster::member::{Name, first_member};
@@ -57,7 +57,8 @@ pub(super) fn start_warning(remains: &RecoveryEvidence, steps: &[Step]) -> Optio
         format!("it was restored from revision {source}, and the old data is at revision {old}")
     });
     let message = "this plan starts the data of an unfinished restore, and not the old cluster";
-    Finding::warning(code::STARTS_RESTORED_DATA, message)
+    Code::StartsRestoredData
+        .warning(message)
         .detail(format!("the data of {member} comes from {}", data.source()))
         .details(revisions)
         .detail(format!("you lose {}", data.lost_writes()))

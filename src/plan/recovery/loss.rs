@@ -1,14 +1,14 @@
 //! How much data is lost by restoring a backup. A plan states the loss, and `apply` recomputes it before its prompt.
 
 use crate::base::amount::date;
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::survey::Disk;
 use crate::evidence::remains::{BackupFacts, RecoveryEvidence, Revisions};
 
 /// The warning for a backup that replaces a serving cluster.
 pub(crate) fn of_roll_back(remains: &RecoveryEvidence) -> Finding {
     let lost = amount_lost(remains).unwrap_or("all writes made after the backup".to_owned());
-    Finding::warning(code::ROLLED_BACK, format!("this rolls the cluster back: you lose {lost}"))
+    Code::RollbackDiscardsWrites.warning(format!("this rolls the cluster back: you lose {lost}"))
         .details(comparison(remains))
         .detail("you also lose everything written from now until the members stop; their old data is renamed and kept")
         .detail("the cluster is unavailable from the first stop until the restored member starts")
@@ -16,7 +16,8 @@ pub(crate) fn of_roll_back(remains: &RecoveryEvidence) -> Finding {
 
 /// The warning for a backup that replaces a cluster without a quorum.
 pub(crate) fn of_restore(remains: &RecoveryEvidence) -> Finding {
-    Finding::warning(code::RESTORED, "whatever was written after the backup will be lost")
+    Code::RestoreDiscardsWrites
+        .warning("whatever was written after the backup will be lost")
         .details(comparison(remains))
         .details(amount_lost(remains).map(|lost| format!("you lose {lost}")))
 }

@@ -1,6 +1,6 @@
 //! A recovery that makes a new cluster: one member restores the remaining data, and the others join it.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintSubcommand};
 use crate::cluster::action::Origin;
 use crate::cluster::member::{ClusterId, Name, Role, first_member};
@@ -104,7 +104,7 @@ pub(super) fn propose(
         // A lost member is reported once, together with the writes that go with it.
         let is_lost = roster.may_hide_writes().iter().any(|it| it.name == name && it.is_lost)
             && roster.hosts.unreachable.contains(&name);
-        match warnings.iter_mut().find(|loss| is_lost && loss.code == code::MAY_LOSE_WRITES) {
+        match warnings.iter_mut().find(|loss| is_lost && loss.is(Code::MayLoseWrites)) {
             Some(loss) => loss.help = warning.help,
             None => warnings.push(warning),
         }
@@ -117,7 +117,7 @@ pub(super) fn propose(
         let message = format!("`{}` will vote in the new cluster", seed.name);
         let help = Hint::when("to make it a learner again, when the cluster is back")
             .run(HintSubcommand::Plan);
-        warnings.push(Finding::warning("W0485", message).help(help));
+        warnings.push(Code::LearnerBecomesVoter.warning(message).help(help));
     }
     warnings.push(warning);
 
@@ -156,7 +156,8 @@ fn new_cluster(
 
     let message = format!("the new cluster will have a different id: {cluster}");
     let help = format!("after the recovery, set `cluster.id` in the file to `{cluster}`");
-    let warning = Finding::warning("W0484", message)
+    let warning = Code::ClusterIdWillChange
+        .warning(message)
         .details(remains.backup.is_none_or(|backup| backup.has_authentication).then_some(
             "restart the clients that log in with a password: etcd may not answer their old tokens",
         ))
@@ -169,7 +170,7 @@ fn new_cluster(
 fn leave_out(topology: &mut Topology, roster: &Roster<'_>, first: &Name) -> Vec<(Name, Finding)> {
     let (mut warnings, mut has_learner) = (Vec::new(), false);
     topology.members.retain(|MemberSpec { name, role, .. }| {
-        let because = |why| Finding::warning("W0487", format!("`{name}` does not join: {why}"));
+        let because = |why| Code::MemberJoinsLater.warning(format!("`{name}` does not join: {why}"));
         if name == first {
             return true;
         } else if roster.hosts.unreachable.contains(name) {

@@ -1,6 +1,6 @@
 //! `recover --backup FILE --allow-outage`: a backup takes the place of a cluster that has a quorum.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::member::Health;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::quorum::Standing;
@@ -33,13 +33,11 @@ pub(super) fn a_majority_is_out_of_reach(roster: &Roster<'_>) -> Vec<Finding> {
     }
 
     let names: Vec<_> = others.iter().map(ToString::to_string).collect();
-    Finding::refusal(
-        code::MAY_HAVE_QUORUM,
-        "a rollback must stop a majority of the voters, but cannot reach a majority",
-    )
-    .detail(format!("not confirmed as running by both etcd and the host: {}", names.join(", ")))
-    .help("run this where their hosts and their client URLs can be reached")
-    .into()
+    Code::MayHaveQuorum
+        .refusal("a rollback must stop a majority of the voters, but cannot reach a majority")
+        .detail(format!("not confirmed as running by both etcd and the host: {}", names.join(", ")))
+        .help("run this where their hosts and their client URLs can be reached")
+        .into()
 }
 
 /// Updates `base` with the leader and the healthy members of the cluster that still serves, if there is one.

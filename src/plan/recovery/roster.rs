@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::url::Urls;
 use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role, first_member};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -191,7 +191,7 @@ pub(super) fn forget_other_clusters(topology: &Topology, survey: &mut Survey) ->
     let message = format!(
         "old data that was renamed is ignored, because it does not belong to cluster {current}"
     );
-    (!others.is_empty()).then(|| Finding::warning("W0479", message).details(others))
+    (!others.is_empty()).then(|| Code::ForeignDataIgnored.warning(message).details(others))
 }
 
 /// The member list from the most up-to-date log, or else from the answering members, or from the backup.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Finding, code, permit};
+use crate::base::finding::{Code, Finding, permit};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -48,7 +48,8 @@ pub(in crate::plan) fn plan(
         let message = "without a quorum, a member is started only after its disk was read";
         let detail =
             "no disk was read: that needs the `ssh` or `process` driver, or `driver.exec.check`";
-        return Err(Finding::refusal(code::RESTART_IS_NOT_ENOUGH, message)
+        return Err(Code::RestartCannotRestoreQuorum
+            .refusal(message)
             .detail(detail)
             .help(recovery_hint())
             .into());
@@ -122,7 +123,8 @@ pub(super) fn propose(
             }
             Some(format!("{}, and stays down", why_unfit(entry)?))
         });
-    let notice = Finding::warning("W0478", message)
+    let notice = Code::StartsOnlyStoppedMembers
+        .warning(message)
         .details(left_alone)
         .help("for any other change, apply the file again once the cluster is back");
     proposal.warnings.push(notice);
@@ -140,10 +142,8 @@ fn revert(draft: &mut PlanDraft, entry: &RosterEntry<'_>) -> Option<Step> {
 }
 
 fn too_few(roster: &Roster<'_>) -> Finding {
-    let refusal = Finding::refusal(
-        code::RESTART_IS_NOT_ENOUGH,
-        "starting these members would not bring the quorum back",
-    );
+    let refusal = Code::RestartCannotRestoreQuorum
+        .refusal("starting these members would not bring the quorum back");
     if restart::quorum(roster, |_| true).is_some() {
         return refusal
             .help(Hint::new("start every member that is stopped").run(HintFlag::RESTART_ALL));
@@ -170,19 +170,17 @@ fn why_unfit(entry: &RosterEntry<'_>) -> Option<String> {
 fn goes_too_far(step: &Step, roster: &Roster<'_>) -> Option<Finding> {
     let member = &step.action.member;
     if !step.op().starts() {
-        return Some(Finding::refusal(
-            code::RESTART_IS_NOT_ENOUGH,
-            format!("{member} would have to be stopped first"),
-        ));
+        return Some(
+            Code::RestartCannotRestoreQuorum
+                .refusal(format!("{member} would have to be stopped first")),
+        );
     }
 
     let is_disabled = roster.topology.driver.capabilities().probes_hosts
         && !roster.hosts.supervised.contains(member);
     is_disabled.then(|| {
-        Finding::refusal(
-            code::RESTART_IS_NOT_ENOUGH,
-            format!("etcd is disabled on the host of {member}"),
-        )
-        .detail("`--destroy`, a move or a recovery may have stopped it on purpose")
+        Code::RestartCannotRestoreQuorum
+            .refusal(format!("etcd is disabled on the host of {member}"))
+            .detail("`--destroy`, a move or a recovery may have stopped it on purpose")
     })
 }

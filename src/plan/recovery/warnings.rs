@@ -1,6 +1,6 @@
 //! Warnings to read before approving a recovery: what may be lost, and which members are left out.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::version::Version;
 use crate::cluster::survey::{Backup, DiskState, Flaw};
@@ -14,9 +14,7 @@ use crate::topology::Topology;
 /// logs some may be missing.
 pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
     if roster.makes_a_copy() {
-        return Finding::warning(
-            "W0495",
-            "this is a copy of another cluster: clients of the original must not reach the copy",
+        return Code::ClonesAnotherCluster.warning("this is a copy of another cluster: clients of the original must not reach the copy",
         )
         .detail(
             "their credentials also work on the copy, and etcd's clients do not check the cluster id",
@@ -37,7 +35,7 @@ pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
     let mut names: Vec<&str> = unread.iter().map(|entry| &*entry.name).collect();
     names.sort_unstable();
     let message = format!("recent writes that had reached only {} may be lost", names.join(", "));
-    let mut finding = Finding::warning(code::MAY_LOSE_WRITES, message).details(damaged);
+    let mut finding = Code::MayLoseWrites.warning(message).details(damaged);
     if roster.survey.disks().all(|disk| matches!(disk.flaw, Some(Flaw::LostLog | Flaw::LostData))) {
         finding = finding.detail("a backup may have later writes than any of these disks");
     }
@@ -68,7 +66,8 @@ fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {
         && !listed.any(|id| backup.members.iter().any(|member| member.id == id));
     let names: Vec<_> = backup.members.iter().filter_map(|member| member.name.as_deref()).collect();
     let foreign = is_foreign.then(|| {
-        Finding::warning("W0488", "the backup may belong to another cluster: no member matches")
+        Code::BackupMayBeForeign
+            .warning("the backup may belong to another cluster: no member matches")
             .details((!names.is_empty()).then(|| format!("its members: {}", names.join(", "))))
     });
     [lacks].into_iter().chain(foreign).collect()
@@ -82,7 +81,8 @@ pub(super) fn data_was_put_aside(roster: &Roster<'_>, seed: &RosterEntry<'_>) ->
         .filter(|disk| disk.state == DiskState::PutAside && roster.survey.backup.is_none())?;
     let message =
         format!("the data of `{}` was renamed by an earlier recovery or rollback", seed.name);
-    Finding::warning("W0491", message)
+    Code::RestoresSupersededData
+        .warning(message)
         .detail(format!("the data belongs to cluster {}", disk.cluster))
         .detail("if a restored cluster has accepted writes since then, those writes will be lost")
         .into()
@@ -113,7 +113,9 @@ pub(super) fn who_is_left_out(
     let finding = |entry: &RosterEntry<'_>| {
         let disk = entry.data().filter(|disk| disk.state != DiskState::PutAside)?;
         let name = &entry.name;
-        let because = |why| Finding::warning("W0483", format!("`{name}` is not started: {why}"));
+        let because = |why| {
+            Code::RecoveryLeavesMemberStopped.warning(format!("`{name}` is not started: {why}"))
+        };
         let then = |flag: Option<HintFlag>| {
             Hint::when("when the cluster is back").run(HintSubcommand::Plan.with(flag))
         };
@@ -179,7 +181,7 @@ pub(super) fn who_went_on_alone(roster: &Roster<'_>) -> Vec<Finding> {
             entry.name
         );
         is_apart.then(|| {
-            Finding::warning(code::OWN_WRITES, message)
+            Code::MayDiscardUniqueWrites.warning(message)
                 .detail("it lists none of the members that the plan keeps, as after `force-new-cluster`")
                 .help(Hint::ask_doctor("to compare both sides first"))
         })
@@ -192,7 +194,8 @@ pub(super) fn who_was_a_member(roster: &Roster<'_>) -> Vec<Finding> {
     let finding = |entry: &RosterEntry<'_>| {
         let (id, former) = (&entry.name, entry.former.as_ref()?);
         let message = format!("an old disk lists `{former}`, which is no longer a member");
-        Finding::warning("W0486", message)
+        Code::DiskListsFormerMember
+            .warning(message)
             .detail(format!("its id: {id}, its address: {}", former.peer_urls))
             .help("make sure that this former member is not running, and cannot start again")
             .into()
@@ -216,8 +219,8 @@ pub(super) fn unfit_version(topology: &Topology, remains: &RecoveryEvidence) -> 
         newest.minor > 0 && newest.is_minor_before(wanted) && !newest.is_beside(wanted)
     });
     let (code, Version { major, minor, .. }) = match skipped {
-        Some(newest) => ("E0208", newest),
-        None if wanted.is_minor_before(written) => ("E0209", written),
+        Some(newest) => (Code::SkipsMinorVersion, newest),
+        None if wanted.is_minor_before(written) => (Code::DowngradeNotAllowed, written),
         None => return None,
     };
 
@@ -225,7 +228,7 @@ pub(super) fn unfit_version(topology: &Topology, remains: &RecoveryEvidence) -> 
         format!("etcd {wanted} cannot start on the data, which is that of etcd {major}.{minor}");
     let help =
         format!("until the cluster is back, set `cluster.version` to a release of {major}.{minor}");
-    Some(Finding::refusal(code, message).help(help))
+    Some(code.refusal(message).help(help))
 }
 
 /// Warns if `cluster.version` is a later minor version than the data's. The recovery could then upgrade the cluster
@@ -240,7 +243,7 @@ pub(super) fn other_version(topology: &Topology, remains: &RecoveryEvidence) -> 
         .filter(|wanted| written.is_minor_before(*wanted) && !remains.is_downgrading())?;
 
     let Version { major, minor, .. } = written;
-    Finding::warning("W0497", format!("the data is that of etcd {major}.{minor}, but the file says {wanted}"))
+    Code::RecoveryMayUpgrade.warning(format!("the data is that of etcd {major}.{minor}, but the file says {wanted}"))
 .detail(format!("if all members start with {wanted}, the cluster is upgraded without the checks of an upgrade"))
 .help(format!("to upgrade later: before the first step, install etcd {major}.{minor} and write its version into the file"))
 .into()

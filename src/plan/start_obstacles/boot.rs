@@ -1,6 +1,6 @@
 //! Checks that a member comes back after a reboot, with the same version and settings.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::base::url::Url;
 use crate::base::version::Version;
@@ -31,7 +31,7 @@ pub(super) fn keeps_settings(&StartContext { job, facts, .. }: &StartContext<'_>
 
 pub(super) fn refusal(job: &Job, problem: &str) -> Finding {
     let (host, member) = (&job.place().host, &job.member);
-    Finding::refusal("E0563", format!("`{host}`: after a reboot, {member} {problem}"))
+    Code::WouldNotSurviveReboot.refusal(format!("`{host}`: after a reboot, {member} {problem}"))
 }
 
 fn would_not_start(job: &Job, facts: &HostFacts) -> Option<Finding> {

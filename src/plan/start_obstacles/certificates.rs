@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::StockHint;
 use crate::base::url::{Url, Urls};
 use crate::config::{SettingName, SystemdCredential};
@@ -127,7 +127,11 @@ pub(super) fn are_valid(start: &StartContext<'_>) -> Vec<Finding> {
         start.job.live.as_ref().is_some_and(|live| live.client_urls == entry.client_urls);
     let own = entry.client_urls.without(&start.topology.services());
     if let Some(mismatch) = check_host_name(start, SERVER, &own) {
-        findings.push(if has_served { as_warning(code::CLIENT_NAME, mismatch) } else { mismatch });
+        findings.push(if has_served {
+            as_warning(Code::CertificateOmitsClientUrl, mismatch)
+        } else {
+            mismatch
+        });
     }
 
     findings.extend(check_client_usage(start));

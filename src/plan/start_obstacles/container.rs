@@ -1,6 +1,6 @@
 //! What keeps etcdplan from starting or stopping a member in a container.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::config::{SettingName, SettingSyntax};
 use crate::evidence::hosts::{
@@ -135,7 +135,7 @@ pub(super) fn can_be_made_again(start: &StartContext<'_>) -> Vec<Finding> {
 
     let member = &start.job.member;
     let problem = format!("a new container for {member} would lack what was added to the old one");
-    let warning = start.warning("W0581", problem).details(lost).help(help);
+    let warning = start.warning(Code::ContainerLosesChanges, problem).details(lost).help(help);
     Vec::from_iter((!warning.details.is_empty()).then_some(warning))
 }
 
@@ -153,7 +153,10 @@ pub(super) fn has_no_second_owner(start: &StartContext<'_>) -> Vec<Finding> {
 
     let member = &start.job.member;
     start
-        .warning("W0514", format!("something else may react when the container of {member} ends"))
+        .warning(
+            Code::CheckSkipped,
+            format!("something else may react when the container of {member} ends"),
+        )
         .detail(doubt)
         .detail("with `--abort-on-container-exit`, compose then stops its other services")
         .into()
@@ -178,11 +181,16 @@ pub(crate) fn compose_would_start(job: &Job, facts: &HostFacts) -> Option<Findin
         _ => return None,
     };
 
-    Finding::warning("W0580", format!("`{host}`: a later `compose up` would start {member} again"))
+    Code::ComposeMayRestartMember
+        .warning(format!("`{host}`: a later `compose up` would start {member} again"))
         .help(format!("after this plan, delete its service {place}"))
         .into()
 }
 
 fn refusal(job: &Job, problem: &str) -> Finding {
-    Finding::refusal("E0580", format!("`{}`: {} {problem}", job.origin().host, job.member))
+    Code::CannotManageContainer.refusal(format!(
+        "`{}`: {} {problem}",
+        job.origin().host,
+        job.member
+    ))
 }

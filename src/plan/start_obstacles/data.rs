@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintFlag, HintMembers};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::LiveMember;
@@ -210,7 +210,10 @@ pub(super) fn is_accessible(start: &StartContext<'_>) -> Vec<Finding> {
     };
     let missing = readiness.missing_folder.iter().filter(is_unexpected).map(|folder| {
         start
-            .warning("W0521", format!("`{folder}` does not exist, and will be created"))
+            .warning(
+                Code::CreatesDataDir,
+                format!("`{folder}` does not exist, and will be created"),
+            )
             .detail("if this directory should be on a separate disk, that disk is not mounted")
     });
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::evidence::hosts::{FileSystem, HostFacts, ListedMount, MountAtBoot};
 use crate::plan::job::Job;
@@ -135,7 +135,7 @@ pub(crate) fn block_stop(job: &Job, facts: &HostFacts) -> Option<Finding> {
         let (evidence, remedy) = fault(facts.readiness.file_systems.get(path)?, needed)?;
         let message =
             format!("`{}`: {} cannot {work} in `{path}`", job.origin().host, job.subject());
-        Some(Finding::refusal("E0514", message).detail(evidence).help(remedy))
+        Some(Code::CannotKeepMemberStopped.refusal(message).detail(evidence).help(remedy))
     })
 }
 
@@ -164,7 +164,10 @@ pub(super) fn survive_a_boot(start: &StartContext<'_>) -> Vec<Finding> {
         if is_certain {
             return boot::refusal(start.job, "would have lost its data");
         }
-        start.warning("W0563", format!("the data of {member} may not be mounted after a reboot"))
+        start.warning(
+            Code::DataMayNotRemount,
+            format!("the data of {member} may not be mounted after a reboot"),
+        )
     };
 
     let at_risk = boots || start.job.arrives();

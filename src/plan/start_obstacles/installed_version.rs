@@ -1,6 +1,6 @@
 //! Compares the etcd that is installed on a host with its member's data, and with `cluster.version`.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::SettingName;
@@ -47,7 +47,7 @@ pub(crate) fn cannot_open(host: &str, installed: Version, data: Version) -> Opti
     let needed = format!("{}.{}", data.major, data.minor);
     let message =
         format!("`{host}`: etcd {installed} is installed, which cannot open data of etcd {needed}");
-    Some(Finding::refusal("E0512", message).help(format!("install etcd {needed} there")))
+    Some(Code::HostNotReady.refusal(message).help(format!("install etcd {needed} there")))
 }
 
 /// Warns if the installed etcd is not the one in the file.
@@ -60,7 +60,8 @@ pub(super) fn differs_from_pin(host: &str, installed: Version, pinned: Version) 
         format!("`{host}`: etcd {installed} is installed, but `cluster.version` is {pinned}");
     let upgrade =
         "once all members run it, the cluster is upgraded, without the checks for an upgrade";
-    Finding::warning(code::OTHER_BINARY, message)
+    Code::InstalledVersionDiffers
+        .warning(message)
         .detail("the member's next start runs the installed version")
         .details(pinned.is_minor_before(installed).then_some(upgrade))
         .help(format!("install etcd {pinned} there"))

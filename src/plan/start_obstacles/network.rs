@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls, canonical_host};
 use crate::base::version::Version;
 use crate::cluster::member::Health;
@@ -131,7 +131,7 @@ pub(super) fn closes_listeners(start: &StartContext<'_>) -> Vec<Finding> {
             format!("`{closed}` stays open, because the host's settings have `{wildcard}`");
         Some(
             start
-                .warning("W0551", problem)
+                .warning(Code::ListensOnAllAddresses, problem)
                 .detail("the file has never listed that URL, so it is kept"),
         )
     });

@@ -3,7 +3,7 @@
 //! Only issuers and dates are checked, and no constraints of a chain. That is enough to find a step of a CA
 //! rotation that comes too early.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::config::{SettingName, SettingValues};
@@ -61,7 +61,7 @@ pub(crate) fn peers_accept(
         }
     }
 
-    let refusal = Finding::refusal("E0522", message).details(lines);
+    let refusal = Code::WouldBreakPeerTls.refusal(message).details(lines);
     if faults.iter().any(|fault| fault.is_ca_expired) {
         return Some(refusal.help(AFTER_THE_CA));
     }

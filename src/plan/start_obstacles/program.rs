@@ -1,6 +1,6 @@
 //! Whether the etcd binary or image that will start exists, has the right version, and accepts its flags.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
@@ -98,7 +98,11 @@ pub(super) fn accepts_flags(start: &StartContext<'_>) -> Vec<Finding> {
     if unknown.and_then(|key| is_passed_as_flag(start, &key)) == Some(false) {
         let message =
             format!("`{}`: etcd will ignore a setting of {}", start.host(), start.job.member);
-        return Finding { message: message.into(), ..as_warning("W0518", refusal) }.into();
+        return Finding {
+            message: message.into(),
+            ..as_warning(Code::SettingUnknownToEtcd, refusal)
+        }
+        .into();
     }
 
     refusal.into()
@@ -219,7 +223,8 @@ fn unplanned_upgrade(start: &StartContext<'_>, installed: Version) -> Option<Fin
         start.job.member
     );
     (is_unplanned && start.job.is_new()).then(|| {
-        Finding::warning("W0527", message)
+        Code::JoinStartsUnplannedUpgrade
+            .warning(message)
             .detail("the checks for an upgrade were not run")
             .help(format!("install etcd {runs} there"))
             .help(format!("to plan that upgrade: `cluster.version: \"{installed}\"`"))

@@ -1,6 +1,6 @@
 //! Applies the rules of `config/rules.rs` to all settings of a host, wherever they are stored.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::config::{MemberSettings, SettingEffect, SettingName, SettingProblem, SettingValues};
 use crate::evidence::hosts::{FileState, HostFacts};
@@ -14,7 +14,7 @@ pub(super) fn refusals(start: &StartContext<'_>) -> Vec<Finding> {
     let findings = refused.map(|SettingProblem { effect, mistake, .. }| {
         let mut refusal = start.refusal(mistake.problem).help(mistake.remedy);
         if effect != SettingEffect::Exits {
-            refusal.code = code::INEFFECTIVE_SETTINGS.into();
+            refusal.code = Code::SettingCannotWork.as_str().into();
         }
         refusal
     });

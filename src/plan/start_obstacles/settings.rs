@@ -1,6 +1,6 @@
 //! Whether a member's settings can be read and written, and whether etcd starts with them.
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::cluster::observation::LiveMember;
 use crate::config::{HostConfigError, SettingMistake, SettingName, SettingSyntax, SettingValues};
 use crate::evidence::hosts::{HostFacts, RejectedSettings, SettingChange};
@@ -25,21 +25,20 @@ pub(super) fn are_understood(start: &StartContext<'_>) -> Vec<Finding> {
     if start.topology.host.settings == SettingsPolicy::Write
         && start.occasion != StartTrigger::AsItIs
     {
-        return Finding::refusal(
-            "E0516",
-            format!("`{host}`: cannot read the settings of {member}"),
-        )
-        .detail(format!("`{}`: {}", why.file, why.why))
-        .help("manage the member's settings yourself, and set `host: { settings: check }`")
-        .help("start etcd with your own programs: `driver: { kind: exec }`")
-        .into();
+        return Code::UnsupportedConfigFormat
+            .refusal(format!("`{host}`: cannot read the settings of {member}"))
+            .detail(format!("`{}`: {}", why.file, why.why))
+            .help("manage the member's settings yourself, and set `host: { settings: check }`")
+            .help("start etcd with your own programs: `driver: { kind: exec }`")
+            .into();
     }
 
     let running = start.facts.running();
     let lacking = start.values.iter().filter(|(key, value)| {
         !key.is_same(running.and_then(|values| values.get(*key)).map(String::as_str), Some(value))
     });
-    Finding::warning("W0514", format!("the settings of {member} on `{host}` were not checked"))
+    Code::CheckSkipped
+        .warning(format!("the settings of {member} on `{host}` were not checked"))
         .detail(format!("`{}`: {}", why.file, why.why))
         .details(lacking.map(|(key, value)| format!("it needs `{key}={value}`")))
         .into()
@@ -195,7 +194,7 @@ pub(super) fn pass_validation(start: &StartContext<'_>) -> Vec<Finding> {
 pub(crate) fn forced(host: &str, member: &str, facts: &HostFacts) -> Option<Finding> {
     let message = format!("`{host}`: force-new-cluster is set in `{}`", facts.forced_in.as_ref()?);
     let help = format!("remove that setting: it would make {member} start as a separate cluster");
-    Some(Finding::refusal("E0515", message).help(help))
+    Some(Code::ForceNewClusterSet.refusal(message).help(help))
 }
 
 /// Refuses changes that cannot be written, because the file is not editable or the policy is `settings: check`.
@@ -211,13 +210,15 @@ pub(super) fn may_be_written(start: &StartContext<'_>) -> Vec<Finding> {
             return Vec::new();
         };
 
-        return Finding::refusal(
-            "E0516",
-            format!("`{}`: cannot write the settings of {}", start.host(), start.job.member),
-        )
-        .detail(format!("`{file}`: {why}"))
-        .help("manage the member's settings yourself, and set `host: { settings: check }`")
-        .into();
+        return Code::UnsupportedConfigFormat
+            .refusal(format!(
+                "`{}`: cannot write the settings of {}",
+                start.host(),
+                start.job.member
+            ))
+            .detail(format!("`{file}`: {why}"))
+            .help("manage the member's settings yourself, and set `host: { settings: check }`")
+            .into();
     }
 
     // A pod can start without the longer startup probe, so that change is not required.
@@ -234,11 +235,9 @@ pub(super) fn may_be_written(start: &StartContext<'_>) -> Vec<Finding> {
 
 /// A warning with the diff of one file, for a plan that does not show the diff itself.
 pub(crate) fn changes_warning(host: &str, file: &str, changes: &[&SettingChange]) -> Finding {
-    Finding::warning(
-        code::SETTINGS_DIFF,
-        format!("the settings of etcd on `{host}` change in `{file}`"),
-    )
-    .details(changes.iter().flat_map(|change| change.diff()))
+    Code::SettingsWillChange
+        .warning(format!("the settings of etcd on `{host}` change in `{file}`"))
+        .details(changes.iter().flat_map(|change| change.diff()))
 }
 
 /// Warns where a new member keeps a value of its host that differs from its peer's. Paths and listeners are not
@@ -264,5 +263,6 @@ pub(crate) fn unlike_its_peer(
 
     let message = format!("{} keeps settings that differ from its peer's", start.job.member);
     let help = "to give all members one value, write it into `host.env`";
-    (!lines.is_empty()).then(|| Finding::warning("W0517", message).details(lines).help(help))
+    (!lines.is_empty())
+        .then(|| Code::NewMemberSettingsDiffer.warning(message).details(lines).help(help))
 }

@@ -1,6 +1,6 @@
 //! Whether the supervisor can start a member, and whether a stopped member stays down.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
@@ -134,12 +134,16 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: PlanPurpose) -> 
     if let Some(obstacle) =
         container::obstacle_to_stop(job, facts).or_else(|| not_found(job, facts, purpose))
     {
-        return Some(if is_needed { obstacle } else { as_warning("W0512", obstacle) });
+        return Some(if is_needed {
+            obstacle
+        } else {
+            as_warning(Code::StoppedMemberMayRestart, obstacle)
+        });
     }
 
     let finding = if let Some(other) = facts.other_starters.first() {
         let message = format!("`{host}`: {} would start {member} again", other.name());
-        Finding::refusal("E0514", message).help(other.how_to_disable())
+        Code::CannotKeepMemberStopped.refusal(message).help(other.how_to_disable())
     } else if facts.awaits_kubeadm && data.state == DataState::Empty {
         // The host was reinstalled.
         return None;
@@ -150,7 +154,7 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: PlanPurpose) -> 
         );
         let mark =
             shell_words::quote(&format!("{}/member/supervisor-disabled", data.path)).into_owned();
-        Finding::refusal("E0514", message).help(format!(
+        Code::CannotKeepMemberStopped.refusal(message).help(format!(
             "disable whatever starts its etcd, then confirm it there: `sudo touch {mark}`"
         ))
     };
@@ -165,7 +169,7 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: PlanPurpose) -> 
     } else if facts.process.is_some() && !facts.supervisor.owns_data() {
         finding.detail("etcdplan could only end its process, and would call it stopped")
     } else {
-        as_warning("W0512", finding)
+        as_warning(Code::StoppedMemberMayRestart, finding)
     })
 }
 
@@ -183,15 +187,17 @@ fn not_found(job: &Job, facts: &HostFacts, purpose: PlanPurpose) -> Option<Findi
     };
 
     is_unknown.then(|| {
-        Finding::refusal(
-            "E0514",
-            format!("`{}`: the data of {} was not found", job.origin().host, job.subject()),
-        )
-        .detail(format!(
-            "it is not in `{}`, so etcdplan could neither stop the member nor delete its data",
-            data.path
-        ))
-        .help("set the path of the member's data: `host.dataDir`")
+        Code::CannotKeepMemberStopped
+            .refusal(format!(
+                "`{}`: the data of {} was not found",
+                job.origin().host,
+                job.subject()
+            ))
+            .detail(format!(
+                "it is not in `{}`, so etcdplan could neither stop the member nor delete its data",
+                data.path
+            ))
+            .help("set the path of the member's data: `host.dataDir`")
     })
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::SettingName;
@@ -102,10 +102,8 @@ fn was_edited(key: &SettingName, recorded: &str, member: &LiveMember, hosts: &Me
 }
 
 fn not_repeated(name: &str) -> Finding {
-    Finding::warning(
-        "W0603",
-        "the file lacks `policy.syncSettings`, so plans will not show a changed setting",
-    )
-    .detail(format!("an earlier apply set `{name}`, and `adopt` cannot copy its value"))
-    .detail("with that policy, a plan would revert each recorded setting that the file lacks")
+    Code::AdoptedWithoutSettingsSync
+        .warning("the file lacks `policy.syncSettings`, so plans will not show a changed setting")
+        .detail(format!("an earlier apply set `{name}`, and `adopt` cannot copy its value"))
+        .detail("with that policy, a plan would revert each recorded setting that the file lacks")
 }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use crate::base::amount::{Size, age, latency};
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
 use crate::diagnosis::{DiskOperation, links, read_limit, read_severity};
 use crate::evidence::examination::Examination;
@@ -121,29 +121,38 @@ pub(super) fn chosen(
     depth: Depth,
 ) -> Vec<Section> {
     let is_verbose = depth == Depth::Verbose;
-    let bears_on = |codes: &[&str]| {
-        is_verbose || problems.iter().any(|problem| codes.iter().any(|code| problem.code == *code))
-    };
+    let bears_on =
+        |codes: &[Code]| is_verbose || problems.iter().any(|problem| problem.is_any_of(codes));
 
     let mut tables = vec![latencies(examination, depth)];
-    tables.extend(bears_on(&["W0713", "W0716"]).then(|| events(examination)));
-    tables.extend(bears_on(&["W0717", "W0718", "W0719"]).then(|| processes(examination)));
+    tables.extend(
+        bears_on(&[Code::WritesFailingOrQueued, Code::SlowOrManyWatchers])
+            .then(|| events(examination)),
+    );
+    tables.extend(
+        bears_on(&[Code::CpuStarvedOrPaused, Code::FrequentLogins, Code::FileDescriptorsLow])
+            .then(|| processes(examination)),
+    );
 
     // `status` reports a full or nearly full database, and the prefixes show what fills it.
     let is_filling = !problems.is_empty()
         && examination.databases().any(|(_, database)| {
             database.quota_bytes.is_some_and(|quota| database.file_bytes > quota / 2)
         });
-    tables.extend((is_filling || bears_on(&["W0723"])).then(|| databases(examination)));
+    tables.extend(
+        (is_filling || bears_on(&[Code::DatabaseFragmented])).then(|| databases(examination)),
+    );
 
     if let Some(keys) = &examination.keyspace {
         let is_backup = examination.members.is_empty();
         tables.extend(
-            (is_backup || is_filling || bears_on(&["W0720", "W0721"]))
-                .then(|| prefixes(keys, depth)),
+            (is_backup
+                || is_filling
+                || bears_on(&[Code::HistoryTooLarge, Code::PrefixDominatesData]))
+            .then(|| prefixes(keys, depth)),
         );
         tables.extend((is_backup || is_verbose).then(|| largest_keys(keys, depth)));
-        tables.extend(bears_on(&["W0720"]).then(|| most_rewritten_keys(keys, depth)));
+        tables.extend(bears_on(&[Code::HistoryTooLarge]).then(|| most_rewritten_keys(keys, depth)));
     }
 
     tables.retain(|table| !table.rows.is_empty());

@@ -1,7 +1,6 @@
 //! Advice for the reader of a pull request, who can change files, but cannot pass a flag or run a command.
 
-use crate::base::finding::Finding;
-use crate::base::finding::code::USAGE;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::StockHint;
 use crate::base::help::markup::{HintMarkup, HintProgram, MarkupSpan};
 use crate::base::text::Text;
@@ -23,7 +22,7 @@ const FIELDS: [(&str, &str); 6] = [
 pub(super) fn explanation(finding: &Finding) -> Vec<Text> {
     let help = finding.help.iter().map(|help| {
         // The workflow's own command line is wrong.
-        if finding.code == USAGE {
+        if finding.is(Code::Usage) {
             return format!("help: {}", help.as_str());
         }
 

@@ -3,7 +3,7 @@
 use serde::Serialize;
 use strum::{Display, EnumIter};
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
@@ -137,13 +137,13 @@ impl ClusterStatus {
 
     /// Returns the findings other than those about the quorum or a member's health, which have their own fields.
     pub(super) fn disturbances(&self) -> impl Iterator<Item = &Finding> {
-        const ABOUT_HEALTH: [&str; 5] = [
-            code::QUORUM_LOST,
-            code::QUORUM_UNSEEN,
-            code::VOTERS_APART,
-            code::MEMBER_DOWN,
-            code::OVERLOADED,
+        const ABOUT_HEALTH: &[Code] = &[
+            Code::QuorumLost,
+            Code::QuorumUnreachable,
+            Code::VotersPartitioned,
+            Code::MemberUnhealthy,
+            Code::ClusterOverloaded,
         ];
-        self.findings.iter().filter(|finding| !ABOUT_HEALTH.contains(&&*finding.code))
+        self.findings.iter().filter(|finding| !finding.is_any_of(ABOUT_HEALTH))
     }
 }

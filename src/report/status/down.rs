@@ -1,6 +1,6 @@
 //! The findings about members that do not serve. JSON has one for each member, and people read one for each cause.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintMembers, HintSubcommand, NEW_HOST};
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
@@ -14,8 +14,7 @@ pub(super) const fn is_down(member: &LiveMember) -> bool {
 
 /// Builds the generic finding for a member that does not serve, without evidence from its host.
 pub(super) fn down(live: &Observation, member: &LiveMember) -> Finding {
-    let mut finding =
-        Finding::warning(code::MEMBER_DOWN, format!("{member} is {}", condition(member)));
+    let mut finding = Code::MemberUnhealthy.warning(format!("{member} is {}", condition(member)));
     finding.details.extend(member.reason.clone());
 
     // Suggest a plan, since apply checks the data first: after a recovery it may belong to another cluster.

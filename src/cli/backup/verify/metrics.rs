@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::Read as _;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cli::args::VerifyArgs;
 use crate::cli::backup::verify::BackupCheckResult;
 use crate::cli::file;
@@ -24,7 +24,7 @@ pub(super) fn check_is_replaceable(asked: &VerifyArgs) -> Result<(), Finding> {
     }
 
     let message = format!("`--metrics` would replace `{}`, which holds no metrics", path.display());
-    Err(Finding::error("E0004", message).help("name another file"))
+    Err(Code::FileExists.error(message).help("name another file"))
 }
 
 /// Replaces the file of `--metrics` in one step, so that the collector never reads half of it.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 
 use super::{SshGateway, member_at, needs_credentials, no_member, with_way_out};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
@@ -260,7 +260,8 @@ async fn only_member(
         (Some(_), false) => format!("`{host}` has more than one member"),
         (None, _) => format!("`{host}` has no member at `{endpoints}`"),
     };
-    Err(Finding::error("E0572", problem)
+    Err(Code::HostLacksUniqueMember
+        .error(problem)
         .details(listed)
         .help("choose one of these with `--endpoints`"))
 }

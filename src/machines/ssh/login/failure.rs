@@ -1,7 +1,7 @@
 //! Explains why a login gave no root shell, from the error messages of ssh and sudo.
 
 use crate::base::amount::TimeSpan;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::machines::ssh::login::SshDestination;
 use crate::machines::ssh::shell::{SSH_FAILED, ShellFailure};
 
@@ -107,11 +107,11 @@ const PROXY_FAILS: [&str; 2] = ["kex_exchange_identification", "UNKNOWN port 655
 const ASKS: &str = "asks a question, which etcdplan cannot pass on";
 
 pub(super) fn cannot_work(host: &str, problem: &str) -> Finding {
-    Finding::error("E0510", format!("cannot work on `{host}`: {problem}"))
+    Code::SshAccessFailed.error(format!("cannot work on `{host}`: {problem}"))
 }
 
 pub(in crate::machines::ssh) fn lost_connection(host: &str) -> Finding {
-    Finding::not_yet("E0510", format!("lost the connection to `{host}`"))
+    Code::SshAccessFailed.not_yet(format!("lost the connection to `{host}`"))
 }
 
 /// Why a login has failed.

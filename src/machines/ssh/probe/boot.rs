@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::config::ContainerEngine;
 use crate::evidence::hosts::{BootFacts, HostFacts, Supervisor};
 use crate::evidence::reboots::BootId;
@@ -20,7 +20,7 @@ pub(in crate::machines::ssh) async fn boot_id(
     let session = ProbeSession { ssh, host: host.to_owned() };
     let answer = session.ask_one("current_boot".to_owned()).await?;
     if answer.get("ending").is_some() {
-        return Err(Finding::not_yet(code::NOT_BACK, format!("`{host}` is shutting down")));
+        return Err(Code::MemberBlocksReboots.not_yet(format!("`{host}` is shutting down")));
     }
 
     let id = answer.get("boot").map(|id| BootId(id.to_owned()));

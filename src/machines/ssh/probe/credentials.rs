@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::base::url::Urls;
 use crate::config::{SettingName, SettingValues};
 use crate::evidence::hosts::{
@@ -110,7 +110,7 @@ impl<'a> CredentialProbe<'a> {
                 "no key is read from `{}`, because sudo would write it to its I/O log",
                 self.0.host
             );
-            return Err(Finding::error(code::NO_CERTIFICATE, message));
+            return Err(Code::NoCertificateFromHost.error(message));
         }
 
         Ok(answer.bytes("text").unwrap_or_default())

@@ -2,7 +2,7 @@
 
 use std::mem::discriminant;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::config::{SettingName, StoredSettings};
 use crate::evidence::hosts::{DataState, Supervisor};
 use crate::machines::ssh::probe::ProbeTarget;
@@ -31,12 +31,12 @@ impl FoundMember {
     /// lose writes.
     pub(super) fn unambiguous(self, host: &str) -> Result<Self, Finding> {
         let Some(rival) = &self.rival else { return Ok(self) };
-        Err(Finding::error(
-            "E0511",
-            format!("`{host}` has two copies of a member's data, and no container uses either"),
-        )
-        .detail(format!("they are in `{}` and `{rival}`", self.directories.data))
-        .help("set the path of the member's data: `host.dataDir`"))
+        Err(Code::HostTaskFailed
+            .error(format!(
+                "`{host}` has two copies of a member's data, and no container uses either"
+            ))
+            .detail(format!("they are in `{}` and `{rival}`", self.directories.data))
+            .help("set the path of the member's data: `host.dataDir`"))
     }
 }
 

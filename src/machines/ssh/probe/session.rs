@@ -7,7 +7,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::evidence::debug_log;
 use crate::machines::script::quote;
 use crate::machines::ssh::script_runner::{PROBE_FUNCTIONS, SshClient};
@@ -166,7 +166,7 @@ impl ProbeSession<'_> {
     }
 
     pub(super) fn cannot_look(&self) -> Finding {
-        Finding::error("E0511", format!("cannot inspect `{}`", self.host))
+        Code::HostTaskFailed.error(format!("cannot inspect `{}`", self.host))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Makes the move of the only voter resumable. While that voter is down, the intent cannot be read from the
 //! cluster. So the last observation and the intent are stored on the new host until the move ends.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::text::sha256;
 use crate::cluster::observation::LiveMember;
 use crate::evidence::recording::Recording;
@@ -77,7 +77,8 @@ impl SshDriver {
             format!("FILE={FOLDER}/move-{name}.json DIGEST={digest} SIZE={size}\n{script}");
 
         let message = format!("cannot use the record of the move of {} on `{host}`", entry.name);
-        let failed = Finding::error("E0532", message)
+        let failed = Code::MoveRecordUnavailable
+            .error(message)
             .help(format!("check that root can read and write `{FOLDER}` on that host"));
         let mut call =
             self.client.start(host, &script, STALL, "access the record of a move", failed).await?;

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::base::awaited::AwaitedGuard;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::machines::ssh::login::{FailedLogin, SshLogin, SshMaster, lost_connection};
 
@@ -91,7 +91,8 @@ impl MasterPool {
             Some(LoginState::Open { master, .. }) => Ok(Arc::clone(master)),
             Some(LoginState::Failed { why, .. } | LoginState::Retrying { why }) => Err(why.clone()),
             Some(LoginState::FirstLogin { .. }) | None => {
-                Err(Finding::not_yet("E0510", format!("`{host}` has not answered the login yet")))
+                Err(Code::SshAccessFailed
+                    .not_yet(format!("`{host}` has not answered the login yet")))
             }
         }
     }

@@ -1,6 +1,6 @@
 //! A plan is stale if somebody else has changed the member list.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::member::{Name, Role};
 use crate::cluster::model::{ClusterModel, Member};
 use crate::plan::document::PlanDocument;
@@ -27,7 +27,8 @@ pub(crate) fn position_from(
         );
     }
 
-    Err(Finding::refusal(code::STALE_PLAN, "the member list does not match this plan")
+    Err(Code::StalePlan
+        .refusal("the member list does not match this plan")
         .details(differences(plan.stages.get(done).unwrap_or(cluster), cluster))
         .help("plan again"))
 }

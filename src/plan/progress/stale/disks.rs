@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::action::Origin;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::op::Op;
@@ -113,13 +113,14 @@ fn check_restored_cluster(
 
 /// The refusal of a recovery that is stale for this reason.
 pub(crate) fn plan_again(message: &str) -> Finding {
-    Finding::refusal(code::STALE_PLAN, message).help("plan the recovery again, with the same flags")
+    Code::StalePlan.refusal(message).help("plan the recovery again, with the same flags")
 }
 
 /// The refusal for a cluster that is neither the lost one nor the one that this plan restores. Clients may already be
 /// writing to it.
 pub(crate) fn another_recovery(evidence: impl Display) -> Finding {
-    Finding::refusal(code::STALE_PLAN, "found a cluster that this plan did not restore")
+    Code::StalePlan
+        .refusal("found a cluster that this plan did not restore")
         .detail(evidence)
         .detail("another recovery may have created that cluster, and may still be running")
         .help("do not change that cluster; check its state: `etcdplan status -f FILE`")

@@ -1,6 +1,6 @@
 //! A plan is stale if a member's health differs from what the operator has approved.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::{ClusterModel, Member, is_same_process};
@@ -20,13 +20,11 @@ pub(crate) fn check_margin(
     // If the operator approved an outage, there is no quorum to protect.
     let is_less = step.lowest.has_quorum() && lowest.can_lose() < step.lowest.can_lose();
     if action.op().takes_down() && is_less {
-        return Err(Finding::not_yet(
-            "E0424",
-            format!("{} is less safe than planned", action.doing()),
-        )
-        .detail(format!("now: {lowest}"))
-        .detail(format!("planned: {}", step.lowest))
-        .help("bring every member back, or plan again"));
+        return Err(Code::LessSafeThanPlanned
+            .not_yet(format!("{} is less safe than planned", action.doing()))
+            .detail(format!("now: {lowest}"))
+            .detail(format!("planned: {}", step.lowest))
+            .help("bring every member back, or plan again"));
     }
     Ok(())
 }
@@ -44,7 +42,7 @@ pub(crate) fn check_survived(
     }
 
     let went = if is_dated { "went" } else { "may have gone" };
-    Err(Finding::error("E0437", format!("{now} {went} down while `apply` was {}", action.doing()))
+    Err(Code::DownDuringDefragment.error(format!("{now} {went} down while `apply` was {}", action.doing()))
         .detail("the member is running again, and etcdplan does not repeat the request; the member's log shows the cause, such as a full disk or a memory limit"))
 }
 
@@ -66,7 +64,7 @@ pub(crate) fn check_lost_members(
 
     let message = format!("there may be a quorum: `{name}` is {}", voter.health);
     let lost = plan.base.cluster_id;
-    Err(Finding::refusal(code::MAY_HAVE_QUORUM, message)
+    Err(Code::MayHaveQuorum.refusal(message)
         .help("plan the recovery again, with the same flags")
         .help(format!(
             "on each host where the recovery renamed the data: move `member` away, and rename `member.{lost}` to `member`"
@@ -88,7 +86,8 @@ pub(crate) fn check_starts(plan: &Plan, observation: &Observation) -> Result<(),
             && !matches_file(live, entry, &plan.topology)
         {
             let message = format!("{live} is running again, but does not match the file");
-            return Err(Finding::refusal(code::STALE_PLAN, message)
+            return Err(Code::StalePlan
+                .refusal(message)
                 .detail("its name, its client URLs or its etcd version differ")
                 .help("plan again"));
         }

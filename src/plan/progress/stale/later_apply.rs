@@ -1,6 +1,6 @@
 //! A plan is stale once it has finished, or if another apply has changed the cluster since: it could undo that apply.
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Code, Finding};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{LastApply, Observation};
 use crate::cluster::op::Op;
@@ -52,7 +52,8 @@ impl Progress<'_> {
 }
 
 fn finished(evidence: &str) -> Finding {
-    Finding::refusal(code::STALE_PLAN, "this plan has finished, and the cluster has changed since")
+    Code::StalePlan
+        .refusal("this plan has finished, and the cluster has changed since")
         .detail(evidence)
         .help("plan again")
 }
@@ -75,12 +76,10 @@ impl Observation {
         let index = planned.leader.and(planned.raft_index);
         let index = index.or(planned.last_apply.as_ref().map(|known| known.raft_index))?;
         (index < last.raft_index).then(|| {
-            Finding::refusal(
-                code::STALE_PLAN,
-                "the cluster has been changed since this plan was made",
-            )
-            .detail(format!("{} applied plan {}", last.by.as_str(), last.plan_id.as_str()))
-            .help("plan again")
+            Code::StalePlan
+                .refusal("the cluster has been changed since this plan was made")
+                .detail(format!("{} applied plan {}", last.by.as_str(), last.plan_id.as_str()))
+                .help("plan again")
         })
     }
 }
