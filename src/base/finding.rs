@@ -1,7 +1,7 @@
 //! Errors, refusals and warnings reported to the user.
 //!
 //! The code that detects a problem builds the whole finding, so code, message, numbers and help are in one
-//! place. The program acts on a finding's code and severity, not on its text.
+//! place. The program acts on a finding's code and severity, and uses its message only to recognize a duplicate.
 
 pub(crate) mod code;
 
@@ -138,6 +138,19 @@ impl Finding {
 
     pub(crate) fn is_any_of(&self, codes: &[Code]) -> bool {
         codes.iter().any(|code| self.is(*code))
+    }
+
+    /// Whether two findings report the same problem, so that only one of them needs to be shown.
+    ///
+    /// The message decides, because it names the subject. One problem can be a refusal in one check and a warning with
+    /// another code in the next, and its details can change between observations.
+    pub(crate) fn is_same_as(&self, other: &Self) -> bool {
+        self.message == other.message
+    }
+
+    /// Whether one of `others` reports the same problem.
+    pub(crate) fn is_among<'f>(&self, others: impl IntoIterator<Item = &'f Self>) -> bool {
+        others.into_iter().any(|other| self.is_same_as(other))
     }
 
     pub(crate) fn into_warning(self) -> Self {

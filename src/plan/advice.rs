@@ -113,7 +113,7 @@ impl HintChecker<'_> {
     /// Checks and rewrites the hints of each finding that `is_chosen` selects. `findings` are all those that are shown
     /// together.
     pub(crate) fn check(self, findings: &mut [Finding], is_chosen: impl Fn(&Finding) -> bool) {
-        let shown: Vec<_> = findings.iter().map(|finding| finding.message.clone()).collect();
+        let shown = findings.to_vec();
         for finding in findings.iter_mut().filter(|finding| is_chosen(finding)) {
             for help in mem::take(&mut finding.help) {
                 self.add_checked(finding, help.hint(), &shown, DEPTH);
@@ -122,8 +122,8 @@ impl HintChecker<'_> {
     }
 
     /// Adds a hint to `finding` or, if its command would be refused, the refusals and their remedies. `settled` has the
-    /// messages of the refusals that earlier hints resolve.
-    pub(crate) fn offer(self, finding: &mut Finding, hint: Hint, settled: &[Text]) {
+    /// refusals that earlier hints resolve.
+    pub(crate) fn offer(self, finding: &mut Finding, hint: Hint, settled: &[Finding]) {
         Self { is_refused: true, ..self }.add_checked(finding, hint, settled, DEPTH);
     }
 
@@ -141,7 +141,7 @@ impl HintChecker<'_> {
 
     /// Plans the hint's command, and adds the hint to `finding`. Refusals that are not already `shown` are added as
     /// details, and their remedies are checked recursively, up to `depth` levels.
-    fn add_checked(self, finding: &mut Finding, hint: Hint, shown: &[Text], depth: usize) {
+    fn add_checked(self, finding: &mut Finding, hint: Hint, shown: &[Finding], depth: usize) {
         let is_addition = hint.command().is_some_and(|command| command.verb.is_none());
         let hint = hint.fitted(|flags| self.is_refused && offer::accepts(self.request, flags));
         if hint.check != HintCheckStatus::Pending {
@@ -155,7 +155,7 @@ impl HintChecker<'_> {
         };
 
         let (known, new): (Vec<_>, Vec<_>) =
-            self.refusals(&plan).into_iter().partition(|it| shown.contains(&it.message));
+            self.refusals(&plan).into_iter().partition(|it| it.is_among(shown));
         if new.iter().any(|obstacle| obstacle.is(Code::MemberNotLost)) && !offer.lost.is_empty() {
             // The condition of this hint is false. If it is the only way out, `recover` says which members are lost.
             if depth == DEPTH && !is_addition {
@@ -181,7 +181,7 @@ impl HintChecker<'_> {
         }
 
         let mut leads_on = false;
-        let shown = &[shown, &new.iter().map(|it| it.message.clone()).collect::<Vec<_>>()].concat();
+        let shown = &[shown, &new].concat();
         for mut obstacle in new {
             let line = format!("`{}` is refused: {}", command.title(), obstacle.message.as_str());
             add_once(&mut finding.details, line);

@@ -76,7 +76,7 @@ impl Plan {
     /// Adds warnings. If the plan has a finding with the same message, that finding gets the warning's evidence.
     pub(super) fn merge_warnings(&mut self, warnings: Vec<Finding>) {
         for warning in warnings {
-            match self.findings.iter_mut().find(|known| known.message == warning.message) {
+            match self.findings.iter_mut().find(|known| known.is_same_as(&warning)) {
                 Some(known) => known.details = warning.details,
                 None => self.findings.push(warning),
             }

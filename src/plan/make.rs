@@ -246,8 +246,7 @@ fn check_steps_and_hosts(
     }
 
     // The driver has reviewed the same facts, so its findings may be duplicates.
-    let is_new =
-        |check: &&Finding| draft.findings.iter().all(|known| known.message != check.message);
+    let is_new = |check: &&Finding| !check.is_among(&draft.findings);
     let checks: Vec<_> = recording.evidence.checks.iter().filter(is_new).cloned().collect();
     draft.add(checks);
 }

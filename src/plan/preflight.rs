@@ -75,14 +75,8 @@ pub(super) fn add_to(
     let unresolved = sync.findings(!draft.needs_run() && !draft.is_refused(), is_handled);
 
     // Prefer the more detailed finding of the settings comparison, unless the review's finding refuses a step.
-    let is_same = |one: &Finding, other: &Finding| one.message == other.message;
-    findings.retain(|it| {
-        it.severity > Severity::Warning || !unresolved.iter().any(|other| is_same(it, other))
-    });
-    let new: Vec<_> = unresolved
-        .into_iter()
-        .filter(|it| !findings.iter().any(|other| is_same(it, other)))
-        .collect();
+    findings.retain(|it| it.severity > Severity::Warning || !it.is_among(&unresolved));
+    let new: Vec<_> = unresolved.into_iter().filter(|it| !it.is_among(&findings)).collect();
 
     draft.add(findings.into_iter().chain(new));
     sites.adapt_help(&mut draft.plan.findings);

@@ -202,7 +202,7 @@ impl ClusterStatus {
 
         for member in self.live.members.iter().filter(|it| apply.decides_for(it.name.as_slice())) {
             let guess = down(&self.live, member);
-            for finding in self.findings.iter_mut().filter(|it| it.message == guess.message) {
+            for finding in self.findings.iter_mut().filter(|it| it.is_same_as(&guess)) {
                 finding.details.clone_from(&guess.details);
                 finding.help.retain(|help| help.hint().runs(HintSubcommand::Doctor));
             }
@@ -265,7 +265,7 @@ pub(super) fn check_advice(
     incidents: &[Incident],
 ) {
     advisor.check(findings, |finding| {
-        incidents.iter().all(|it| it.finding.message != finding.message)
+        !finding.is_among(incidents.iter().map(|incident| &incident.finding))
     });
 }
 

@@ -95,8 +95,7 @@ pub(super) fn check_was_confirmed(
     plan: &PlanDocument,
     confirmed: &[Finding],
 ) -> Result<(), Finding> {
-    let is_new =
-        |finding: &&Finding| confirmed.iter().all(|known| known.message != finding.message);
+    let is_new = |finding: &&Finding| !finding.is_among(confirmed);
     let grave = plan.findings.iter().filter(|finding| concerns_data_or_tls(finding));
 
     let refusal = Code::NewWarningAfterConfirmation

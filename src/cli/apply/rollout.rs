@@ -265,7 +265,7 @@ impl RolloutStage<'_> {
                 finding.is_any_of(&[Code::PlanOmitsUnfinishedWork, Code::SettingsDifferFromFile]);
             finding.severity == Severity::Warning
                 && !finding.is_any_of(&[Code::SettingsWillChange, Code::ApiServerPauses])
-                && (names_work || known.clone().all(|it| it.message != finding.message))
+                && (names_work || !finding.is_among(known.clone()))
         };
         let warnings = result.findings().iter().filter(is_news).map(|it| it.message.clone());
         self.turn = Some(result.as_turn(exit, warnings.collect()));

@@ -30,8 +30,8 @@ pub(super) struct ProjectedCluster {
     evidence: Evidence,
     /// The entries whose data keeps etcd from starting.
     damaged: Vec<Name>,
-    /// The messages of the obstacles that the manual repairs remove.
-    settled: Vec<Text>,
+    /// The obstacles that the manual repairs remove.
+    settled: Vec<Finding>,
 }
 
 impl ProjectedCluster {
@@ -74,7 +74,7 @@ impl ProjectedCluster {
             if !fault.repairs.is_empty()
                 && let Some(member) = outage.on_host(place)
             {
-                projected.settled.extend(member.certain_obstacles().map(|it| it.finding.message));
+                projected.settled.extend(member.certain_obstacles().map(|it| it.finding));
             }
         }
         projected
@@ -223,7 +223,7 @@ impl ProjectedCluster {
     /// Returns the planner's reasons to refuse a command, except those that the repairs remove.
     pub(super) fn obstacles(&self, command: &HintCommand) -> Vec<Finding> {
         let mut found = self.ask(|advisor| advisor.obstacles(command));
-        found.retain(|obstacle| !self.settled.contains(&obstacle.message));
+        found.retain(|obstacle| !obstacle.is_among(&self.settled));
         found
     }
 

@@ -138,9 +138,13 @@ pub(super) fn are_valid(start: &StartContext<'_>) -> Vec<Finding> {
     findings.extend(check_server_usage(start, PEER, &entry.peer_urls));
     findings.extend(check_server_usage(start, SERVER, &entry.client_urls));
 
-    let mut reported = BTreeSet::new();
-    findings.retain(|finding| reported.insert(finding.message.clone()));
-    findings
+    let mut distinct = Vec::new();
+    for finding in findings {
+        if !finding.is_among(&distinct) {
+            distinct.push(finding);
+        }
+    }
+    distinct
 }
 
 /// Lists the certificate checks that could not be made, each with the reason.

@@ -76,8 +76,7 @@ pub(in crate::report) fn by_cause(live: &Observation, findings: &[Finding]) -> V
         !live.standing().has_quorum() && live.voters().any(|it| it.endpoint.is_none());
     let mut groups = Vec::<(Finding, Vec<&LiveMember>)>::new();
     for finding in findings {
-        let Some(member) = live.members.iter().find(|it| down(live, it).message == finding.message)
-        else {
+        let Some(member) = live.members.iter().find(|it| down(live, it).is_same_as(finding)) else {
             groups.push((finding.clone(), Vec::new()));
             continue;
         };
