@@ -32,7 +32,7 @@ pub use crate::rollout::decision::{
 pub use crate::rollout::footprint::Footprint;
 pub use crate::rollout::markers::PullRequestComment;
 pub use crate::rollout::stop::{JobEnd, RolloutAttempt, RolloutStop, fixed_rollouts};
-pub use crate::topology::extra_keys::ExtraPolicy;
+pub use crate::topology::extra_policy::ExtraPolicy;
 pub use crate::topology::file::TopologyFile;
 pub use crate::topology::schema::file_schema;
 

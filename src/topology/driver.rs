@@ -7,7 +7,7 @@ use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;
 use crate::cluster::action::{Action, HostTask};
 use crate::cluster::op::Op;
-use crate::topology::extra_keys;
+use crate::topology::{extra_policy, legacy_keys};
 
 /// How etcd is started and stopped on the hosts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -70,7 +70,7 @@ pub struct Ssh {
 /// configured is done manually.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[schemars(transform = extra_keys::exec_schema)]
+#[schemars(transform = extra_policy::exec_schema, transform = legacy_keys::exec_schema)]
 pub struct Exec {
     /// Starts a member's process.
     pub start: Option<Vec<String>>,

@@ -13,7 +13,8 @@ use crate::topology::parse::{self, ParsedFile};
 use crate::topology::paths::SharedFiles;
 use crate::topology::source::SourceText;
 use crate::topology::{
-    SshAccess, Topology, access, deserialize, extra_keys, hooks, paste_errors, validate,
+    SshAccess, Topology, access, deserialize, extra_policy, hooks, legacy_keys, paste_errors,
+    validate,
 };
 
 const MAX_FINDINGS: usize = 100;
@@ -209,7 +210,8 @@ fn validated(
     mut findings: TopologyFindings,
 ) -> Result<TopologyFile, Vec<Finding>> {
     validate::no_nul("", &values, &mut findings);
-    let extra_policy = extra_keys::take(&mut values, &mut findings);
+    legacy_keys::migrate(&mut values, &mut findings);
+    let extra_policy = extra_policy::take(&mut values, &mut findings);
     let hooks = hooks::take(&mut values, &mut findings);
     let access = access::take(&mut values, &mut findings);
     let topology = read(values, &access, &mut findings);

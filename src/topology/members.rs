@@ -9,7 +9,7 @@ use crate::base::url::{Url, Urls};
 use crate::cluster::action::DataLocation;
 use crate::cluster::member::{MemberId, Name, Role};
 use crate::cluster::observation::LiveMember;
-use crate::topology::{Topology, extra_keys};
+use crate::topology::{Topology, legacy_keys};
 
 /// Defaults for every member's host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -99,7 +99,7 @@ pub struct Host {
 /// What happens to a member's data when its address changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[schemars(transform = extra_keys::data_schema)]
+#[schemars(transform = legacy_keys::data_schema)]
 pub enum DataPolicy {
     /// Like `replace`, with a warning if the database is larger than policy.copyDataAbove.
     #[default]

@@ -1,17 +1,17 @@
 //! The `policy` section: safety limits and options for plans.
 //!
-//! `refresh`, `syncSettings` and the other keys that `Policy` has no field for are in `extra_keys.rs`.
+//! `refresh`, `syncSettings` and the other keys that `Policy` has no field for are in `extra_policy.rs`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::amount::{Size, TimeSpan};
-use crate::topology::extra_keys;
+use crate::topology::extra_policy;
 
 /// Safety limits and options for plans.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[schemars(transform = extra_keys::policy_schema)]
+#[schemars(transform = extra_policy::policy_schema)]
 pub struct Policy {
     /// How many voter failures the cluster must tolerate at every moment.
     pub min_can_lose: MinCanLose,
