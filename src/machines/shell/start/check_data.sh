@@ -1,3 +1,4 @@
+# Sets `found` to the state of the data directory, and fails if the member must not start on it.
 # A new member may start without data. An existing member needs its own data.
 may_start() {
   found=$(data)

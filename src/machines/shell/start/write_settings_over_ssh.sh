@@ -1,4 +1,5 @@
-# Writes the files of `each_file`, unless one is neither what the probe read nor what it is to become.
+# Writes the settings files. Fails before the first write if someone has edited one since etcdplan read it.
+# `each_file FUNCTION` is generated at the top of the script, and calls the function once per file.
 write_files() {
   last_written=
   each_file is_unchanged
