@@ -173,8 +173,11 @@ pub(super) enum CliCommand {
 /// The jobs of the action, which is the only caller.
 #[derive(Debug, Subcommand)]
 pub(super) enum CiCommand {
+    /// Plan a pull request, and write its comment
     Plan(PlanArgs),
+    /// Roll out a merged pull request
     Apply(ApplyArgs),
+    /// Apply a change that was started by hand
     Manual(ApplyArgs),
 }
 
