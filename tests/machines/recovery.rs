@@ -59,12 +59,28 @@ fn two_of_three_are_lost(layout: &Layout, pace: Pace) {
         what_is_lacking_stops_nothing(layout);
     }
     let confirmed = "--confirm-lost h2 --confirm-lost h3";
-    name_the_cluster(&pace.apply("lost.json", confirmed, &HOSTS).all);
+    let applied = with_hanging_shutdown(1, || pace.apply("lost.json", confirmed, &HOSTS));
+    name_the_cluster(&applied.all);
     if pace == Pace::AtOnce {
         etcdplan(&format!("apply second.json --yes {confirmed}"), 4)
             .mentions(&["do not change that cluster"]);
     }
     assert_has(&["first"]);
+}
+
+/// Runs `work` while systemd would wait forever for etcd to stop. This has no effect on a pod or a container.
+fn with_hanging_shutdown<T>(host: usize, work: impl FnOnce() -> T) -> T {
+    let folder = "/run/systemd/system/etcd.service.d";
+    let lines = r"[Service]\nKillSignal=SIGCONT\nTimeoutStopSec=infinity\n";
+    run(
+        host,
+        &format!(
+            "mkdir -p {folder}; printf '{lines}' >{folder}/hang.conf; systemctl daemon-reload"
+        ),
+    );
+    let result = work();
+    run(host, &format!("rm -f {folder}/hang.conf; systemctl daemon-reload"));
+    result
 }
 
 fn another_cpu_is_named_beforehand() {

@@ -282,15 +282,12 @@ impl ScriptRecipe {
                 ShellFile::CheckEtcdVersion,
                 ShellFile::CheckForceNewCluster,
             ],
-            SupervisorUse::Stops => &[
+            SupervisorUse::Stops | SupervisorUse::KeepsDown => &[
                 ShellFile::KillProcesses,
                 ShellFile::Supervisor,
                 ShellFile::StopUnit,
                 ShellFile::OtherStartersByHand,
             ],
-            SupervisorUse::KeepsDown => {
-                &[ShellFile::Supervisor, ShellFile::StopUnit, ShellFile::OtherStartersByHand]
-            }
             SupervisorUse::OnlyData => &[],
         });
 

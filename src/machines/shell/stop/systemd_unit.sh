@@ -74,8 +74,20 @@ disable_unit() {
     # Not every kind of unit can be disabled, so the effect is checked instead.
     said=$(systemctl disable --quiet "$UNIT" 2>&1) || true
   fi
-  systemctl stop "$UNIT"
+  stop_unit
   show_unit "$UNIT" LoadState,ActiveState,UnitFileState,WantedBy,RequiredBy
   [ "$(shown LoadState)" = masked ] || ! is_shown_in_use ||
     fail "cannot disable $UNIT${said:+: $said}" "on that host: systemctl mask --now $UNIT"
+}
+
+# Stops the unit, and kills an etcd that hangs during its shutdown. A former leader can wait there for a peer whose host
+# is off, and systemd would prolong the outage by its whole timeout. `ExecStop` still gets all the time that it needs.
+stop_unit() {
+  systemctl stop --no-block "$UNIT"
+  while :; do
+    show_unit "$UNIT" Job,SubState
+    [ -n "$(shown Job)" ] || return 0
+    if [ "$(shown SubState)" = stop-sigterm ]; then stop_etcd; fi
+    sleep 0.05
+  done
 }
