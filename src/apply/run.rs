@@ -47,7 +47,7 @@ pub struct RunObservation {
     /// The model of the cluster, and how old it is.
     pub look: Look,
     /// The observation from etcd, with the evidence for judging the next step.
-    pub seen: Recording,
+    pub recording: Recording,
     /// The index of the first compaction or defragmentation that is not done, which the model cannot show.
     pub unfinished_upkeep: Option<usize>,
     /// Why the member that was last started will never serve, if the observation shows that.
@@ -212,7 +212,7 @@ impl<'p> Run<'p> {
             return Ok(RunDecision::RolledBack);
         };
 
-        let evidence = &self.plan.named_evidence(&observed.seen);
+        let evidence = &self.plan.named_evidence(&observed.recording);
         let later = self.plan.steps.iter().skip(step.id).map(|later| &later.action);
 
         // A member may come back as the leader, and not as planned. Another action would make the run forget its restart,
@@ -228,7 +228,7 @@ impl<'p> Run<'p> {
         // The step is judged as if leadership had already moved. This avoids a transfer for a step that is then
         // refused.
         let cluster = if leader_move.is_some() { &cluster.after(action)? } else { cluster };
-        let cluster = &assumed_health::for_step(&self.plan, step, cluster, &observed.seen);
+        let cluster = &assumed_health::for_step(&self.plan, step, cluster, &observed.recording);
         stale::health::check_lost_members(&self.plan, self.done(), cluster)?;
         judge(cluster, &wanted, evidence, &self.plan.limits)?;
         stale::health::check_margin(step, &wanted, cluster)?;
@@ -452,7 +452,7 @@ impl From<Look> for RunObservation {
     fn from(look: Look) -> Self {
         Self {
             look,
-            seen: Recording::default(),
+            recording: Recording::default(),
             unfinished_upkeep: None,
             failed_start: None,
             failed_member: None,

@@ -141,7 +141,7 @@ pub async fn run_session<B: Backend>(
     aftermath.warnings.append(&mut session.history.unverified);
     aftermath.warnings.extend(session.auxiliary.api_servers.left_to_do());
 
-    let cluster_id = session.progress.seen.cluster_id;
+    let cluster_id = session.progress.last_observation.cluster_id;
     let mut found = session.history.first_disturbances.remove(&cluster_id).unwrap_or_default();
     if flags.disks.has_no_alarm {
         found.remove(&Disturbance::NoSpace);
@@ -226,7 +226,7 @@ impl<B: Backend, O: Operator + Send> RunEnvironment for ApplySession<'_, B, O> {
         self.count_watch_time();
         RunObservation {
             look,
-            seen: recording,
+            recording,
             unfinished_upkeep,
             failed_start,
             failed_member,
@@ -392,7 +392,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Whether the last observation is of a cluster that this plan replaces or destroys.
     fn sees_ending_cluster(&self) -> bool {
-        self.plan.ends_cluster(self.progress.seen.cluster_id)
+        self.plan.ends_cluster(self.progress.last_observation.cluster_id)
     }
 }
 

@@ -199,7 +199,7 @@ impl Known<'_> {
         let mut progress = Progress::new(&plan, mem::take(&mut self.seen));
         progress.done = mem::take(&mut self.done);
         let answer = ask(&mut progress);
-        (self.seen, self.done) = (progress.seen, progress.done);
+        (self.seen, self.done) = (progress.last_observation, progress.done);
         answer
     }
 }

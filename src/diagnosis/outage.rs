@@ -174,7 +174,7 @@ impl HostEvidence {
                 Code::SshAccessFailed.error(format!("`{host}` was not read: the file lacks it"));
             let failure = SiteProbeResult::Failure(why.into());
             HostReport {
-                site: MemberSite { host, entry: None, member_id: Some(member.id), seen: failure },
+                site: MemberSite { host, entry: None, member_id: Some(member.id), probe: failure },
                 last_start: None,
             }
         });

@@ -85,7 +85,7 @@ pub(crate) struct MemberSite {
     #[serde(rename = "memberID", default, skip_serializing_if = "Option::is_none")]
     pub member_id: Option<MemberId>,
     #[serde(flatten)]
-    pub seen: SiteProbeResult,
+    pub probe: SiteProbeResult,
 }
 
 /// The result of probing a site.
@@ -125,7 +125,7 @@ impl MemberSites {
 
 impl MemberSite {
     pub(crate) fn facts(&self) -> Result<&HostFacts, &Finding> {
-        match &self.seen {
+        match &self.probe {
             SiteProbeResult::Facts(facts) => Ok(facts),
             SiteProbeResult::Failure(why) => Err(why),
         }

@@ -36,7 +36,7 @@ const DEPTH: usize = 2;
 #[derive(Clone, Copy)]
 pub(crate) struct HintChecker<'a> {
     pub file: &'a TopologyFile,
-    pub seen: &'a Recording,
+    pub recording: &'a Recording,
     /// The command line whose output has the hints.
     pub request: &'a PlanRequest,
     /// Whether the hints belong to a refusal of `request`. If so, a hint with only flags means adding them to that
@@ -59,7 +59,7 @@ pub fn make_with_advice(
     }
 
     let mut draft = PlanDraft::of(plan);
-    let advisor = HintChecker { file, seen: recording, request, is_refused: true };
+    let advisor = HintChecker { file, recording, request, is_refused: true };
     advisor.check(&mut draft.plan.findings, is_refusal);
     repairs::add_hint(&mut draft, recording, request, |command| {
         advisor.obstacles(command).is_empty()
@@ -104,7 +104,7 @@ impl PlanDocument {
         let request =
             PlanRequest { allow_outage: self.limits.allow_outage, ..PlanRequest::default() };
         let recording = &live.clone().into();
-        HintChecker { file: &file, seen: recording, request: &request, is_refused: true }
+        HintChecker { file: &file, recording, request: &request, is_refused: true }
             .check(findings, is_refusal);
     }
 }
@@ -221,7 +221,7 @@ impl HintChecker<'_> {
 
     /// Plans a suggested command. Returns `None` if too little is known about the cluster.
     fn plan(self, offer: &HintRequest) -> Option<PlanDocument> {
-        let Recording { live, evidence } = self.seen;
+        let Recording { live, evidence } = self.recording;
         let live = Some(live).filter(|live| !live.members.is_empty());
         let live = live.or(evidence.remains.survey.live.as_ref());
         let has_disks = !evidence.remains.survey.disks.is_empty();
@@ -264,12 +264,13 @@ impl HintChecker<'_> {
     }
 
     fn lacks_disks(self) -> bool {
-        self.seen.evidence.hosts.is_none() && self.seen.evidence.remains.survey.disks.is_empty()
+        self.recording.evidence.hosts.is_none()
+            && self.recording.evidence.remains.survey.disks.is_empty()
     }
 
     /// Whether a refusal may be gone once the command has gathered its own evidence.
     fn is_for_lack_of_evidence(self, refusal: &Finding) -> bool {
-        let Recording { live, evidence } = self.seen;
+        let Recording { live, evidence } = self.recording;
         let lacks_intent =
             live.last_apply.iter().any(|last| !last.finished) && evidence.intent.is_none();
         refusal.is_any_of(Code::LACKS_EVIDENCE)

@@ -126,7 +126,7 @@ mod tests {
             host: name.into(),
             entry: Some(name.into()),
             member_id: None,
-            seen: Ok(facts).into(),
+            probe: Ok(facts).into(),
         };
 
         let starts = |cluster, runs: bool| {

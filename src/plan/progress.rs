@@ -40,7 +40,7 @@ pub struct Progress<'p> {
     /// The plan that is performed.
     pub plan: &'p PlanDocument,
     /// The observation from the last time that etcd answered.
-    pub seen: Observation,
+    pub last_observation: Observation,
     /// The actions that this run has completed on hosts and through the maintenance API.
     pub done: Vec<Action>,
     /// The restarts that were requested, and those that were seen to finish.
@@ -59,7 +59,7 @@ impl<'p> Progress<'p> {
         let (done, restarts, finished_upkeep) = Default::default();
         Self {
             plan,
-            seen: observation,
+            last_observation: observation,
             done,
             restarts,
             finished_upkeep,
@@ -75,7 +75,7 @@ impl<'p> Progress<'p> {
 
     /// Records that a driver has performed an action, or that a person has its script.
     pub(crate) fn record(&mut self, action: &Action) {
-        self.restarts.asked(action, self.plan, &self.seen);
+        self.restarts.asked(action, self.plan, &self.last_observation);
         self.done.push(action.clone());
     }
 
@@ -87,11 +87,11 @@ impl<'p> Progress<'p> {
     ) -> Result<ClusterModel, Vec<Finding>> {
         let silence = match answer {
             Ok(observation) => {
-                self.seen = self.plan.with_unlisted(observation);
+                self.last_observation = self.plan.with_unlisted(observation);
                 None
             }
             Err(silence) => {
-                assumed_health::after_silence(&mut self.seen);
+                assumed_health::after_silence(&mut self.last_observation);
                 Some(silence)
             }
         };
@@ -103,8 +103,8 @@ impl<'p> Progress<'p> {
         };
         self.done = self.done.iter().filter(|action| is_kept(action)).cloned().collect();
 
-        stale::health::check_starts(self.plan, &self.seen)?;
-        stale::settings::check_quotas(self.plan, &self.seen)?;
+        stale::health::check_starts(self.plan, &self.last_observation)?;
+        stale::settings::check_quotas(self.plan, &self.last_observation)?;
 
         let cluster = self.cluster();
         let expected = cluster.voters().filter(|(name, _)| !self.plan.does_without(name));
@@ -119,7 +119,7 @@ impl<'p> Progress<'p> {
             return Err(why);
         }
 
-        self.restarts.note_done(&cluster, self.plan, &self.seen, &self.done);
+        self.restarts.note_done(&cluster, self.plan, &self.last_observation, &self.done);
         Ok(cluster)
     }
 
@@ -127,15 +127,19 @@ impl<'p> Progress<'p> {
     fn count_crashing_as_down(&mut self) {
         let mut down = BTreeSet::new();
         for name in self.crashing.iter().filter(|name| !self.has_done(name, Op::starts)) {
-            let members = self.seen.members.iter().filter(|it| self.plan.name(it) == *name);
+            let members =
+                self.last_observation.members.iter().filter(|it| self.plan.name(it) == *name);
             down.extend(members.map(|member| member.id));
         }
 
         // If a sound member has failed since a change was planned, the rules must protect what quorum is left.
-        let others = self.seen.voters().filter(|it| it.health.may_run() && !down.contains(&it.id));
-        let without_them = Standing { healthy: others.count(), ..self.seen.standing() };
+        let others = self
+            .last_observation
+            .voters()
+            .filter(|it| it.health.may_run() && !down.contains(&it.id));
+        let without_them = Standing { healthy: others.count(), ..self.last_observation.standing() };
         if self.plan.is_recovery() || without_them.has_quorum() {
-            assumed_health::dead_if_crashing(&mut self.seen, &down);
+            assumed_health::dead_if_crashing(&mut self.last_observation, &down);
         }
     }
 }

@@ -192,7 +192,7 @@ impl DoctorReport {
                 findings,
                 HintChecker {
                     file,
-                    seen: recording,
+                    recording,
                     request: &PlanRequest::default(),
                     is_refused: false,
                 },

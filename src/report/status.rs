@@ -153,7 +153,7 @@ impl ClusterStatus {
                 findings,
                 HintChecker {
                     file,
-                    seen: recording,
+                    recording,
                     request: &PlanRequest::default(),
                     is_refused: false,
                 },

@@ -10,7 +10,7 @@ use crate::rollout::footprint::Footprint;
 #[derive(Clone, Debug, Default)]
 pub struct RolloutCluster {
     /// The cluster's live state and plan. `None` if there is no plan, as for a cluster that cannot be reached.
-    pub seen: Option<LiveClusterState>,
+    pub live: Option<LiveClusterState>,
     /// One review for each pull request or direct push that changed the cluster's file, newest first.
     pub reviews: Vec<Review>,
     /// Whether the push that started this run changed the cluster's file.
@@ -198,7 +198,7 @@ impl RolloutCluster {
         let stop_or_pass = |stops, reason| {
             if stops { RolloutDecision::Stop(reason) } else { RolloutDecision::Pass }
         };
-        let Some(live) = &self.seen else { return stop_or_pass(is_due, StopReason::Unseen) };
+        let Some(live) = &self.live else { return stop_or_pass(is_due, StopReason::Unseen) };
 
         let is_healthy = live.is_sound && self.lost_members().is_empty();
         if live.need == PlanStatus::Nothing {
@@ -273,7 +273,7 @@ impl RolloutCluster {
     /// The pull requests whose changes an apply of this cluster would make.
     pub fn awaited_requests(&self) -> impl Iterator<Item = u64> {
         let may_get_change = self.reviews.first().is_some_and(Review::is_change)
-            && self.seen.as_ref().is_none_or(|live| live.need != PlanStatus::Nothing);
+            && self.live.as_ref().is_none_or(|live| live.need != PlanStatus::Nothing);
 
         let mut requests: Vec<u64> = Vec::new();
         if may_get_change {
@@ -284,12 +284,12 @@ impl RolloutCluster {
 
     /// Whether the change of this review has been applied.
     pub fn has_used_up(&self, review: &Review) -> bool {
-        review.is_used_up || self.seen.iter().any(|live| live.has_used_up(review))
+        review.is_used_up || self.live.iter().any(|live| live.has_used_up(review))
     }
 
     /// The members that are down, and were up before a change that an open review has led to.
     pub(crate) fn lost_members(&self) -> BTreeSet<MemberId> {
-        let Some(live) = &self.seen else { return BTreeSet::new() };
+        let Some(live) = &self.live else { return BTreeSet::new() };
         let stamp = Some(LastChange::stamp(live.last_change.as_ref()));
         let has_led_to_change = |review: &Review| match &review.shown {
             Some(shown) => shown.is_change && shown.stamp != stamp,
@@ -310,7 +310,7 @@ impl RolloutCluster {
 
     /// Whether the cluster matches its file and is healthy, so that no review could make a run stop there.
     pub(crate) fn is_settled(&self) -> bool {
-        let Some(live) = &self.seen else { return false };
+        let Some(live) = &self.live else { return false };
         live.need == PlanStatus::Nothing && live.is_sound && live.down.is_empty()
     }
 

@@ -65,7 +65,7 @@ async fn has_write(
 }
 
 fn set_history(site: &mut MemberSite, history: Option<DatabaseHistory>) {
-    if let SiteProbeResult::Facts(facts) = &mut site.seen {
+    if let SiteProbeResult::Facts(facts) = &mut site.probe {
         facts.data.history = history;
     }
 }

@@ -82,7 +82,7 @@ fn one_end_of_a_broken_link_restarts_while_the_other_serves() {
         let seen = with_broken_link(live);
         let cluster = Ok(plan.observed(&seen.live));
         let look = Look { since: Duration::ZERO, cluster, evidence: Vec::new(), interrupts: 0 };
-        let observed = RunObservation { seen, ..look.into() };
+        let observed = RunObservation { recording: seen, ..look.into() };
         let mut run = Run::new(Cow::Borrowed(&plan), RunOptions::from(&*plan));
         run.next(&observed, Duration::ZERO) == Next::Act(plan.steps[0].action.clone())
     };

@@ -289,10 +289,12 @@ impl<'p> State<'p> {
             Err(vec![Finding::not_yet("E0402", "no member answers")])
         };
         let look = look(self.take(answer, &mut progress));
-        let seen = self.with_evidence(progress.seen.clone());
+        let seen = self.with_evidence(progress.last_observation.clone());
         let unfinished_upkeep = progress.unfinished_upkeep(&seen.evidence.databases, false);
         (self.done, self.finished_upkeep) = (progress.done, progress.finished_upkeep);
-        let next = self.run.next(&RunObservation { seen, unfinished_upkeep, ..look.into() }, WHILE);
+        let next = self
+            .run
+            .next(&RunObservation { recording: seen, unfinished_upkeep, ..look.into() }, WHILE);
         if matches!(next, Next::Act(_)) && self.servers.cluster.leader.is_some() {
             self.recorded = self.restarts.as_ref().map(RestartTracker::done);
         }

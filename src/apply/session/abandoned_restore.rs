@@ -75,7 +75,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
 
         let stopped = &mut self.history.stopped;
-        for member in self.progress.seen.members.iter().filter(|it| it.health == Health::Healthy) {
+        for member in
+            self.progress.last_observation.members.iter().filter(|it| it.health == Health::Healthy)
+        {
             let name = self.plan.name(member);
             if stopped.since.contains_key(&name) {
                 stopped.restarted.get_or_insert(name);
@@ -91,7 +93,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Whether the plan restores a backup, and the run has neither started a member nor seen the new cluster.
     fn may_be_backed_out(&self) -> bool {
         restores_backup(self.plan)
-            && self.progress.seen.cluster_id == self.plan.base.cluster_id
+            && self.progress.last_observation.cluster_id == self.plan.base.cluster_id
             && !self.progress.done.iter().any(|action| action.op().starts())
     }
 }

@@ -49,7 +49,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let standing = match self.progress.observe(look) {
             Ok(cluster) => cluster.standing(),
             // The plan is stale, but the cluster was seen.
-            Err(_) if has_answered => self.progress.seen.standing(),
+            Err(_) if has_answered => self.progress.last_observation.standing(),
             Err(why) => {
                 let hidden = why.into_iter().find(|why| why.is(Code::NoSshTunnel));
                 let warning = hidden.map(Finding::into_warning);
@@ -74,7 +74,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             return None;
         }
 
-        let observation = &self.progress.seen;
+        let observation = &self.progress.last_observation;
         let has_removed_member =
             self.plan.base.members.iter().any(|old| observation.member(old.id).is_none());
         let is_file_unchanged = self
@@ -121,7 +121,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 continue;
             }
 
-            let Some(now) = self.progress.seen.member(then.id) else { continue };
+            let Some(now) = self.progress.last_observation.member(then.id) else { continue };
             if !now.health.may_run() {
                 lines.push(format!("{now} is down"));
             } else if !is_same_process(then, now) {

@@ -57,7 +57,8 @@ impl ApiServerState {
     ) -> Option<PausedApiServer<'p>> {
         let mut due = progress.plan.paused_api_servers().filter(|it| it.starts_after <= done);
         due.find(|it| {
-            !self.started.contains(it.host) && it.may_start(progress.plan, &progress.seen)
+            !self.started.contains(it.host)
+                && it.may_start(progress.plan, &progress.last_observation)
         })
     }
 
@@ -154,10 +155,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             && self
                 .plan
                 .paused_api_servers()
-                .any(|it| !it.may_start(self.plan, &self.progress.seen))
+                .any(|it| !it.may_start(self.plan, &self.progress.last_observation))
             && let Ok(now) = Box::pin(look(&*self.etcd)).await
         {
-            self.progress.seen = now;
+            self.progress.last_observation = now;
         }
 
         while let Some(due) =
@@ -261,7 +262,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Asks the API servers whose members serve, and returns those that should be ready and are not.
     async fn late_api_servers(&mut self) -> BTreeSet<String> {
-        let voters = self.progress.seen.members.iter().filter(|it| it.role == Role::Voter);
+        let voters =
+            self.progress.last_observation.members.iter().filter(|it| it.role == Role::Voter);
         let serving = voters.filter(|member| member.health == Health::Healthy);
         let known = &self.auxiliary.api_servers.known.api_servers;
         let servers =

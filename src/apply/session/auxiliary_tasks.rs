@@ -153,7 +153,7 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
     /// version, because no hook is running while this run holds the lock.
     fn forget_install(&self) -> Option<AuxiliaryTask<'p>> {
         let (host, _) = self.state.installs.records.0.iter().find(|(host, install)| {
-            install.is_proven(&self.progress.seen) || self.has_started_on(host)
+            install.is_proven(&self.progress.last_observation) || self.has_started_on(host)
         })?;
         Some(AuxiliaryTask::ForgetInstall { host: host.clone() })
     }
@@ -163,7 +163,7 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
     /// A new member with the same name is first recorded as out of service: hooks know members by name, so `beforeStop`
     /// may have drained it.
     fn forget_removed(&self) -> Option<AuxiliaryTask<'p>> {
-        let observation = &self.progress.seen;
+        let observation = &self.progress.last_observation;
         let out_of_service = &self.state.hooks.out_of_service;
         let removed = *out_of_service.iter().find(|id| observation.member(**id).is_none())?;
         if let Some(name) = self.plan.base.member(removed).and_then(|old| old.name.as_ref())
@@ -184,12 +184,12 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
     /// votes.
     fn check_writes(&self) -> Option<AuxiliaryTask<'p>> {
         let tracked = &self.gate.as_ref()?.changed.tracked;
-        self.progress.seen.members.iter().find_map(|member| {
+        self.progress.last_observation.members.iter().find_map(|member| {
             let state = tracked.get(&member.id)?.write_check;
             let is_due = state != WriteCheck::Done
                 && member.role == Role::Voter
                 && member.endpoint.is_some()
-                && self.progress.seen.leader.is_some();
+                && self.progress.last_observation.leader.is_some();
             is_due.then(|| AuxiliaryTask::CheckWrites(member.clone(), state))
         })
     }
@@ -209,7 +209,13 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
                 && !self.state.reboots.record.is_requested(member.id)
                 && self.action.is_none_or(|next| next.member != self.plan.name(member))
         };
-        self.progress.seen.members.iter().find(is_due).cloned().map(AuxiliaryTask::ReturnToService)
+        self.progress
+            .last_observation
+            .members
+            .iter()
+            .find(is_due)
+            .cloned()
+            .map(AuxiliaryTask::ReturnToService)
     }
 
     fn start_api_server(&self) -> Option<AuxiliaryTask<'p>> {
@@ -252,7 +258,8 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
             return None;
         }
         let version = step.op().started_version(self.plan.topology.cluster.version)?;
-        let refusal = self.state.conversions.refusal(version, member, &self.progress.seen)?;
+        let refusal =
+            self.state.conversions.refusal(version, member, &self.progress.last_observation)?;
         Some(AuxiliaryTask::Refuse(refusal))
     }
 
@@ -265,11 +272,20 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
     /// not report a downgrade, so the step that cancels it seems done.
     fn end_unseen_downgrade(&self) -> Option<AuxiliaryTask<'p>> {
         let step = self.plan.steps.iter().find(|step| step.op() == Op::CancelDowngrade)?;
-        let newest = self.progress.seen.members.iter().filter_map(|member| member.version).max()?;
+        let newest = self
+            .progress
+            .last_observation
+            .members
+            .iter()
+            .filter_map(|member| member.version)
+            .max()?;
         let is_due = self.action.is_none_or(|next| matches!(next.op(), Op::AddLearner { .. }))
             && self.plan.is_recovery()
-            && self.plan.new_cluster().is_none_or(|new| new == self.progress.seen.cluster_id)
-            && self.progress.seen.leader.is_some()
+            && self
+                .plan
+                .new_cluster()
+                .is_none_or(|new| new == self.progress.last_observation.cluster_id)
+            && self.progress.last_observation.leader.is_some()
             && newest < Version::new(3, 6, 0)
             && !self.state.has_awaited_downgrade;
         is_due.then_some(AuxiliaryTask::EndUnseenDowngrade(step, newest))
@@ -281,7 +297,8 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
     }
 
     fn prepare(&self) -> Option<AuxiliaryTask<'p>> {
-        let preparation = self.state.prepared.next(self.plan, self.action?, &self.progress.seen)?;
+        let preparation =
+            self.state.prepared.next(self.plan, self.action?, &self.progress.last_observation)?;
         Some(AuxiliaryTask::Prepare(preparation))
     }
 
@@ -294,7 +311,8 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
 
     fn refuse_second_reboot(&self) -> Option<AuxiliaryTask<'p>> {
         let (_, member) = self.reboot()?;
-        let mut others = self.progress.seen.members.iter().filter(|other| other.id != member.id);
+        let mut others =
+            self.progress.last_observation.members.iter().filter(|other| other.id != member.id);
         let other = others.find(|other| self.state.reboots.record.is_requested(other.id))?;
         let message = format!("the reboot for {other} was requested, and may still happen");
         let help = format!("plan again, and name {other} in `--reboot` too");

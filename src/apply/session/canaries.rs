@@ -109,7 +109,7 @@ impl<'a> CanaryGate<'a, '_> {
             });
             let is_retried = has_rolling_start && self.changed.inherited.contains_key(&member.id);
             let must_lead = self.action.is_some()
-                && self.progress.seen.leads(member)
+                && self.progress.last_observation.leads(member)
                 && (is_retried || !canaries.is_empty());
 
             if member.endpoint.is_none() {
@@ -203,7 +203,11 @@ impl<'a> CanaryGate<'a, '_> {
     /// Returns all members except the target of the next action.
     fn other_members(&self) -> impl Iterator<Item = &'a LiveMember> {
         let target = self.action.and_then(|action| self.progress.member(action)).map(|it| it.id);
-        self.progress.seen.members.iter().filter(move |member| Some(member.id) != target)
+        self.progress
+            .last_observation
+            .members
+            .iter()
+            .filter(move |member| Some(member.id) != target)
     }
 }
 

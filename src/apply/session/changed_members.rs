@@ -114,7 +114,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Begins to track a member in the process that the last observation showed.
     pub(super) async fn track(&mut self, member: &LiveMember) {
         let plan = self.plan;
-        let live = &self.progress.seen;
+        let live = &self.progress.last_observation;
         let name = plan.name(member);
         let start = plan.steps_of(&name).find(|step| step.op().starts());
         let job = start
@@ -134,12 +134,13 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Updates the tracked members from the observation that `began` at this time.
     pub(super) async fn check_changed_members(&mut self, began: Duration, was_answered: bool) {
         // A later apply may have restarted members on purpose. The run ends as stale anyway.
-        if self.progress.seen.apply_since(&self.plan.base, &self.plan.plan_id).is_some() {
+        if self.progress.last_observation.apply_since(&self.plan.base, &self.plan.plan_id).is_some()
+        {
             return;
         }
         self.track_new_processes().await;
 
-        let live = &self.progress.seen;
+        let live = &self.progress.last_observation;
         let now = self.now();
         let required = self.plan.min_healthy_time();
         let changed = &mut self.auxiliary.changed;
@@ -165,7 +166,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Records that a member has failed, and returns the error that ends the run.
     pub(super) fn fail_member(&mut self, member: &LiveMember, why: Finding) -> Finding {
         let name = self.plan.name(member);
-        let why = with_remedies(why, &name, self.plan, &self.progress.seen);
+        let why = with_remedies(why, &name, self.plan, &self.progress.last_observation);
         self.auxiliary.changed.failed = Some(FailedMember { name, why: why.clone() });
         why
     }

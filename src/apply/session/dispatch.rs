@@ -127,7 +127,7 @@ impl<'p, B: Backend, O: Operator + Send> ApplySession<'p, B, O> {
         action: &Action,
         call: EtcdCall<'_>,
     ) -> Result<(), Finding> {
-        self.etcd.call(action, call, &self.progress.seen).await
+        self.etcd.call(action, call, &self.progress.last_observation).await
     }
 
     /// Sends a call of etcd's membership API.
@@ -136,7 +136,7 @@ impl<'p, B: Backend, O: Operator + Send> ApplySession<'p, B, O> {
         action: &Action,
         call: &MemberCall,
     ) -> Result<(), Finding> {
-        let mut observation = self.progress.seen.clone();
+        let mut observation = self.progress.last_observation.clone();
         // A removal also disarms the CORRUPT alarm if it sees one, unless the plan has a step for that.
         if self.plan.disarms_corruption() {
             observation.disturbances.remove(&Disturbance::Corrupt);

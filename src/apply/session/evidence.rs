@@ -80,8 +80,10 @@ impl GatheredEvidence {
             return None;
         }
 
-        let needs_certificates = action.op().restarts() && progress.seen.has_tls_peers();
-        let mut versions = progress.seen.members.iter().filter_map(|member| member.version);
+        let needs_certificates =
+            action.op().restarts() && progress.last_observation.has_tls_peers();
+        let mut versions =
+            progress.last_observation.members.iter().filter_map(|member| member.version);
         let started = action.op().started_version(progress.plan.topology.cluster.version);
         let upgrade = started.filter(|to| versions.any(|from| from.is_minor_before(*to)));
         if !needs_certificates && upgrade.is_none() {
@@ -104,7 +106,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             self.compare_data().await;
         }
 
-        let observation = &self.progress.seen;
+        let observation = &self.progress.last_observation;
         let now = self.etcd.now();
         self.auxiliary
             .evidence
@@ -123,17 +125,17 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 .map(|start| start.value.certificates.clone())
                 .unwrap_or_default(),
             features: self.auxiliary.evidence.features(),
-            installs: self.auxiliary.installs.records.unproven(&self.progress.seen),
+            installs: self.auxiliary.installs.records.unproven(&self.progress.last_observation),
             quotas_on_hosts: self.backend.hosts().next_quotas(),
             ..Evidence::default()
         };
-        Recording { live: self.progress.seen.clone(), evidence }
+        Recording { live: self.progress.last_observation.clone(), evidence }
     }
 
     /// Keeps the comparison of the members' data current, and says once what it could not check.
     async fn compare_data(&mut self) {
         let cluster = &self.etcd;
-        let observation = &self.progress.seen;
+        let observation = &self.progress.last_observation;
         let data = self.auxiliary.evidence.data.as_ref();
         if data.is_some_and(|data| data.is_current(COMPARISON_LASTS, observation, cluster.now())) {
             return;
@@ -160,12 +162,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     pub(super) fn keep_comparison(&mut self, data: Comparison) {
         self.auxiliary.evidence.data =
-            Some(ExpiringEvidence::new(data, &self.progress.seen, self.etcd.now()));
+            Some(ExpiringEvidence::new(data, &self.progress.last_observation, self.etcd.now()));
     }
 
     pub(super) async fn gather_for_start(&mut self, questions: StartEvidenceRequest) {
         let cluster = &self.etcd;
-        let observation = &self.progress.seen;
+        let observation = &self.progress.last_observation;
 
         let mut certificates = Certificates::default();
         let mut features = Features::default();

@@ -79,7 +79,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
 
         let mut exit = exit_error(fault, &start.job);
-        self.plan.check_advice(&self.progress.seen, std::slice::from_mut(&mut exit));
+        self.plan.check_advice(&self.progress.last_observation, std::slice::from_mut(&mut exit));
 
         start.exit = Some(exit);
         start.exit.clone()
@@ -96,7 +96,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         if !is_current || start.job.is_new() || live.health != Health::Healthy {
             return false;
         }
-        if !self.backend.hosts().peers_have_connected(&start.job, &self.progress.seen).await {
+        if !self
+            .backend
+            .hosts()
+            .peers_have_connected(&start.job, &self.progress.last_observation)
+            .await
+        {
             return false;
         }
 
@@ -154,12 +159,16 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     fn started_member(&self) -> Option<&LiveMember> {
         let start = self.history.last_start.as_ref()?;
-        self.progress.seen.members.iter().find(|live| self.plan.name(live) == start.job.member)
+        self.progress
+            .last_observation
+            .members
+            .iter()
+            .find(|live| self.plan.name(live) == start.job.member)
     }
 
     /// Diagnoses a started member from its host's report.
     async fn fault_of(&self, start: &Job) -> Option<(MemberFault, LastStart)> {
-        let live = &self.progress.seen;
+        let live = &self.progress.last_observation;
         let report = self.backend.hosts().report(start, live).await?;
         let facts = report.site.facts().ok()?;
         let last_start = report.last_start.as_ref()?;
@@ -181,7 +190,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// reports its cluster id.
     pub(super) async fn detect_foreign_cluster(&mut self) -> Option<Finding> {
         let plan = self.plan;
-        let observation = &self.progress.seen;
+        let observation = &self.progress.last_observation;
         let start = self.progress.done.last().filter(|action| action.op().starts())?;
         let is_waited_for = |member: &&LiveMember| {
             member.health == Health::Unstarted && plan.name(member) == start.member

@@ -45,7 +45,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     pub(super) async fn record_in_service(&mut self, member: MemberId) {
         self.auxiliary.hooks.out_of_service.remove(&member);
-        out_of_service::delete(&*self.etcd, &self.progress.seen, member).await;
+        out_of_service::delete(&*self.etcd, &self.progress.last_observation, member).await;
     }
 
     /// Finishes the hooks after any run, even a failed one: returns members to service where possible, and reports what
@@ -63,13 +63,15 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         // The last observation may be older than a hook or an action that has failed.
         let is_observed = may_act && self.progress.observe(self.etcd.look().await).is_ok();
         if is_observed && failure.is_some() {
-            self.operator
-                .show(Event::Look(self.history.steps_done, Some(self.progress.seen.standing())));
+            self.operator.show(Event::Look(
+                self.history.steps_done,
+                Some(self.progress.last_observation.standing()),
+            ));
         }
 
         // No lock is renewed without a leader, but no other apply can take it either.
-        let may_put_back =
-            !self.limits.is_aborted() && (may_act || self.progress.seen.leader.is_none());
+        let may_put_back = !self.limits.is_aborted()
+            && (may_act || self.progress.last_observation.leader.is_none());
         let is_complete = failure.is_none();
         if may_put_back && let Some(failure) = failure {
             self.put_back_after_failed_start(failure).await;
@@ -91,7 +93,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Reports the members that stay out of service. Returns one that could serve, or for which the plan shows
     /// `afterStart`.
     fn name_out_of_service(&mut self) -> Option<LiveMember> {
-        let observation = &self.progress.seen;
+        let observation = &self.progress.last_observation;
         let left =
             || self.auxiliary.hooks.out_of_service.iter().filter_map(|id| observation.member(*id));
         for member in left() {
@@ -119,13 +121,13 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         self.auxiliary.hooks.called.remove(&(Hook::AfterStart, member.id));
 
         // Without a leader, the write would fail.
-        if self.progress.seen.leader.is_none() {
-            return out_of_service::defer(&*self.etcd, &self.progress.seen, member.id);
+        if self.progress.last_observation.leader.is_none() {
+            return out_of_service::defer(&*self.etcd, &self.progress.last_observation, member.id);
         }
 
         let Err(why) = out_of_service::write(&*self.etcd, member.id).await else { return Ok(()) };
         Box::pin(self.confirm_lock()).await?;
-        out_of_service::defer(&*self.etcd, &self.progress.seen, member.id)?;
+        out_of_service::defer(&*self.etcd, &self.progress.last_observation, member.id)?;
         self.show_and_journal(format!(
             "only this machine has recorded that `afterStart` is due for {member}: {why}"
         ))
@@ -139,7 +141,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         member: &LiveMember,
     ) -> Result<(), Finding> {
         self.auxiliary.hooks.called.insert((hook, member.id));
-        let start = Job::start_of(self.plan, step, member, &self.progress.seen);
+        let start = Job::start_of(self.plan, step, member, &self.progress.last_observation);
         self.run_hook(&HookCall { hook, version: None, start }, member).await
     }
 

@@ -23,10 +23,11 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Does the work of a step on a machine, or has a person do it.
     pub(super) async fn work_on_host(&mut self, action: &Action) -> Result<(), Finding> {
-        let mut job = Job::for_action(self.plan, action, &self.progress.seen).ok_or_else(|| {
-            Code::ManualStepRequired
-                .error(format!("{} is not a host task of this plan", action.doing()))
-        })?;
+        let mut job = Job::for_action(self.plan, action, &self.progress.last_observation)
+            .ok_or_else(|| {
+                Code::ManualStepRequired
+                    .error(format!("{} is not a host task of this plan", action.doing()))
+            })?;
         if let (Op::Wipe { at }, Some(live)) = (action.op(), &job.live)
             && let Some(why) = self.reason_to_keep_data(live.id)
         {
@@ -47,7 +48,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         let began = self.now();
         let mut on_line = |line: Text| self.operator.show(Event::Output(&line));
-        self.backend.hosts().perform(&job, &self.progress.seen, &mut on_line).await?;
+        self.backend.hosts().perform(&job, &self.progress.last_observation, &mut on_line).await?;
         if !job.starts() {
             return Ok(());
         }

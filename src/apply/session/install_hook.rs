@@ -49,7 +49,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         version: Version,
     ) -> Result<(), Finding> {
         self.auxiliary.installs.called.insert(step.action.member.clone());
-        let Some(job) = Job::for_step(self.plan, step, &self.progress.seen) else { return Ok(()) };
+        let Some(job) = Job::for_step(self.plan, step, &self.progress.last_observation) else {
+            return Ok(());
+        };
         let at = &InstallTarget { step, member, job };
         self.record_install(version, at).await?;
 
@@ -75,7 +77,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// can test the older etcd's flags before the restart.
     pub(super) async fn put_back_after_failed_start(&mut self, failure: &mut Finding) {
         let plan = self.plan;
-        let observation = self.progress.seen.clone();
+        let observation = self.progress.last_observation.clone();
         let unproven = self.auxiliary.installs.records.unproven(&observation);
         let is_untried = |step: &&Step| {
             let member = step.member_id.and_then(|id| observation.member(id));
@@ -104,7 +106,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Reports each member that may be unable to start after the `install` hook, unless the plan already warned about
     /// it.
     pub(super) fn name_untried_installs(&mut self) {
-        let observation = &self.progress.seen;
+        let observation = &self.progress.last_observation;
         let warnings =
             self.auxiliary.installs.records.unproven(observation).warnings(&observation.members);
         for warning in warnings.into_iter().filter(|warning| !self.plan.findings.contains(warning))
@@ -126,8 +128,13 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let InstallTarget { member, job, .. } = at;
         let host = &job.place().host;
         let install = InstallRecord::new(version, member);
-        let is_marked =
-            self.auxiliary.installs.records.unproven(&self.progress.seen).of(member).is_some();
+        let is_marked = self
+            .auxiliary
+            .installs
+            .records
+            .unproven(&self.progress.last_observation)
+            .of(member)
+            .is_some();
 
         if let Err(why) = installs::write(&*self.etcd, host, install).await
             && member.health.may_run()
@@ -155,7 +162,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     ) -> Result<(), Finding> {
         let InstallTarget { step, member, job } = at;
         let start = if step.op().restarts() {
-            Job::start_of(self.plan, Some(step), member, &self.progress.seen)
+            Job::start_of(self.plan, Some(step), member, &self.progress.last_observation)
         } else {
             job.clone()
         };

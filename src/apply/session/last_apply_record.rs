@@ -193,7 +193,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Returns the restarts that a retry may skip. A failed member is restarted again, to pick up a fix on its host.
     fn successful_restarts(&self) -> Restarted {
         let mut restarts = self.progress.restarts.done();
-        for member in &self.progress.seen.members {
+        for member in &self.progress.last_observation.members {
             if self.auxiliary.changed.has_failed(&self.plan.name(member)) {
                 restarts.done.remove(&member.id);
             }
@@ -222,7 +222,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             && self.record.started == self.record.stored_started;
         if is_stored
             || self.record.status == ApplyRecordStatus::Kept
-            || self.progress.seen.leader.is_none()
+            || self.progress.last_observation.leader.is_none()
             || self.sees_ending_cluster()
         {
             return Ok(());
@@ -278,8 +278,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             || (!is_finished && self.plan.has_step(Op::replaces_cluster))
             || !self.record.settings.is_stored();
         let has_started = self.plan.is_recovery()
-            && last_apply::has_noted_starts(&*self.etcd, &self.progress.seen);
-        let is_overdue = self.progress.seen.leader.is_some()
+            && last_apply::has_noted_starts(&*self.etcd, &self.progress.last_observation);
+        let is_overdue = self.progress.last_observation.leader.is_some()
             && ((self.history.has_acted && has_news) || has_started);
 
         let written = match self.record.status {
@@ -316,11 +316,11 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Writes the records that are queued on this machine to the cluster.
     pub(super) async fn flush_deferred(&mut self) {
-        if !self.lock.lets_write() || self.progress.seen.leader.is_none() {
+        if !self.lock.lets_write() || self.progress.last_observation.leader.is_none() {
             return;
         }
 
-        let flushed = deferred::flush(&*self.etcd, &self.progress.seen).await;
+        let flushed = deferred::flush(&*self.etcd, &self.progress.last_observation).await;
         if let Err(why) = flushed.map_err(key_unavailable)
             && !why.is(Code::AlarmBlocksWrite)
         {
@@ -334,7 +334,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         let is_finished = matches!(state, ApplyStateToRecord::Finished(_));
         let etcd = &*self.etcd;
-        let observation = &self.progress.seen;
+        let observation = &self.progress.last_observation;
         let record = &self.record;
         let settings = &record.settings.current;
         let change = record.earlier_change.clone();

@@ -25,7 +25,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// read it from the cluster.
     pub(super) async fn record_outage(&mut self, before: &Action) -> Result<(), Finding> {
         let is_stop = matches!(before.op(), Op::Stop { .. });
-        let observation = &self.progress.seen;
+        let observation = &self.progress.last_observation;
         if !is_stop || !moves_only_voter(self.plan) || observation.leader.is_none() {
             return Ok(());
         }
@@ -44,7 +44,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         let record = self.backend.hosts().recorded_outage().await?;
         if let Some(last) = record.filter(|record| is_outage_of(self.plan, record)) {
-            self.progress.seen = last.live;
+            self.progress.last_observation = last.live;
         }
         Ok(())
     }
@@ -56,7 +56,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             action.op().starts() && self.plan.streamed_move(&action.member).is_some()
         };
         let was_started = is_complete || self.progress.done.iter().any(starts_it);
-        if was_started && self.progress.seen.leader.is_some() && moves_only_voter(self.plan) {
+        if was_started
+            && self.progress.last_observation.leader.is_some()
+            && moves_only_voter(self.plan)
+        {
             // A leftover record is harmless: it is used only while no member answers, and only for these steps.
             let _ = self.backend.hosts().record_outage(None).await;
         }

@@ -46,7 +46,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Copies a member's data to its new host while the member is still running.
     async fn copy_ahead(&mut self, member: &Name) -> Result<(), Finding> {
         let Some(step) = self.plan.streamed_move(member) else { return Ok(()) };
-        let Some(job) = Job::for_step(self.plan, step, &self.progress.seen) else { return Ok(()) };
+        let Some(job) = Job::for_step(self.plan, step, &self.progress.last_observation) else {
+            return Ok(());
+        };
 
         self.backend.write_journal(JournalLine::Remark(&format!(
             "copying the data of {member} to {}",
@@ -75,7 +77,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Compares the members' hashes and stores the result, which the safety rules judge at the next observation.
     async fn verify_hashes(&mut self) -> Result<(), Finding> {
-        let observation = &self.progress.seen;
+        let observation = &self.progress.last_observation;
         let verified = self.etcd.verify(observation).await;
         self.operator.show(Event::Output(&verified.verdict(observation).into()));
         self.auxiliary.prepared.record_hashes(self.plan, &verified, observation)?;

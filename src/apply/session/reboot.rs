@@ -107,7 +107,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Records a reboot, and requests it. Later observations show whether it happens.
     pub(super) async fn reboot(&mut self, action: &Action) -> Result<(), Finding> {
-        let job = Job::for_action(self.plan, action, &self.progress.seen);
+        let job = Job::for_action(self.plan, action, &self.progress.last_observation);
         let Some((job, member)) = job.zip(self.progress.member(action).cloned()) else {
             return Err(Code::ManualStepRequired
                 .error(format!("{} is not a step of this plan", action.doing())));
@@ -225,7 +225,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         member: &LiveMember,
     ) -> Result<Option<BootId>, Finding> {
         // A package restarts the etcd that it has upgraded, which every driver can see.
-        if let Some(job) = Job::for_step(self.plan, step, &self.progress.seen)
+        if let Some(job) = Job::for_step(self.plan, step, &self.progress.last_observation)
             && let Some(runs) = member.version
             && let Some(refusal) = would_change_version(&job, runs)
         {
@@ -291,11 +291,16 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     fn recorded_members(&self) -> Vec<LiveMember> {
         let ids = self.auxiliary.reboots.record.0.keys();
-        ids.filter_map(|id| self.progress.seen.member(*id).cloned()).collect()
+        ids.filter_map(|id| self.progress.last_observation.member(*id).cloned()).collect()
     }
 
     fn job_on_host_of(&self, member: &LiveMember) -> Job {
-        Job::start_of(self.plan, self.plan.reboot_of(member.id), member, &self.progress.seen)
+        Job::start_of(
+            self.plan,
+            self.plan.reboot_of(member.id),
+            member,
+            &self.progress.last_observation,
+        )
     }
 }
 

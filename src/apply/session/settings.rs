@@ -89,7 +89,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Marks the settings that an action is about to change as unknown. Without a leader, only this machine can note that.
     pub(super) fn begin_start(&mut self, action: &Action) -> Result<(), Finding> {
         let plan = self.plan;
-        let observation = &self.progress.seen;
+        let observation = &self.progress.last_observation;
         let Some(entry) = plan.topology.member(&action.member) else { return Ok(()) };
         if !action.op().applies_settings() {
             return Ok(());
@@ -141,7 +141,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Removes the saved original values from hosts whose dropped settings needed no restart.
     pub(super) async fn forget_obsolete_originals(&mut self) {
         for job in cleanup_jobs(self.plan) {
-            if self.progress.seen.members.iter().any(|it| self.plan.name(it) == job.member)
+            if self
+                .progress
+                .last_observation
+                .members
+                .iter()
+                .any(|it| self.plan.name(it) == job.member)
                 && let Err(why) = self.backend.hosts().forget_obsolete_originals(&job).await
             {
                 self.show(format!(

@@ -61,7 +61,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             start.member
         ))?;
         let mut on_line = |line: Text| self.operator.show(Event::Output(&line));
-        self.backend.hosts().perform(&start.restart(), &self.progress.seen, &mut on_line).await
+        self.backend
+            .hosts()
+            .perform(&start.restart(), &self.progress.last_observation, &mut on_line)
+            .await
     }
 
     /// Whether the learner installs a snapshot before `end`, and answers nothing before or just after that.

@@ -16,7 +16,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Saves the database, once for each plan. If members hold different data, it comes from a trusted one.
     pub(super) async fn back_up(&mut self, action: &Action, dir: &str) -> Result<(), Finding> {
         let plan = self.plan;
-        let observation = &self.progress.seen;
+        let observation = &self.progress.last_observation;
         let folder = Path::new(&plan.source.file).parent().unwrap_or(Path::new("")).join(dir);
         let cluster_name = plan.topology.cluster.name.replace('/', "_");
         let file = folder.join(format!("{cluster_name}-{}.db", plan.plan_id));
@@ -48,7 +48,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         self.history.last_defragmented = member.cloned();
 
         let call = EtcdCall::Defragment(member, self.limits.step_timeout);
-        let answer = self.etcd.call(action, call, &self.progress.seen).await;
+        let answer = self.etcd.call(action, call, &self.progress.last_observation).await;
         // A sole voter renews no lease while it defragments. The next observation takes the lock again.
         if self.lock.may_be_lost() {
             self.lock.release(self.etcd.now()).await;
@@ -63,7 +63,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// A member that has caught up by a snapshot rejects its own announcement with "too many requests" until it has
     /// applied a later entry. On an idle cluster none comes, and the member never serves.
     pub(super) async fn wake_started_member(&self) {
-        let observation = &self.progress.seen;
+        let observation = &self.progress.last_observation;
         let start = self.progress.done.last().filter(|action| action.op().starts());
         let member = start.and_then(|start| self.progress.member(start));
         let is_waiting = member.is_some_and(|live| live.name.is_some() && live.is_heard_of());

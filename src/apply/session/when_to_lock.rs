@@ -72,7 +72,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let has_quorum = if self.sees_ending_cluster() {
             self.can_lock()
         } else {
-            cluster.standing().has_quorum() || all_follow(&self.progress.seen)
+            cluster.standing().has_quorum() || all_follow(&self.progress.last_observation)
         };
         matches!(self.lock, RunLock::Wanted { .. }) && has_quorum
     }
@@ -81,7 +81,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// it.
     pub(super) fn can_lock(&self) -> bool {
         let is_ending = self.sees_ending_cluster() && !self.progress.done.is_empty();
-        let observation = &self.progress.seen;
+        let observation = &self.progress.last_observation;
         (observation.standing().has_quorum() || all_follow(observation)) && !is_ending
     }
 
@@ -161,7 +161,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// may just have ended one.
     pub(super) async fn wait_for_renewal(&mut self) {
         let end = self.etcd.now() + MAX_AGE;
-        let has_leader = self.progress.seen.leader.is_some();
+        let has_leader = self.progress.last_observation.leader.is_some();
         while has_leader
             && self.lock.may_be_lost()
             && self.etcd.now() < end
@@ -175,7 +175,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// is renewed, and none is taken either.
     pub(super) async fn confirm_lock(&mut self) -> Result<(), Finding> {
         let is_old = |lock: &RunLock<_>| lock.age().is_some_and(|age| age > LONG_ABSENCE);
-        if !is_old(&self.lock) || self.progress.seen.leader.is_none() {
+        if !is_old(&self.lock) || self.progress.last_observation.leader.is_none() {
             return Ok(());
         }
 
@@ -193,7 +193,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     pub(super) async fn check_is_not_overtaken(&mut self) -> Result<(), Finding> {
         if !self.lock.is_held()
             && self.history.has_acted
-            && self.progress.seen.leader.is_some()
+            && self.progress.last_observation.leader.is_some()
             && let Ok(now) = self.etcd.look().await
             && let Some(overtaken) = now.apply_since(&self.plan.base, &self.plan.plan_id)
         {
@@ -214,8 +214,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             LockAttempt::Taken(lease) => RunLock::Held(lease),
             LockAttempt::Held(by_another) => return Err(no_lock(by_another)),
             LockAttempt::BlockedByAlarm(warning) => {
-                let local =
-                    self.etcd.lock_locally(self.progress.seen.cluster_id).map_err(no_lock)?;
+                let local = self
+                    .etcd
+                    .lock_locally(self.progress.last_observation.cluster_id)
+                    .map_err(no_lock)?;
                 self.show(warning.message);
                 // Advance the raft index, as taking the lock would have. It distinguishes an older plan from this run's
                 // record.

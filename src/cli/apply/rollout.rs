@@ -90,7 +90,7 @@ impl<'f> Rollout<'f> {
                 stage.stamp.clone_from(&surveyed.stamp);
                 stage.is_checked = surveyed.is_checked;
                 if let Ok(plan) = &stage.plan {
-                    stage.target.seen = Some(surveyed.into_state(plan));
+                    stage.target.live = Some(surveyed.into_state(plan));
                 }
             }
             stages.push(stage);
@@ -193,7 +193,7 @@ impl RolloutStage<'_> {
     /// Returns the record of what this plan shows to a reviewer, or `None` if there is no plan that can be applied.
     pub(in crate::cli) fn shown(&self) -> Option<ReviewedPlan> {
         let plan = self.plan.as_ref().ok()?;
-        let state = self.target.seen.as_ref()?;
+        let state = self.target.live.as_ref()?;
         Some(ReviewedPlan {
             id: plan.change_id()?.to_owned(),
             is_change: self.differs(),
@@ -205,12 +205,12 @@ impl RolloutStage<'_> {
 
     /// Whether the cluster's plan has changes or is refused.
     pub(in crate::cli) fn differs(&self) -> bool {
-        self.target.seen.as_ref().is_some_and(|state| state.need != PlanStatus::Nothing)
+        self.target.live.as_ref().is_some_and(|state| state.need != PlanStatus::Nothing)
     }
 
     /// Whether the file is valid, but the cluster could not be observed, accepts no writes, or has diverged.
     pub(in crate::cli) fn may_be_down(&self) -> bool {
-        self.file.contents.is_ok() && self.target.seen.as_ref().is_none_or(|state| !state.is_sound)
+        self.file.contents.is_ok() && self.target.live.as_ref().is_none_or(|state| !state.is_sound)
     }
 
     pub(in crate::cli) fn findings(&self) -> &[Finding] {
@@ -219,7 +219,7 @@ impl RolloutStage<'_> {
 
     /// Applies this cluster's file as `apply -f FILE --expect ID --yes` would, and records the result.
     fn apply(&mut self, args: &ApplyArgs, recorder: &'static ResultRecorder, console: Console) {
-        let (Ok(surveyed), Some(state)) = (&self.plan, &self.target.seen) else { return };
+        let (Ok(surveyed), Some(state)) = (&self.plan, &self.target.live) else { return };
 
         // The comment may have shown more steps than remain. In that case, expect the id of the remaining change.
         let shown = self.target.reviews.first().and_then(|review| review.shown.as_ref());
@@ -277,7 +277,7 @@ impl RolloutStage<'_> {
         }
 
         // The state from before the apply no longer holds. It stays unknown unless the apply is complete.
-        let Some(before) = self.target.seen.take() else { return };
+        let Some(before) = self.target.live.take() else { return };
         if !result.is_complete() {
             return;
         }
@@ -292,7 +292,7 @@ impl RolloutStage<'_> {
             last_change = Some(own);
         }
 
-        self.target.seen = result.live.as_ref().map(|live| LiveClusterState {
+        self.target.live = result.live.as_ref().map(|live| LiveClusterState {
             need: PlanStatus::Nothing,
             is_sound: live.takes_writes(),
             down: live.down().collect(),
@@ -311,7 +311,7 @@ impl RolloutStage<'_> {
             return Some(cause.message.clone());
         }
 
-        let Some(state) = &self.target.seen else {
+        let Some(state) = &self.target.live else {
             if self.turn.as_ref().is_some_and(|turn| !turn.has_destroyed) {
                 return Some("it was not seen afterwards".into());
             }

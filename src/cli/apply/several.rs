@@ -144,7 +144,7 @@ pub(in crate::cli) fn roll_out(
 /// Returns the id of the change that the cluster at `index` must get: one from `--expect`, or else that of its plan.
 fn expected_id(stage: &RolloutStage<'_>, index: usize, args: &ApplyArgs) -> Option<String> {
     // An id that matches this cluster's change counts wherever it is in the list.
-    if let Some(live) = &stage.target.seen
+    if let Some(live) = &stage.target.live
         && let PlanStatus::Change(ids) = &live.need
         && let Some(id) = args.expected_ids().find(|id| ids.contains(id))
     {

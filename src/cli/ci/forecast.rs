@@ -174,7 +174,7 @@ impl MergeForecast {
                 }
                 Some(if target.is_in_push { included } else { format!("{when} also applies the change of {requests}") })
             }
-            RolloutDecision::Apply if target.seen.as_ref().is_some_and(|live| !live.is_sound) => {
+            RolloutDecision::Apply if target.live.as_ref().is_some_and(|live| !live.is_sound) => {
                 Some("it is not healthy. Unless its change repairs that, it holds back the clusters after it".to_owned())
             }
             // This pull request reverts a pending change, which its rollout may still apply before the merge.

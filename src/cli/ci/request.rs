@@ -153,7 +153,7 @@ fn check_queue(
     let comment = comment.filter(|comment| comment.commit == commit).unwrap_or_default();
 
     let is_unshown = |stage: &&RolloutStage<'_>| {
-        let shown = shown_in(&comment, stage).zip(stage.target.seen.as_ref());
+        let shown = shown_in(&comment, stage).zip(stage.target.live.as_ref());
         stage.differs() && !shown.is_some_and(|(shown, live)| shown.covers(live))
     };
 
@@ -259,7 +259,7 @@ fn notice(
 ) -> Option<String> {
     let is_same_commit = earlier.commit.as_ref() == Some(&job.request_commit);
     let does_more = |stage: &&RolloutStage<'_>| {
-        let Some(live) = &stage.target.seen else { return false };
+        let Some(live) = &stage.target.live else { return false };
         if !stage.shown().is_some_and(|it| it.is_change) {
             return false;
         }

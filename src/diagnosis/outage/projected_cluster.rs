@@ -8,7 +8,6 @@ use super::{DiagnosedHost, MemberFault, OutageContext};
 use crate::base::finding::Finding;
 use crate::base::help::{Hint, HintCommand};
 use crate::base::json::FORMAT_VERSION;
-use crate::base::text::Text;
 use crate::cluster::member::{Health, MemberId, Name, Role};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::evidence::hosts::{
@@ -239,7 +238,7 @@ impl ProjectedCluster {
         let evidence = Evidence { remains, hosts: Some(hosts.clone()), ..self.evidence.clone() };
         question(HintChecker {
             file,
-            seen: &Recording { live: live.clone(), evidence },
+            recording: &Recording { live: live.clone(), evidence },
             request: &PlanRequest::default(),
             is_refused: false,
         })
@@ -319,7 +318,7 @@ fn is_same(site: &MemberSite, original: &MemberSite) -> bool {
 }
 
 fn facts_mut(site: &mut MemberSite) -> Option<&mut HostFacts> {
-    if let SiteProbeResult::Facts(facts) = &mut site.seen { Some(facts) } else { None }
+    if let SiteProbeResult::Facts(facts) = &mut site.probe { Some(facts) } else { None }
 }
 
 /// Builds an entry for a member that the file lacks.

@@ -75,7 +75,7 @@ impl ProcessDriver {
             host: job.place().host.clone(),
             entry: job.entry.as_ref().map(|entry| entry.name.clone()),
             member_id: job.live.as_ref().map(|live| live.id),
-            seen: Ok(facts).into(),
+            probe: Ok(facts).into(),
         };
         let last_start = LastStart {
             state: run,

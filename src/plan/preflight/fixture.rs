@@ -78,7 +78,7 @@ impl Bed {
                 host: format!("10.0.0.{number}"),
                 entry: topology.member(&name).map(|entry| entry.name.clone()),
                 member_id: member.map(|member| member.id),
-                seen: Ok(host(number, owner)).into(),
+                probe: Ok(host(number, owner)).into(),
             }
         });
         Self { hosts: MemberSites(sites.collect()), topology, live, requests: Requests::default() }
@@ -112,7 +112,7 @@ impl Bed {
     }
 
     pub(super) fn host(&mut self, number: usize) -> &mut HostFacts {
-        let SiteProbeResult::Facts(facts) = &mut self.hosts.0[number - 1].seen else { panic!() };
+        let SiteProbeResult::Facts(facts) = &mut self.hosts.0[number - 1].probe else { panic!() };
         facts
     }
 

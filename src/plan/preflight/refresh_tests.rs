@@ -32,7 +32,7 @@ fn refusals(plan: &PlanDocument) -> String {
 }
 
 fn hide(bed: &mut Bed, number: usize) {
-    bed.hosts.0[number - 1].seen =
+    bed.hosts.0[number - 1].probe =
         SiteProbeResult::from(Err(Finding::error("E0510", format!("host {number} is off"))));
 }
 

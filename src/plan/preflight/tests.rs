@@ -207,7 +207,7 @@ fn a_cluster_is_not_destroyed_while_something_may_start_a_member() {
 fn a_host_that_is_off_blocks_only_what_needs_it() {
     let mut bed = Bed::replacement();
     bed.topology.policy.wipe_removed = true;
-    bed.hosts.0[2].seen = Err(Finding::error("E0510", "it does not answer")).into();
+    bed.hosts.0[2].probe = Err(Finding::error("E0510", "it does not answer")).into();
     assert_eq!(bed.findings(), "E0510: it does not answer");
     bed.live.members[2].health = Health::Dead;
     assert_eq!(bed.findings(), "W0510: it does not answer");

@@ -78,12 +78,12 @@ impl Progress<'_> {
 
     /// Builds the current model of the cluster from the last observation and the work completed on the hosts.
     pub(crate) fn cluster(&self) -> ClusterModel {
-        let mut cluster = self.plan.observed(&self.seen);
-        for live in &self.seen.members {
+        let mut cluster = self.plan.observed(&self.last_observation);
+        for live in &self.last_observation.members {
             let name = self.plan.name(live);
             let Some(member) = cluster.members.get_mut(&name) else { continue };
             member.health = assumed_health::still_lost(self.plan, live, member.health);
-            if self.seen.leader.is_none() && self.has_done(&name, Op::starts) {
+            if self.last_observation.leader.is_none() && self.has_done(&name, Op::starts) {
                 member.health = assumed_health::started_without_leader(member.health);
             }
             member.data_moved = self.has_done(&name, |op| matches!(op, Op::MoveData { .. }))
@@ -145,7 +145,7 @@ impl Progress<'_> {
             Op::MoveData { .. } => answering.is_none_or(|live| has_moved(self.plan, live)),
             Op::PutAside { .. } | Op::Restore { .. } | Op::ForceNewCluster { .. } => {
                 let is_clean_up = !self.plan.is_recovery();
-                is_clean_up || self.seen.leader.is_none()
+                is_clean_up || self.last_observation.leader.is_none()
             }
             Op::Start { .. }
             | Op::Restart { .. }
@@ -165,7 +165,7 @@ impl Progress<'_> {
     }
 
     pub(crate) fn member(&self, action: &Action) -> Option<&LiveMember> {
-        self.seen.members.iter().find(|live| self.plan.name(live) == action.member)
+        self.last_observation.members.iter().find(|live| self.plan.name(live) == action.member)
     }
 }
 

@@ -261,7 +261,7 @@ impl UnfinishedWork {
         }
         question(HintChecker {
             file: &file,
-            seen: &recording,
+            recording: &recording,
             request: &PlanRequest::without_flags(&file),
             is_refused: false,
         })

@@ -98,7 +98,13 @@ impl Known {
         if let Some(last) = seen.as_mut().and_then(|seen| seen.last_change.as_mut()) {
             last.finished &= without != Some(Rule::AReviewIsUsedUp);
         }
-        RolloutCluster { seen, reviews: reviews.collect(), is_in_push, is_outdated, has_failed }
+        RolloutCluster {
+            live: seen,
+            reviews: reviews.collect(),
+            is_in_push,
+            is_outdated,
+            has_failed,
+        }
     }
 }
 

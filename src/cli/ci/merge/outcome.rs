@@ -182,7 +182,7 @@ impl ApplyJobRun<'_> {
             "To continue, start the manual run for that file. It shows the current plan, and applies it when you confirm its id. Then {resume}. {revert}"
         );
         let is_refused =
-            stage.target.seen.as_ref().is_some_and(|live| live.need == PlanStatus::Refused);
+            stage.target.live.as_ref().is_some_and(|live| live.need == PlanStatus::Refused);
         let lacks_request = stage.target.reviews.first().is_some_and(|it| it.request.is_none());
 
         match cause {

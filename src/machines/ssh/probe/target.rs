@@ -146,7 +146,7 @@ impl ProbeTarget {
             host: self.host.clone(),
             entry: self.entry.as_ref().map(|entry| entry.name.clone()),
             member_id: self.member.as_ref().map(|member| member.id),
-            seen: facts.into(),
+            probe: facts.into(),
         }
     }
 }

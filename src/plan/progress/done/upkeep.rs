@@ -39,8 +39,9 @@ impl Progress<'_> {
             return was_sent;
         }
 
-        let members =
-            step.member_id.and_then(|id| self.plan.base.member(id).zip(self.seen.member(id)));
+        let members = step
+            .member_id
+            .and_then(|id| self.plan.base.member(id).zip(self.last_observation.member(id)));
         let Some((then, now)) = members else { return false };
         // Until a compaction has finished, the history counts as in use. Only a defragmentation shrinks the file.
         let has_shrunk = now.db_size < then.db_size;

@@ -16,14 +16,15 @@ impl Progress<'_> {
     /// defragmentations are assumed done only if the last apply ran this same plan.
     pub(crate) fn check_age(&mut self, cluster: ClusterModel) -> Result<ClusterModel, Finding> {
         let plan = self.plan;
-        let last = self.seen.last_apply.as_ref();
+        let last = self.last_observation.last_apply.as_ref();
         let own = last.filter(|last| last.plan_id.as_str() == plan.plan_id);
         let finished = match (&self.finished_at, own.filter(|own| own.finished)) {
             (Some(time), _) => Some(finished(&format!("its journal ends at {time}"))),
             (None, Some(own)) => Some(finished(&format!("{} applied it", own.by.as_str()))),
             (None, None) => None,
         };
-        let Some(stale) = self.seen.apply_since(&plan.base, &plan.plan_id).or(finished) else {
+        let Some(stale) = self.last_observation.apply_since(&plan.base, &plan.plan_id).or(finished)
+        else {
             return Ok(cluster);
         };
 
