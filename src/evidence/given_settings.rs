@@ -170,7 +170,9 @@ impl GivenSettings {
     ) {
         let changes = self.changes(Some(id), entry);
         for (key, value) in self.0.get_mut(&id).into_iter().flatten() {
-            value.take_if(|_| drifted.contains(key) && changes.iter().all(|it| it.key != *key));
+            if drifted.contains(key) && changes.iter().all(|it| it.key != *key) {
+                *value = None;
+            }
         }
     }
 

@@ -62,7 +62,9 @@ pub(crate) fn complete_without_file(
         let (mut file, has_command) = (None, finding.help.iter().any(needs_file));
         for mut help in mem::take(&mut finding.help) {
             let hint = help.hint();
-            file.take_if(|_| hint.order == HintOrder::Alternative);
+            if hint.order == HintOrder::Alternative {
+                file = None;
+            }
             if file.is_none()
                 && (needs_file(&help) || (has_command && hint.step == HintStep::Edit))
                 && let Some(name) = files.next()

@@ -62,9 +62,9 @@ impl MergeForecast {
         }
 
         for review in targets.iter_mut().flat_map(|target| &mut target.reviews) {
-            review
-                .stop_age
-                .take_if(|_| review.request.is_some_and(|it| forecast.resumes.contains(&it)));
+            if review.request.is_some_and(|it| forecast.resumes.contains(&it)) {
+                review.stop_age = None;
+            }
         }
 
         for ((stage, target), verdict) in
