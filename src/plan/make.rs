@@ -14,7 +14,7 @@ use crate::plan::change::ImplicitRestarts;
 use crate::plan::diff::Requests;
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::{PlanDraft, ProposedSteps};
-use crate::plan::host_settings::sync::{SettingsSync, begun_restarts};
+use crate::plan::host_settings::sync::{HostComparison, begun_restarts};
 use crate::plan::host_settings::{recorded, reverts};
 use crate::plan::progress::interrupted_move;
 use crate::plan::progress::interrupted_or_new_plan::{self, Resumption};
@@ -50,7 +50,7 @@ fn make_with_drift(
     request: &PlanRequest,
 ) -> PlanDocument {
     let record = recorded::record(file, recording, request).unwrap_or_default();
-    let sync = SettingsSync::new(file, recording, &record, request);
+    let sync = HostComparison::new(file, recording, &record, request);
 
     // Resuming must not restart more members than the interrupted apply would have.
     if let Some(members) = begun_restarts(file, recording)
@@ -76,7 +76,7 @@ fn make_with_drift_on(
     file: &TopologyFile,
     recording: &Recording,
     request: &PlanRequest,
-    sync: &SettingsSync,
+    sync: &HostComparison,
 ) -> Option<PlanDocument> {
     let selected = sync.only(&members)?;
     let mut plan = make_with(file, recording, request, &selected);
@@ -97,7 +97,7 @@ fn make_with(
     file: &TopologyFile,
     recording: &Recording,
     request: &PlanRequest,
-    sync: &SettingsSync,
+    sync: &HostComparison,
 ) -> PlanDocument {
     let may_stop_writes = restart_outage::is_allowed(file, recording, request);
     let Resumption { mut draft, notice } =
@@ -129,7 +129,7 @@ fn find_steps(
     file: &TopologyFile,
     request: &PlanRequest,
     stopped: Option<&Requests>,
-    sync: &SettingsSync,
+    sync: &HostComparison,
 ) -> Result<(), Vec<Finding>> {
     recorded::add_record(draft, recording, file, request);
     if let Some(asked) = stopped {
@@ -230,7 +230,7 @@ fn check_steps_and_hosts(
     draft: &mut PlanDraft,
     recording: &Recording,
     request: &PlanRequest,
-    sync: &SettingsSync,
+    sync: &HostComparison,
 ) {
     let hosts = recording.evidence.hosts.clone();
     let review =

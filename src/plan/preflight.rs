@@ -32,7 +32,7 @@ use crate::evidence::hosts::{
 use crate::evidence::originals::StartOriginals;
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
-use crate::plan::host_settings::sync::SettingsSync;
+use crate::plan::host_settings::sync::HostComparison;
 use crate::plan::host_settings::{SettingsSource, StartSettings, reverts};
 use crate::plan::invalid_settings::{self, ProblemsByMember};
 use crate::plan::job::Job;
@@ -64,7 +64,7 @@ pub(super) fn add_to(
     draft: &mut PlanDraft,
     sites: MemberSites,
     review: PreflightResult,
-    sync: &SettingsSync,
+    sync: &HostComparison,
 ) {
     let PreflightResult { mut findings, settings, .. } = review;
     let is_handled = |id| {

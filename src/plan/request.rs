@@ -56,7 +56,7 @@ pub enum PlanTask {
 pub struct ChangeRequest {
     /// The members that `--restart` and `--replace` name.
     pub members: Requests,
-    /// `--reboot`: the members to restart are those whose hosts are rebooted.
+    /// Whether `--reboot` was given. If so, each restart in `members` reboots that member's host.
     pub reboots: bool,
     /// The argument of `--trust`, which says whose data is correct if members hold different data.
     pub trust: Option<String>,
@@ -106,6 +106,7 @@ impl DriftMode {
         !matches!(self, Self::Report)
     }
 
+    /// Whether `--sync-settings` was given. This is not `policy.syncSettings`.
     pub(crate) const fn is_sync(self) -> bool {
         matches!(self, Self::Sync { .. })
     }

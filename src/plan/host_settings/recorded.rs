@@ -15,7 +15,7 @@ use crate::plan::diff::pair::pair;
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
 use crate::plan::host_settings::reverts;
-use crate::plan::host_settings::sync::SettingsSync;
+use crate::plan::host_settings::sync::HostComparison;
 use crate::plan::repairs::may_be_down_for_its_settings;
 use crate::plan::request::{DriftMode, PlanRequest, PlanTask};
 use crate::topology::{Topology, TopologyFile};
@@ -62,7 +62,7 @@ pub(crate) fn drifted(
     recording: &Recording,
     file: &TopologyFile,
     request: &PlanRequest,
-    on_hosts: &SettingsSync,
+    on_hosts: &HostComparison,
 ) -> Result<BTreeSet<Name>, Vec<Finding>> {
     let begun = request.change().and_then(|change| change.begun_restarts.as_ref());
     if !on_hosts.mode.is_sync()
@@ -73,7 +73,7 @@ pub(crate) fn drifted(
         }
 
         // The intent's record already includes what the hosts showed when that apply began.
-        let in_record = compare(draft, recording, file, request, &SettingsSync::default())?;
+        let in_record = compare(draft, recording, file, request, &HostComparison::default())?;
         return Ok(&in_record & begun);
     }
 
@@ -90,7 +90,7 @@ fn compare(
     recording: &Recording,
     file: &TopologyFile,
     request: &PlanRequest,
-    on_hosts: &SettingsSync,
+    on_hosts: &HostComparison,
 ) -> Result<BTreeSet<Name>, Vec<Finding>> {
     let mut restarts = BTreeSet::new();
     if !file.extra_policy.syncs_settings

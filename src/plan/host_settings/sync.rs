@@ -24,7 +24,7 @@ const WITHOUT_HOSTS: &str = "to plan without reading the hosts: `--no-refresh`";
 /// The result of comparing every member's host with the file. A change of settings becomes a restart, whose diff is in
 /// the plan's `hosts` section.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SettingsSync {
+pub(crate) struct HostComparison {
     pub mode: DriftMode,
     /// The members to restart, each with the settings that differ.
     pub restarts: BTreeMap<Name, BTreeSet<SettingName>>,
@@ -56,7 +56,7 @@ struct ComparedMember<'a> {
     was_restarted: bool,
 }
 
-impl SettingsSync {
+impl HostComparison {
     /// Compares each member's host with the file. `record` holds the settings last applied, if `policy.syncSettings` is
     /// on.
     pub(crate) fn new(

@@ -4,7 +4,7 @@ use super::fixture::{Bed, codes};
 use super::review;
 use crate::config::SettingName;
 use crate::evidence::settings_record::SettingsBase;
-use crate::plan::host_settings::sync::SettingsSync;
+use crate::plan::host_settings::sync::HostComparison;
 use crate::plan::request::{DriftMode, PlanRequest};
 
 #[test]
@@ -98,8 +98,12 @@ fn sync_restarts_each_member_that_differs_now_or_at_its_next_start() {
     let drift = DriftMode::Sync { otherwise_refreshes: false };
     let request = PlanRequest { drift, ..PlanRequest::default() };
     let restarts = |bed: &Bed| {
-        let sync =
-            SettingsSync::new(&bed.topology, &bed.recording(), &SettingsBase::default(), &request);
+        let sync = HostComparison::new(
+            &bed.topology,
+            &bed.recording(),
+            &SettingsBase::default(),
+            &request,
+        );
         sync.restarts.keys().map(ToString::to_string).collect::<Vec<_>>()
     };
     bed.ask_for("GOGC", "50");

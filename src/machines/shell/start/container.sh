@@ -4,7 +4,7 @@ start_container() {
   since=$(date +%s)
   if [ "$UNIT" != none ]; then
     [ "$IS_QUADLET" = no ] || enable_quadlet
-    enable_unit
+    enable_and_reload_unit
     request_start
   elif [ -n "$PROJECT_DIR" ]; then
     compose_up

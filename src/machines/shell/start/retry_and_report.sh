@@ -4,7 +4,7 @@ EXITED_AGAIN=76
 
 # start_with FUNCTION: starts etcd, and checks that it does not exit at once. A slow start goes on by itself.
 start_with() {
-  # A first attempt that failed has left a database.
+  # An earlier start of a new member has left a database without a WAL. `may_start` refuses that for other members.
   if [ "$found" = without-log ] && [ -z "$(processes)" ]; then
     mv "$DATA_DIR/member" "$DATA_DIR/member.old-$(date +%s)"
   fi

@@ -1,5 +1,5 @@
 start_unit() {
-  enable_unit
+  enable_and_reload_unit
   give_data_to_unit
   since=$(date +%s)
   request_start
@@ -50,7 +50,7 @@ request_start() {
   done
 }
 
-enable_unit() {
+enable_and_reload_unit() {
   # A new member is ready only when it has caught up, and systemd would kill it after 90 seconds.
   labelled mkdir -p "/run/systemd/system/$UNIT.d"
   printf '[Service]\nTimeoutStartSec=0\n' >"/run/systemd/system/$UNIT.d/zz-long-start.conf"
