@@ -79,7 +79,7 @@ pub use crate::compat::paths::{graph, recipe};
 pub use crate::compat::planning::{PlanOptions, build};
 pub use crate::topology::file::Source;
 
-/// What will be done to a cluster, and everything that people need to judge it.
+/// A plan: the ordered steps that change a cluster, with the observation and findings needed to review them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Plan {
@@ -90,21 +90,21 @@ pub struct Plan {
     pub plan_id: String,
     /// When the cluster was observed.
     pub created_at: String,
-    /// The topology file.
+    /// The topology file that the plan was made from.
     pub source: Source,
-    /// The content of that file.
+    /// The parsed content of the topology file.
     pub topology: Topology,
     /// The cluster: its name in the file, and its live id and version.
     pub cluster: Cluster,
     /// The cluster when the plan was made.
     pub base: Observation,
-    /// What the operator allows.
+    /// The safety limits: whether an outage is allowed, and the minimum fault tolerance.
     pub limits: Limits,
-    /// The plan in numbers.
+    /// The counts of affected members and of steps, and the lowest fault tolerance.
     pub summary: Summary,
     /// What happens to each member, including unchanged ones.
     pub changes: Vec<Change>,
-    /// What is done, in order.
+    /// The steps, in the order in which they are performed.
     pub steps: Vec<Step>,
     /// Warnings, or the reasons why no safe plan exists.
     pub findings: Vec<Finding>,
@@ -118,25 +118,25 @@ pub struct Plan {
     pub stages: Vec<ClusterModel>,
 }
 
-/// A plan in numbers.
+/// A plan's counts of affected members and of steps, and its lowest fault tolerance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Summary {
-    /// Members that join.
+    /// The number of members that join.
     pub add: usize,
-    /// Members that stay and change.
+    /// The number of members that stay and change.
     pub change: usize,
-    /// Members that leave.
+    /// The number of members that leave.
     pub destroy: usize,
     /// The total number of steps.
     pub steps: usize,
-    /// Steps that a person performs.
+    /// The number of steps that a person performs.
     pub manual_steps: usize,
     /// How many voters can be lost at the worst moment.
     pub min_can_lose: i64,
 }
 
-/// One action, on one member.
+/// One step of a plan: an action on one member, with its reason and its effect on the quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Step {
@@ -145,12 +145,12 @@ pub struct Step {
     /// The operation and its member.
     #[serde(flatten)]
     pub action: Action,
-    /// The member's id, unless the plan adds it.
+    /// The member's id. Omitted if the id is not known in advance, as for a learner that the plan adds.
     #[serde(rename = "memberID", default, skip_serializing_if = "Option::is_none")]
     pub member_id: Option<MemberId>,
     /// Why the step is needed.
     pub reason: Cow<'static, str>,
-    /// The steps that come first, and why.
+    /// The earlier steps that this step must wait for, each with the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub depends_on: Vec<Dependency>,
     /// Who performs the step.
@@ -163,7 +163,7 @@ pub struct Step {
     pub after: Standing,
 }
 
-/// A step that comes first, and why.
+/// An earlier step that another step must wait for, and the reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Dependency {
     /// The number of the earlier step.
@@ -176,10 +176,10 @@ pub struct Dependency {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Performer {
-    /// `apply`, by etcd's API.
+    /// `apply` performs the step through etcd's API.
     #[default]
     Api,
-    /// `apply`, on the member's machine.
+    /// `apply` performs the step on the member's host, through the driver.
     Driver,
     /// A person, with the script that `apply` prints.
     Hand,

@@ -14,7 +14,7 @@ pub(super) fn is_needed(start: &Job) -> bool {
     })
 }
 
-/// Compares a started member's settings with the file. Fails with an error if they differ, and with a warning if the
+/// Compares a started member's settings with the file. `Err` is an error if they differ, or else a warning if the
 /// process's settings cannot be read.
 pub(super) fn compare(start: &Job, mut facts: HostFacts) -> Result<(), Finding> {
     let Some(entry) = &start.entry else { return Ok(()) };

@@ -68,7 +68,8 @@ pub fn make_with_advice(
 }
 
 impl PlanDocument {
-    /// Returns this plan with `hint`, which says how to restore the quorum, placed before all other hints.
+    /// Returns this plan with `hint`, which says how to restore the quorum, as the first hint of its most urgent
+    /// finding. On a lost-quorum finding, `hint` replaces the other hints.
     pub(crate) fn with_way_to_quorum(self, hint: Hint) -> Self {
         let mut draft = PlanDraft::of(self);
         let says_so = draft.findings.iter().any(|it| it.is_any_of(Code::NO_QUORUM));

@@ -142,7 +142,8 @@ pub(crate) fn before_first_answer(plan: &PlanDocument, down: &BTreeSet<Name>) ->
     observation
 }
 
-/// Adjusts the last observation of a run when no member answers any more.
+/// Clears the leader, and marks each member that may be running as unknown. Used on a run's last observation when no
+/// member answers any more.
 pub(super) fn after_silence(observation: &mut Observation) {
     observation.leader = None;
     for member in observation.members.iter_mut().filter(|member| member.health.may_run()) {

@@ -20,18 +20,18 @@ use crate::plan::purpose::PlanPurpose;
 /// The default of `policy.minHealthyTime`, as in Nomad.
 const DEFAULT_MIN_HEALTHY_TIME: Duration = Duration::from_secs(10);
 
-/// One thing that is new for a member after its start.
+/// A change that takes effect when a member starts, and that a canary must try first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum StartChange {
-    /// It runs on a host or data directory that it has not used before.
+    /// The member starts for the first time, or on a new host after a move.
     Location,
-    /// It restarts in place, and picks up whatever has changed on its host.
+    /// The member restarts in place, and picks up any changes made on its host.
     Restart,
     Version(Version),
     PeerUrls,
     ClientUrls,
     Setting(SettingName, String),
-    /// Somebody has edited a setting on its host since it last started.
+    /// A setting was edited on the member's host since the member last started.
     HostEdit(String),
 }
 
@@ -68,7 +68,8 @@ impl PlanDocument {
         })
     }
 
-    /// Whether a step is for a member that was not healthy when the plan was made, or for its replacement.
+    /// Whether a step is for a member that had failed when the plan was made, or for the replacement of an unhealthy
+    /// member. A lagging or unstarted member has not failed.
     pub(crate) fn is_repair(&self, step: &Step) -> bool {
         if let Some(member) = step.member_id.and_then(|id| self.base.member(id)) {
             return !matches!(member.health, Health::Healthy | Health::Unstarted | Health::Behind);

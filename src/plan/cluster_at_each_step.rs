@@ -13,7 +13,7 @@ use crate::plan::{Plan, Step, assumed_health};
 use crate::safety::{NamedEvidence, judge};
 
 impl Plan {
-    /// The cluster when every step is done.
+    /// Returns the model of the cluster after the last step.
     pub fn goal(&self) -> &ClusterModel {
         static NOTHING: LazyLock<ClusterModel> = LazyLock::new(ClusterModel::default);
         self.stages.last().unwrap_or(&NOTHING)

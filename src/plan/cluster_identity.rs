@@ -32,7 +32,7 @@ pub(super) fn check(draft: &PlanDraft, task: &PlanTask) -> Result<(), Finding> {
     }
 }
 
-/// Refuses a plan with `--bootstrap` that would take a member away from the cluster that answers.
+/// Refuses a plan with `--bootstrap` that would remove or rename a member of the cluster that answers.
 pub(super) fn check_changes(draft: &PlanDraft, task: &PlanTask) -> Result<(), Finding> {
     let is_bootstrap = matches!(task, PlanTask::Change(asked) if asked.continues_bootstrap);
     let is_harmful = |change: &&Change| change.kind.removes() || change.kind == ChangeKind::Rename;
@@ -132,7 +132,8 @@ pub(crate) fn offer_bootstrap(mut why: Vec<Finding>, topology: &Topology) -> Vec
     why
 }
 
-/// Whether the file has the cluster's id, or one of its peer URLs. A shared name proves nothing.
+/// Whether the file sets `cluster.id`, or has one of the cluster's peer URLs. A shared name proves nothing, and neither
+/// do the defaults of an unconfigured etcd.
 fn is_tied_to_file(draft: &PlanDraft) -> bool {
     if is_lookalike(&draft.topology, &draft.base) {
         return false;

@@ -99,7 +99,7 @@ struct UpkeepPlanner<'a> {
     request: &'a UpkeepRequest,
     databases: &'a Databases,
     links: &'a NamedEvidence,
-    /// An apply that has not finished.
+    /// The intent of an earlier apply that did not finish, if any.
     earlier: Option<&'a Intent>,
 }
 

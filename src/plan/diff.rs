@@ -41,7 +41,7 @@ pub struct Change {
     pub reason: Cow<'static, str>,
 }
 
-/// What happens to a member.
+/// The kind of change that a plan makes to a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::Display)]
 #[serde(rename_all = "camelCase")]
 #[strum(serialize_all = "camelCase")]
@@ -219,7 +219,8 @@ pub(crate) fn own_name(old: &LiveMember, topology: &Topology, live: &Observation
 }
 
 impl Change {
-    /// Whether the wanted member arrives on a host where it did not run before.
+    /// Whether the change adds, replaces or moves a member, so that its entry needs a new location or new data. Also
+    /// true for a plain removal, which has no entry.
     pub fn arrives(&self) -> bool {
         self.member_id.is_none() || self.kind.removes() || self.kind == ChangeKind::Move
     }

@@ -21,7 +21,7 @@ use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 use crate::topology::{Hooks, SshAccess};
 
-/// What will be done to a cluster, and everything that people need to judge it.
+/// A plan: the ordered steps that change a cluster, with the observation and findings needed to review them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, JsonSchema)]
 #[schemars(rename = "Plan")]
 pub struct PlanDocument {
@@ -30,10 +30,12 @@ pub struct PlanDocument {
     /// The id for `apply --expect`, which is the same in all plans of one change. A refused plan has none.
     #[serde(rename = "changeID", default, skip_serializing_if = "Option::is_none")]
     pub(super) change_id: Option<String>,
-    /// A digest of the hooks and the policies of the file that `topology` has no field for.
+    /// A digest of the file's hooks, `policy.onFailedJoin`, `policy.syncSettings` and ssh options under `connect`,
+    /// which `topology` has no fields for.
     #[serde(rename = "extrasDigest", default, skip_serializing_if = "Option::is_none")]
     pub(super) extras_digest: Option<String>,
-    /// `apply` may restart each new learner once, if it stalls after its snapshot. A program may skip that.
+    /// Whether `apply` may restart each new learner once, if the learner stalls after its snapshot. A program that
+    /// applies the plan may ignore this field.
     #[serde(rename = "restartsStalledLearners", default, skip_serializing_if = "json::is_default")]
     pub(super) restarts_stalled_learners: bool,
     /// `policy.minHealthyTime`, if the file sets it. The `changeID` does not cover it.
@@ -42,13 +44,15 @@ pub struct PlanDocument {
     /// What `apply` must do besides the steps. A plan that has this section has `formatVersion` 3.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(super) requires: Requirements,
-    /// What was seen on the hosts, and the settings that `apply` writes.
+    /// The facts read from the hosts, and the settings that `apply` writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) hosts: Option<HostSection>,
-    /// For a recovery after a power cut: what the survivors had received. If that is unchanged, `apply` need not wait.
+    /// For a recovery after a power cut: the peer traffic that the survivors had received. If no more has arrived
+    /// since, `apply` need not wait for silence again.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(super) silence: Silence,
-    /// What the plan is for. It is not saved, but derived from the requirements and steps when a plan is read.
+    /// The kind of plan, such as a change or a recovery. It is not saved, but derived from the requirements and steps
+    /// when a plan is read.
     #[serde(skip)]
     pub(super) purpose: PlanPurpose,
 }
@@ -62,7 +66,7 @@ pub(crate) struct Requirements {
     /// Stop and remove a learner that does not start or catch up in time: `policy.onFailedJoin: remove`.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) remove_failed_joins: bool,
-    /// Whose data differs, and whose is trusted.
+    /// The members whose data differs, and the members whose data is trusted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) divergence: Option<Divergence>,
     /// The step `restore` works in place, by one isolated start with etcd's `--force-new-cluster`.
@@ -74,7 +78,7 @@ pub(crate) struct Requirements {
     /// The first step starts a new cluster, and only if all hosts are still empty.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) bootstrap: bool,
-    /// The restarts are for the settings in `hosts`: exactly those are written.
+    /// `apply` must write exactly the settings listed in `hosts`, because the restarts are planned for those settings.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) exact_settings: bool,
     /// `policy.allowOutage`: a restart stops all writes, because the cluster has fewer than three voters.
@@ -89,10 +93,10 @@ pub(crate) struct Requirements {
     /// A step enables or cancels a downgrade.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) downgrade: bool,
-    /// The steps stop the whole cluster for good, which is confirmed by its name.
+    /// The steps stop the whole cluster permanently. The operator confirms this with the cluster's name.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) destroy: bool,
-    /// The members are reached with the help of their hosts.
+    /// How ssh is used to reach the members: `connect.via`, `connect.credentials` and `connect.sshLike`.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) ssh_access: SshAccess,
     /// The operator's programs that run around the steps.
@@ -145,7 +149,7 @@ impl PlanDocument {
         }
     }
 
-    /// What the plan is for.
+    /// Returns the kind of plan, such as a change or a recovery.
     pub const fn purpose(&self) -> PlanPurpose {
         self.purpose
     }
@@ -210,7 +214,7 @@ impl PlanDocument {
         Some(&self.hosts.as_ref()?.sites)
     }
 
-    /// What `apply` must do besides the steps.
+    /// Returns the plan's requirements: the features that `apply` must support besides the steps.
     pub(crate) const fn requires(&self) -> &Requirements {
         &self.requires
     }

@@ -115,7 +115,7 @@ impl PlanDraft {
         self.plan.findings.extend(findings);
     }
 
-    /// Adds the warnings that the plan does not have yet.
+    /// Adds warnings. One that the plan already has only updates the details of the existing finding.
     pub(super) fn warn(&mut self, warnings: Vec<Finding>) {
         self.plan.merge_warnings(warnings);
     }

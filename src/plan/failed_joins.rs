@@ -40,7 +40,7 @@ impl Plan {
 }
 
 impl PlanDocument {
-    /// Whether the plan has announced that this start may be followed by a restart.
+    /// Whether `step` is the first start of a learner, and the plan allows restarting that learner if it stalls.
     pub(crate) fn may_restart_learner(&self, step: &Step) -> bool {
         self.restarts_stalled_learners && self.is_first_start_of_learner(step)
     }

@@ -31,17 +31,21 @@ pub struct Job {
     pub task: HostTask,
     /// The larger operation that the task belongs to, such as a bootstrap or a restore.
     pub kind: JobKind,
-    /// The member as the cluster lists it, or did before it was removed. `None`: it is not listed yet.
+    /// The member as the cluster lists it, or did before it was removed. `None`: the member is not listed yet, is
+    /// treated as new, or was not looked up.
     pub live: Option<LiveMember>,
-    /// The member's entry in the topology file. `None`: the member is being removed.
+    /// The member's entry in the topology file. `None`: the member has no entry, as when it is removed, or the job was
+    /// built from only a name and a location.
     pub entry: Option<MemberSpec>,
     /// The listeners that a start closes, because the file has dropped them.
     pub closes: Urls,
     /// The settings whose original values on the host a start saves or restores.
     pub managed: ManagedSettings,
-    /// Every member that the cluster lists, including this one, each with a unique name.
+    /// The members that the cluster lists, each with a unique name and its peer URLs. Empty if the job was built
+    /// without a member list, as for a probe or a restore.
     pub members: Vec<(Name, Urls)>,
-    /// The cluster's id. `None`: these members start a sandbox together.
+    /// The cluster's id. `None`: the job was built without a cluster, as by `Job::start` and `Job::at_home`. The
+    /// members of a sandbox start together that way.
     pub cluster: Option<ClusterId>,
 }
 
@@ -61,7 +65,7 @@ pub enum JobKind {
     },
     /// A recovery in which the survivor drops the other members, and the cluster keeps this id.
     InPlace(ClusterId),
-    /// Making room for a member that joins: the job's member was removed earlier, and has left its data there.
+    /// The renaming of data that a removed member left behind, so that a new member can join at that location.
     RemovedData,
 }
 
@@ -187,7 +191,8 @@ impl Job {
         }
     }
 
-    /// Takes the new ids from a restore step: they cannot be queried before the member starts.
+    /// Returns this job with the new member and cluster ids if `op` is a restore. Those ids cannot be queried before
+    /// the member starts.
     fn restored(self, op: Op<'_>) -> Self {
         if let Op::Restore { cluster, new_member, peer_urls, .. }
         | Op::ForceNewCluster { cluster, survivor: new_member, peer_urls, .. } = op
@@ -230,7 +235,8 @@ impl Job {
         !self.is_new() && matches!(self.kind, JobKind::Restore { .. })
     }
 
-    /// Whether the plan puts the member's data onto the job's host.
+    /// Whether the job's member is new, or is the first member of a restored cluster. Either way, its host may have no
+    /// settings for it yet.
     pub(crate) fn arrives(&self) -> bool {
         self.is_new() || self.is_restored()
     }

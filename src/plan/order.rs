@@ -109,7 +109,7 @@ struct LiveMemberProperties {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct EquivalenceClass {
     own: usize,
-    /// The likenesses of the nodes that depend on this node.
+    /// The properties of the nodes that depend on this node, each as the index of the first node that has them.
     waiting: BTreeSet<usize>,
 }
 

@@ -22,10 +22,10 @@ use crate::storage::{UnpackedBackup, contents};
 
 /// A backup that is uploaded to the host for a restore.
 struct BackupUpload<'a> {
-    /// Its path on this machine.
+    /// The backup's path on this machine.
     path: &'a str,
     sha256: &'a str,
-    /// Its path on the host: in the data directory, whose disk is sized for the database.
+    /// The backup's path on the host: in the data directory, whose disk is sized for the database.
     to: String,
 }
 
@@ -52,7 +52,8 @@ impl SshDriver {
         probed.run(&["rm", "-f", &backup.to]).await.map(drop)
     }
 
-    /// Finds or uploads what a restore needs, and returns the host with those paths. Any other job needs nothing.
+    /// Finds or uploads the programs and backup for a restore, and returns the script inputs with their paths. Other
+    /// jobs get only the probed inputs.
     pub(super) async fn provide_restore_tools(
         &self,
         job: &Job,

@@ -49,13 +49,13 @@ pub(super) struct RootShell {
     input: ChildStdin,
     output: BufReader<ChildStdout>,
     errors: ChildStderr,
-    /// What has arrived on stderr since the last script began.
+    /// The bytes received on stderr since the last script began.
     pub stderr: Vec<u8>,
     /// The line that delimits scripts and their output. It is random, so that no data contains it.
     mark: String,
 }
 
-/// Why a shell is of no further use.
+/// The reason why a root shell can no longer be used.
 #[derive(Debug)]
 pub(super) enum ShellFailure {
     /// The script or ssh has ended too soon, with the status of the script or with [`SSH_FAILED`].
@@ -66,7 +66,7 @@ pub(super) enum ShellFailure {
     Asks,
 }
 
-/// What a host answers to a login.
+/// A host's first response to a login: a ready root shell, or sudo's password prompt.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum LoginGreeting {
     Ready,

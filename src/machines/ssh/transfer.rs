@@ -57,13 +57,13 @@ pub(crate) type OnProgress<'a> = dyn FnMut(&CopyProgress) + Send + 'a;
 #[derive(Debug, Default)]
 pub(super) struct DigestCache(Mutex<BTreeMap<Name, (DirectoryDigests, DirectoryDigests)>>);
 
-/// The two ends of a move.
+/// A transfer of a member's data from its old host to its new host.
 struct DataTransfer<'a> {
     source: TransferHost<'a>,
     target: TransferHost<'a>,
 }
 
-/// One host of a move, as a probe has just found it.
+/// The source or target host of a move, with its freshly probed facts and its known block digests.
 struct TransferHost<'a> {
     ssh: &'a SshClient,
     job: Job,

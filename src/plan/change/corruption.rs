@@ -26,7 +26,8 @@ pub(crate) fn disarm(steps: &mut Vec<Step>, plan: &Plan, former: &BTreeSet<Membe
     splice(steps, at, step, why);
 }
 
-/// How many steps must be done before the alarm can be disarmed.
+/// Returns how many steps must be done before the CORRUPT alarm can be disarmed. Returns `None` if there is no alarm,
+/// or a member that may be corrupt stays.
 fn first_chance(steps: &[Step], plan: &Plan, former: &BTreeSet<MemberId>) -> Option<usize> {
     plan.base.disturbances.get(&Disturbance::Corrupt)?;
 

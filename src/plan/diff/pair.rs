@@ -8,7 +8,7 @@ use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::topology::{MemberSpec, Topology};
 
-/// Entries and live members, paired.
+/// The result of matching the file's entries to the live members.
 #[derive(Clone, Debug, Default)]
 pub struct Pairing<'a> {
     /// The entries that match a live member, each with that member.

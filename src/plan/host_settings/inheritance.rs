@@ -26,9 +26,10 @@ pub(crate) struct SettingsSource<'a> {
 }
 
 impl<'a> SettingsSource<'a> {
-    /// Chooses the peer, in this order of preference: the member that the entry replaces, a member that leaves,
-    /// the leader, any other member. The choice does not depend on the plan, so that a probe can already look
-    /// for the files that the entry will need.
+    /// Chooses the peer to inherit from. Prefers, in this order: the member that matches the entry, a member that may
+    /// be running, a member that leaves, the leader.
+    ///
+    /// The choice does not depend on the plan, so that a probe can already look for the files that the entry will need.
     pub(crate) fn choose(
         entry: &'a MemberSpec,
         topology: &Topology,

@@ -93,12 +93,12 @@ fn displaced_by_closed_wildcard(
     original.value.split(',').map(|url| Url::observed(url.trim())).filter(was_displaced).collect()
 }
 
-/// The listeners for peers, or those for clients.
+/// The inputs for computing one listen setting of a member: either its peer or its client listen URLs.
 struct ListenerSetting<'a> {
     key: SettingName,
     wanted: &'a Urls,
     advertised: &'a Urls,
-    /// What the member advertises now.
+    /// The URLs that the member advertises now, or `None` for a new member.
     before: Option<&'a Urls>,
 }
 

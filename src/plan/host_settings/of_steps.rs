@@ -53,7 +53,8 @@ impl PlanDocument {
         shown
     }
 
-    /// How the host differs from the file before a restart. Returns `None` if it matches, or was not read.
+    /// Returns how the host differs from the file before a restart. Returns `None` if the host matches or was not read,
+    /// or if the step is not a restart that applies settings.
     pub(crate) fn drift_at(&self, step: &Step) -> Option<MemberDrift> {
         if !step.op().restarts() || !step.op().applies_settings() {
             return None;
@@ -191,7 +192,8 @@ impl PlanDocument {
         Urls::default()
     }
 
-    /// The member that a step's member replaces on the same host, where it finds that member's settings.
+    /// Returns the id of the member that the step's member replaces on the same host. The old member's settings are
+    /// still on that host.
     fn predecessor(&self, step: &Step) -> Option<MemberId> {
         let mut replaced = self.changes.iter().filter(|change| change.kind.removes());
         let change = replaced.find(|change| change.entry.as_ref() == Some(&step.action.member))?;

@@ -23,7 +23,7 @@ use crate::plan::job::Job;
 use crate::plan::request::PlanRequest;
 use crate::topology::{MemberSpec, SettingsPolicy, Topology, TopologyFile};
 
-/// Whether the file's driver keeps the values that it overrides.
+/// Whether the driver saves the original value of each setting that it overrides, so that it can be restored later.
 pub(crate) fn keeps_originals(topology: &Topology) -> bool {
     let driver = topology.driver.capabilities();
     driver.runs_locally || (driver.probes_hosts && topology.host.settings == SettingsPolicy::Write)

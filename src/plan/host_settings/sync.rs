@@ -52,7 +52,7 @@ struct ComparedMember<'a> {
     closed: Urls,
     live: &'a LiveMember,
     site: &'a MemberSite,
-    /// Whether an unfinished apply restarts it. Its new settings may be why it is down.
+    /// Whether an unfinished apply includes a restart of this member. The new settings may be why the member is down.
     was_restarted: bool,
 }
 

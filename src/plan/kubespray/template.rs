@@ -129,7 +129,7 @@ pub(super) fn variables(
 /// One host's settings, while they are being assigned to variables.
 struct HostVariables {
     remaining: SettingValues,
-    /// kubespray's own variables.
+    /// The variables that kubespray defines for individual settings, such as `etcd_snapshot_count`.
     own: AnsibleVariables,
     /// The entries of `etcd_extra_vars` that override a fixed line.
     extra: SettingValues,

@@ -24,7 +24,7 @@ use crate::topology::Topology;
 /// The dependency graph. A node holds one member's steps, and an edge holds the reason why its source comes first.
 pub type Graph<'a> = DiGraph<Sequence<'a>, &'static str>;
 
-/// Nodes in their order, each with its steps.
+/// The nodes of the dependency graph in execution order, each with its steps.
 pub type Order = Vec<(NodeIndex, Vec<Step>)>;
 
 /// The preferred order of changes. Each string says why its phase follows the previous one.

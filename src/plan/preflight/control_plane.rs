@@ -170,7 +170,7 @@ impl PreflightChecker<'_> {
         })
     }
 
-    /// Whether the member's host is left without a member.
+    /// Whether the plan removes or stops this member, and starts no member on its host.
     fn leaves_for_good(&self, member: &LiveMember) -> bool {
         let host = self.plan.topology.place_of(member).host;
         self.has_step_for(member, |op| matches!(op, Op::Remove | Op::Stop { .. }))

@@ -51,7 +51,7 @@ impl PodInstaller {
         }
     }
 
-    /// Says how to put a setting into the installer's configuration.
+    /// Returns the hint that says how to set or remove a setting in the installer's configuration.
     fn help(self, key: &SettingName, value: Option<&str>, differs_by_host: bool) -> String {
         if !differs_by_host && let Some(name) = self.own_variable(key) {
             return match value {

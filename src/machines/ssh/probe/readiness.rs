@@ -285,7 +285,7 @@ fn applicable<const N: usize>(
     all.into_iter().filter_map(|(topic, question)| Some((topic, question?))).collect()
 }
 
-/// The question about each file that etcd reads, by its path.
+/// Builds a readability question for each file that etcd reads, and for its clients' certificates, keyed by path.
 fn file_questions(facts: &HostFacts, values: &SettingValues) -> BTreeMap<String, String> {
     // Include the current certificates: a member uses them with its peers until its own restart.
     let running = facts.process.as_ref().and_then(|process| process.settings.as_ref());

@@ -16,11 +16,11 @@ use crate::machines::ssh::probe::session::{ProbeAnswer, question};
 pub(in crate::machines::ssh) struct InstalledEtcdplan {
     pub path: String,
     pub sha256: String,
-    /// What `--version` prints.
+    /// The output of `etcdplan --version`.
     pub version: String,
 }
 
-/// One of etcd's programs.
+/// An etcd program found on a host, such as `etcd` or `etcdutl`.
 #[derive(Debug)]
 pub(in crate::machines::ssh) struct EtcdTool {
     pub name: String,
@@ -65,7 +65,7 @@ impl ProbedHost<'_> {
         Ok(answers.last().and_then(|answer| readiness::installed(answer, None)))
     }
 
-    /// The etcdplan that this command has uploaded, if the host still has it.
+    /// Returns the path of the etcdplan binary that this command uploaded, if the host still has it.
     pub(in crate::machines::ssh) async fn uploaded(&self) -> Result<Option<String>, Finding> {
         Ok(self.ask("uploaded".to_owned()).await?.get("path").map(str::to_owned))
     }

@@ -43,8 +43,8 @@ impl HostInventory<'_> {
         self.candidates(&anywhere).into_iter().chain(target.data_without_wal()).collect()
     }
 
-    /// Compares where a member runs with the file's unit and directories. Returns `None` if they agree, or if the
-    /// member is not found.
+    /// Compares where a member runs with the file's unit and directories. Returns `None` if they agree, the file names
+    /// none of them, or the member is not found.
     pub(super) fn displaced(&self, target: &ProbeTarget) -> Option<DisplacedMember> {
         let anywhere = target.anywhere()?;
         let found = self.find_member(&anywhere, None);

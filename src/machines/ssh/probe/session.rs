@@ -21,7 +21,7 @@ pub(super) struct ProbeSession<'a> {
     pub host: String,
 }
 
-/// What one question printed.
+/// The output of one probe command on a host.
 #[derive(Default)]
 pub(super) struct ProbeAnswer(pub String);
 

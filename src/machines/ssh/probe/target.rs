@@ -116,7 +116,7 @@ impl ProbeTarget {
             && !topology.policy.wipe_removed
     }
 
-    /// The known directories, with `found` as the fallback for each.
+    /// Returns the target's data and WAL directories, using those of `found` where the target has none.
     pub(super) fn directories_or(&self, found: DataAndWalDirs) -> DataAndWalDirs {
         DataAndWalDirs {
             data: self.data_dir.clone().unwrap_or(found.data),

@@ -32,7 +32,7 @@ impl BlockBatch {
         }
     }
 
-    /// The numbers of its blocks.
+    /// Returns the numbers of the batch's blocks within the file.
     pub(super) fn blocks(&self) -> impl Iterator<Item = u64> {
         self.ranges.iter().flat_map(|range| range.start / BLOCK..range.end.div_ceil(BLOCK))
     }

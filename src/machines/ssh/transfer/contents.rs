@@ -25,7 +25,7 @@ struct FileDigests {
     digests: BTreeMap<u64, u128>,
 }
 
-/// Who writes to a directory.
+/// The program that writes to a listed directory. This decides whether a very recent change time can be trusted.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum DirectoryWriter {
     /// etcd may write at any moment.

@@ -159,7 +159,7 @@ fn set(states: &watch::Sender<LoginStates>, host: &str, state: LoginState) {
     states.send_modify(|states| drop(states.insert(host.to_owned(), state)));
 }
 
-/// The longest that a successful login has taken.
+/// Returns the longest login time among the open masters, or `None` if no master is open.
 fn slowest(states: &LoginStates) -> Option<Duration> {
     states
         .values()
