@@ -344,7 +344,8 @@ impl Machines {
         ssh.end_outage().await
     }
 
-    /// Makes sure that the plan's restore has what it needs, before any member is stopped. Reports each upload to `say`.
+    /// Checks or provides the backup and tools for the plan's restore, before any member is stopped. Reports each
+    /// upload to `say`.
     pub(crate) async fn prepare_restore(
         &self,
         plan: &PlanDocument,

@@ -22,7 +22,7 @@ use crate::evidence::settings_record::RecordedOriginals;
 /// The key that records the last apply. Every observation reads it.
 pub const LAST_APPLY_KEY: &str = "etcdplan/last-apply";
 
-/// How far the restarts of a plan have come.
+/// The progress of a plan's restarts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct Restarted {
     /// The members that were restarted, each with the start time of the new process if it reports one.
@@ -64,7 +64,8 @@ pub struct Intent {
     /// The members whose recorded settings the plan changes.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) with_new_settings: BTreeSet<MemberId>,
-    /// Whether its starts write `host.env` without a record, so that nothing shows which members have it.
+    /// Whether the plan's starts write `host.env` without a record, so that nothing shows which members have those
+    /// settings.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) writes_unrecorded_settings: bool,
     /// The members that the steps call by a name that they do not have yet.
@@ -96,13 +97,13 @@ impl Intent {
         is_upkeep(&self.steps)
     }
 
-    /// Returns the members that its steps restart.
+    /// Returns the members that the plan's steps restart.
     pub(crate) fn restarts(&self) -> BTreeSet<Name> {
         let restarts = self.steps.iter().filter(|step| step.op().restarts());
         restarts.map(|step| step.member.clone()).collect()
     }
 
-    /// Whether the apply has restarted this member, or has asked for that.
+    /// Whether the apply has requested or completed a restart of this member, or a reboot of its host.
     pub(crate) fn has_restarted(&self, member: MemberId) -> bool {
         self.restarted.done.contains_key(&member)
             || self.restarted.asked.contains_key(&member)

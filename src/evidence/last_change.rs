@@ -12,14 +12,14 @@ use crate::cluster::observation::LiveMember;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LastChange {
-    /// The plan that was applied.
+    /// The id of the plan that was applied.
     #[serde(rename = "planID")]
     pub plan_id: String,
-    /// The digest of its topology, as the change id covers it.
+    /// The digest of the plan's topology, as used in the change id.
     pub topology: String,
     /// Whether every step was done, and the members then had the same data and the right version.
     pub finished: bool,
-    /// The members that were down before the first attempt at that topology.
+    /// The members that were down before the first attempt to apply this topology.
     pub down_before: BTreeSet<MemberId>,
     /// The members that were started since the previous change finished. Each is recorded before its start.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

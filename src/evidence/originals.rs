@@ -21,7 +21,7 @@ pub struct OriginalsFile(BTreeMap<SettingName, OverriddenSetting>);
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct OverriddenSetting {
     original: String,
-    /// The value that etcdplan wrote. During a write, it has both the old and the new one.
+    /// The values that etcdplan wrote: normally one, but both the old and the new value during a write.
     written: BTreeSet<String>,
 }
 
@@ -93,7 +93,8 @@ impl OriginalsFile {
         self.0.iter().map(|(key, entry)| (key.clone(), entry.original.clone())).collect()
     }
 
-    /// Returns the values that etcdplan wrote last.
+    /// Returns the value that etcdplan wrote for each setting. After an interrupted write, it may be the old or the new
+    /// one.
     pub(crate) fn written(&self) -> SettingValues {
         let written = self.0.iter().filter_map(|(key, entry)| Some((key, entry.written.first()?)));
         written.map(|(key, value)| (key.clone(), value.clone())).collect()

@@ -25,13 +25,13 @@ use crate::evidence::hosts::Certificate;
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Lack")]
 pub(crate) enum PeerCertificateDefect {
-    /// The host of the member's peer URL.
+    /// The certificate does not name the host of any of the member's peer URLs.
     #[strum(to_string = "is not for the host of its peer URL")]
     Name,
-    /// The usage with which the member accepts connections.
+    /// The certificate lacks the `serverAuth` usage, which the member needs to accept connections.
     #[strum(to_string = "lacks the usage serverAuth")]
     ServerAuth,
-    /// The usage with which it opens connections, unless it has a second certificate for that.
+    /// The certificate with which the member connects to its peers lacks the `clientAuth` usage.
     #[strum(to_string = "lacks the usage clientAuth")]
     ClientAuth,
 }

@@ -11,7 +11,7 @@ pub type ProcessIds = BTreeSet<u32>;
 pub struct ProcessCounters {
     /// The CPU time that the process has used.
     pub cpu_time: Option<Duration>,
-    /// How often it had served its metrics before this reading.
+    /// How many times the process had served its metrics before this reading.
     pub scrapes: Option<u64>,
 }
 

@@ -19,7 +19,7 @@ pub(crate) struct Reboots(pub BTreeMap<MemberId, HostRebootState>);
 pub(crate) enum HostRebootState {
     /// The reboot is planned, and has not been requested yet.
     Due,
-    /// The hook has succeeded, and the request may have reached the host.
+    /// The reboot request may have reached the host. Any `beforeReboot` hook has succeeded.
     Requested {
         /// The id of the boot before the request, if the driver can tell.
         boot: Option<BootId>,
@@ -30,7 +30,7 @@ pub(crate) enum HostRebootState {
     Done,
 }
 
-/// A text that differs for each boot of a host.
+/// An identifier that changes each time a host boots.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BootId(pub String);
 

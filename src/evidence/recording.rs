@@ -43,7 +43,7 @@ pub struct Recording {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Evidence {
-    /// How the members' data compares. If it differs, the recording has `formatVersion` 3.
+    /// The result of comparing the members' data. If the data differs, the recording has `formatVersion` 3.
     #[serde(skip_serializing_if = "json::is_default")]
     pub data: Comparison,
     /// The revision and the space in use, by member id.
@@ -55,10 +55,10 @@ pub struct Evidence {
     /// Former members whose CORRUPT alarm is still active.
     #[serde(rename = "removedCorrupt", skip_serializing_if = "BTreeSet::is_empty")]
     pub removed_corrupt: BTreeSet<MemberId>,
-    /// When the certificates expire. They are judged by `observedAt`.
+    /// The expiry dates of the certificates. A plan compares them with `observedAt`.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) certificates: Certificates,
-    /// What the last apply set out to do, unless it has finished.
+    /// The inputs and progress of the last apply, if it is unfinished.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub intent: Option<Intent>,
     /// The settings that each member was last given.
@@ -85,7 +85,7 @@ pub struct Evidence {
     /// The hosts on which the `install` hook may have left an etcd that has not run there yet.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) installs: InstallRecords,
-    /// What `--check-hosts` has seen on the hosts.
+    /// The facts about the members' hosts, if they were probed, as with `--check-hosts`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hosts: Option<MemberSites>,
     /// The features in use that affect an upgrade to the file's version.
@@ -97,13 +97,13 @@ pub struct Evidence {
     /// The quota that each start will run with, by the check of its host.
     #[serde(skip)]
     pub(crate) quotas_on_hosts: BTreeMap<Name, Size>,
-    /// For a recovery: what is left of the lost cluster.
+    /// The evidence from the disks and surviving members, for a recovery, or for a start or `--destroy` in an outage.
     #[serde(skip)]
     pub remains: RecoveryEvidence,
     /// The URLs of new members at which something accepts connections.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) listening: Vec<Url>,
-    /// The findings of checks that need I/O of their own: those of a backup, of a key, and of a driver that probes no hosts.
+    /// The findings of checks that need their own I/O, such as those of a backup, of etcdplan's keys, and of the hosts.
     #[serde(skip)]
     pub(crate) checks: Vec<Finding>,
 }
@@ -132,7 +132,7 @@ impl Recording {
         json::write(&written)
     }
 
-    /// Reads a recording of any format.
+    /// Parses a recording in the base or the extended format version.
     pub fn from_json(text: &str) -> Result<Self, Finding> {
         let mut fields: Value = json::read(text).map_err(|error| invalid_recording(&error))?;
         let live = match fields.get_mut("formatVersion") {

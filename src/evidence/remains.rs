@@ -22,7 +22,7 @@ pub struct RecoveryEvidence {
     pub accepts_foreign_backup: bool,
     pub(crate) hosts: HostStates,
     pub(crate) silence: Silence,
-    /// What disks and members say about v2 keys.
+    /// Whether each inspected disk and answering member has keys of the v2 API.
     pub(crate) v2_keys: Vec<V2KeysReport>,
     /// The highest revision that a member or a disk shows. Members are asked only if there is a backup.
     pub(crate) revision: Option<u64>,
@@ -41,7 +41,7 @@ pub(crate) struct HalfDoneRestore {
     /// The member whose host has the restored data.
     pub member: Name,
     pub data: UnstartedRestore,
-    /// The revision of that data, which the restore may have raised.
+    /// The revision of the restored data, which the restore may have raised.
     pub revision: Option<u64>,
     /// The old data on the same host.
     pub replaced: Option<Disk>,
@@ -52,17 +52,17 @@ pub(crate) struct HalfDoneRestore {
 pub struct BackupFacts {
     /// The revision that etcd has when it starts on this database.
     pub revision: u64,
-    /// The version of the cluster that wrote it.
+    /// The version of the cluster that wrote the backup.
     pub version: Option<Version>,
-    /// The size of its file.
+    /// The size of the backup's database file.
     pub size: Size,
-    /// Whether it was saved while a downgrade was enabled.
+    /// Whether the backup was saved while a downgrade was enabled.
     pub is_downgrading: bool,
     /// Whether authentication is enabled.
     pub has_authentication: bool,
-    /// How many keys it has, if they were counted.
+    /// The number of keys in the backup, if they were counted.
     pub keys: Option<u64>,
-    /// When it was taken, in seconds since 1970, if its name says so.
+    /// When the backup was taken, in seconds since 1970, if its file name has the time.
     pub taken_at: Option<i64>,
 }
 
@@ -122,7 +122,8 @@ pub(crate) struct Revisions {
 }
 
 impl Revisions {
-    /// By how much a new cluster raises its revisions, so that no watcher goes back in time.
+    /// The amount by which a restore raises the revision, in addition to the lost revisions, so that no watcher goes
+    /// back in time.
     pub(crate) const BUMP: u64 = 1_000_000_000;
 
     /// Returns the number of revisions that restoring the backup loses.

@@ -25,7 +25,7 @@ pub(crate) struct ReviewedScope {
     pub(crate) file: String,
     /// The effects of the change, and the safety checks that it overrides.
     pub(crate) effects: BTreeSet<String>,
-    /// How many voters can be lost at the worst moment.
+    /// How many voter failures the cluster tolerates at the worst moment of the change.
     pub(crate) min_can_lose: i64,
     /// The recorded values that the change replaces, except those of secrets.
     #[serde(default, skip_serializing_if = "json::is_default")]

@@ -120,7 +120,7 @@ struct SecretVariables {
 }
 
 impl Secrets {
-    /// Replaces what looks secret in `host.env` and `host.vars` by [`WITHHELD`].
+    /// Replaces the values in `host.env` and `host.vars` that look secret by [`WITHHELD`], and returns the real values.
     pub(crate) fn withhold(topology: &mut Topology) -> Self {
         let members = topology.members.iter_mut().map(|entry| {
             (entry.name.clone(), SecretVariables::take(&mut entry.host.env, &mut entry.host.vars))

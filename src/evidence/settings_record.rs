@@ -58,9 +58,9 @@ pub struct SettingsBase {
 )]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum WhyLeftAlone {
-    /// The host had the same value before the file named it.
+    /// The host had the same value before the file named the setting.
     Original,
-    /// Someone else has changed it on the host.
+    /// Someone else has changed the setting on the host.
     Overwritten,
 }
 
@@ -230,7 +230,8 @@ impl SettingsBase {
         ManagedSettings { named, dropped: self.dropped(id, entry), recorded: self.originals_of(id) }
     }
 
-    /// Returns a member's recorded originals. A setting that an earlier release has recorded counts as not set.
+    /// Returns a member's recorded originals. A setting that an earlier release recorded without one gets an empty
+    /// original, which means "not set".
     pub(crate) fn originals_of(&self, id: MemberId) -> SettingValues {
         let mut originals = self.originals.0.get(&id).cloned().unwrap_or_default();
         for key in self.given.0.get(&id).into_iter().flat_map(BTreeMap::keys) {
@@ -241,7 +242,7 @@ impl SettingsBase {
         originals
     }
 
-    /// Notes that a member was found to run with its entry.
+    /// Records that a member already runs with the settings of its entry in the topology file.
     pub(crate) fn mark_found(&mut self, id: MemberId, entry: &MemberSpec) {
         let (dropped, entry) = (self.dropped(id, entry), self.with_reverts(id, entry));
         self.given.confirm(id, &entry);

@@ -14,9 +14,9 @@ use crate::evidence::histogram::Histogram;
 pub(crate) struct SpeedMetrics {
     /// How long the process has run, by the member's own clock.
     pub uptime_seconds: Option<u64>,
-    /// Whether it was the leader at any reading.
+    /// Whether the member was the leader at any reading.
     pub has_led: bool,
-    /// Whether it knew a leader at every reading, and was not busy with a snapshot of raft.
+    /// Whether the member knew a leader at every reading, and was not transferring a raft snapshot.
     #[serde(default)]
     pub expects_entries: bool,
     pub wal_fsync: Latency,
@@ -25,10 +25,10 @@ pub(crate) struct SpeedMetrics {
     pub round_trips: BTreeMap<MemberId, Latency>,
     /// The leader changes that the member has seen. The first leader of a process is not counted.
     pub leader_changes: Counter,
-    /// How often it has handed the leadership over because a client asked for that.
+    /// How many times the member transferred its leadership at a client's request.
     #[serde(default)]
     pub leader_transfers: Counter,
-    /// Heartbeats that it sent too late as the leader.
+    /// The heartbeats that the member sent too late while it was the leader.
     pub late_heartbeats: Counter,
     pub failed_proposals: Counter,
     /// Requests that took more than 100 ms to apply. etcd counts slow reads too.
@@ -45,7 +45,7 @@ pub(crate) struct SpeedMetrics {
 pub(crate) struct ProcessMetrics {
     /// The CPU usage during the measurement window. 100 is one core.
     pub cpu_percent: Option<u64>,
-    /// How many cores Go may use. Older versions do not say.
+    /// How many cores the Go runtime may use. Older versions of etcd do not report this.
     pub cores: Option<u64>,
     pub resident_bytes: Option<u64>,
     pub open_files: Option<u64>,
@@ -56,9 +56,9 @@ pub(crate) struct ProcessMetrics {
     pub puts: u64,
     pub put_bytes: u64,
     pub per_second: ClientLoad,
-    /// The times of requests that need neither a disk nor a peer, including the way from this machine.
+    /// The latencies of requests that need neither a disk nor a peer, including the network path from this machine.
     pub pings: Histogram,
-    /// By how much its clock is ahead of this machine's.
+    /// How far the member's clock is ahead of this machine's.
     pub clock_ahead_seconds: Option<i64>,
 }
 

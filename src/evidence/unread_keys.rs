@@ -15,7 +15,7 @@ const ADD_ROLE: &str = "if the user has no role, add one first: `etcdctl role ad
 pub(crate) enum UnreadKeys {
     /// The user lacks permission. Holds etcd's message.
     Denied(Text),
-    /// Any other reason.
+    /// The read failed for a reason other than permissions. Holds the error message.
     Failed(Text),
 }
 

@@ -29,14 +29,14 @@ pub enum V2Keys {
     Unknown,
 }
 
-/// All that `etcdplan inspect` prints about a data directory.
+/// The result of inspecting a data directory, as `etcdplan inspect` prints it.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Inspection {
-    /// Its owner, its log and its member list.
+    /// The data directory's owner, log and member list.
     #[serde(flatten)]
     pub disk: Disk,
-    /// Whether it has keys of the v2 API.
+    /// Whether the data has keys of the v2 API.
     pub v2_keys: V2Keys,
     /// The revision of the database, which may lag behind the log. Absent if there is no readable database.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -44,7 +44,7 @@ pub struct Inspection {
     /// The members that the database lists, although raft has removed them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub stale_members: Vec<MemberId>,
-    /// Whether a part of the log is missing or unreadable. Only the host itself knows that.
+    /// Whether a part of the log is missing or unreadable. It is not serialized, so only a local inspection sets it.
     #[serde(skip)]
     pub has_incomplete_log: bool,
     /// The cluster state in the database.

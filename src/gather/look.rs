@@ -28,7 +28,8 @@ pub async fn look(cluster: &impl Etcd) -> Result<Observation, Vec<Finding>> {
     look_and_tell(cluster, Duration::ZERO, &mut |_| {}).await
 }
 
-/// Like [`look`], for a command that has `already` watched the cluster. `tell` gets each observation on the way.
+/// Observes a cluster like [`look`], and passes each observation to `tell`. `already` is how long the command has
+/// waited so far.
 pub(crate) async fn look_and_tell(
     cluster: &impl Etcd,
     already: Duration,

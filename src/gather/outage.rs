@@ -12,7 +12,7 @@ use crate::topology::{MemberSpec, Topology};
 /// A plan, or why there is none.
 type PlanResult = Result<PlanDocument, Vec<Finding>>;
 
-/// The request for `--restart all`, if a plain apply has found too many members down, and would not start them.
+/// Returns the request for `--restart all`, if a plain apply found too many members down and would not start them.
 pub(super) fn request_to_start(
     made: &PlanResult,
     topology: &Topology,

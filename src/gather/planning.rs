@@ -30,7 +30,7 @@ use crate::topology::{Topology, TopologyFile};
 pub struct EvidenceFlags {
     /// Whether `--check-hosts` asks to read and check the hosts.
     pub checks_hosts: bool,
-    /// The plan is about to be applied, so the hosts of its steps are checked.
+    /// Whether the plan is about to be applied, in which case the hosts of its steps are checked.
     pub is_for_apply: bool,
     /// Whether `--no-verify` turns off the comparison of hashes.
     pub skips_hashes: bool,
@@ -102,7 +102,7 @@ async fn has_missed_crashes(
         && hosts.facts(&plan.base, &SettingsBase::default()).await.iter().any(has_crashes)
 }
 
-/// One round of gathering evidence and planning from it.
+/// Gathers the evidence once, and makes a plan from it.
 async fn gather_and_plan(
     file: &TopologyFile,
     request: &PlanRequest,
@@ -320,7 +320,7 @@ fn before_recovery(mut silence: Vec<Finding>, hint: &Hint) -> Vec<Finding> {
     silence
 }
 
-/// Adds the evidence that `recover` gathers.
+/// Inspects the disks and asks the surviving members, as `recover` does, and adds the results to `recording`.
 async fn add_remains(
     recording: &mut Recording,
     topology: &Topology,

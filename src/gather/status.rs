@@ -67,7 +67,7 @@ pub(crate) async fn assess(
     status.with_certificates(certificates)
 }
 
-/// The problems and the warnings that `status` prints, or why it cannot see the cluster.
+/// Returns the problems and warnings that `status` prints, or the errors if the cluster cannot be observed.
 pub async fn status_findings(cluster: &impl Etcd) -> Vec<Finding> {
     match examine(cluster, None, false).await {
         Ok(status) => [status.findings, status.warnings].concat(),

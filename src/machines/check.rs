@@ -88,7 +88,8 @@ impl Machines {
         warnings
     }
 
-    /// Checks what can be seen without a probe: data directories, and what this machine passes on to etcd.
+    /// Checks the hosts for a driver that cannot probe them: the data directories, the key pairs, and the settings that
+    /// etcd would inherit from this machine.
     async fn check_without_probes(
         &self,
         plan: &PlanDocument,

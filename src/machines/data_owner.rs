@@ -13,7 +13,7 @@ use crate::plan::job::Job;
 /// Space in bytes for four WAL segments: the replay and the restored member each have one and preallocate the next.
 pub(super) const WAL_SPACE: u64 = 4 * 64_000_000;
 
-/// What a driver finds in a data directory.
+/// The result of a driver's inspection of a data directory.
 #[derive(Debug)]
 pub enum InspectedData {
     /// This driver cannot read data directories.

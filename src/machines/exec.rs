@@ -41,8 +41,8 @@ impl ExecDriver {
 
     /// Runs the program for a job. An action that has no program is skipped.
     ///
-    /// Data is removed only after `stop` has succeeded in this run. An earlier `stop` may have failed, and a plan
-    /// has no stop step for a member that was already down.
+    /// Data is removed only after the `stop` program, if there is one, has succeeded in this run. An earlier `stop` may
+    /// have failed, and a plan has no stop step for a member that was already down.
     pub(super) async fn perform(&self, job: &Job, say: &mut Say<'_>) -> Result<(), Finding> {
         let (job, _backup) = &local::unpack_backup(job).await?;
         let is_stopped = self.stopped().contains(&job.member);

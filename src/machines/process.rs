@@ -42,7 +42,7 @@ pub(super) struct ProcessDriver {
     root: PathBuf,
 }
 
-/// Where the files of a member belong, and where its data is now.
+/// The directory in which a member's files belong, and any earlier directory that still holds its data.
 struct MemberDirectories {
     /// The directory for the member's name and address in this job.
     current: PathBuf,
@@ -238,7 +238,7 @@ impl ProcessDriver {
         Script::new(job, &self.host(job))
     }
 
-    /// The member's directories and programs, for the scripts.
+    /// Builds the inputs of a job's script: the member's directories and the paths of the programs.
     fn host(&self, job: &Job) -> ScriptInputs {
         let MemberDirectories { current, previous } = self.folders(job);
         let data_dir = |folder: PathBuf| Some(folder.join("data").display().to_string());

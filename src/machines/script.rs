@@ -26,9 +26,9 @@ pub(super) use run::{UNLIMITED, with_stderr};
 /// A shell script that runs on a host, as root.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Script {
-    /// What the script does, such as `start m4`.
+    /// A short description of the script, such as `start m4`.
     pub purpose: String,
-    /// The host, as the driver reaches it.
+    /// The address of the host on which the script runs.
     pub host: String,
     text: String,
     /// The text with placeholders instead of secrets, for the journal.

@@ -51,13 +51,14 @@ pub(super) use transfer::{OnProgress, cannot_copy};
 #[derive(Debug)]
 pub(super) struct SshDriver {
     pub topology: Topology,
-    /// The wrapper keeps the released `Machines` unwind safe, which tokio's `Child` is not.
+    /// Runs scripts on the hosts. The wrapper keeps the released `Machines` unwind safe, which tokio's `Child` is not.
     client: AssertUnwindSafe<SshClient>,
     /// The results of the probe before the first step.
     gathered: ProbeResults,
     /// The results of the last probe during planning, which the run may reuse.
     planned: Mutex<Option<ProbeResults>>,
-    /// The settings changes that the operator has seen, or `None` if the hosts were not checked before this run.
+    /// The only settings changes that a start may write. The host check sets them, before the prompt; `None` until
+    /// then.
     approved: Option<Vec<MemberChanges>>,
     /// The original settings that each member's start saves, according to the check of the hosts.
     pub originals: BTreeMap<Name, StartOriginals>,
@@ -162,7 +163,7 @@ impl SshDriver {
         &self.gathered.hosts
     }
 
-    /// The facts that were last gathered.
+    /// Returns the host facts from the last `probe_before_run`. Other probes do not update them.
     pub(super) const fn last_facts(&self) -> &MemberSites {
         &self.gathered.hosts
     }

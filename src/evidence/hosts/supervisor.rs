@@ -30,10 +30,10 @@ pub(crate) enum Supervisor {
 pub(crate) struct SupervisingUnit {
     pub name: String,
     pub is_masked: bool,
-    /// Whether systemd has refused to load it.
+    /// Whether systemd refused to load the unit.
     #[serde(skip_serializing_if = "is_default")]
     pub is_rejected: bool,
-    /// An environment file that it requires, and that does not exist.
+    /// An environment file that the unit requires, and that does not exist.
     #[serde(skip_serializing_if = "is_default")]
     pub missing_file: Option<String>,
     /// The user that runs etcd. With a dynamic user, root stands in as the owner of new files.
@@ -41,15 +41,16 @@ pub(crate) struct SupervisingUnit {
     pub working_directory: String,
     #[serde(skip_serializing_if = "is_default")]
     pub sandbox: UnitHardening,
-    /// The binary that it starts, if that is known.
+    /// The binary that the unit starts, if known.
     pub program: Option<String>,
-    /// Whether that binary is missing.
+    /// Whether the binary in `program` is missing.
     #[serde(skip_serializing_if = "is_default")]
     pub lacks_program: bool,
-    /// The container that it runs etcd in. `program` is then the engine.
+    /// The container in which the unit runs etcd. `program` is then the container engine.
     #[serde(skip_serializing_if = "is_default")]
     pub container: Option<Box<Container>>,
-    /// Whether podman generates it. Such a unit is stopped by a mask, so it never counts as masked.
+    /// Whether podman generates the unit from a Quadlet file. Such a unit is stopped by a mask, so it never counts as
+    /// masked.
     #[serde(skip_serializing_if = "is_default")]
     pub is_quadlet: bool,
     /// Whether the unit, as currently configured, runs etcd on this data. Only then is it stopped for this
@@ -63,7 +64,7 @@ pub(crate) struct SupervisingUnit {
 pub(crate) struct Kubelet {
     /// Whether the kubelet runs.
     pub runs: bool,
-    /// Where the kubelet reads the manifest.
+    /// The path at which the kubelet reads the manifest.
     pub manifest: String,
     pub state: ManifestState,
     /// Other manifests for the same data, such as a backup copy in the same folder.
@@ -240,7 +241,7 @@ impl Supervisor {
         }
     }
 
-    /// Returns the user that runs etcd.
+    /// Returns the user of a unit that runs etcd without a container, and `root` for any other supervisor.
     pub(crate) fn user(&self) -> &str {
         self.plain_unit().map_or("root", |unit| &unit.user)
     }

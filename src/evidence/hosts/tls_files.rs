@@ -28,7 +28,7 @@ struct KeyPairPaths {
 #[derive(Debug)]
 pub(crate) struct CertificateFile {
     pub path: String,
-    /// Its certificates in PEM format, without anything else that the file has.
+    /// The file's certificates in PEM format, without its other content.
     pub text: String,
     /// The path of the private key, as guessed from the file names.
     key: Option<String>,

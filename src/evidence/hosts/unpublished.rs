@@ -82,7 +82,7 @@ mod tests {
     use super::*;
     use crate::cluster::observation::Observation;
 
-    /// What is found for a member that was added to two with TLS, if its host has this name and client URL.
+    /// Returns the name, client URLs and guessed URL for a new member of a TLS cluster, given its host's name and URL.
     fn found(name: &str, url: &str) -> (Option<Name>, Option<Urls>, String) {
         let mut live: Observation = "voters=(m1* m2) learners=(m3?)".parse().unwrap();
         for member in &mut live.members {

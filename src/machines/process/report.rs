@@ -17,7 +17,8 @@ use crate::plan::diff::pair::fits;
 use crate::plan::job::Job;
 use crate::storage::{self, DatabaseExcerpt, LocalDatabases, add_histories, with_log};
 
-/// How much of the end of a log is read. Go may print the stacks of all its threads after the line that matters.
+/// How many bytes are read from the end of a log. Go may print the stacks of all its threads after the line that
+/// matters.
 const LOG_BYTES: u64 = 512 << 10;
 
 impl ProcessDriver {

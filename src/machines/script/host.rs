@@ -22,7 +22,7 @@ pub(in crate::machines) struct ScriptInputs {
     pub wal_dir: Option<String>,
     /// Whether `data_dir` is only the usual path, because the probe found nothing that names one.
     pub is_guess: bool,
-    /// Where a move takes the data from.
+    /// The source host and directories, if the job moves data.
     pub move_source: Option<MoveSource>,
     /// The settings that etcd is started with, for a script that compares and writes settings itself.
     pub settings: BTreeMap<String, String>,

@@ -13,7 +13,7 @@ use crate::machines::script::host::{ScriptInputs, ScriptSupervisor};
 use crate::plan::job::Job;
 use crate::topology::{DataPolicy, MemberSpec};
 
-/// A file of `shell/`.
+/// Includes the text of a file in `shell/`, given its path without `.sh`.
 macro_rules! file {
     ($name:literal) => {
         include_str!(concat!("../shell/", $name, ".sh"))
@@ -61,7 +61,7 @@ pub(super) enum ShellFile {
     CheckEtcdVersion,
     CheckForceNewCluster,
     ReportProblems,
-    /// This part runs before `main` and calls the other parts, so it comes last.
+    /// Finds the member's data directory and unit. It runs before `main` and calls the other parts, so it comes last.
     FindDataDirAndUnit,
 }
 

@@ -17,7 +17,7 @@ use crate::topology::MemberSpec;
 
 type ScriptVariables = Vec<(&'static str, String)>;
 
-/// All variables that scripts can use. An empty value means unknown.
+/// Returns all variables that a job's script can use. A value is empty if it is unknown or does not apply.
 pub(super) fn all(job: &Job, host: &ScriptInputs) -> ScriptVariables {
     let ids: Vec<_> = job.ids().iter().map(|byte| format!("{byte:02x}")).collect();
     let settings = host.settings.iter().map(|(name, value)| format!("{name}={value}"));

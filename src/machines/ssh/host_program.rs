@@ -11,7 +11,7 @@ use crate::machines::ssh::probe::ProbedHost;
 use crate::machines::ssh::script_runner::SshClient;
 use crate::machines::ssh::upload::{Upload, private_folder};
 
-/// What `--version` prints.
+/// The output of `etcdplan --version` for this build.
 const VERSION: &str = concat!("etcdplan ", env!("CARGO_PKG_VERSION"));
 
 /// The program to upload, and the notices about its uploads.

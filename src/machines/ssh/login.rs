@@ -44,7 +44,7 @@ const CHECK_THE_KEY: &str = "set `StrictHostKeyChecking` to `accept-new` or `yes
 /// The hosts whose unchecked key the operator was warned of. A command may log in to a host more than once.
 static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
-/// How to log in, for all hosts of a command.
+/// The ssh login settings that all hosts of a command share.
 #[derive(Clone, Debug)]
 pub(super) struct SshLogin {
     user: Option<String>,
@@ -56,14 +56,14 @@ pub(super) struct SshLogin {
     pub terminal: Option<Arc<dyn LoginTerminal>>,
 }
 
-/// A host, and how ssh gets there.
+/// A host, with the ssh arguments and configuration that reach it.
 #[derive(Debug)]
 struct SshDestination {
     host: String,
-    /// The name that ssh is given.
+    /// The host name or alias on ssh's command line.
     name: String,
     arguments: Vec<String>,
-    /// The arguments for a person who tries the same login.
+    /// The ssh arguments shown in hints, so that the operator can try the same login.
     shown: Vec<String>,
     config: SshHostConfig,
     /// The temporary directory that holds a symlink to the configuration file, if its path needs one.

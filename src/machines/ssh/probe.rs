@@ -396,7 +396,7 @@ impl FirstProbeRound<'_> {
         Ok(Relocation { differences: differences.clone(), destination })
     }
 
-    /// The peer's manifest or compose file as it would be on this host.
+    /// Returns a peer's manifest or compose file, adapted to the host of `inventory`.
     fn template(
         &self,
         model: &SettingsSource<'_>,

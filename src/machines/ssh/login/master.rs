@@ -54,7 +54,7 @@ enum MasterOwner {
     /// A master that the operator opened, so its log cannot be read.
     Operator {
         ssh_port: u16,
-        /// Whether its host allows forwarding, once that is known.
+        /// Whether the master's host allows port forwarding. Unset until a request shows that.
         forwards: OnceCell<bool>,
     },
 }

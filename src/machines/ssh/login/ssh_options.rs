@@ -87,7 +87,7 @@ impl SshHostConfig {
         self.get("proxyjump").is_some() || follows_name
     }
 
-    /// The name under which the host's key is known, if that is not its address.
+    /// Returns `HostKeyAlias`, the name under which ssh looks up the host's key, if it is set.
     pub(super) fn host_key_alias(&self) -> Option<&str> {
         self.get("hostkeyalias")
     }

@@ -31,7 +31,8 @@ enum UnitEvent {
 }
 
 impl ProbeSession<'_> {
-    /// Returns the crashes since the last requested start, or `None` if the supervisor shows none.
+    /// Returns the recent crashes since the last requested start. Returns `None` if they cannot be read, or if the
+    /// supervisor shows none and has not given up.
     pub(super) async fn crash_history(
         &self,
         facts: &HostFacts,

@@ -47,7 +47,8 @@ impl<'a> CredentialProbe<'a> {
         Ok(all.filter(|etcd| !etcd.client_urls().is_empty()).collect())
     }
 
-    /// The members that a supervisor has settings for. With `only_in_use`, those that are disabled are left out.
+    /// Lists the members that a supervisor has settings for. With `only_in_use`, those that are stopped and disabled
+    /// are left out.
     pub(in crate::machines::ssh) async fn installed(
         &self,
         only_in_use: bool,

@@ -155,7 +155,7 @@ impl<'a> HostInventory<'a> {
         self.read_installations().await
     }
 
-    /// Reads those of the directories that were not read yet.
+    /// Inspects the given data directories on the host, skipping those that were already read.
     pub(super) async fn read_directories(
         &mut self,
         all: impl IntoIterator<Item = DataAndWalDirs>,
@@ -218,7 +218,7 @@ impl<'a> HostInventory<'a> {
         Some(&process.database) == directory.database.as_ref()
     }
 
-    /// Asks for the volumes that are not known yet, and returns whether there were any.
+    /// Looks up the host directories of container volumes that are not known yet, and returns whether there were any.
     async fn read_volumes(&mut self) -> Result<bool, Finding> {
         let before = self.engines.volumes.len();
         for spec in self.installations.iter().filter_map(|own| Some(&own.contained()?.spec)) {

@@ -121,7 +121,7 @@ impl StandaloneInstallation {
         })
     }
 
-    /// Lists what the existing container has, but one recreated from the compose file would lack.
+    /// Lists the networks, mounts, ports and options that the container would lose if compose recreated it.
     fn losses(&self, existing: &RawContainer, next: &ContainerRuntimeOptions) -> Vec<String> {
         let (now, spec) = (&existing.surroundings, &self.contained.spec);
         let mut losses = Vec::new();
