@@ -50,7 +50,7 @@ pub(crate) use versions::{can_downgrade, goes_back};
 // The path of earlier releases.
 pub use crate::compat::planning::assess;
 
-/// What the operator allows.
+/// The operator's safety limits: the required fault tolerance, and whether an outage is allowed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Limits {
@@ -60,7 +60,7 @@ pub struct Limits {
     pub allow_outage: bool,
 }
 
-/// The limits that the file sets.
+/// Takes the limits from a topology file's `policy` section.
 impl From<&Policy> for Limits {
     fn from(policy: &Policy) -> Self {
         let min_can_lose = match policy.min_can_lose {

@@ -14,7 +14,7 @@ use crate::cluster::op::{Op, StepChannel};
 /// Simulated servers, and the machines that they run on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Servers {
-    /// The cluster as it really is.
+    /// The true state of the simulated cluster.
     pub cluster: ClusterModel,
     /// Members whose process has run for less than 5 s.
     pub fresh: BTreeSet<Name>,
@@ -22,16 +22,16 @@ pub struct Servers {
     pub late: Option<Action>,
 }
 
-/// What can go wrong with an action.
+/// A fault that can be injected into a simulated action.
 #[derive(Clone, Copy, Debug)]
 pub enum Fault {
-    /// It takes effect, but the answer is lost.
+    /// The action takes effect, but the response is lost.
     AnswerLost,
-    /// It never arrives.
+    /// The request never arrives, so the action has no effect.
     RequestLost,
-    /// It arrives after the caller has stopped waiting.
+    /// The request arrives after the caller has stopped waiting.
     Delayed,
-    /// Its script reports a failure.
+    /// The action's script reports a failure, and changes nothing.
     Failed,
 }
 

@@ -52,7 +52,7 @@ pub(crate) use paths::{SharedFiles, is_yaml};
 pub use policy::{MinCanLose, Policy, ZoneSpread};
 pub use reserved_variables::identity;
 
-/// Which members an etcd cluster should have.
+/// The desired state of an etcd cluster: its members, and how to reach and change them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[schemars(title = "etcdplan topology", transform = hooks::add_to_schema)]

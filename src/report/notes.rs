@@ -98,7 +98,7 @@ fn what_matches(plan: &PlanDocument, worst_problem: Option<&Finding>) -> String 
     }
 }
 
-/// The number of steps, and how many voters may fail while they run.
+/// Returns two sentences that give the number of steps, and how many voters may fail while the steps run.
 pub(crate) fn outlook(summary: Summary) -> String {
     let tolerance = match summary.min_can_lose {
         ..0 => "For part of the plan, the cluster has no quorum.".to_owned(),

@@ -32,14 +32,14 @@ pub(super) struct PlansOverview {
 
 /// The result of planning one topology file.
 pub(super) struct OverviewCluster {
-    /// The position of its file among all files.
+    /// The index of the cluster's file among all files, counted from 0.
     pub(super) position: usize,
     pub(super) report: Report,
     outcome: PlanningOutcome,
     /// The cluster's worst current problem, regardless of the plan.
     problem: Option<Text>,
     summary: Summary,
-    /// The members that its plan destroys.
+    /// The members that the cluster's plan destroys.
     leaving: Vec<String>,
     /// The cluster's name, or its file if the name is missing or not unique.
     label: String,

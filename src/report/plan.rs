@@ -63,10 +63,11 @@ pub(super) const CLUSTER: &str = "cluster";
 pub(super) const FILE: &str = "file";
 pub(super) const CHANGE: &str = "change";
 
-/// The name of the fact that a plan has during an [`outage`]. Markdown and HTML end with the facts.
+/// The name of the fact that reports an [`outage`]. It is a fact because Markdown and HTML end with the facts.
 pub(super) const STATE: &str = "state";
 
-/// Returns the closing line for a plan without steps whose cluster has no quorum, and `None` for any other plan.
+/// Returns the closing line for an applyable plan without steps whose cluster has no quorum and is not seen to serve.
+/// Returns `None` for any other plan.
 pub(crate) fn outage(plan: &Plan) -> Option<&'static str> {
     let standing = plan.base.standing();
     if !plan.applyable || !plan.steps.is_empty() || standing.has_quorum() || plan.base.serves() {

@@ -105,7 +105,7 @@ fn reverts(plan: &PlanDocument) -> Vec<String> {
     restored.into_iter().chain(removed).collect()
 }
 
-/// Says why a setting stays although the file has dropped it.
+/// Returns a note for each setting that stays on a host although the file has dropped it, with the reason.
 fn left_alone(plan: &PlanDocument, base: &SettingsBase) -> Vec<String> {
     let mut members = BTreeMap::<_, Vec<_>>::new();
     for (id, settings) in &base.left_alone {

@@ -13,7 +13,7 @@ use crate::rollout::revert::RevertExtent;
 pub(crate) const IF_CLUSTER_IS_DOWN: &str = "If that cluster is down, start the manual run for its file to bring it \
     back, or delete its file so that it no longer holds back the later clusters";
 
-/// The most warnings to list in a rollout's result. The comment has little space left.
+/// The maximum number of warnings in a rollout's result. The plans leave little space in the comment.
 const WARNINGS: usize = 6;
 /// The approximate length limit of a message or a list of names, in bytes.
 const LINE: usize = 200;
@@ -39,7 +39,7 @@ pub(crate) struct ClusterApplyResult {
     pub has_destroyed: bool,
     /// Why the change is not complete.
     pub reason: Option<Text>,
-    /// The titles of the steps that remain to be done.
+    /// The titles of the remaining steps if the apply stopped partway, and otherwise empty.
     pub steps_left: Vec<String>,
     /// The warnings that no reviewer has seen, or that ask for further work.
     pub warnings: Vec<Text>,

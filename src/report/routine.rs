@@ -30,7 +30,8 @@ pub(super) fn findings(plan: &PlanDocument) -> Vec<Finding> {
     shown
 }
 
-/// Returns the notes that replace routine warnings. With `-v`, every routine finding is shown in full.
+/// Returns the notes that replace the routine warnings of an applyable plan. With `-v`, each warning gets a note with
+/// its message and details.
 pub(super) fn notes(plan: &PlanDocument, depth: Depth) -> impl Iterator<Item = Text> {
     let routine = plan.findings.iter().filter(|it| plan.applyable && is_routine(it, plan));
     routine.filter_map(move |Finding { code, message, details, .. }| {

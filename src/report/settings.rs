@@ -186,7 +186,7 @@ pub(super) fn drops_others(plan: &PlanDocument, step: &Step) -> bool {
         && step.member_id.is_some()
 }
 
-/// Notes what was not compared, so that "No changes" is not taken to cover it.
+/// Returns a note if the hosts were not read or the settings not compared, so that "No changes" does not mislead.
 pub(super) fn not_compared(plan: &PlanDocument, reader: ReportAudience) -> Option<Text> {
     if !plan.applyable || plan.settings().is_some() || plan.leaves_file_out() {
         return None;

@@ -81,7 +81,7 @@ impl ClusterStatus {
         Self { data, ..self }
     }
 
-    /// Adds the result of comparing the hashes of all voters.
+    /// Adds the result of `--check-data`, which compares the hashes of the voters' data.
     pub(crate) fn verified(self, verification: Verification) -> Self {
         let status = self.compared(verification.comparison.clone());
         Self { verification: Some(verification), ..status }
@@ -162,7 +162,7 @@ impl ClusterStatus {
         }
     }
 
-    /// Adds what was seen on the members' hosts.
+    /// Adds the status of each member's host.
     pub(crate) fn with_hosts(self, hosts: &MemberSites) -> Self {
         Self { hosts: HostStatus::all(&self.live, hosts), ..self }
     }
@@ -277,7 +277,7 @@ pub(super) fn problems(live: &Observation) -> Vec<Finding> {
     troubles.chain(members.map(|member| down(live, member))).collect()
 }
 
-/// The first line: the cluster and its most severe problems.
+/// Returns a report's first line: the cluster's name and its most severe problems.
 pub(super) fn subject(cluster: &str, problems: &[Finding]) -> Text {
     let is_worst = |finding: &&Finding| {
         problems.first().is_some_and(|first| first.severity == finding.severity)

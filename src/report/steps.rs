@@ -48,7 +48,7 @@ pub(super) fn steps(plan: &PlanDocument, reader: ReportAudience, depth: Depth) -
     Some(Section { title: "Steps", depth: Depth::Normal, columns, rows })
 }
 
-/// The name of a step: `start infra3 (by hand)`.
+/// Returns the title of a step, such as `start infra3 (by hand)`.
 pub fn title(plan: &Plan, step: &Step) -> Text {
     let live = step.member_id.and_then(|id| plan.base.member(id));
     let runs = |version| live.is_some_and(|live| live.version == version);
@@ -151,7 +151,7 @@ fn member(plan: &Plan, step: &Step, live: Option<&LiveMember>) -> String {
     }
 }
 
-/// The step's effect on the member list.
+/// Returns the sign of a step's row, which shows whether the step adds, changes or removes a member.
 fn sign(step: &Step) -> Sign {
     match step.op() {
         Op::AddLearner { .. } => Sign::Add,
@@ -161,7 +161,7 @@ fn sign(step: &Step) -> Sign {
     }
 }
 
-/// Why a step is needed, and why it comes after the steps of other members.
+/// Returns lines that say why a step is needed, and why it comes after the steps of other members.
 fn reasons(plan: &Plan, step: &Step) -> Vec<Text> {
     let is_of_another = |id| {
         plan.steps.iter().any(|other| other.id == id && other.action.member != step.action.member)

@@ -92,7 +92,7 @@ pub(super) fn finding(label: &str, finding: &Finding) -> Vec<String> {
     lines.chain(below.iter().flat_map(|line| paragraph("  ", evidence(line), line))).collect()
 }
 
-/// Colours the detail lines that show changed settings as a diff.
+/// Returns the style of a finding's detail line: a diff colour if the line shows a changed setting, or else plain.
 fn evidence(line: &Text) -> Ink {
     match line.as_str().get(..2) {
         Some("- ") => colour(Sign::Remove),

@@ -38,7 +38,7 @@ pub(crate) struct GraphStep {
     pub(crate) depends_on: Vec<Dependency>,
 }
 
-/// The plan of a file, or the report of why it has none.
+/// A topology file's plan, or the report of the failure to make one.
 pub(crate) type PlanOrFailure = Result<PlanView, Report>;
 
 impl From<&PlanDocument> for PlanView {

@@ -30,7 +30,7 @@ pub struct LiveClusterState {
     pub footprint: Footprint,
     /// A digest of the cluster's member list.
     pub members: String,
-    /// Whether the cluster has a quorum, no alarm, and no members that are known to hold different data.
+    /// Whether the cluster has a leader, a healthy voter, no alarm, and no members known to hold different data.
     pub is_sound: bool,
     /// The members that do not serve.
     pub down: BTreeSet<MemberId>,
@@ -40,7 +40,7 @@ pub struct LiveClusterState {
     pub last_change: Option<LastChange>,
 }
 
-/// What a cluster needs to match its file.
+/// Whether a cluster's plan is empty, has changes, or is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PlanStatus {
     /// The cluster already matches its file.
@@ -65,13 +65,14 @@ pub struct Review {
     pub is_done: bool,
     /// Whether a run has recorded that the change was applied. The cluster remembers only its last change.
     pub is_used_up: bool,
-    /// If the pull request's rollout has stopped: how many commits are known to be newer than the stop.
+    /// The number of commits known to be newer than the stop of the pull request's rollout. `None` if no stop applies.
     pub stop_age: Option<usize>,
     /// Whether a person has started or repeated this run to resume the pull request's stopped rollout.
     pub is_resumed: bool,
     /// The file of an earlier cluster in which the change was reverted, unless a person has released it with this run.
     pub held_by_revert_in: Option<String>,
-    /// The members that were down before a rollout of etcdplan 0.3, which has left no such record in the cluster.
+    /// The members that were down before the rollout. Only comments of etcdplan 0.3 have this list, because that
+    /// release did not record it in the cluster.
     pub down_before: Option<BTreeSet<MemberId>>,
 }
 
@@ -90,7 +91,7 @@ pub struct ReviewedPlan {
     pub members: Option<String>,
 }
 
-/// What a run does with a cluster.
+/// A rollout's decision for one cluster: skip it, apply its change, wait, or stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RolloutDecision {
     /// The cluster is skipped: no change is due, and it does not block later clusters. Any difference from its file is
@@ -287,7 +288,7 @@ impl RolloutCluster {
         review.is_used_up || self.live.iter().any(|live| live.has_used_up(review))
     }
 
-    /// The members that are down, and were up before a change that an open review has led to.
+    /// Returns the members that are down now, but were up before the change of an open review was applied.
     pub(crate) fn lost_members(&self) -> BTreeSet<MemberId> {
         let Some(live) = &self.live else { return BTreeSet::new() };
         let stamp = Some(LastChange::stamp(live.last_change.as_ref()));

@@ -18,7 +18,7 @@ const EFFECT_LENGTH: usize = 6;
 pub struct Footprint {
     /// The digest of the topology.
     pub topology: String,
-    /// How many voters can be lost at the worst moment.
+    /// The number of voter failures that the cluster tolerates at the plan's worst moment.
     pub can_lose: i64,
     /// A digest of each effect of the plan and each old value that it replaces, combined with the cluster id.
     pub effects: BTreeSet<String>,
@@ -64,7 +64,7 @@ impl fmt::Display for Footprint {
     }
 }
 
-/// Returns a short digest of the member list, which changes when a member is modified or goes down.
+/// Returns a short digest of each member's id, name, role, URLs, version and quota. Health is not included.
 pub(crate) fn members_digest(live: &Observation) -> String {
     let members = live.members.iter().map(|it| {
         json!((it.id, &it.name, it.role, &it.peer_urls, &it.client_urls, it.version, it.quota))

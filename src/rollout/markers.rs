@@ -85,7 +85,7 @@ impl PullRequestComment {
         Some(comment)
     }
 
-    /// The file of each cluster, with its position.
+    /// Returns each cluster's position, counted from 1, and its topology file.
     pub fn files(&self) -> impl Iterator<Item = (usize, String)> {
         (1..)
             .zip(self.clusters())

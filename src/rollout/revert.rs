@@ -117,7 +117,7 @@ fn unquoted(value: &Value) -> String {
 mod tests {
     use super::*;
 
-    /// Reads `BEFORE > AFTER > NOW`.
+    /// Parses three versions of a file, written as `BEFORE > AFTER > NOW`.
     fn history(story: &str) -> FileHistory {
         let mut versions = story.split('>').map(|fields| {
             TopologyValues::new(&serde_yaml::from_str(&format!("{{{fields}}}")).unwrap())

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use crate::rollout::decision::{RolloutCluster, RolloutDecision};
 
-/// When a rollout stopped, because a job began to apply a pull request and did not succeed.
+/// The point in the commit history at which a rollout stopped, after a job began to apply it and did not succeed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RolloutStop<Commit> {
     /// The job recorded no end, so any commit may be older than the stop.

@@ -72,8 +72,8 @@ fn undoes_upgrade(case: &RuleContext<'_>) -> bool {
     running.is_some_and(|running| to.is_minor_before(running))
 }
 
-/// Refuses to add members, or to change or interrupt other running ones, while a corrupt member is listed, because its
-/// data differs from theirs.
+/// Refuses most changes and interruptions of other members while a corrupt member is listed, because its data differs
+/// from theirs.
 pub(super) fn a_corrupt_member_leaves_first(case: &RuleContext<'_>) -> Option<Finding> {
     when(case.changes_members() || case.interrupts())?;
     let health = case.target().map(|member| member.health);

@@ -68,8 +68,8 @@ pub(super) fn no_snapshot_is_under_way(case: &RuleContext<'_>) -> Option<Finding
     Some(Code::DefragmentMustWait.not_yet(message))
 }
 
-/// Delays a defragmentation while a backup is read from its member. It could not close the old file until the backup
-/// ends, and would block the member for all that time.
+/// Delays a defragmentation while a backup is read from its member. etcd cannot close the old database file until the
+/// backup ends, so the member would be blocked for all that time.
 pub(super) fn no_backup_is_read(case: &RuleContext<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::Defragment { .. }))?;
     let member = case.evidence.member(case.member)?;

@@ -37,7 +37,7 @@ pub(crate) struct NamedEvidence {
     pub next_quotas: BTreeMap<Name, NextQuota>,
     /// The members on whose host the `install` hook may have left an etcd that has not run there yet.
     pub untried_installs: BTreeSet<Name>,
-    /// `cluster.version` of the file.
+    /// The etcd version that the topology file asks for in `cluster.version`.
     pub wanted_version: Option<Version>,
     /// Whether `policy.allowOutage` applies. The released `Limits` has no field for it.
     pub allows_restart_outage: bool,
@@ -46,7 +46,7 @@ pub(crate) struct NamedEvidence {
 }
 
 impl NamedEvidence {
-    /// The members that would lose their leader if this member led.
+    /// Returns the members that have a broken link to `leader`, and so would be cut off if it led.
     pub(super) fn cut_off_by<'a>(
         &'a self,
         leader: &'a Name,

@@ -227,7 +227,8 @@ pub(crate) fn advised_release(version: Version) -> Version {
     fixes.filter(|fix| fix.without_patch() == version.without_patch()).fold(version, Version::max)
 }
 
-/// A warning with the bugs that can hit a cluster while it stays on this minor version.
+/// Builds a warning that lists the known bugs of `version`, except those that only an upgrade triggers. Returns `None`
+/// if there are none.
 fn listing(version: Version, message: String) -> Option<Finding> {
     let lasting = KNOWN_BUGS.iter().filter(|bug| !matches!(bug.trigger, BugTrigger::UpgradeTo(_)));
     let bugs = lasting.filter(|bug| bug.fixed_after(version).is_some());
@@ -249,7 +250,7 @@ impl KnownBug {
 mod tests {
     use super::*;
 
-    /// A help says "or later", so the later releases count too.
+    /// Checks the releases after the advised one too, because the hint says "or later".
     #[test]
     fn no_advised_release_has_a_known_bug() {
         for range in KNOWN_BUGS.iter().flat_map(|bug| bug.versions) {

@@ -34,7 +34,8 @@ pub(crate) enum QuotaSituation {
     Outage,
     /// The cluster is down, and comes back from a backup, whose size says nothing about the present quota.
     Restore,
-    /// The cluster must come back anyway: an alarm is active or was announced, or the quota is only a guess.
+    /// A recovery or rollback that must not be refused: an alarm is active, the plan has already warned about the
+    /// quota, or the quota is only a guess.
     Urgent,
 }
 

@@ -77,8 +77,8 @@ pub(super) fn learners_fit_the_older_etcd(case: &RuleContext<'_>) -> Option<Find
         .into()
 }
 
-/// Whether etcd can lower its cluster version to that of `wanted`. The way from 3.5 to 3.4 needs a special flag, and
-/// does not convert the data.
+/// Whether etcd can lower its cluster version to that of `wanted`. A downgrade from 3.5 to 3.4 is excluded, because it
+/// needs a special flag and does not convert the data.
 pub(crate) fn can_downgrade(cluster: Version, wanted: Version) -> bool {
     wanted.is_minor_before(cluster) && wanted.is_beside(cluster) && wanted >= Version::new(3, 5, 0)
 }

@@ -206,7 +206,7 @@ fn disturbance(word: &str) -> Result<Disturbance, String> {
     word.parse().map_err(|_| format!("unknown disturbance: `{word}`"))
 }
 
-/// Splits off the logs, which follow the `@` where the cluster notation has a version.
+/// Splits a survey's notation into the plain cluster notation and each member's log, which follows its `@`.
 pub fn split_logs(text: &str) -> (String, BTreeMap<Name, &str>) {
     let mut logs = BTreeMap::new();
     let bare = text.split_inclusive([' ', ')']).map(|word| {
@@ -297,7 +297,7 @@ impl FromStr for Log {
     }
 }
 
-/// The id of the existing cluster.
+/// The cluster id of every cluster and disk that is parsed from this notation.
 pub const OLD: ClusterId = ClusterId(0x01d);
 
 fn id(name: &Name) -> MemberId {

@@ -28,7 +28,7 @@ pub(super) enum UnpackError {
     /// The file is damaged, encrypted, or compressed by a method that is not built in.
     Read(io::Error),
     Write(io::Error),
-    /// The format is not built in.
+    /// The format is recognized, but etcdplan cannot unpack it.
     Unsupported,
     /// The archive has no database, several databases, or a database with its WAL.
     NotOneBackup(ArchiveFormat, ArchiveListing),
@@ -39,7 +39,7 @@ pub(super) enum UnpackError {
 #[derive(Debug, Default)]
 pub(super) struct ArchiveListing {
     names: Vec<String>,
-    /// The number of databases among them, not counting v2 copies.
+    /// The number of files that are databases, not counting v2 copies.
     databases: usize,
     has_v2_copy: bool,
 }

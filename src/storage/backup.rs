@@ -82,7 +82,7 @@ impl UnpackedBackup {
         })
     }
 
-    /// Reads the database with one of the functions of `keyspace.rs`.
+    /// Opens the database file and passes it to `read`. An error from `read` is reported as an invalid backup.
     pub(crate) fn scan<T>(&self, read: impl FnOnce(&File) -> io::Result<T>) -> Result<T, Finding> {
         let file = File::open(self.path()).map_err(unreadable(self.source()))?;
         read(&file).map_err(|error| broken(self.source(), error).into_error())

@@ -29,8 +29,8 @@ pub(crate) struct BackupContents {
 const NOSPACE: u64 = 1;
 const CORRUPT: u64 = 2;
 
-/// Reads a few pages of a backup. A compressed backup is unpacked first, so pass [`UnpackedBackup::path`] if it is
-/// already unpacked.
+/// Reads a backup's revision, version, alarms and authentication state. A compressed backup is unpacked first, so pass
+/// [`UnpackedBackup::path`] if it is already unpacked.
 pub(crate) fn contents(path: &Path) -> Result<BackupContents, Finding> {
     let file = UnpackedBackup::open(path)?;
     let database = BoltDatabase::open(file.path()).map_err(|error| broken(path, error))?;

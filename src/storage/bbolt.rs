@@ -37,7 +37,7 @@ struct BoltPage {
     bytes: Vec<u8>,
 }
 
-/// Which leaf of a tree is wanted.
+/// Selects the leaf page to find in a tree.
 #[derive(Clone, Copy, Debug)]
 enum LeafSelector<'a> {
     /// The leaf that would hold this key.
@@ -174,8 +174,8 @@ impl BoltDatabase {
         entries.filter_map(|(_, member)| member_list::in_database(&member)).collect()
     }
 
-    /// Returns the byte ranges of the pages of these small buckets and of the tree of buckets. In a partial copy, it
-    /// finds only those that the pages already present point to.
+    /// Returns the byte ranges of the top two levels of these buckets and of the tree of buckets. In a partial copy, a
+    /// page is found only if its parent is already present.
     pub(super) fn ranges_of(&self, buckets: &[&[u8]]) -> Vec<Range<u64>> {
         let mut pages = BTreeSet::new();
         for page in buckets.iter().filter_map(|name| self.root_of(name)).chain(self.page(self.root))

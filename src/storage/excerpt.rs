@@ -42,7 +42,7 @@ pub(crate) enum ExcerptQuery<'a> {
 /// One write of a key. It is only ever compared, so that no key or value gets into any output.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct WriteFingerprint {
-    /// Its key in bbolt, which begins with its revision.
+    /// The write's key in bbolt, which begins with the revision.
     position: Vec<u8>,
     digest: String,
 }

@@ -20,7 +20,7 @@ use crate::cluster::survey::{Disk, ListedMember};
 use crate::evidence::v2::Inspection;
 
 impl WalReplay<'_> {
-    /// Drops all other members, and returns what the directory held before.
+    /// Removes all other members from the data directory, and returns its inspection from before that change.
     pub(crate) async fn in_place(&self) -> Result<Inspection, Finding> {
         let (directories, before) = stopped(self.data_dir, self.wal_dir)?;
         let place = self.data_dir.display();

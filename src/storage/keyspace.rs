@@ -145,7 +145,7 @@ struct KeyspaceTotals {
     largest: Ranking,
     most_rewritten: Ranking,
     leases_with_keys: BTreeSet<u64>,
-    /// The size of the bucket's pages.
+    /// The size of the pages of the `key` bucket, in bytes.
     used: u64,
 }
 

@@ -49,7 +49,7 @@ pub(crate) struct WalReplay<'a> {
     pub data_dir: &'a Path,
     pub wal_dir: Option<&'a Path>,
     pub etcd: &'a Path,
-    /// The size limit of the database, in bytes.
+    /// The size limit of the database, in bytes. `None` turns the limit off.
     pub quota: Option<u64>,
     /// Whether the output file will only be read. It may then be a symbolic link to a database that is already
     /// complete.
@@ -302,7 +302,7 @@ impl SnapAndWalDirs {
 mod tests {
     use super::*;
 
-    /// The flaw and the warning for a recorded log without snapshots, from which etcd can rebuild the database.
+    /// Applies `damage` to a recorded log without snapshots. Returns the flaw, and whether a possible loss is reported.
     fn after(damage: impl FnOnce(&mut Vec<u8>)) -> (Option<Flaw>, bool) {
         const SEGMENT: &str = "member/wal/0000000000000000-0000000000000000.wal";
         let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fast/data/3.5");

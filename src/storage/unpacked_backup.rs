@@ -51,7 +51,7 @@ impl UnpackedBackup {
         self.copy.as_ref().map_or(&self.source, |copy| &copy.path)
     }
 
-    /// The file that the user named.
+    /// Returns the path of the original backup: the file that the user named, or `snapshot.db` in a named directory.
     pub(crate) fn source(&self) -> &Path {
         &self.source
     }

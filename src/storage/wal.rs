@@ -32,7 +32,8 @@ pub(super) struct Wal {
     pub(super) changes: BTreeMap<u64, ConfChange>,
     pub(super) v2_writes: BTreeMap<u64, V2Write>,
     pub(super) is_damaged: bool,
-    /// Whether anything follows the last intact record. A power failure can cause that too.
+    /// Whether the last segment has non-zero bytes after its last intact record, from damage or from a write torn by a
+    /// power failure. False if reading stopped at a damaged record.
     pub(super) has_remainder: bool,
     segments: Vec<PathBuf>,
     /// The term of the vote, which may be later than the term of the last entry.
@@ -96,7 +97,8 @@ impl Wal {
         newest_first.filter(|snapshot| (1..=self.log.committed).contains(&snapshot.index))
     }
 
-    /// Whether etcd can read the log from a snapshot on. It needs the segment of that entry (`selectWALFiles`).
+    /// Whether etcd can open the log at the snapshot with this index. That needs all later entries, and a segment that
+    /// begins at or before `index` (`selectWALFiles`).
     pub(super) fn opens_at(&self, index: u64) -> bool {
         self.continues <= index && self.segments.iter().any(|path| first_index(path) <= index)
     }

@@ -38,8 +38,7 @@ pub enum DriverKind {
     Process,
 }
 
-/// What a driver can do besides starting and stopping etcd. Code outside the drivers checks these capabilities,
-/// and never the kind of the driver.
+/// The abilities of a driver besides starting and stopping etcd. Where one fits, check it instead of the driver's kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DriverCapabilities {
     /// The driver reads how etcd is installed on each host. Hosts are then checked before the first step,

@@ -20,7 +20,7 @@ use crate::topology::yaml_positions::PositionTree;
 /// keep giving a file new names.
 const LONGEST_CHAIN: usize = 16;
 
-/// Follows `extends` from file to file.
+/// A loader that follows a chain of `extends` keys, and merges the files.
 pub(super) struct ExtendsChain<'f> {
     pub(super) files: &'f mut dyn SharedFiles,
     /// The topology files that were read so far.

@@ -21,19 +21,19 @@ pub struct TopologyFile {
     pub extra_policy: ExtraPolicy,
     /// The programs that run before and after steps: `hooks`.
     pub hooks: Hooks,
-    /// How etcd is reached through its hosts: `connect.via` and `connect.credentials`.
+    /// How etcd is reached through its hosts: `connect.via`, `sshLike` and `credentials`.
     pub access: SshAccess,
     /// Warnings about the file, and violations of its voter policy. Those violations block a change, but not a command
     /// that only reads or recovers.
     pub warnings: Vec<Finding>,
 }
 
-/// Where a plan comes from.
+/// The topology file from which a plan was made.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Source {
     /// The topology file, as the user named it.
     pub file: String,
-    /// The digest of its text.
+    /// The SHA-256 digest of the file's text.
     pub sha256: String,
 }
 

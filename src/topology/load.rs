@@ -81,7 +81,7 @@ impl SharedFiles for NoFiles {
 ///
 /// # Errors
 ///
-/// Returns every problem with the file, in the order of the text.
+/// Returns the problems with the file, up to 100, in the order of the text.
 pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
     let TopologyFile { topology, extra_policy, hooks, access, mut warnings, .. } =
         load_file(file, bytes, &mut NoFiles)?.cluster(file)?.within_policy()?;

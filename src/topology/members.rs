@@ -37,7 +37,7 @@ pub enum SettingsPolicy {
     /// etcdplan writes the settings that membership needs.
     #[default]
     Write,
-    /// Another tool writes them (Ansible, Puppet); etcdplan reports what is missing.
+    /// Another tool, such as Ansible or Puppet, writes the settings; etcdplan reports those that are missing.
     Check,
 }
 
@@ -53,7 +53,7 @@ pub struct MemberSpec {
     /// The URLs at which clients reach this member.
     #[serde(rename = "clientURLs")]
     pub client_urls: Urls,
-    /// The failure domain.
+    /// The member's failure domain, such as an availability zone or a rack.
     pub zone: Option<String>,
     /// Whether the member is a voter or a permanent learner.
     #[serde(default)]

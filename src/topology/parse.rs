@@ -43,7 +43,7 @@ pub(super) fn has_top_level_api_version(bytes: &[u8]) -> bool {
     text.lines().any(|line| !line.starts_with([' ', '\t']) && bare(line).starts_with(API_VERSION))
 }
 
-/// Checks the size and the encoding of a file.
+/// Decodes a file's bytes as text. Fails if the file is too large, is not UTF-8, or has an unusual line break.
 pub(super) fn source(file: &str, bytes: &[u8]) -> Result<SourceText, Finding> {
     let source = SourceText::new(file, &String::from_utf8_lossy(bytes));
     if bytes.len() > SIZE_LIMIT {

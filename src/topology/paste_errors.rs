@@ -4,7 +4,8 @@
 use crate::base::finding::{Code, Finding};
 use crate::topology::source::SourceText;
 
-/// Returns the finding for the first code fence or unusual space in a text, and the text with all of them removed.
+/// Returns the finding for the first code fence or unusual space in a text, and a clean copy: fences and zero-width
+/// spaces are removed, and other unusual spaces become plain ones.
 pub(super) fn find(source: &SourceText) -> Option<(Finding, String)> {
     let (mut first, mut clean, mut start) = (None, String::new(), 0);
     for line in source.text().split_inclusive('\n') {

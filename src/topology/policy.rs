@@ -35,9 +35,9 @@ pub struct Policy {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", expecting = "expected `auto` or a number")]
 pub enum MinCanLose {
-    /// As many failures as the safest order of steps allows.
+    /// Tolerate as many voter failures as the safest order of steps allows.
     Auto,
-    /// At least this many failures.
+    /// Tolerate at least this many voter failures.
     #[serde(untagged)]
     Floor(u32),
 }

@@ -30,7 +30,7 @@ pub(super) struct PositionTree {
 }
 
 impl PositionTree {
-    /// Parses a text, and reports its YAML errors.
+    /// Parses a text into the positions of its values, with findings such as duplicate keys. Fails on invalid YAML.
     pub(super) fn read(source: &SourceText) -> Result<(Self, Vec<Finding>), Finding> {
         let parser = Parser::new_from_str(source.text());
         let mut reader = PositionReader {

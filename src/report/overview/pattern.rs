@@ -85,7 +85,7 @@ impl ClusterSpecificNames {
         self.numbered.get(gap).map(String::as_str)
     }
 
-    /// Whether a row that is added or removed has one of the names.
+    /// Whether any added or removed row of `report` contains one of this cluster's names.
     pub(super) fn are_in_diff(&self, report: &Report) -> bool {
         let mut rows = report.sections.iter().flat_map(|section| &section.rows);
         rows.any(|row| {

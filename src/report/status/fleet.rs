@@ -18,7 +18,7 @@ pub(crate) struct FleetClusterStatus {
     pub file: String,
     /// The cluster's name, or `None` if the file is invalid.
     pub name: Option<String>,
-    /// The status, or why there is none.
+    /// The cluster's status, or the errors that prevented reading it.
     pub status: Result<ClusterStatus, Vec<Finding>>,
     /// The cluster's alarms. They are fetched only for the Prometheus format.
     pub alarms: Vec<MemberAlarm>,

@@ -52,7 +52,7 @@ pub(crate) enum JobResultState {
     Failed,
     /// The job succeeded, and a rollout has applied the pull request's changes.
     Applied,
-    /// The job succeeded, and had nothing to apply.
+    /// The job succeeded, and applied no change other than a revert.
     Finished,
 }
 
@@ -92,7 +92,7 @@ impl PullRequestComment {
         self.results.iter().any(JobResult::lacks_end)
     }
 
-    /// Whether an earlier attempt of this job and run has stopped here, so that somebody has repeated it on purpose.
+    /// Whether an earlier attempt of this job and run stopped the rollout, which makes this attempt a deliberate retry.
     pub fn has_stopped(&self, job: &str, run: &str) -> bool {
         self.result_of(job).is_some_and(|result| result.stopped_runs().contains(run))
     }

@@ -15,7 +15,7 @@ const BRANCH: u64 = 0x01;
 const LEAF: u64 = 0x02;
 const FREE_LIST: u64 = 0x10;
 
-/// What the leaves of a tree hold. etcd nests no buckets.
+/// The kind of entries in the leaves of a tree. etcd nests no buckets.
 #[derive(Clone, Copy, PartialEq)]
 enum LeafContent {
     Buckets,
@@ -23,7 +23,7 @@ enum LeafContent {
     Other,
 }
 
-/// What a page must hold according to its parent: keys from `from`, and before `until`.
+/// The constraints that a parent puts on a page: its kind of content, and keys in the range `from..until`.
 struct ExpectedPage {
     content: LeafContent,
     from: Option<Rc<[u8]>>,
