@@ -33,7 +33,7 @@ impl InstallationTemplate {
 pub(super) enum Installation {
     Unit {
         state: UnitState,
-        /// The parsed unit files. `None` only for a masked unit whose files cannot be read.
+        /// The parsed unit files, or `None` if the unit is masked and is not a Quadlet.
         service: Option<Box<SystemdService>>,
         lacks_program: bool,
         container: Option<Box<MemberContainers>>,
@@ -102,8 +102,7 @@ impl Installation {
         }
     }
 
-    /// Returns the stored settings, or why they are not understood. Returns `None` for a masked unit without readable
-    /// files.
+    /// Returns the stored settings, or why they are not understood. Returns `None` for a masked unit, except a Quadlet.
     pub(super) fn stored(&self) -> Option<Result<&StoredSettings, &HostConfigError>> {
         match self {
             Self::Unit { service, .. } => {
