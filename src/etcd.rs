@@ -92,7 +92,7 @@ pub struct Cluster {
     silent: AssertUnwindSafe<SilentPorts>,
 }
 
-/// The connections, and what earlier observations and calls have found out.
+/// The client's mutable state: its connections, and the cached results of earlier observations and calls.
 #[derive(Default)]
 struct ClientState {
     clients: BTreeMap<Url, (Client, Option<Arc<EtcdLogin>>)>,
@@ -105,7 +105,7 @@ struct ClientState {
     lease_of_lock: Option<i64>,
     /// The members of the last observation.
     members: Vec<PbMember>,
-    /// What the members reported about their databases in the last observation.
+    /// The status of each member's database in the last observation.
     databases: Databases,
     /// The counters of the members' processes in the last observation.
     process_counters: BTreeMap<MemberId, ProcessCounters>,
@@ -119,14 +119,14 @@ struct ClientState {
     refusals: BTreeMap<MemberId, Instant>,
     patience: AdaptiveTimeouts,
     traffic: PeerTraffic,
-    /// See [`Cluster::awaits_silence`].
+    /// Whether a member will count as silent if its peers' traffic counters stay unchanged a little longer.
     awaits_silence: bool,
-    /// See [`Cluster::silence`].
+    /// The traffic counters by which the last observation found a member silent. See [`Cluster::silence`].
     silence: Silence,
 }
 
 impl Cluster {
-    /// Checks the settings, and reads the certificates.
+    /// Creates a client, after checking the settings and reading the certificate files.
     pub fn new(settings: Settings) -> Result<Self, Finding> {
         Self::through(None, settings, PemFiles::default())
     }

@@ -43,7 +43,7 @@ pub(super) fn endless(examination: &Examination, is_urgent: bool) -> Option<Find
     )
 }
 
-/// Whether the leader would have compacted by now, if it ran with the retention that is known here.
+/// Whether the history was never compacted, although the leader's known retention should have taken effect long ago.
 pub(super) fn is_overdue(examination: &Examination) -> bool {
     let Some((leader, database)) = examination.databases().find(|(member, _)| member.leader) else {
         return false;

@@ -111,7 +111,7 @@ impl DiskOperation {
         verdict
     }
 
-    /// Whether `one` is nearly as slow as `other`, or slower, both in the window and since the start.
+    /// Whether `one` is nearly as slow as `other`, or slower, both in the window and since the member started.
     fn is_about_as_slow(self, one: &Latency, other: &Latency) -> bool {
         let slower = |times: &Histogram| times.count_from(self.limit() / 2);
         [(&one.in_window, &other.in_window), (&one.since_start, &other.since_start)]
@@ -149,7 +149,7 @@ impl DiskOperation {
     }
 }
 
-/// The mean size of the values that a member has stored, if it is large.
+/// Returns the mean size of the values that a member has stored, if it is at least `LARGE_VALUE` bytes.
 fn large_values(member: &ExaminedMember) -> Option<u64> {
     Some(member.process.as_ref()?.mean_value_bytes()).filter(|bytes| *bytes >= LARGE_VALUE)
 }

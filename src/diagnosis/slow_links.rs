@@ -150,7 +150,8 @@ impl MeasuredLink<'_> {
         Duration::from_millis(known.unwrap_or(DEFAULT_HEARTBEAT_MILLISECONDS))
     }
 
-    /// The best estimate of one round trip as it is now.
+    /// Estimates the link's current round-trip time. Returns `None` if there are too few measurements, or an end
+    /// stalls.
     pub(crate) fn round_trip(&self) -> Option<Duration> {
         let probed = self.probes().filter_map(|times| {
             self.without_handshakes(&times.in_window, 0).or_else(|| self.since_start(times))
@@ -172,13 +173,14 @@ impl MeasuredLink<'_> {
         }
     }
 
-    /// The probes in each direction.
+    /// Returns the latencies of etcd's probes on this link, for each direction that has them.
     fn probes(&self) -> impl Iterator<Item = &Latency> {
         let [one, other] = self.ends;
         [one.round_trips_to(other), other.round_trips_to(one)].into_iter().flatten()
     }
 
-    /// The most round trips of a probe on a new connection: one for TCP, up to two for TLS, and one for HTTP.
+    /// Returns the maximum number of round trips for a probe on a new connection: one for TCP, up to two for TLS, and
+    /// one for HTTP.
     fn trips_to_connect(&self) -> u32 {
         if self.ends.iter().any(|end| end.peer_tls) { 4 } else { 2 }
     }

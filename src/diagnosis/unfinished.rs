@@ -9,12 +9,13 @@ use crate::diagnosis::outage::{HostVerdict, IncidentRemedy};
 use crate::plan::start_obstacles::FailureCause;
 use crate::plan::unfinished::{RestoreStage, UnfinishedWork};
 
-/// Unfinished work, and what this machine remembers of its run.
+/// The work that an apply has left unfinished, with the local journal's record of that run.
 #[derive(Debug)]
 pub struct UnfinishedApply {
     /// The unfinished work as seen from any machine, without a journal.
     pub work: UnfinishedWork,
-    /// The run according to the local journal, or `None` if it ran on another machine.
+    /// The run according to the local journal. `None` if no readable journal here records it, as when it ran on another
+    /// machine.
     pub local_run: Option<LocalRun>,
 }
 
@@ -75,7 +76,8 @@ impl UnfinishedApply {
         }
     }
 
-    /// Whether only the apply's own remedies may bring these members back.
+    /// Whether the unfinished apply determines how these members are brought back, overriding the usual outage
+    /// remedies.
     pub(crate) fn decides_for(&self, members: &[Name]) -> bool {
         if self.is_running() {
             return true;

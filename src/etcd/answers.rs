@@ -20,7 +20,7 @@ pub(super) struct ClusterAnswers {
     pub(super) endpoints: Urls,
     /// Whether the connections go through ssh.
     pub(super) is_tunnelled: bool,
-    /// What each client URL answered.
+    /// The answer or error from each client URL that was queried.
     pub(super) clients: BTreeMap<Url, Result<MemberAnswer, EndpointError>>,
     /// The peer URLs that accept connections. Only members that need more evidence are probed.
     pub(super) open_ports: BTreeSet<Url>,
@@ -33,8 +33,8 @@ pub(super) struct ClusterAnswers {
 /// One member's answer.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MemberAnswer {
-    /// The response header, with the member and cluster ids. The cluster id is 0 for a learner whose status we may not
-    /// read.
+    /// The response header, with the member and cluster ids. The cluster id may be 0 if the status was built from the
+    /// metrics, which lack it.
     pub(super) from: PbResponseHeader,
     pub(super) status: PbStatusResponse,
     /// Whether the member served a linearizable read, which proves that it has a leader with a quorum.

@@ -158,7 +158,8 @@ impl Cluster {
         Ok(self.ask(endpoint, self.limit(endpoint), status).await?.0)
     }
 
-    /// Sends a read, and then asks for the member list. A learner serves neither.
+    /// Reads the record of the last apply, and then the member list. Returns `None` for a learner, which serves
+    /// neither.
     async fn ask_voter(&self, endpoint: &Url, status: &PbStatusResponse) -> Option<VoterAnswer> {
         if status.is_learner {
             return None;

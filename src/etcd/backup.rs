@@ -140,7 +140,7 @@ impl Cluster {
 #[derive(Default)]
 struct BackupTail {
     bytes: Vec<u8>,
-    /// The digest of the bytes that were passed on.
+    /// The running digest of all bytes before the held-back ones.
     digest: Sha256,
     /// The size of the whole stream so far.
     size: u64,
@@ -153,7 +153,7 @@ impl BackupTail {
     /// output of `salvage` is.
     const LENGTH: usize = 64;
 
-    /// Takes the next bytes, and returns those that can be written.
+    /// Appends the next chunk of the stream, and returns the bytes that no longer need to be held back.
     fn pass(&mut self, next: &[u8]) -> Vec<u8> {
         self.size += u64::try_from(next.len()).unwrap_or_default();
         let mut passed = [&self.bytes, next].concat();

@@ -110,7 +110,8 @@ impl Cluster {
         self.certificates(live, Some(topology), Duration::MAX).await
     }
 
-    /// Starts a handshake in order to record the server's certificate. `None`: there was no handshake.
+    /// Starts a handshake to record the server's certificate, or its internal error alert. The result only serves to
+    /// return early.
     async fn fetch(&self, url: &Url, wait: Duration) -> Option<()> {
         let tls = &self.connector.tls;
         let name = ServerName::try_from(url.host().to_owned()).ok()?;

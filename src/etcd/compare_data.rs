@@ -25,13 +25,13 @@ use divergence::{
     groups, matched, suspects,
 };
 
-/// Up to this size a database is always hashed.
+/// The database size up to which every comparison requests hashes.
 const SMALL: Size = Size(16 << 20);
 
 /// How long a hash may take for each GiB or part of one: enough for a slow disk.
 const HASH_LIMIT: Duration = Duration::from_secs(120);
 
-/// Under write load, the sampling of members ends after this many rounds or this much time.
+/// The maximum number of sampling rounds. Under write load, the members may never be seen at the same revision.
 const MOST_SAMPLES: usize = 30;
 const SAMPLING: Duration = Duration::from_millis(500);
 

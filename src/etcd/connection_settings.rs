@@ -45,7 +45,7 @@ impl Settings {
     }
 }
 
-/// A password. It is never shown.
+/// The password of an etcd user. Its `Debug` output is redacted.
 #[derive(Clone)]
 pub struct Password(pub String);
 

@@ -69,7 +69,7 @@ const START_LIMIT: Duration = Duration::from_secs(300);
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct DrillResult {
-    /// The version that was started.
+    /// The version of the etcd that served the restored data.
     pub etcd_version: Version,
     pub revision: u64,
     pub keys: u64,
@@ -79,7 +79,7 @@ pub(crate) struct DrillResult {
 }
 
 impl EtcdPrograms {
-    /// Restores a backup, and checks that etcd then has its revision and this many keys.
+    /// Restores a backup into a private etcd, and checks that it serves exactly `keys` keys at the backup's revision.
     pub(crate) async fn drill(
         &self,
         backup: &UnpackedBackup,

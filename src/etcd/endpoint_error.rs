@@ -182,7 +182,8 @@ impl Cluster {
         second.is_err_and(|error| is_hang_up(&*error))
     }
 
-    /// Probes with TLS, because etcd silently closes a plaintext connection to its TLS port.
+    /// Whether the endpoint's port speaks TLS. This needs a probe, because etcd silently closes a plaintext connection
+    /// to its TLS port.
     async fn speaks_tls(&self, endpoint: &Url) -> bool {
         let https = endpoint.with_scheme(Scheme::Https);
         match self.connector.page(&https, "/version", PageEncoding::Identity).await {

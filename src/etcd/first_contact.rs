@@ -51,7 +51,7 @@ impl Cluster {
         self.connector.network.try_port(url).await == PortState::Open
     }
 
-    /// The addresses of a host name.
+    /// Resolves a host name to its IP addresses. Returns `None` if the lookup fails.
     pub(crate) async fn resolve(&self, name: &str) -> Option<BTreeSet<String>> {
         let found = self.connector.network.resolve(name).await?;
         Some(found.iter().map(|address| address.to_canonical().to_string()).collect())

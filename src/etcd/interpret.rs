@@ -89,7 +89,7 @@ pub(super) fn broken_links(answers: &ClusterAnswers) -> Vec<BrokenLink> {
     target_view(answers).map(|view| view.broken_links()).unwrap_or_default()
 }
 
-/// How many members have no name in any list.
+/// Counts the members for which no member list has a name.
 pub(super) fn nameless(answers: &ClusterAnswers) -> usize {
     let view = target_view(answers);
     view.iter().flat_map(|view| &view.listed).filter(|member| member.name.is_empty()).count()
@@ -115,7 +115,7 @@ struct ClusterView<'a> {
     answers: &'a ClusterAnswers,
     /// The members, sorted by id, as listed by the most up-to-date member.
     listed: Vec<&'a PbMember>,
-    /// The answer of each listed member.
+    /// The answer of each listed member that responded.
     by_member: BTreeMap<MemberId, &'a MemberAnswer>,
     /// The URL at which each listed member answered.
     endpoints: BTreeMap<MemberId, &'a Url>,
@@ -248,8 +248,11 @@ impl<'a> ClusterView<'a> {
         Some(self.raft_index()?.saturating_sub(applied))
     }
 
-    /// The lowest minor version of all members, as etcd defines it. A new cluster reports 3.0 for a few
-    /// seconds, which would mislead a plan, so the reported value is used only if a member does not answer.
+    /// Returns the cluster version: normally the members' lowest minor version, and during a downgrade their highest
+    /// storage version.
+    ///
+    /// A new cluster reports 3.0 for a few seconds, which would mislead a plan. So the version that etcd reports is
+    /// used only if a member does not answer.
     fn cluster_version(&self) -> Option<Version> {
         let statuses = || self.by_member.values().map(|answer| &answer.status);
         // etcd lowers the cluster version first, and each member converts its data seconds later. Only then does the

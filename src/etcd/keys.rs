@@ -10,12 +10,12 @@ use super::login::has_expired;
 use super::{Cluster, error_message, timeouts};
 use crate::base::url::Url;
 
-/// Which keys are read.
+/// The key or key range to read.
 #[derive(Clone, Copy, Debug)]
 pub enum Keys<'a> {
-    /// This key.
+    /// The single key with this name.
     One(&'a str),
-    /// All keys that begin with this text.
+    /// All keys with this prefix.
     Below(&'a str),
 }
 

@@ -281,8 +281,8 @@ struct LockHolder {
 }
 
 impl LockHolder {
-    /// Whether its lease has expired, and etcd has failed to revoke it. The lease's TTL then keeps falling below zero,
-    /// whereas that of an unknown lease is -1.
+    /// Whether the holder's lease has expired, and etcd has failed to revoke it. The lease's TTL then keeps falling
+    /// below zero, whereas that of an unknown lease is -1.
     async fn is_overdue(&self, cluster: &Cluster) -> bool {
         let ask = async |mut client: Client| client.lease_time_to_live(self.lease, None).await;
         cluster.ask_any(timeouts::KEY, ask).await.is_ok_and(|lease| lease.ttl() <= -OVERDUE_SECONDS)
@@ -319,7 +319,7 @@ pub fn lock_holder() -> String {
     format!("{who} on {} (process {})", uname().nodename().to_string_lossy(), process::id())
 }
 
-/// Locks out other runs on this machine until the returned listener is dropped.
+/// Locks out other runs for this cluster on this machine, until the returned listener is dropped.
 #[cfg(target_os = "linux")]
 pub fn lock_machine(id: ClusterId) -> Result<UnixListener, Finding> {
     use std::os::linux::net::SocketAddrExt as _;

@@ -70,13 +70,15 @@ impl EtcdLogin {
         matches!(*self.session.borrow(), LoginSession::LoggedOut)
     }
 
-    /// The user, if its calls carry a token.
+    /// Returns the user's name, if this login holds a token.
     pub(super) fn user_of_token(&self) -> Option<&str> {
         matches!(*self.session.borrow(), LoginSession::Token(_)).then_some(&self.user)
     }
 
     /// Logs in at this endpoint's `member`, unless `timeout` ends first. Reuses an attempt that ended after `since`.
-    /// Only a wrong password is an error. If the member could not check it, the next call reports the cause.
+    ///
+    /// Only rejected credentials and a malformed token are errors. If the member could not check the password, the next
+    /// call reports the cause.
     pub(super) async fn renew(
         &self,
         since: Instant,

@@ -22,7 +22,7 @@ use crate::cluster::op::{AlarmKind, Op};
 use crate::evidence::databases::Databases;
 
 impl Cluster {
-    /// What the members reported about their databases in the last observation.
+    /// Returns the status of each member's database in the last observation.
     pub(crate) fn databases(&self) -> Databases {
         self.state().databases.clone()
     }
@@ -129,8 +129,10 @@ impl Cluster {
     }
 }
 
-/// The finding for a failed call. An interrupted call gets a *not yet*, and is sent again. A call that failed,
-/// for example on a full disk, or that used up its time is not repeated.
+/// Builds the finding for a failed maintenance or downgrade call.
+///
+/// An interrupted or late call gets a *not yet*, and is sent again. A refused call, as on a full disk, is not repeated,
+/// nor is a compaction or defragmentation that timed out.
 pub(super) fn failure(action: &Action, error: &Error) -> Finding {
     let message = error_message(error);
     let code =

@@ -150,7 +150,7 @@ pub(super) fn not_done_yet(message: &str) -> Finding {
     Code::OutcomeUnknown.not_yet(format!("etcd has not done this yet: {message}"))
 }
 
-/// The member and the peer URLs that a call is sent with.
+/// Returns the member id and the peer URLs to pass in a membership call. The id is 0 when adding a learner.
 fn arguments<'a>(
     call: &MemberCall,
     target: Option<&'a LiveMember>,

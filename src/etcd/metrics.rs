@@ -170,7 +170,7 @@ impl Metrics {
         self.number("etcd_server_is_leader").map(|value| value == 1)
     }
 
-    /// The version that the cluster runs as.
+    /// Returns the cluster version that the member reports, with patch level 0.
     pub(super) fn cluster_version(&self) -> Option<Version> {
         format!("{}.0", self.labels("cluster_version").next()?).parse().ok()
     }
@@ -261,7 +261,7 @@ impl Metrics {
         Some(Histogram::from_cumulative(bounds.collect(), self.duration(&sum)?))
     }
 
-    /// The member whose page this is.
+    /// Returns the id of the member that served this page.
     pub(super) fn owner(&self) -> Option<MemberId> {
         self.labels("server_id").next()?.parse().ok()
     }

@@ -69,7 +69,7 @@ pub(super) enum PortState {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Network {
-    /// `None`: connections are direct.
+    /// The tunnels that carry all connections, or `None` if connections are direct.
     tunnels: Option<Arc<dyn Tunnels>>,
     /// The URLs whose tunnel was broken at the last attempt.
     broken: Arc<Mutex<BTreeMap<Url, Finding>>>,
@@ -84,7 +84,7 @@ impl Network {
         self.tunnels.is_some()
     }
 
-    /// See [`Tunnels::prepare`].
+    /// Sets up the tunnel to a URL in advance, if tunnels are used. See [`Tunnels::prepare`].
     pub(super) async fn prepare(&self, url: &Url) {
         if let Some(tunnels) = &self.tunnels {
             tunnels.prepare(url).await;

@@ -115,7 +115,8 @@ impl Cluster {
         list.is_ok_and(|list| list.0.members.iter().any(|it| it.id == member.0 && it.is_learner))
     }
 
-    /// The cluster id of the process at a peer URL. `None`: nothing answers, or it requires a peer certificate.
+    /// Returns the cluster id of the process at a peer URL. Returns `None` if no id arrives in time, as when nothing
+    /// answers or a peer certificate is required.
     pub(crate) async fn cluster_at_peer_url(&self, url: &Url) -> Option<ClusterId> {
         self.connector.network.prepare(url).await;
         let limit = self.state().patience.short_limit();

@@ -46,11 +46,11 @@ pub(super) enum TrafficFlow {
     NotSilent,
 }
 
-/// The counters of one process, while it keeps its role.
+/// The counters of received bytes of one etcd process, within one `CounterEpoch`.
 #[derive(Clone, Debug)]
 struct TrafficCounters {
     tenure: CounterEpoch,
-    /// When the first page arrived.
+    /// When the first metrics page of this epoch arrived.
     began: Instant,
     /// When the last page was requested. Its values are at least that new.
     read_at: Instant,
@@ -100,7 +100,7 @@ impl Cluster {
 }
 
 impl PeerTraffic {
-    /// Records a page that was `requested`, and has `arrived`, at these times.
+    /// Records the traffic counters of a metrics page, with the times at which it was `requested` and `arrived`.
     pub(super) fn record(&mut self, page: &Metrics, requested: Instant, arrived: Instant) {
         let Some((owner, tenure)) = page.owner().zip(CounterEpoch::of(page)) else { return };
         let earlier = self.members.remove(&owner).filter(|earlier| earlier.tenure == tenure);

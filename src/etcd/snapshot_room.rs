@@ -15,12 +15,12 @@ use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
 use crate::cluster::observation::{Disturbance, Observation};
 
-/// The pause between two requests for the size. A quick snapshot causes none.
+/// The interval between polls of the database size. A snapshot that ends sooner causes no poll.
 const INTERVAL: Duration = Duration::from_millis(200);
 
 impl Cluster {
-    /// Returns a warning once the snapshot's source member has used half of the space that it had left. Never returns
-    /// otherwise.
+    /// Returns a warning once the snapshot's source member has used half of the space that it had left, or is nearly
+    /// full and stops answering. Never returns otherwise.
     pub(crate) async fn room_runs_out(&self, live: &Observation) -> Finding {
         match Box::pin(self.watch_room(live)).await {
             Some(warning) => warning,

@@ -30,7 +30,8 @@ pub(super) const SLOW_LOGIN: Duration = Duration::from_secs(15);
 /// successful call takes milliseconds, and five seconds is longer than an election.
 pub(super) const CHANGE: Duration = Duration::from_secs(5);
 
-/// After this many observations, a late member gets the full [`ANSWER`] again: it may only be far away.
+/// The number of consecutive late observations after which a member gets the full [`ANSWER`] timeout once more, because
+/// it may only be far away.
 const NEW_CHANCE: u32 = 8;
 
 /// How long an observation waits for each endpoint. A member that hangs seldom gets the full [`ANSWER`], or it would hold

@@ -31,7 +31,7 @@ const BETWEEN_READS: usize = 1000;
 const LIMIT: Duration = Duration::from_secs(10);
 
 impl Cluster {
-    /// Finds out whether the cluster uses the features that an upgrade to this version affects. Others are not
+    /// Finds out whether the cluster uses the features that an upgrade to this version affects. Other features are not
     /// queried.
     pub(crate) async fn features(&self, live: &Observation, to: Version) -> Features {
         let before = |first| {

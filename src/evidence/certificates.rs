@@ -38,7 +38,7 @@ pub struct Certificates {
     /// The peer URLs of running members with which there was no handshake.
     #[serde(skip_serializing_if = "is_default")]
     pub unreached: BTreeSet<Url>,
-    /// The peer certificate that the topology file names for a member, if the file is on this machine.
+    /// The peer certificate that each member will load at its next start, if its certificate files are on this machine.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) at_next_start: BTreeMap<Name, NextStartCertificate>,
     /// The names and key usages that each member's current peer certificate lacks.
@@ -60,7 +60,7 @@ pub(crate) enum NextStartCertificate {
     Unusable(Text),
 }
 
-/// A certificate, and who uses it for what.
+/// A certificate in use, with its role and the member that presented it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "InUse")]
 pub(crate) struct CertificateInUse {
@@ -68,7 +68,7 @@ pub(crate) struct CertificateInUse {
     /// The member that presented the certificate. Absent for a CA, and for etcdplan's client certificate.
     #[serde(rename = "memberID", default, skip_serializing_if = "Option::is_none")]
     pub member_id: Option<MemberId>,
-    /// Whether it is a CA of a peer certificate.
+    /// Whether this is a CA in the chain of a peer certificate.
     #[serde(rename = "signsPeers", default, skip_serializing_if = "is_default")]
     pub signs_peers: bool,
     #[serde(flatten)]
@@ -103,7 +103,7 @@ pub(crate) enum CertificateRole {
     Ca,
 }
 
-/// The dates of a certificate.
+/// The validity period of a certificate, with its subject and where it was found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Validity")]
 pub(crate) struct CertificateValidity {

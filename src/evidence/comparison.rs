@@ -24,7 +24,7 @@ pub struct Comparison {
     /// What could not be compared, and why.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unchecked: Vec<Text>,
-    /// Whether the voters gave no hashes that can be compared.
+    /// Whether at least two voters were compared only by revision, because their hashes were missing or not comparable.
     #[serde(skip_serializing_if = "json::is_default")]
     pub by_revision_only: bool,
 }
@@ -33,7 +33,7 @@ pub struct Comparison {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct DataGroup {
     pub(crate) members: BTreeSet<MemberId>,
-    /// The data state that one member of the group reported.
+    /// The revision, raft index and any hash that one member of the group reported.
     pub(crate) evidence: Text,
 }
 
@@ -49,7 +49,7 @@ pub(crate) struct Divergence {
 /// A comparison in which every voter was asked for its hash, whatever that costs.
 #[derive(Clone, Debug, Default)]
 pub struct Verification {
-    /// The differences that were found.
+    /// The differences that were found, and the checks that could not be made.
     pub comparison: Comparison,
     /// The agreement, if all voters that answer, and at least two, gave the same hash of the same revisions.
     pub agreement: Option<Agreement>,
@@ -156,8 +156,8 @@ impl Comparison {
         (self.groups.len() > 1).then(|| Divergence { groups: self.groups.clone(), trust: None })
     }
 
-    /// Notes that a difference at the same revision would not have been detected. This is common, so it is not a
-    /// warning.
+    /// Returns a note if only revisions were compared, which misses a difference at the same revision. This is common,
+    /// so it is not a warning.
     pub(crate) fn limit(&self) -> Option<Text> {
         (self.by_revision_only && self.groups.is_empty()).then(|| {
             "Only the members' revisions were compared. `--check-data` compares their data.".into()

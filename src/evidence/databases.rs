@@ -41,7 +41,7 @@ pub struct Database {
     pub compacted: Option<u64>,
     /// How many keys exist.
     pub keys: Option<u64>,
-    /// The part of the file that is not free.
+    /// The size of the database file without its free pages.
     pub in_use: Size,
     /// Whether the member sends, receives or applies a snapshot.
     #[serde(default, skip_serializing_if = "json::is_default")]

@@ -59,7 +59,7 @@ impl DataDirectory {
     }
 }
 
-/// Describes whose data this is: "an unconfigured etcd, with 0 keys".
+/// Describes an unconfigured etcd for a message: "an unconfigured etcd, with 0 keys".
 pub(crate) fn describe(keys: Option<u64>) -> String {
     match keys {
         Some(1) => "an unconfigured etcd, with 1 key".to_owned(),

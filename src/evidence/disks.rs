@@ -30,7 +30,8 @@ pub(crate) struct HostStates {
     pub unreachable: BTreeSet<Name>,
     /// The members whose etcd a unit or a kubelet may start at any moment.
     pub supervised: BTreeSet<Name>,
-    /// The members whose etcd runs, but whose hosts can connect to none of the peers that their disks list.
+    /// The members whose etcd runs, but cannot work with its listed peers, as when its host can connect to none of
+    /// them.
     pub cut_off: BTreeSet<Name>,
     /// The members that have just crashed, and that their supervisor restarts. They may be up at any moment.
     pub crashing: BTreeSet<Name>,

@@ -114,7 +114,7 @@ pub(crate) struct LogComplaint {
 struct EtcdLogLine {
     weight: LogSeverity,
     text: String,
-    /// The values of its fields in [`REMOTE`].
+    /// The concatenated values of the line's [`REMOTE`] fields, which identify a peer or client.
     remote: String,
     /// The timestamp, in seconds since 1970.
     time: Option<i64>,
@@ -311,7 +311,7 @@ fn read_line(line: &str) -> EtcdLogLine {
     EtcdLogLine { weight, text, remote, time }
 }
 
-/// Reads `2026-01-02T03:04:05.678Z`, or the same with an offset such as `+0100`.
+/// Parses `2026-01-02T03:04:05.678Z`, or the same with an offset such as `+0100`, into seconds since 1970.
 fn time_of(stamp: &str) -> Option<i64> {
     let (local, rest) = stamp.split_at_checked(19)?;
     let zone =

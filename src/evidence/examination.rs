@@ -27,9 +27,9 @@ pub struct Examination {
     /// How late the timers of this machine were during the window.
     #[serde(default)]
     pub(crate) own_delays: Histogram,
-    /// Whether the last apply finished. Absent if etcdplan has never changed this cluster.
+    /// Whether the last apply finished. Absent if the cluster has no record of an apply, or the record was not read.
     pub(crate) last_apply: Option<LastApplyStatus>,
-    /// What the rules found in the settings of each member whose host was read.
+    /// The problems found in the settings of each member whose host was read.
     #[serde(skip)]
     pub(crate) setting_problems: BTreeMap<MemberId, Vec<SettingProblem>>,
 }
@@ -65,7 +65,7 @@ pub(crate) struct ExaminedMember {
     pub host: Text,
     /// Whether the member was the leader before the measurement window.
     pub leader: bool,
-    /// Whether it answered before the window, but had no leader. Its reads then fail, however fast it is.
+    /// Whether the member answered before the window, but had no leader. Its reads then fail, however fast it is.
     #[serde(default)]
     pub leaderless: bool,
     #[serde(default)]
@@ -104,7 +104,7 @@ pub(crate) struct ExaminedSettings {
 pub(crate) struct DatabaseState {
     pub file_bytes: u64,
     pub free_bytes: u64,
-    /// The quota, or `None` if the database has no limit.
+    /// The quota, or `None` if it is disabled or not reported.
     pub quota_bytes: Option<u64>,
     pub keys: u64,
     pub revision: u64,

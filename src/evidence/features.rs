@@ -36,7 +36,7 @@ pub(crate) fn need_raft_snapshots(from: Version, to: Version) -> bool {
     crosses(from, to, WITHOUT_V2) || crosses(from, to, WITHOUT_V2_REQUESTS)
 }
 
-/// Whether going from one version to the other passes the first release with some change.
+/// Whether an upgrade from `from` to `to` brings in a change that was introduced in the release `first`.
 pub(crate) fn crosses(from: Version, to: Version, first: Version) -> bool {
     from < first && first <= to
 }

@@ -123,8 +123,8 @@ impl GivenSettings {
 
     /// Reconstructs the listeners that an interrupted start left unknown.
     ///
-    /// The member may have those from `before` that apply and those that it has `written`, so the next start must close
-    /// whichever of them the file lacks.
+    /// The member may have the listeners from `before` the interrupted apply, or those that the apply has `written`. So
+    /// the next start must close whichever of them the file lacks.
     pub(crate) fn recall_listeners(
         &mut self,
         id: MemberId,

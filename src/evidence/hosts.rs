@@ -76,7 +76,7 @@ pub struct MemberSites(pub(crate) Vec<MemberSite>);
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Site")]
 pub(crate) struct MemberSite {
-    /// The host, as the driver reaches it.
+    /// The name or address by which the driver reaches the host.
     pub host: String,
     /// The entry of the topology file that runs or will run here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -93,7 +93,7 @@ pub(crate) struct MemberSite {
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Seen")]
 pub(crate) enum SiteProbeResult {
-    /// What the probe found.
+    /// The facts that the probe collected about the member's installation.
     Facts(Box<HostFacts>),
     /// Why the probe failed.
     Failure(Box<Finding>),

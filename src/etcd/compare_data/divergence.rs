@@ -88,7 +88,7 @@ pub(super) fn are_hashed(all: &[Replica<'_>]) -> bool {
     voters.all(|(one, other)| one.has_hash_of(other).is_some())
 }
 
-/// The agreement of the voters, if there are at least two and all have the same hash.
+/// Returns the voters and the revision that they hashed, if there are at least two and all have the same hash.
 pub(super) fn agreement(all: &[Replica<'_>]) -> Option<Agreement> {
     let voters: Vec<_> = all.iter().filter(|replica| replica.member.role == Role::Voter).collect();
     let [first, _, ..] = voters[..] else { return None };
@@ -216,8 +216,8 @@ impl<'a> Replica<'a> {
         conflicts(1) >= FEWEST_SAMPLES || conflicts(0) >= FEWEST_SAMPLES.max(self.samples.len() / 2)
     }
 
-    /// The readings under the assumption that each sample was read at one instant, while up to `slack` entries
-    /// were being applied.
+    /// Returns the likely index range of each sampled revision, assuming that the sample was read at one instant, while
+    /// up to `slack` entries were being applied.
     fn likely(&self, slack: u64) -> Vec<RevisionBounds> {
         let samples = self
             .samples
@@ -231,7 +231,8 @@ impl<'a> Replica<'a> {
         samples.map(reading).collect()
     }
 
-    /// The readings with bounds that hold even if the member was paused in the middle of an answer.
+    /// Returns index ranges for the sampled revisions that hold even if the member was paused in the middle of an
+    /// answer.
     fn certain(&self, all: &[Replica<'_>]) -> Vec<RevisionBounds> {
         let committed_in = |round: usize| {
             all.iter().filter_map(|replica| Some(replica.samples.get(round)?.committed)).max()
@@ -260,7 +261,8 @@ mod tests {
     use super::*;
     use crate::cluster::observation::Observation;
 
-    /// Each member has samples `revision@index`, and perhaps a hash `#value/compacted`.
+    /// Returns the ids of three members, grouped by their data. Each answer has samples `revision@index`, and
+    /// optionally a hash `#value/compacted`.
     fn grouped(answers: [&str; 3]) -> Vec<Vec<u64>> {
         let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
         live.members

@@ -33,7 +33,7 @@ pub(super) struct MetricsReadings {
     pub pages: Vec<Metrics>,
     /// The time from the first page to the last.
     pub span: Duration,
-    /// How many pages did not come in time.
+    /// The number of metrics requests that timed out.
     pub missed: u32,
 }
 

@@ -19,8 +19,8 @@ impl<'a> ClusterView<'a> {
         self.followers_apart().into_iter().map(link).collect()
     }
 
-    /// Whether a follower is counted as unhealthy because of a broken link. At least one end of each broken link is, so
-    /// that the remaining followers all reach each other.
+    /// Whether a follower counts as unhealthy because of a broken link. At least one end of each broken link counts as
+    /// unhealthy, so that the remaining followers all reach each other.
     pub(super) fn is_behind_broken_link(&self, member: &PbMember) -> bool {
         let links = self.followers_apart();
         let isolated = links.iter().flatten().filter(|end| self.is_isolated(end));

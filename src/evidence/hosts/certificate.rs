@@ -23,11 +23,11 @@ pub(crate) struct Certificate {
     pub begins: i64,
     /// The end of the validity period, in seconds since 1970.
     pub expires: i64,
-    /// The addresses and names that it is valid for.
+    /// The IP addresses and DNS names that the certificate is valid for.
     pub names: Vec<String>,
-    /// Whether it is valid for client authentication.
+    /// Whether the certificate is valid for client authentication.
     pub is_for_clients: bool,
-    /// Whether its extended key usage rules out a server.
+    /// Whether the certificate's extended key usage excludes server authentication.
     #[serde(default, skip_serializing_if = "is_default")]
     pub lacks_server_auth: bool,
     /// The party that the certificate was issued to.
@@ -39,7 +39,7 @@ pub(crate) struct Certificate {
     /// The whole certificate in Base64, for its public key and its signature.
     #[serde(default, skip_serializing_if = "is_default")]
     pub der: String,
-    /// The certificates that follow it in its file.
+    /// The remaining certificates in the same file, such as intermediate CAs.
     #[serde(default, skip_serializing_if = "is_default")]
     pub following: Vec<Self>,
 }
@@ -48,9 +48,9 @@ pub(crate) struct Certificate {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Party")]
 pub(crate) struct CertificateParty {
-    /// Its distinguished name: `CN=etcd-ca`.
+    /// The distinguished name, such as `CN=etcd-ca`.
     pub name: String,
-    /// The id of its key, in hex. A new CA often has the name of the old one.
+    /// The key identifier, in hex. It tells CAs apart, because a new CA often has the name of the old one.
     #[serde(rename = "keyID", default, skip_serializing_if = "Option::is_none")]
     pub key_id: Option<String>,
 }
@@ -116,7 +116,7 @@ impl Certificate {
         })
     }
 
-    /// Returns the type of its public key, if that is RSA or ECDSA.
+    /// Returns the type of the certificate's public key, if that is RSA or ECDSA.
     pub(crate) fn key_algorithm(&self) -> Option<KeyAlgorithm> {
         let der = BASE64_STANDARD.decode(&self.der).ok()?;
         let (_, certificate) = parse_x509_certificate(&der).ok()?;
@@ -172,7 +172,7 @@ impl Certificate {
         self.subject.name == "O=etcd" && self.issuer.name == self.subject.name
     }
 
-    /// Whether it is valid for this address or name.
+    /// Whether the certificate is valid for this IP address or host name.
     pub(crate) fn is_for(&self, host: &str) -> bool {
         let host = canonical_host(host);
         let any = host.split_once('.').map(|(_, domain)| format!("*.{domain}"));

@@ -11,7 +11,7 @@ use crate::config::{SettingLocation, SettingName};
 /// The settings that are written for one member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct MemberChanges {
-    /// The member, as the plan calls it.
+    /// The member's name in the plan.
     pub member: Name,
     /// The host that the settings are written to.
     pub host: String,
@@ -29,9 +29,9 @@ pub(crate) struct SettingChange {
     /// The name of the setting.
     #[serde(rename = "name")]
     pub key: SettingName,
-    /// Its stored value; absent if it has none.
+    /// The value stored on the host. Absent if the setting is not set there.
     pub from: Option<String>,
-    /// Its new value; absent if it is removed.
+    /// The new value. Absent if the setting is removed.
     pub to: Option<String>,
     #[serde(flatten)]
     pub place: SettingLocation,

@@ -30,7 +30,7 @@ pub(crate) struct Container {
     /// The working directory in the container, from which relative paths start.
     #[serde(default, skip_serializing_if = "is_default")]
     pub working_dir: Option<String>,
-    /// The restart policy in its compose file.
+    /// The restart policy in the container's compose file.
     #[serde(default, skip_serializing_if = "is_default")]
     pub restart_policy: Option<String>,
     pub has_host_network: bool,
@@ -51,7 +51,7 @@ pub(crate) struct StandaloneContainer {
     pub compose: Option<ComposeServiceRef>,
     /// Whether the engine starts the existing container at boot.
     pub starts_at_boot: bool,
-    /// Whether it runs etcd for this member, or did so until it was stopped.
+    /// Whether the container runs etcd for this member, or did so until it was stopped.
     pub owns_data: bool,
 }
 

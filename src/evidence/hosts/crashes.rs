@@ -45,7 +45,7 @@ pub(crate) struct Crash {
 pub(crate) enum ExitReason {
     Status(u8),
     Signal(u8),
-    /// Its log ends with a fatal error, and its exit status is unknown.
+    /// The process's log ends with a fatal error, and its exit status is unknown.
     FatalError,
     Unknown,
 }

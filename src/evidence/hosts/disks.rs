@@ -23,7 +23,7 @@ pub(crate) struct FileSystem {
     pub reserved_kib: u64,
     #[serde(default, skip_serializing_if = "is_default")]
     pub lacks_inodes: bool,
-    /// Whether even root cannot write there.
+    /// Whether the file system is read-only, even for root.
     pub is_read_only: bool,
 }
 
@@ -35,7 +35,7 @@ pub(crate) struct ListedMount {
     pub file: String,
     /// The disk to mount, as `file` names it.
     pub source: String,
-    /// Whether anything is mounted there now.
+    /// Whether anything is currently mounted at the mount point.
     pub is_mounted: bool,
     pub at_boot: MountAtBoot,
 }

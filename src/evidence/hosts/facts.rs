@@ -21,7 +21,7 @@ use crate::evidence::hosts::{
 use crate::evidence::originals::{HostOriginal, HostSettings};
 use crate::evidence::restored_data::UnstartedRestore;
 
-/// What a probe found for one member on one host.
+/// The installation and state of one member on one host, as a probe found them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct HostFacts {
@@ -39,7 +39,7 @@ pub(crate) struct HostFacts {
     /// The variables in kubespray's environment file that `stored` omits, such as `GOGC`.
     #[serde(skip_serializing_if = "is_default")]
     pub other_variables: SettingValues,
-    /// The values that etcdplan has overridden.
+    /// The host's original values of the settings that etcdplan has overridden.
     #[serde(skip_serializing_if = "is_default")]
     pub originals: BTreeMap<SettingName, HostOriginal>,
     /// Why the stored settings cannot be read.
@@ -69,7 +69,8 @@ pub(crate) struct HostFacts {
     #[schemars(skip)]
     pub crash_history: Option<Box<CrashHistory>>,
     pub data: DataDirectory,
-    /// The location in the file, if the member runs at another one. All other facts are about the one in use.
+    /// The location that the topology file gives, if the member runs in a different directory or unit. All other facts
+    /// describe the location in use.
     #[serde(skip_serializing_if = "is_default")]
     pub relocation: Option<Box<Relocation>>,
     /// Other units and manifests that start etcd on the same data.
@@ -86,7 +87,7 @@ pub(crate) struct HostFacts {
     pub resolved: BTreeMap<String, BTreeSet<String>>,
     #[serde(skip_serializing_if = "is_default")]
     pub lacking: LackingTools,
-    /// Whether sudo logs all that the host gets or sends.
+    /// Whether sudo on the host logs the input and output of commands.
     #[serde(skip_serializing_if = "is_default")]
     pub has_io_log: bool,
     #[serde(skip_serializing_if = "is_default")]
@@ -113,9 +114,9 @@ pub(crate) struct LackingTools {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct HostIdentity {
-    /// Its host name.
+    /// The host name.
     pub name: String,
-    /// Its addresses by interface. Empty if they are unknown.
+    /// The host's IP addresses, by network interface. Empty if they are unknown.
     pub addresses: BTreeMap<String, Vec<String>>,
 }
 
@@ -124,16 +125,16 @@ pub(crate) struct HostIdentity {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RunningEtcd {
     pub pid: u32,
-    /// The settings that it was started with. Absent if its configuration file has changed since.
+    /// The settings that the process was started with. Absent if its configuration file has changed since.
     pub settings: Option<SettingValues>,
-    /// Whether the supervisor started it.
+    /// Whether the supervisor started this process.
     pub is_supervised: bool,
-    /// Whether its database was deleted, so that the open file is the only copy.
+    /// Whether the process's database was deleted, so that the open file is the only copy.
     #[serde(default, skip_serializing_if = "is_default")]
     pub has_deleted_database: bool,
 }
 
-/// How the file's location differs from the one in use.
+/// How a member's directories or unit in the topology file differ from those in use.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Relocation {
     pub differences: Vec<LocationMismatch>,
@@ -193,7 +194,7 @@ pub(crate) struct DataDirectory {
     pub last_renamed: Option<ClusterId>,
     #[serde(skip_serializing_if = "is_default")]
     pub history: Option<DatabaseHistory>,
-    /// Present if the data was restored, and etcd has never started on it.
+    /// The restore that produced this data, if etcd has not yet started on the data.
     #[serde(skip_serializing_if = "is_default")]
     pub unstarted_restore: Option<UnstartedRestore>,
 }
@@ -264,8 +265,7 @@ pub(crate) struct DatabaseHistory {
     pub members: Vec<ListedMember>,
     #[serde(skip_serializing_if = "is_default")]
     pub removed: BTreeSet<MemberId>,
-    /// For each compared host, whether its database has the last write of this one. After a compaction, that is
-    /// unknown.
+    /// Whether each compared host's database contains this database's last write. After a compaction, that is unknown.
     #[serde(skip_serializing_if = "is_default")]
     pub last_write_on: BTreeMap<String, bool>,
 }
@@ -299,7 +299,7 @@ pub(crate) enum DataState {
     /// Data without a log: a first start failed, or the log is elsewhere.
     #[strum(to_string = "data without a log")]
     WithoutLog,
-    /// The database is lost.
+    /// A log whose database file is missing.
     #[strum(to_string = "a log without a database")]
     WithoutDatabase,
     /// The log cannot be read, or is not etcd's.

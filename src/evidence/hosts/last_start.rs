@@ -29,15 +29,15 @@ pub(crate) struct LastStart {
     pub idle_seconds: Option<u64>,
     /// Whether the supervisor will start etcd again by itself.
     pub is_retried: bool,
-    /// The errors in etcd's log. For a member that serves, it has only complaints about others, and only if one of them
-    /// does not serve.
+    /// The errors in etcd's log. For a serving member, only its complaints about others are kept, and only while some
+    /// other member is not serving.
     pub log: EtcdLog,
     /// The fatal error of the process before this one, if the supervisor has restarted etcd after a crash.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub previous_error: Option<Text>,
     #[serde(skip_serializing_if = "is_default")]
     pub callers: RejectedCallers,
-    /// Whether etcd could not open the database, as far as its header and its size show.
+    /// Whether the database file's header or size shows damage that would keep etcd from opening it.
     pub is_database_damaged: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub open_files: Option<OpenFiles>,
@@ -84,7 +84,7 @@ pub(crate) enum EtcdProcessState {
         signal: u8,
     },
     Failed,
-    /// The process ended without a log message, and nothing recorded how.
+    /// The process ended without logging a fatal error or a request to stop, and nothing recorded how it ended.
     Vanished,
 }
 

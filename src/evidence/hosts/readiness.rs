@@ -56,10 +56,10 @@ pub(crate) struct HostReadiness {
     /// The real paths of the WAL directory and of the folders of the unit's sandbox, where a link makes them differ.
     #[serde(skip_serializing_if = "is_default")]
     pub links: BTreeMap<String, String>,
-    /// The size of the data.
+    /// The disk space that the member's data uses, in KiB.
     #[serde(rename = "usedKiB")]
     pub used_kib: u64,
-    /// The free space on the disk of the data.
+    /// The free space on the data directory's file system, in KiB.
     #[serde(rename = "freeKiB")]
     pub free_kib: Option<u64>,
     /// How much of the data is in a separate WAL directory.
@@ -83,7 +83,7 @@ pub(crate) struct HostReadiness {
     /// The parent folder of the data or the WAL, if it does not exist.
     #[serde(skip_serializing_if = "is_default")]
     pub missing_folder: Option<String>,
-    /// What SELinux would deny to the unit.
+    /// The file accesses that SELinux would deny to the unit.
     #[serde(skip_serializing_if = "is_default")]
     pub selinux: Selinux,
     /// The files that etcd reads, by their paths on the host.
@@ -102,7 +102,7 @@ pub(crate) struct HostReadiness {
 pub(crate) struct RejectedSettings {
     /// The settings that etcd validated. The result does not apply to a start with different settings.
     pub tried: SettingValues,
-    /// etcd's error.
+    /// The error message with which etcd rejected the settings.
     pub reason: Text,
 }
 
@@ -148,15 +148,15 @@ impl RejectedSettings {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum FileState {
-    /// It does not exist.
+    /// The file does not exist.
     Missing,
-    /// It has no content.
+    /// The file is empty.
     Empty,
-    /// The unit's user cannot read it.
+    /// The unit's user cannot read the file.
     Unreadable,
-    /// It can be read, and has no certificate.
+    /// The file is readable, and contains no certificate.
     Readable,
-    /// It can be read, and begins with this certificate.
+    /// The file is readable, and begins with this certificate.
     Certificate(Certificate),
 }
 
@@ -197,9 +197,9 @@ pub(crate) struct ListeningSocket {
 #[strum(serialize_all = "lowercase")]
 #[schemars(rename = "Reach")]
 pub(crate) enum PeerReachability {
-    /// Something listens there.
+    /// The peer's port accepted the connection.
     Connected,
-    /// Nothing listens there, or a firewall rejects the connection.
+    /// Nothing listens on the peer's port, or a firewall rejects the connection.
     Refused,
     /// There was no answer, or the system reported this error.
     #[strum(default)]

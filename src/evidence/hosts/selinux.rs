@@ -17,7 +17,7 @@ pub(crate) struct Selinux {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Denial")]
 pub(crate) struct SelinuxDenial {
-    /// What the path is needed for.
+    /// The kind of access that would be denied.
     pub access: FileAccess,
     /// The file or folder, which may not exist yet.
     pub path: String,
@@ -29,7 +29,7 @@ pub(crate) struct SelinuxDenial {
     pub mislabelled: Option<String>,
 }
 
-/// What a start does with a path.
+/// The kind of access to a path that etcd needs in order to start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum FileAccess {
