@@ -75,7 +75,8 @@ pub use crate::compat::reporting::report;
 /// The content of a report, independent of the output format.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// The cluster or the file. For a status or an empty plan, it includes the cluster's worst problems.
+    /// The name of the cluster or file that the report is about. For a status or an empty plan, it includes the
+    /// cluster's worst problems.
     pub subject: Text,
     /// Metadata as (name, value): first the cluster or the file, then ids and dates.
     pub facts: Vec<(&'static str, Text)>,
@@ -83,7 +84,7 @@ pub struct Report {
     pub headline: Text,
     /// Notes shown below the headline.
     pub notes: Vec<Text>,
-    /// Errors, refusals and warnings, the worst first.
+    /// Errors, refusals and warnings. In the report of a plan, the worst come first.
     pub findings: Vec<Finding>,
     /// The tables, such as members and steps.
     pub sections: Vec<Section>,
@@ -102,7 +103,7 @@ pub struct Section {
     pub rows: Vec<Row>,
 }
 
-/// The level of detail.
+/// The level of detail of a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Depth {
     /// Enough to approve and perform a plan.
@@ -155,13 +156,13 @@ pub struct Cell {
 /// The kind of change, as `diff` and terraform mark it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Sign {
-    /// Unchanged.
+    /// The row's item is unchanged.
     Same,
-    /// Removed.
+    /// The row's item is removed: `-`.
     Remove,
-    /// Changed.
+    /// The row's item is changed: `~`.
     Change,
-    /// Added.
+    /// The row's item is added: `+`.
     Add,
 }
 

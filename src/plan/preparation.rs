@@ -17,7 +17,8 @@ const SHORTENED_AT: u64 = 105_000;
 /// A task that a run performs before a step, and that changes no member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Preparation {
-    /// Copies a member's data to its new host while it still serves, so that it is down only for the changes.
+    /// Copies a member's data to its new host while the member still serves, so that it is down only while later
+    /// changes are copied.
     CopyAhead { member: Name, host: String },
     /// Makes these members write a raft snapshot, so that the newer etcd replays none of their old log. The newer
     /// etcd is installed by then, and a member that crashes would start with it too. So all are prepared at once.

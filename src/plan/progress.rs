@@ -39,7 +39,7 @@ use crate::plan::document::PlanDocument;
 pub struct Progress<'p> {
     /// The plan that is performed.
     pub plan: &'p PlanDocument,
-    /// The observation from the last time that etcd answered.
+    /// The latest observation. If no member answers, the previous one is kept, and its members' health is adjusted.
     pub last_observation: Observation,
     /// The actions that this run has completed on hosts and through the maintenance API.
     pub done: Vec<Action>,
@@ -47,14 +47,14 @@ pub struct Progress<'p> {
     pub restarts: RestartTracker,
     /// The compactions and defragmentations that were seen to be done. Later writes do not undo that.
     pub finished_upkeep: Vec<Action>,
-    /// When an earlier run has finished the plan, if its journal says so.
+    /// The time at which an earlier run finished the plan, if that run's journal records one.
     pub finished_at: Option<String>,
     /// The members in a crash loop. Each counts as down until it is started.
     pub crashing: BTreeSet<Name>,
 }
 
 impl<'p> Progress<'p> {
-    /// A run that has done nothing yet, and assumes the cluster to be as `observation`.
+    /// Creates the progress of a run that has done nothing yet, starting from `observation`.
     pub fn new(plan: &'p PlanDocument, observation: Observation) -> Self {
         let (done, restarts, finished_upkeep) = Default::default();
         Self {
@@ -68,7 +68,7 @@ impl<'p> Progress<'p> {
         }
     }
 
-    /// Takes over the restarts that an earlier run of the same change has recorded.
+    /// Counts as done the restarts that an earlier run of the same change has provably finished.
     pub fn inherit(&mut self, earlier: &Intent, now: &Observation) {
         self.done.extend(self.restarts.resume(earlier, self.plan, now));
     }

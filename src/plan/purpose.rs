@@ -10,7 +10,8 @@ pub enum PlanPurpose {
     Change,
     /// Frees space or disarms an alarm, and changes no member.
     Upkeep,
-    /// Works on a cluster that has lost its quorum.
+    /// Brings back a cluster that has lost its quorum, by restarting members or restoring data. Any change, upkeep or
+    /// rollback that is planned without a quorum also has this purpose.
     Recovery,
     /// Stops a cluster that has a quorum, and restores a backup in its place.
     RollBack,

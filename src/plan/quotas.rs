@@ -132,7 +132,7 @@ impl PlanDocument {
         quota_setting(Some(entry.host.env.get(QUOTA)?))
     }
 
-    /// Whether the member of a start has never run on that host.
+    /// Whether this step starts its member on a host where the member has never run.
     pub(super) fn arrives(&self, start: &Step) -> bool {
         let change =
             self.changes.iter().find(|change| change.entry.as_ref() == Some(&start.action.member));

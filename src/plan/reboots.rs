@@ -239,7 +239,7 @@ impl PlanDocument {
         part
     }
 
-    /// The plan with only some of its reboots, for a check of those hosts.
+    /// Returns a copy of the plan without the reboots that `is_kept` rejects, so that their hosts are not checked.
     pub(crate) fn with_reboots_of(&self, is_kept: impl Fn(MemberId) -> bool) -> Self {
         let mut part = self.clone();
         part.plan.steps.retain(|step| {

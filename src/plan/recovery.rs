@@ -124,7 +124,7 @@ fn stop(entry: &RosterEntry<'_>) -> Option<Step> {
     Some(step(entry, stop, "it must not vote or write during recovery"))
 }
 
-/// How the first member of the recovered cluster is created.
+/// The action that creates the first member of the recovered cluster, with that member's id and a warning.
 struct FirstMemberRestore {
     restore: Action,
     new_member: MemberId,

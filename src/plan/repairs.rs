@@ -29,7 +29,8 @@ use crate::plan::purpose::PlanPurpose;
 use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
 use crate::topology::{MemberSpec, Topology, TopologyFile};
 
-/// The recording in which each member that is in a crash loop counts as dead.
+/// Returns the recording with the members in a crash loop marked as dead. This applies only to a change without
+/// reboots, and only to members that are not corrupt and need at most a restart.
 pub(crate) fn with_crash_loops_down<'r>(
     file: &TopologyFile,
     recording: &'r Recording,
@@ -64,7 +65,7 @@ pub(crate) fn with_crash_loops_down<'r>(
     Cow::Owned(recording)
 }
 
-/// Whether a member that is down gets the file's settings without `--restart`, because its own may be why it is down.
+/// Whether a member may be down because of its settings. If so, it gets the file's settings without `--restart`.
 pub(super) fn may_be_down_for_its_settings(member: &LiveMember, recording: &Recording) -> bool {
     let Recording { live, evidence } = recording;
 
@@ -155,7 +156,7 @@ pub(super) fn postponed(members: &BTreeSet<Name>) -> Option<Finding> {
     Some(warning)
 }
 
-/// A warning for each member that counts as down because of its crash loop.
+/// Warns of each member that counts as down because of a crash loop, unless it crashes during startup.
 pub(super) fn crash_loop_warnings(draft: &PlanDraft, recording: &Recording) -> Vec<Finding> {
     let mut warnings = Vec::new();
     for member in draft.base.members.iter().filter(|member| !member.health.may_run()) {

@@ -7,14 +7,14 @@ use crate::evidence::databases::LeastFree;
 use crate::plan::diff::Requests;
 use crate::topology::TopologyFile;
 
-/// What the command line of `plan`, `apply -f` or `recover` asks of the planner.
+/// The planner's options from the command line of `plan`, `apply -f` or `recover`.
 #[derive(Clone, Debug, Default)]
 pub struct PlanRequest {
     /// The kind of plan, with its flags.
     pub task: PlanTask,
     /// Whether `--allow-outage` was given.
     pub allow_outage: bool,
-    /// What to do about settings on the hosts that differ from the file.
+    /// Whether host settings that differ from the file are only reported, or also corrected.
     pub drift: DriftMode,
 }
 
@@ -64,15 +64,15 @@ pub struct ChangeRequest {
     pub downgrade: bool,
     /// Whether `--bootstrap` was given. If a cluster answers, the plan may only finish that bootstrap.
     pub continues_bootstrap: bool,
-    /// The plan must not have a `disarm` step, which formats 1 and 2 lack. The removal of a corrupt member then disarms
-    /// its alarm.
+    /// Whether the plan must omit the `disarm` step, which formats 1 and 2 lack. The removal of a corrupt member then
+    /// disarms its alarm.
     pub omits_disarm: bool,
     /// The members that an interrupted apply restarts. Set while its plan is rebuilt, because the hosts have changed
     /// since and no longer show which members those were.
     pub begun_restarts: Option<BTreeSet<Name>>,
     /// The members in the order of an interrupted apply's steps. Set while its plan is rebuilt.
     pub begun_order: Vec<Name>,
-    /// The whole change was refused, so only the members named by `--restart` get the file's settings.
+    /// Whether only the members named by `--restart` get the file's settings. Set if the whole change was refused.
     pub only_repairs: bool,
 }
 

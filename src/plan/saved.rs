@@ -54,7 +54,7 @@ struct SavedPlanSections {
 }
 
 impl PlanDocument {
-    /// Reads a saved plan that is intact and consistent.
+    /// Parses a saved plan. Fails if it is unreadable, needs a newer etcdplan, or was edited after it was made.
     pub fn from_json(text: &str) -> Result<Self, Vec<Finding>> {
         let requires = json::read::<SavedPlanHeader>(text).map_err(unreadable)?.requirements()?;
         let SavedPlanSections {
@@ -114,7 +114,8 @@ impl SavedPlanHeader {
 }
 
 impl PlanDocument {
-    /// Judges a saved plan by the safety rules of this release. `Ok` has the kinds of warning that the plan lacks.
+    /// Checks a saved plan against the safety rules of this release. On success, returns the warnings whose codes the
+    /// saved plan lacks.
     pub(crate) fn check_safe_now(&self) -> Result<Vec<Finding>, Vec<Finding>> {
         let mut today = PlanDraft::reopen(self);
         today.set_steps(self.purpose, self.steps.clone())?;

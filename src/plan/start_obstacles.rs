@@ -43,7 +43,7 @@ pub(crate) use supervisor::stays_down;
 pub(crate) struct StartContext<'a> {
     pub occasion: StartTrigger,
     pub topology: &'a Topology,
-    /// The members that the cluster lists.
+    /// The members that the cluster lists. Empty in the ssh driver's last check before a start.
     pub members: &'a [LiveMember],
     pub job: &'a Job,
     pub facts: &'a HostFacts,
@@ -51,7 +51,7 @@ pub(crate) struct StartContext<'a> {
     pub values: &'a SettingValues,
     /// The changes that are written to the host before the start.
     pub changes: &'a [SettingChange],
-    /// What was found on the hosts of the live members.
+    /// The readiness facts of the peers' hosts. Empty if no peer is available for comparison.
     pub peers: &'a [&'a HostReadiness],
     /// Whether the `install` hook has yet to install the etcd for this start. That etcd is checked afterwards.
     pub awaits_install: bool,

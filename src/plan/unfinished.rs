@@ -33,7 +33,7 @@ pub struct UnfinishedWork {
     pub evidence: Evidence,
     /// The facts of the hosts. Empty if the hosts were not read.
     pub sites: MemberSites,
-    /// Who holds the cluster's lock.
+    /// The holder of the cluster's lock, if any.
     pub lock_holder: Option<String>,
 }
 
@@ -112,7 +112,7 @@ impl UnfinishedWork {
         Some(format!("{other} is down"))
     }
 
-    /// Adds the hints that continue the work, and those that back out of it.
+    /// Adds hints to `finding` on how to continue the unfinished work, and how to back out of it.
     pub(crate) fn add_remedies(&self, finding: &mut Finding) {
         let way_back = if let Some(stage) = self.restore_stage() {
             self.continue_restore(stage, finding);
@@ -146,7 +146,7 @@ impl UnfinishedWork {
         self.live.iter().flat_map(|live| &live.members).filter(|member| is_down(member))
     }
 
-    /// Whether the apply has started this member, or had reached it when it stopped.
+    /// Whether the apply has started this member, or the member's step was next when the apply stopped.
     fn was_working_on(&self, member: &LiveMember) -> bool {
         let remaining = self.remaining();
         let mut on_members = remaining.iter().filter(|step| !step.action.op().is_upkeep());

@@ -14,7 +14,8 @@ use crate::plan::document::PlanDocument;
 use crate::safety::{advised_release, client_changes};
 use crate::topology::Hook;
 
-/// The findings about a plan's change of version, if it has one. The rule book judges each of its steps.
+/// Returns the findings about starting members with `cluster.version`. Empty if the file has no version, or the plan
+/// starts no member. The rule book judges the individual steps.
 pub(super) fn findings(plan: &PlanDocument, evidence: &Evidence) -> Vec<Finding> {
     let Some(to) = plan.topology.cluster.version else { return Vec::new() };
     if !plan.has_step(Op::starts) {

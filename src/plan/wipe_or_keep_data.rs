@@ -32,7 +32,8 @@ impl UnverifiedWipeReason {
 }
 
 impl CompletedPreparations {
-    /// Whether a member's data is renamed although the plan wipes it: it was to be compared first, and gave no hash.
+    /// Whether a member's data is renamed although the plan wipes it: the data was to be compared first, and its hash
+    /// has not matched another member's.
     pub(crate) fn keeps_data_of(&self, plan: &Plan, member: MemberId) -> bool {
         let was_alive = plan.base.member(member).is_some_and(|member| member.health.may_run());
         was_alive && !self.skips_hashes && !self.hashed.contains(&member)

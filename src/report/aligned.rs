@@ -112,7 +112,7 @@ fn ink(row: &Row, cell: &Cell, column: Column) -> Ink {
     }
 }
 
-/// Returns the color for a sign, following `git diff`.
+/// Returns the color for a sign: red for a removal, yellow for a change, and green for an addition.
 pub(super) fn colour(sign: Sign) -> Ink {
     match sign {
         Sign::Same => Ink::new(),

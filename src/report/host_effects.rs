@@ -9,7 +9,8 @@ use crate::topology::{DriverKind, SettingsPolicy};
 const STARTS_UNIT: &str = "lifts the unit's start timeout until the next reboot (`TimeoutStartSec=0` in a drop-in \
                            under `/run`), enables the unit, and runs `systemctl daemon-reload` and `reset-failed`";
 
-/// Describes the routine changes that a step makes on its host. Returns `None` if it makes none.
+/// Describes the routine changes that a step makes on its host. Returns `None` unless the step is a start, a restart or
+/// a stop with the `ssh` or `manual` driver.
 pub(super) fn of_step(plan: &PlanDocument, step: &Step) -> Option<String> {
     if !matches!(plan.topology.driver.kind, DriverKind::Ssh | DriverKind::Manual) {
         return None;

@@ -18,7 +18,7 @@ use crate::report::{Cell, Depth, Row, Section, Sign, code};
 
 pub(super) const TITLE: &str = "Members";
 
-/// The members before and after the plan.
+/// Builds the table of existing and joining members, marking those that the plan adds, changes or removes.
 pub(super) fn members(plan: &PlanDocument) -> Section {
     let AffectedMembers { joining, changing, leaving } = plan.turnover();
     let existing = plan.base.members.iter().map(|live| {
@@ -93,7 +93,7 @@ pub(super) fn condition(member: &LiveMember) -> String {
     }
 }
 
-/// The versions of etcd that the plan replaces, and the new one. The steps name only the new one.
+/// Builds the diff of the old and new etcd versions, if the plan changes any. The steps name only the new version.
 pub(super) fn versions(plan: &Plan) -> Option<Section> {
     let mut lines = BTreeSet::new();
     for step in &plan.steps {
@@ -120,7 +120,7 @@ pub(super) fn endpoints(plan: &Plan) -> Option<Section> {
     Section::diff("Client endpoints", rows)
 }
 
-/// The lines of the file that differ, for members that stay.
+/// Builds a diff between the members that stay and their entries in the file. Returns `None` if they match.
 pub(super) fn difference(plan: &Plan) -> Option<Section> {
     let stay = plan
         .changes

@@ -386,8 +386,10 @@ impl InterruptedPlan {
         matches!(step.op(), Op::Start { .. }) && health == Some(Health::Isolated)
     }
 
-    /// Whether the run has ended between a start and the record of its settings, or kubeadm has started a new member with
-    /// its own settings and version. Only the `fresh` plan has the restart that this member needs.
+    /// Whether a member that the interrupted run started still needs a restart, which only the `fresh` plan has.
+    ///
+    /// This happens if the run ended before it recorded the member's settings, or if kubeadm started a new member with
+    /// its own settings and version.
     fn has_unrecorded_start(&self, fresh: &PlanDocument, request: &PlanRequest) -> bool {
         // In an upgrade, a new member may start with its host's old etcd. The reviewed steps continue, and the run
         // reports that member at the end.

@@ -39,9 +39,10 @@ impl Plan {
 }
 
 impl PlanDocument {
-    /// The rest of the plan, from the last change of members that the cluster shows. Hosts and certificates are checked
-    /// against this part only. A check of the whole plan would report a new member's own data as an obstacle, and would
-    /// require the host of a removed member to answer.
+    /// Returns the part of the plan that follows the last membership change that the cluster shows.
+    ///
+    /// Hosts and certificates are checked against this part only. A check of the whole plan would report a new member's
+    /// own data as an obstacle, and would require the host of a removed member to answer.
     ///
     /// The rest has a purpose of its own: once the first member of a bootstrap runs, the others simply join it.
     pub(crate) fn rest(&self, now: &Observation) -> Self {

@@ -31,7 +31,7 @@ pub(super) fn check(blockers: &[RecoveryBlocker], roster: &Roster<'_>) -> Result
     permit(blockers.iter().flat_map(|blocker| blocker(roster)).collect()).map(drop)
 }
 
-/// A finding for each member that a blocker is about.
+/// Builds a finding for each roster entry that `is_affected` selects.
 fn each(
     roster: &Roster<'_>,
     is_affected: impl Fn(&&RosterEntry<'_>) -> bool,

@@ -21,7 +21,8 @@ use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::plan::recovery::warnings::{what_may_be_lost, who_is_left_out};
 use crate::plan::recovery::{changes, step, stop};
 
-/// Plans to start these members on their existing data. They were chosen among those that `may_take_part`.
+/// Plans to start `members` on their existing data, and to stop any other running member. `may_take_part` is the filter
+/// with which `members` were chosen.
 pub(super) fn propose(
     draft: &mut PlanDraft,
     roster: &Roster<'_>,
@@ -80,7 +81,8 @@ pub(super) fn without_unfit_binaries<'r>(
     quorum(roster, can_start).ok_or(refusals)
 }
 
-/// The members that can run on their existing data, in start order; `None` if they would elect no leader.
+/// Returns the members that can run on their existing data, in start order. Returns `None` if they would elect no
+/// leader, or if starting them could discard writes that another member has.
 pub(super) fn quorum<'r>(
     roster: &'r Roster<'_>,
     may_take_part: impl Fn(&&RosterEntry<'_>) -> bool,

@@ -32,19 +32,19 @@ pub(super) struct Roster<'a> {
 pub(super) struct RosterEntry<'a> {
     /// The member's name in the plan.
     pub name: Name,
-    /// Its entry in the file.
+    /// The member's entry in the topology file, if it has one.
     pub spec: Option<&'a MemberSpec>,
-    /// Its entry in the lost cluster's member list; `None` if it is not, or no longer, a member.
+    /// The member's entry in the lost cluster's member list; `None` if it is not, or no longer, a member.
     pub listed: Option<LiveMember>,
-    /// Its entry on an older disk, if it is a former member.
+    /// A former member's entry in the member list of an older disk.
     pub former: Option<LiveMember>,
-    /// The data at its location in the file, which may belong to another member.
+    /// The data found where the file places this member. The data may belong to another member.
     pub disk: Option<&'a Disk>,
-    /// Whether its data directory, as given in the file, was inspected.
+    /// Whether the member's data directory, as given in the file, was inspected.
     pub is_looked_at: bool,
-    /// Its state according to the members that answer.
+    /// The member's state according to the members that answer.
     live: Option<&'a LiveMember>,
-    /// Whether the operator has declared it lost.
+    /// Whether the operator has declared the member lost with `--lost`.
     pub is_lost: bool,
 }
 
@@ -54,7 +54,7 @@ enum RosterMembership {
     Listed(LiveMember),
     /// Only a member list on an older disk.
     Former(LiveMember),
-    /// No member list: the member is only an entry of the file.
+    /// No current member matches this entry of the file.
     None,
 }
 
@@ -304,14 +304,14 @@ impl<'a> RosterEntry<'a> {
         self.disk.filter(|disk| disk.member == listed.id)
     }
 
-    /// Its listed peer URLs, if the file names a different host and its data is not on that host.
+    /// Returns the member's listed peer URLs if the file names a different host, which lacks the member's data.
     pub(super) fn elsewhere(&self) -> Option<&Urls> {
         let listed = &self.listed.as_ref()?.peer_urls;
         let is_there = self.spec?.peer_urls.shares_host(listed) || self.data().is_some();
         (!is_there).then_some(listed)
     }
 
-    /// Whether its host was inspected.
+    /// Whether the member's own host was inspected.
     pub(super) fn is_seen(&self) -> bool {
         self.is_looked_at && self.elsewhere().is_none()
     }
@@ -320,12 +320,12 @@ impl<'a> RosterEntry<'a> {
         self.listed.as_ref().is_some_and(|listed| listed.role == Role::Voter)
     }
 
-    /// Whether it is treated as lost although its host was not inspected.
+    /// Whether the member is treated as lost although its host was not inspected.
     pub(super) fn is_given_up(&self) -> bool {
         !self.is_seen() && (self.is_lost || self.former.is_some())
     }
 
-    /// Its disk, if etcd can start on it at the peer URLs that the other members know.
+    /// Returns the member's disk, if etcd can start on it at the peer URLs that the other members know.
     pub(super) fn startable(&self) -> Option<&Disk> {
         let (listed, spec) = (self.listed.as_ref()?, self.spec?);
         let is_found = listed.peer_urls == spec.peer_urls;

@@ -131,7 +131,7 @@ pub(super) fn propose(
     Ok(proposal)
 }
 
-/// The restart of a running member that has the same unfinished change as those that went down.
+/// Plans the restart that reverts a running member's unfinished change, and records the change in `draft`.
 fn revert(draft: &mut PlanDraft, entry: &RosterEntry<'_>) -> Option<Step> {
     let reason = "it still has the settings of the unfinished change";
     let restart = Op::Restart { at: &entry.spec?.place(), version: None };

@@ -18,7 +18,7 @@ pub(crate) const FIT_THE_PEERS: &str =
 
 const CA: &str = "ETCD_PEER_TRUSTED_CA_FILE";
 
-/// A member, with the settings that it runs with at some step.
+/// A member, with its host's facts and the settings that it has at the step being checked.
 #[derive(Debug)]
 pub(crate) struct PeerWithSettings<'a> {
     pub name: Name,
@@ -26,10 +26,10 @@ pub(crate) struct PeerWithSettings<'a> {
     pub values: SettingValues,
 }
 
-/// Why a connection fails.
+/// The reason why a TLS handshake between two members would fail.
 struct HandshakeFailure {
     line: String,
-    /// A trusted CA has expired. A rolling restart cannot repair that.
+    /// Whether a trusted CA has expired. A rolling restart cannot repair that.
     is_ca_expired: bool,
 }
 
@@ -72,7 +72,7 @@ pub(crate) fn peers_accept(
     })
 }
 
-/// Why a connection from `client` to `server` fails.
+/// Returns the reason why a TLS connection from `client` to `server` would fail, if one is found.
 fn handshake_failure(
     client: &PeerWithSettings<'_>,
     server: &PeerWithSettings<'_>,
@@ -92,7 +92,7 @@ fn handshake_failure(
     rejects(client, server, PEER).or(of_client)
 }
 
-/// Why `verifier` rejects the certificate that `setting` names on the host of `owner`.
+/// Returns the reason why `verifier` would reject the certificate that `setting` names on the host of `owner`, if any.
 fn rejects(
     verifier: &PeerWithSettings<'_>,
     owner: &PeerWithSettings<'_>,

@@ -7,7 +7,7 @@ use crate::evidence::hosts::{FileState, HostFacts};
 use crate::plan::start_obstacles::{StartContext, StartTrigger, program};
 use crate::topology::MemberSpec;
 
-/// Refuses the problems that are certain, and that this start introduces.
+/// Refuses settings that would certainly make etcd exit, and new ones that would block requests or be ignored.
 pub(super) fn refusals(start: &StartContext<'_>) -> Vec<Finding> {
     let next = next_settings(start);
     let refused = next.problems().into_iter().filter(|problem| is_refused(start, &next, problem));

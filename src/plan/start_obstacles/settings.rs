@@ -134,8 +134,10 @@ pub(super) fn allow_a_start(start: &StartContext<'_>) -> Vec<Finding> {
     findings
 }
 
-/// Checks the values that the host keeps, because `etcd --version` reads neither variables nor a configuration file.
-/// The plan judges `host.env`.
+/// Refuses invalid values among the stored settings that a start leaves unchanged.
+///
+/// `etcd --version` cannot find them, because it reads neither variables nor a configuration file. The planner checks
+/// `host.env` separately.
 pub(super) fn have_valid_values(start: &StartContext<'_>) -> Vec<Finding> {
     let HostFacts { stored, readiness, .. } = start.facts;
     let kept = stored.iter().flat_map(|stored| &stored.settings).filter(|(key, own)| {

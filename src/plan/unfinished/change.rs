@@ -48,7 +48,8 @@ impl UnfinishedWork {
         finding.help.push(hint.unchecked().into());
     }
 
-    /// The hints that undo the change, or why there are none.
+    /// Returns the hints that undo the change, or an error that says why it cannot be undone. The list is empty if
+    /// there is nothing to undo, or too little is known to give advice.
     pub(super) fn undo_change(&self) -> Result<Vec<Hint>, &'static str> {
         let (Some(intent), Some(live), Some(file)) = (self.intent(), self.serving(), &self.file)
         else {
@@ -118,7 +119,7 @@ impl UnfinishedWork {
         }
     }
 
-    /// An `apply` with only the flags that the remaining steps need.
+    /// Builds the `apply` command that continues the change, with only the flags that the remaining steps need.
     fn continuing_command(&self, intent: &Intent) -> HintCommand {
         let (mut flags, mut frees_space) = (Vec::new(), false);
         let [mut restart, mut reboot, mut replace, mut defragment]: [BTreeSet<Name>; 4] =
@@ -241,7 +242,7 @@ impl UnfinishedWork {
         "undo any edit of the file".to_owned()
     }
 
-    /// The plan of a command. Returns `None` if it is refused.
+    /// Plans a command. Returns `None` if the planner does not accept it, or if no member answers.
     fn plan(&self, file: &TopologyFile, command: &HintCommand) -> Option<PlanDocument> {
         self.ask_planner(file, self.live.as_ref()?, |advisor| advisor.accepted_plan(command))
     }
@@ -268,7 +269,7 @@ impl UnfinishedWork {
     }
 }
 
-/// A flag that names these members, unless there are none.
+/// Builds `flag` with these member names. Returns `None` if there are no names.
 pub(super) fn names_flag(
     flag: fn(HintMembers) -> HintFlag,
     names: BTreeSet<Name>,

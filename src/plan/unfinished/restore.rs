@@ -94,7 +94,8 @@ impl UnfinishedWork {
         }
     }
 
-    /// The hints that bring the old cluster back, or why there are none.
+    /// Returns the hints that bring the old cluster back, or an error that says why that is impossible. The list is
+    /// empty if only API servers were stopped.
     pub(super) fn undo_restore(&self, stage: RestoreStage) -> Result<Vec<Hint>, &'static str> {
         match stage {
             RestoreStage::ApiServersStopped => Ok(Vec::new()),
@@ -156,7 +157,7 @@ impl UnfinishedWork {
         }
     }
 
-    /// Turns a hint into the edit of `cluster.id`. Returns `None` if the file names no other cluster.
+    /// Makes `hint` tell the operator to set `cluster.id` to `id`. Returns `None` unless the file has a different id.
     fn set_cluster_id(&self, hint: Hint, id: ClusterId) -> Option<Hint> {
         let named = self.file.as_ref()?.cluster.id?;
         (named != id)
@@ -227,7 +228,7 @@ impl UnfinishedWork {
         self.sites.0.iter().filter(|site| site.api_server().is_some_and(|it| it.is_stopped))
     }
 
-    /// The id of the cluster that a restore replaces. Returns `None` if the hosts disagree.
+    /// Returns the id of the cluster that a restore replaces, or `None` if nothing shows it or the hosts disagree.
     fn old_cluster(&self) -> Option<ClusterId> {
         if let Some(id) = self.restored().and_then(|(_, data)| data.marker.as_ref()?.replaces) {
             return Some(id);
@@ -315,7 +316,7 @@ fn voters(history: &DatabaseHistory) -> usize {
     history.members.iter().filter(|member| member.role == Role::Voter).count()
 }
 
-/// A line that ends with these hosts, unless there are none.
+/// Formats `lead` followed by the names of these hosts. Returns `None` if there are no hosts.
 fn on_hosts<'s>(lead: &str, sites: impl Iterator<Item = &'s MemberSite>) -> Option<String> {
     let hosts: Vec<_> = sites.map(|site| format!("`{}`", site.host)).collect();
     (!hosts.is_empty()).then(|| format!("{lead} {}", hosts.join(", ")))

@@ -9,7 +9,7 @@ use crate::machines::DiscoveredRoute;
 use crate::report::adopt::{HostEnv, TopologyFileWriter, scalar};
 use crate::topology::Ssh;
 
-/// How the hosts are reached, and what was seen there.
+/// The ssh options with which `adopt` reached the hosts, and the facts that it collected there.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReachedHosts<'a> {
     pub ssh: &'a Ssh,

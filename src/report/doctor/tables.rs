@@ -237,7 +237,8 @@ pub(super) fn databases(examination: &Examination) -> Section {
     Section::table("Databases", &["member"], &numbers, rows)
 }
 
-/// The prefixes to show, the largest first. Without `-v`, only those with 1 % of the bytes or keys.
+/// Returns the prefixes to show, the largest first. Without `-v`, there are at most `PREFIXES`, each with at least 1 %
+/// of the bytes or keys.
 pub(super) fn shown_prefixes(keys: &Keyspace, depth: Depth) -> Vec<&NamedUsage> {
     let mut shown: Vec<_> = keys.prefixes.iter().collect();
     if depth == Depth::Normal {

@@ -24,8 +24,8 @@ const VALID_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 pub struct RestartTracker(Restarted);
 
 impl RestartTracker {
-    /// Takes over the restarts of an earlier run of the same change, where their processes still run.
-    /// Returns their actions.
+    /// Marks as done the restarts that an earlier run of the same change has provably finished, and returns their
+    /// actions. Members that are down now are skipped.
     pub(crate) fn resume(
         &mut self,
         earlier: &Intent,
@@ -84,7 +84,7 @@ impl RestartTracker {
         })
     }
 
-    /// Notes the new process of each restart that is done.
+    /// Records the start time of the new process for each finished restart.
     pub(crate) fn note_done(
         &mut self,
         cluster: &ClusterModel,

@@ -10,7 +10,8 @@ use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState, Survey};
 use crate::plan::document::PlanDocument;
 
-/// Refuses a plan if a disk has reappeared since it was made, or is ahead of the disk that it starts from.
+/// Refuses a recovery if the disks have changed since it was planned: for example, a disk has reappeared, or is ahead
+/// of the disk that the plan recovers from.
 pub(crate) fn check_disks(
     plan: &PlanDocument,
     mut disks: BTreeMap<Name, Option<Disk>>,
@@ -111,7 +112,7 @@ fn check_restored_cluster(
     Ok(())
 }
 
-/// The refusal of a recovery that is stale for this reason.
+/// Builds the refusal for a stale recovery plan, with a hint to plan again.
 pub(crate) fn plan_again(message: &str) -> Finding {
     Code::StalePlan.refusal(message).help("plan the recovery again, with the same flags")
 }

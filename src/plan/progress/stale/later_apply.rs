@@ -60,7 +60,7 @@ fn finished(evidence: &str) -> Finding {
 }
 
 impl Observation {
-    /// A refusal if another apply has changed the cluster since the `planned` observation.
+    /// Returns a refusal if another apply has changed the cluster since the `planned` observation.
     pub fn apply_since(&self, planned: &Self, plan_id: &str) -> Option<Finding> {
         let is_continued = |last: &&LastApply| !last.finished && last.plan_id.as_str() == plan_id;
         let last = self.last_apply.as_ref().filter(|last| !is_continued(last))?;
