@@ -46,7 +46,7 @@ pub struct Look {
     pub since: Duration,
     /// The cluster and its machines, or why they cannot be seen.
     pub cluster: Result<ClusterModel, Vec<Finding>>,
-    /// What is wrong with members, with numbers: `m4 is 2500 entries behind the leader`.
+    /// Descriptions of the members' health problems, such as `m4 is 2500 entries behind the leader`.
     pub evidence: Vec<Text>,
     /// How often Ctrl-C was pressed: once ends the run after the step, twice ends the waiting.
     pub interrupts: u32,
@@ -60,14 +60,14 @@ impl Look {
     }
 }
 
-/// How long a run may take, and how far it goes.
+/// The timeouts of a run, and the step to stop after.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct RunOptions {
     /// How long a step may wait, not counting the time that its action takes.
     pub step_timeout: Duration,
     /// How long the whole run may take. After that it stops waiting, and begins no other step.
     pub timeout: Option<Duration>,
-    /// The number of the last step to perform.
+    /// The number of the last step to perform, counted from 1, or `None` to perform all steps.
     pub until: Option<usize>,
 }
 

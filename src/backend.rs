@@ -73,20 +73,20 @@ pub trait Backend {
     fn earlier_stops(&self) -> BTreeMap<Name, i64>;
 }
 
-/// What a run writes to its journal.
+/// An entry that a run writes to its journal.
 #[derive(Debug)]
 pub enum JournalLine<'a> {
-    /// This operator starts or resumes this plan.
+    /// The start or resumption of a run, with the operator's name and the plan.
     Begin(&'a str, &'a PlanDocument),
-    /// An action, its answer, or the end.
+    /// An event of the run: an action, its answer, a script for the operator, or the end.
     Fact(Fact),
-    /// Work that is not an action of the plan.
+    /// A description of work that is not a step of the plan, such as a hook.
     Remark(&'a str),
 }
 
 /// The source of time, which the simulation replaces.
 pub trait Clock {
-    /// The time since some fixed moment.
+    /// Returns the monotonic time, measured from an arbitrary starting point.
     fn now(&self) -> Duration;
 
     /// The date and time: UTC, RFC 3339, whole seconds.
@@ -139,13 +139,14 @@ pub trait Etcd: Clock + Sized {
     /// Returns how many keys the member at an endpoint has.
     fn count_keys(&self, endpoint: &Url) -> impl Future<Output = Option<u64>>;
 
-    /// Compares the members' data as far as that is cheap.
+    /// Runs the quick comparison of the members' data. `verify` is the thorough one.
     fn compare(&self, live: &Observation) -> impl Future<Output = Comparison>;
 
     /// Compares the hashes of the members' data.
     fn verify(&self, live: &Observation) -> impl Future<Output = Verification>;
 
-    /// Returns the members' certificates. With the time that the last observation `took`, recent handshakes are reused.
+    /// Returns the members' certificates, reusing recent handshakes. `took` is the duration of the last observation,
+    /// and sets the connection timeout.
     fn certificates(
         &self,
         live: &Observation,
@@ -163,7 +164,7 @@ pub trait Etcd: Clock + Sized {
     /// Checks which etcd features the cluster uses, as far as they affect an upgrade to `to`.
     fn features(&self, live: &Observation, to: Version) -> impl Future<Output = Features>;
 
-    /// Which members have keys of the v2 API.
+    /// Asks each member that responded in `live` whether it has keys of the v2 API.
     fn v2_keys(&self, live: &Observation) -> impl Future<Output = Vec<V2KeysReport>>;
 
     /// Returns the former members whose CORRUPT alarm is still active.
@@ -175,7 +176,8 @@ pub trait Etcd: Clock + Sized {
     /// Whether any member is defragmenting.
     fn is_defragmenting(&self) -> impl Future<Output = bool>;
 
-    /// Whether no host answers at any client URL of a lost member.
+    /// Whether the background connection attempts to all of a member's client URLs time out. False for a member that is
+    /// not polled.
     fn is_silent(&self, member: &LiveMember) -> impl Future<Output = bool>;
 
     /// Reads how much the members have received from their peers, so that a later observation can tell who is silent.
@@ -201,7 +203,7 @@ pub trait Etcd: Clock + Sized {
     /// Returns the cluster id of the process at a peer URL.
     fn cluster_at_peer_url(&self, url: &Url) -> impl Future<Output = Option<ClusterId>>;
 
-    /// Waits briefly for a member that was just started.
+    /// Waits briefly for a member that was just started to answer at its client URLs.
     fn wait_for_start(&self, client_urls: &Urls) -> impl Future<Output = ()>;
 
     /// Checks whether a client URL answers within `limit` plus the round trips of a new connection.
@@ -262,7 +264,8 @@ pub trait Etcd: Clock + Sized {
     /// Returns the name by which this run identifies itself: who runs the command, and where.
     fn holder(&self) -> String;
 
-    /// Who holds the cluster's lock.
+    /// Returns the name of the run that holds the cluster's lock, or `None` if no live run holds it or it cannot be
+    /// read.
     fn lock_holder(&self) -> impl Future<Output = Option<String>>;
 
     /// Tries once to take the cluster's lock.
@@ -293,7 +296,8 @@ pub enum EtcdCall<'a> {
     CancelDowngrade,
 }
 
-/// The lock of a cluster. It renews itself at the members of the last observation, and expires when it is dropped.
+/// The lease on a cluster's lock. It is renewed in the background through the members of the last observation. If it is
+/// dropped, the renewals stop and the lock expires.
 pub trait Lease {
     /// Returns the time since the last renewal that etcd confirmed was sent.
     fn age(&self) -> Duration;

@@ -22,7 +22,7 @@ use crate::plan::document::PlanDocument;
 use crate::plan::progress::stale::disks::check_disks;
 use crate::plan::purpose::PlanPurpose;
 
-/// Tells the operator what the checks find, as they find it.
+/// A receiver for the progress lines and warnings of the checks before the first step.
 pub trait Notices: Send {
     /// Shows a line of progress.
     fn say(&mut self, line: Text);
@@ -31,7 +31,7 @@ pub trait Notices: Send {
     fn warn(&mut self, warnings: &[Finding]);
 }
 
-/// Where a plan comes from.
+/// Whether a plan was made by this command or saved earlier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PlanAge {
     /// This command made the plan, and checked the hosts while planning.
@@ -67,7 +67,7 @@ pub fn client_for<E: Etcd>(plan: &PlanDocument, cluster: E) -> Result<E, Finding
     Ok(cluster)
 }
 
-/// Checks all that can be known before the first step, and changes nothing.
+/// Checks the safety rules, the user's rights and, for a saved plan, the hosts. The cluster is not changed.
 pub async fn check_before_first_step(
     plan: &PlanDocument,
     age: PlanAge,

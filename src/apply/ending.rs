@@ -29,7 +29,8 @@ use crate::report::status;
 /// The result of an apply that ran its plan.
 #[derive(Debug)]
 pub struct ApplyEnding {
-    /// The cluster if every step is done, or else why the run has stopped.
+    /// The state of the cluster after a complete run. `Err` says why the run stopped, or that the final check found a
+    /// crashed member or got no answer.
     pub result: Result<ClusterAfterApply, Vec<Finding>>,
     /// Whether anything may have been changed.
     pub has_acted: bool,
@@ -319,8 +320,8 @@ async fn record_shortfall(plan: &PlanDocument, cluster: &Arc<impl Etcd>) -> Resu
 }
 
 impl PlanDocument {
-    /// Whether the command that continues after `done` steps still needs its `--replace`. Once the old member is
-    /// removed, the flag would mean the new one, unless an intent was recorded.
+    /// Whether the command that continues after `done` steps still needs `--replace`. Once the old member is removed,
+    /// the flag would name its replacement, unless an intent was recorded.
     pub fn still_needs_replace(&self, done: usize) -> bool {
         // Until a corrupt member's alarm is disarmed, the flag identifies where that member was.
         let needs_flag = |step: &Step| {

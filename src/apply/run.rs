@@ -52,7 +52,7 @@ pub struct RunObservation {
     pub unfinished_upkeep: Option<usize>,
     /// Why the member that was last started will never serve, if the observation shows that.
     pub failed_start: Option<Finding>,
-    /// The member that has crashed since it got the change, if there is one.
+    /// The member that crashed, rejected writes or did not stay healthy after it got the change, if there is one.
     pub failed_member: Option<FailedMember>,
     /// Whether all peers had connected to the member that the current step has started, just before the observation.
     pub peers_have_connected: bool,
@@ -60,7 +60,8 @@ pub struct RunObservation {
     pub waits_for_lock: bool,
 }
 
-/// A run of a plan. Each observation shows its position, so it stores only what an observation cannot show.
+/// The state machine that picks a plan's next action. It derives its position in the plan from each observation, and
+/// stores only the state that an observation cannot show.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Run<'p> {
     /// The plan being run. It is owned only in the public `Run`, which is made from a `Plan`.
@@ -80,7 +81,7 @@ pub struct Run<'p> {
 /// The state of the current step.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct CurrentStepState {
-    /// The last action sent, and its answer until that is handled.
+    /// The last action sent for this step. `answer` holds its result until the run has handled that result.
     sent: Option<Action>,
     answer: Option<Result<(), Finding>>,
     /// How long the step has waited.
@@ -111,7 +112,7 @@ impl From<&Finding> for StepCondition {
     }
 }
 
-/// The next action or the end of a run that nothing blocks.
+/// The decision of a run that no finding blocks: perform an action, or end.
 enum RunDecision {
     Perform(Action),
     AllDone,
@@ -235,7 +236,7 @@ impl<'p> Run<'p> {
         Ok(RunDecision::Perform(action.clone()))
     }
 
-    /// Lets an action begin, unless the run is out of time or the action needs a second observation.
+    /// Returns `Next::Act` for a safe action, unless the run is out of time or the action needs a second observation.
     fn next_for_safe_action(&mut self, action: Action) -> Next {
         if self.is_out_of_time() && !self.is_putting_back() {
             return Next::End(Err([vec![out_of_time()], self.failures()].concat()));
@@ -332,7 +333,8 @@ impl<'p> Run<'p> {
         self.plan.steps.get(self.step?)
     }
 
-    /// Handles the pending answer to this action, if there is one.
+    /// Checks whether an action may be sent, given the answer to its last attempt. `Err` holds that attempt's failure,
+    /// or says that its effect is not visible yet.
     fn check_answer(
         &mut self,
         action: &Action,

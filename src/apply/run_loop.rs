@@ -26,7 +26,7 @@ pub enum AfterAuxiliaryTasks {
     Watched,
 }
 
-/// The cluster, its hosts, the operator and the clock.
+/// The interface through which the run loop reaches the cluster, its hosts, the operator and the clock.
 pub trait RunEnvironment {
     /// Observes the cluster, and checks that this run still holds the lock.
     fn observe(&mut self) -> impl Future<Output = RunObservation>;
@@ -46,13 +46,14 @@ pub trait RunEnvironment {
     /// the action may still take effect; after any other error it will not, even if retried.
     fn act(&mut self, action: &Action) -> impl Future<Output = Result<(), Finding>>;
 
-    /// Reports an event to the operator and the journal. The entry is on disk when this returns.
+    /// Shows an event to the operator. Actions, answers, scripts and the end of the run are also written to the
+    /// journal, and are on disk when this returns.
     fn note(&mut self, event: Event<'_>) -> Result<(), Finding>;
 
     /// Sleeps, and returns early on an interrupt.
     fn rest(&mut self, span: Duration) -> impl Future<Output = ()>;
 
-    /// The time since some fixed moment.
+    /// Returns the monotonic time, measured from an arbitrary starting point.
     fn now(&self) -> Duration;
 }
 

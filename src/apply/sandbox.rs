@@ -221,7 +221,7 @@ impl Sandbox {
     }
 }
 
-/// The first address `127.0.N.11` whose peer port is free.
+/// Returns the first address `127.0.N.11` whose peer port is free, or `127.0.0.1` if there is none.
 fn free_address() -> Ipv4Addr {
     let mut addresses = (0..=u8::MAX).map(|network| Ipv4Addr::new(127, 0, network, 11));
     let is_free = |host: &Ipv4Addr| TcpListener::bind((*host, 2380)).is_ok();

@@ -170,7 +170,7 @@ struct ApplySession<'a, B: Backend, O> {
 /// What has happened in this run.
 #[derive(Default)]
 struct RunHistory {
-    /// Whether an action or a hook has begun.
+    /// Whether the run may have changed anything: it began an action or a hook, or stopped or started an API server.
     has_acted: bool,
     /// The value of `has_acted` before the current action was announced.
     had_acted: bool,

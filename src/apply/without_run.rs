@@ -140,7 +140,7 @@ async fn supersedes_unfinished_apply(
     }
 }
 
-/// What an empty apply writes to the record of the last apply.
+/// The update that an apply without steps makes to the record of the last apply.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ApplyRecordUpdate {
     /// Only the settings that were found on the hosts. The earlier apply stays unfinished.

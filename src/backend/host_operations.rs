@@ -24,7 +24,7 @@ use crate::topology::Topology;
 /// A callback that receives the progress of a data copy.
 pub type OnCopy<'a> = dyn FnMut(&CopyProgress) + Send + 'a;
 
-/// The members' hosts, through the driver that the topology file names.
+/// Operations on the members' hosts, performed by the driver that the topology file names.
 pub trait HostOperations {
     /// Begins to log in to the hosts of the file, which are about to be read.
     fn log_in_ahead(&self) -> impl Future<Output = ()>;
@@ -123,14 +123,15 @@ pub trait HostOperations {
     /// Whether the host shows that every running peer has connected to the member that a job has started.
     fn peers_have_connected(&self, start: &Job, live: &Observation) -> impl Future<Output = bool>;
 
-    /// Probes the host of the member that a job started. Returns `None` if the driver cannot inspect hosts.
+    /// Probes the host of the member that a job started. Returns `None` if the driver cannot inspect hosts, or the
+    /// probe fails.
     fn report(
         &self,
         start: &Job,
         live: &Observation,
     ) -> impl Future<Output = Option<hosts::HostReport>>;
 
-    /// Runs a hook of the plan, for this long at most.
+    /// Runs one of the plan's hooks with the timeout `limit`, and passes its output to `say`.
     fn run_hook(
         &self,
         plan: &PlanDocument,
@@ -177,7 +178,7 @@ pub trait HostOperations {
     /// Reads the observation that `record_outage` stored, if there is one.
     fn recorded_outage(&self) -> impl Future<Output = Result<Option<Recording>, Finding>>;
 
-    /// Makes sure that the plan's restore has what it needs.
+    /// Provides the files that the plan's restore needs on its host, such as the backup. Fails if one is unavailable.
     fn prepare_restore(
         &self,
         plan: &PlanDocument,

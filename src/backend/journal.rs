@@ -33,7 +33,8 @@ const DEFERRED: &str = "deferred.json";
 pub struct Journal {
     path: PathBuf,
     file: File,
-    /// The entries written since the last successful action.
+    /// The facts written since the last successful action. `write` skips duplicates of these, so that retries do not
+    /// fill the journal.
     unclear: Vec<Fact>,
     /// The time at which an earlier run finished every step, if one did.
     finished_at: Option<String>,
@@ -55,18 +56,18 @@ pub(crate) struct JournaledCommand {
 /// A line of a journal.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct JournalEntry {
-    /// When it was written: UTC, RFC 3339.
+    /// The time at which the entry was written: UTC, RFC 3339.
     pub at: String,
-    /// What happened.
+    /// The event that the entry records.
     #[serde(flatten)]
     pub fact: Fact,
 }
 
-/// What happened in a run.
+/// An event of a run, as recorded in its journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Fact {
-    /// An operator starts or resumes this plan.
+    /// The start or resumption of a run, with the operator's name and the plan.
     Begin(String, Box<Plan>),
     /// This action is about to be performed.
     Act(Action),

@@ -73,7 +73,7 @@ pub struct Location {
     pub bytes: Range<usize>,
 }
 
-/// Returns `Ok` if all findings are warnings.
+/// Returns the findings as `Ok` if all of them are warnings, and as `Err` otherwise.
 pub fn permit(findings: Vec<Finding>) -> Result<Vec<Finding>, Vec<Finding>> {
     let is_safe = findings.iter().all(|finding| finding.severity == Severity::Warning);
     if is_safe { Ok(findings) } else { Err(findings) }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-/// The `formatVersion` of plans and observations.
+/// The `formatVersion` of plans and observations, unless their content requires `EXTENDED_FORMAT_VERSION`.
 pub const FORMAT_VERSION: &str = "2";
 
 /// The `formatVersion` of documents with newer content that a reader of format 2 must not silently skip.
@@ -46,7 +46,7 @@ pub(crate) fn digest(document: &impl Serialize) -> String {
     format!("{:016x}", u64::from_be_bytes(start))
 }
 
-/// Whether a text has exactly the values of a document, in any layout.
+/// Whether `text` parses to the same JSON value as `document`, ignoring whitespace and the order of fields.
 pub fn is_same(text: &str, document: &impl Serialize) -> bool {
     read(text).ok() == serde_json::to_value(document).ok()
 }

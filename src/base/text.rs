@@ -89,8 +89,8 @@ impl From<Hint> for Text {
     }
 }
 
-/// Escapes control characters, and changes nothing else: a printed script must still run, so nothing is
-/// redacted.
+/// Escapes control and invisible characters, and replaces tabs with spaces. Nothing is redacted, because a printed
+/// script must still run.
 pub(crate) fn escaped(words: String) -> String {
     if !words.chars().any(acts) {
         return words;
@@ -127,7 +127,7 @@ impl Text {
         runs.map(|(text, style)| run(style, text)).collect()
     }
 
-    /// Returns the text without colours or markup, for terminals and JSON.
+    /// Returns the stored string, including the backticks around its code spans.
     pub fn as_str(&self) -> &str {
         &self.0
     }

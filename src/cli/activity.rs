@@ -141,7 +141,7 @@ fn redrawn(line: &str, width: usize) -> String {
     format!("\r\x1b[J{}{}", rows.join("\r\n"), "\x1b[A".repeat(rows.len().saturating_sub(1)))
 }
 
-/// The width of the terminal.
+/// Returns the width of the terminal in columns (at least 20), or `WIDTH` if standard error is not a terminal.
 pub(super) fn columns() -> usize {
     terminal_size_of(io::stderr()).map_or(WIDTH, |(Width(columns), _)| columns.max(20).into())
 }

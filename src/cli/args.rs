@@ -62,7 +62,7 @@ Terraform's plan and apply for etcd clusters, one safe step at a time.
 "
 );
 
-/// The colours of cargo and uv.
+/// The colours of the help output, which match those of cargo and uv.
 const STYLES: Styles = Styles::styled()
     .header(AnsiColor::Green.on_default().bold())
     .usage(AnsiColor::Green.on_default().bold())

@@ -36,14 +36,15 @@ pub(super) struct FailedJoin {
 }
 
 impl Run<'_> {
-    /// Begins to remove the step's learner, if the run would end because of it and the plan requires that.
+    /// Returns `next`, unless it ends the run for a failed join and the policy is to remove the learner. In that case,
+    /// begins the removal and asks for a new observation.
     pub(super) fn or_remove_learner(&mut self, next: Next, look: &Look) -> Next {
         let (Next::End(Err(why)), Ok(cluster)) = (&next, &look.cluster) else { return next };
         self.failed_join = self.failed_join(cluster, why);
         if self.failed_join.is_some() { Next::Wait(Duration::ZERO, Vec::new()) } else { next }
     }
 
-    /// Continues the removal, if one has begun.
+    /// Returns the next move in the removal of a failed learner, or `None` if no removal has begun.
     pub(super) fn remove_learner(&mut self, look: &Look, elapsed: Duration) -> Option<Next> {
         let next = self.failed_join.as_mut()?.next(&self.plan, look, elapsed);
         // The steps that added the learner are no longer done.

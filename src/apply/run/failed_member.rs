@@ -7,7 +7,7 @@ use crate::cluster::member::Name;
 use crate::cluster::model::ClusterModel;
 use crate::plan::progress::interrupted_move::is_between_hosts;
 
-/// A member that has the change, and has crashed or rejects writes.
+/// A member that got the change, and then crashed, rejected writes or did not stay healthy.
 #[derive(Clone, Debug)]
 pub struct FailedMember {
     pub(crate) name: Name,

@@ -21,7 +21,8 @@ pub(crate) fn out_of_time() -> Finding {
 }
 
 impl Run<'_> {
-    /// Waits for findings that may clear. Others end the run, unless it can continue without this step.
+    /// Decides how to handle the findings that block a step: wait for them to clear, continue without the step, or end
+    /// the run.
     pub(super) fn wait(&mut self, mut findings: Vec<Finding>, look: &Look) -> Next {
         findings.sort_by_key(|finding| Reverse(finding.severity));
         if let Some(worst) = findings.first_mut() {

@@ -14,12 +14,13 @@ use crate::plan::way_back::ChangeReach;
 /// The cluster after a run that has acted.
 #[derive(Debug, Default)]
 pub struct Aftermath {
-    /// The standing after a run that has stopped early. Absent if the cluster could not be observed then.
+    /// The standing after a run that stopped early, or whose final check found a crash. `None` in other cases, or if
+    /// the cluster could not be observed.
     pub standing: Option<Standing>,
     /// Warnings for the operator, such as members that went down unexpectedly, failed ssh tunnels and stopped API
     /// servers.
     pub warnings: Vec<Finding>,
-    /// Which members have the change. Absent for other kinds of plan, such as a recovery.
+    /// Which members have the change. `None` if the plan has no steps or is not a change, such as a recovery.
     pub(crate) reach: Option<ChangeReach>,
 }
 
@@ -68,7 +69,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
     }
 
-    /// Sorts the members by whether they have the change. `is_current` says whether they were just observed.
+    /// Groups the members by whether they have the change. `is_current` says whether they were just observed.
     pub(super) fn change_reach(&self, is_current: bool) -> Option<ChangeReach> {
         if self.plan.purpose() != PlanPurpose::Change || self.plan.steps.is_empty() {
             return None;

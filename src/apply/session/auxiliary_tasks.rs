@@ -55,7 +55,7 @@ pub(super) enum AuxiliaryTask<'p> {
     /// Gathers the evidence that a start is judged by.
     GatherEvidence(StartEvidenceRequest),
     Prepare(Preparation),
-    /// Ends a downgrade that this version does not report.
+    /// Ends a downgrade in a recovered cluster that runs an etcd before 3.6, which does not report downgrades.
     EndUnseenDowngrade(&'p Step, Version),
     /// Runs the `install` hook, and checks its result.
     Install(&'p Step, LiveMember, Version),

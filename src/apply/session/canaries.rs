@@ -29,7 +29,7 @@ use crate::plan::purpose::PlanPurpose;
 /// The pause between two observations of a watch.
 const INTERVAL: Duration = Duration::from_millis(250);
 
-/// A member that the run waits for.
+/// A wait for a changed member to answer or to stay healthy, with the time that it has been healthy so far.
 #[derive(Debug)]
 pub(super) struct CanaryWatch {
     member: LiveMember,
@@ -260,7 +260,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         Ok(())
     }
 
-    /// Counts the pause and the observation that has just followed it towards the watch, and not towards `--timeout`.
+    /// Adds the time of a watch's last pause and observation to the watch timer, and extends the `--timeout` deadline
+    /// by the same amount.
     pub(super) fn count_watch_time(&mut self) {
         let Some(began) = self.auxiliary.watch_timer.pause_began.take() else { return };
         let took = self.now().saturating_sub(began);

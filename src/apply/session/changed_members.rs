@@ -28,7 +28,7 @@ pub(super) struct ChangedMembers {
     /// The starts that this run has sent, and whose members are not serving yet.
     pub starting: Vec<Action>,
     pub tracked: BTreeMap<MemberId, TrackedMember>,
-    /// The first member that crashed or rejected a write.
+    /// The member that crashed, rejected a write or did not stay healthy, if there is one.
     pub failed: Option<FailedMember>,
 }
 
@@ -58,7 +58,8 @@ pub(super) struct HealthStreak {
 }
 
 impl HealthStreak {
-    /// Counts an observation that took from `began` to `ended`. Only the time between two observations is certain.
+    /// Updates the streak with an observation that lasted from `began` to `ended`. Only the time between observations
+    /// counts, because the moment at which each one saw the member is unknown.
     fn record(&mut self, holds: bool, began: Duration, ended: Duration, required: Duration) {
         self.since = if holds { self.since.or(Some(ended)) } else { None };
         self.length = self.since.map(|since| began.saturating_sub(since)).unwrap_or_default();
@@ -102,7 +103,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
     }
 
-    /// Accepts a new process for every member on the host of a hook that may install a package, and so restart etcd.
+    /// Marks `member` as started and stops tracking the members on `host`, because a hook that installs a package there
+    /// may restart etcd.
     pub(super) fn expect_restart_by_hook(&mut self, member: MemberId, host: &str) {
         self.record.started.insert(member);
         self.auxiliary

@@ -48,7 +48,8 @@ pub(super) struct RunLimits {
 }
 
 impl RunLimits {
-    /// Whether Ctrl-C was pressed twice. The run then does nothing more, not even to clean up.
+    /// Whether Ctrl-C was pressed at least twice. The run then stops waiting and skips its final hooks, but still
+    /// records its progress and releases the lock.
     pub(super) fn is_aborted(&self) -> bool {
         *self.interrupts.borrow() > 1
     }

@@ -27,7 +27,8 @@ impl ConvertedMembers {
         }
     }
 
-    /// Refuses to give the `older` etcd to a member whose data it may be unable to read.
+    /// Returns a refusal if a member is down and may not have converted its data, which the `older` etcd then cannot
+    /// read.
     pub(super) fn refusal(
         &self,
         older: Version,

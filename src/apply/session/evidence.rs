@@ -132,7 +132,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         Recording { live: self.progress.last_observation.clone(), evidence }
     }
 
-    /// Keeps the comparison of the members' data current, and says once what it could not check.
+    /// Compares the members' data again if the last comparison has expired, and shows any new reason why the comparison
+    /// is incomplete.
     async fn compare_data(&mut self) {
         let cluster = &self.etcd;
         let observation = &self.progress.last_observation;

@@ -22,7 +22,8 @@ use crate::topology::Hook;
 /// The hooks that a run has called, and those still due.
 #[derive(Debug, Default)]
 pub(super) struct HookState {
-    /// The hooks that this run has called for each member. `afterStart` and `beforeStop` undo each other.
+    /// The hooks that this run has called for each member. Taking a member out of service clears its `afterStart`
+    /// entry, and returning it to service clears its `beforeStop` entry.
     pub called: BTreeSet<(Hook, MemberId)>,
     /// The members that `afterStart` is due for.
     pub out_of_service: BTreeSet<MemberId>,

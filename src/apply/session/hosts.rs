@@ -21,7 +21,7 @@ use crate::plan::job::Job;
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
-    /// Does the work of a step on a machine, or has a person do it.
+    /// Performs a host step through the driver, or shows its script for the operator to run.
     pub(super) async fn work_on_host(&mut self, action: &Action) -> Result<(), Finding> {
         let mut job = Job::for_action(self.plan, action, &self.progress.last_observation)
             .ok_or_else(|| {
@@ -107,9 +107,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             if let Some(exit) = self.detect_exit().await {
                 return Err(exit);
             }
-            // After *not yet*, the run would restart the member again.
             if self.now().saturating_sub(began) >= self.limits.step_timeout {
                 let waited = format!("waited for {}", TimeSpan(self.limits.step_timeout));
+                // This must be an error: a *not yet* finding would make the run restart the member again.
                 return Err(missing.into_error().detail(waited));
             }
 

@@ -243,7 +243,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         Ok(())
     }
 
-    /// Notes that the intent could not be written, and tells the operator once what follows from that.
+    /// Marks the intent as unwritten and, the first time, tells the operator the consequences.
     fn note_unwritten_intent(&mut self, finding: &Finding) {
         if matches!(self.record.status, ApplyRecordStatus::Unwritable | ApplyRecordStatus::Rejected)
         {

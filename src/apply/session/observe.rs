@@ -8,7 +8,8 @@ use crate::cluster::model::ClusterModel;
 use crate::plan::purpose::PlanPurpose;
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
-    /// Observes the cluster while this run holds the lock.
+    /// Takes or checks the lock where that is required and possible, and observes the cluster. Fails if the plan is
+    /// stale, or its restore was abandoned.
     pub(super) async fn observe_with_lock(&mut self) -> Result<ClusterModel, Vec<Finding>> {
         let mut cluster = self.lock_and_observe().await?;
         if self.lacks_lock(&cluster) {

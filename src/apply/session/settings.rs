@@ -26,7 +26,7 @@ pub(super) struct SettingsState {
     pub current: SettingsRecord,
     /// The original values of the settings of each member that this run has begun to start.
     originals: BTreeMap<Name, SettingValues>,
-    /// The actions of this run after which another apply ran, before this run had the lock.
+    /// The actions that this run performed without the lock, and that another apply may have overridden since.
     overtaken: Vec<Action>,
 }
 

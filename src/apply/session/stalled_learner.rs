@@ -67,7 +67,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             .await
     }
 
-    /// Whether the learner installs a snapshot before `end`, and answers nothing before or just after that.
+    /// Whether the learner is stalled: it installs a snapshot before `end`, and its client URL still hangs `GRACE`
+    /// later.
     async fn stalls(&self, start: &Job, url: &Url, end: Duration) -> bool {
         while self.now() < end
             && let Some(is_installed) = self.backend.hosts().has_installed_snapshot(start).await

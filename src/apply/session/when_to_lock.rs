@@ -19,7 +19,7 @@ use crate::etcd::{LockAttempt, check_lock_age};
 /// takes this long.
 pub(super) const LONG_ABSENCE: Duration = MAX_AGE.saturating_mul(2);
 
-/// This run's hold on the lock that prevents concurrent applies.
+/// The state of this run's lock, which prevents concurrent applies.
 pub(super) enum RunLock<E: Etcd> {
     /// The run takes no lock, because of `--lock none`.
     Unwanted,
@@ -45,7 +45,8 @@ impl<E: Etcd> RunLock<E> {
         if let Self::Held(lease) = self { Some(lease.age()) } else { None }
     }
 
-    /// Whether this run has held the lock, and another one may hold it by now.
+    /// Whether the lock's last confirmed renewal is older than `MAX_AGE`, so that another apply may hold the lock by
+    /// now.
     pub(super) fn may_be_lost(&self) -> bool {
         self.age().is_some_and(|age| age > MAX_AGE)
     }

@@ -70,7 +70,7 @@ impl DeferredWrites {
     }
 }
 
-/// Keeps a write for later. `present` is the value that the key has in the cluster.
+/// Saves a write on this machine, to be sent to the cluster later. `present` is the key's value in the cluster.
 pub(super) fn add(
     etcd: &impl Etcd,
     observation: &Observation,

@@ -8,10 +8,11 @@ use crate::evidence::installs::{InstallRecord, InstallRecords};
 /// The prefix of these keys. The host's address follows it.
 const PREFIX: &str = "etcdplan/install/";
 
-/// Reads all install records, including those whose member has since started with that version.
+/// Reads the record of the `install` hook for each host. Records are included even if the member already runs the
+/// installed version.
 ///
-/// An alarm or missing permissions may hide them. That must not block a repair, so the error is a warning. Without a
-/// leader nothing is read: no hook runs then, and the request would only prolong the outage.
+/// If an alarm or missing permissions prevent the read, `Err` holds only a warning, so that a repair is not blocked.
+/// Without a leader, the result is empty: no hook runs then, and the request would only prolong the outage.
 pub(crate) async fn read(
     etcd: &impl Etcd,
     observation: &Observation,

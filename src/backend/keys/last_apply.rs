@@ -74,7 +74,7 @@ struct SettingsPart {
     settings: Option<LastApplySettings>,
 }
 
-/// How far an apply has come.
+/// The state to record for an apply: begun, with its intent, or finished.
 #[derive(Debug)]
 pub(crate) enum ApplyStateToRecord<'a> {
     Begun(Option<&'a Intent>),
@@ -90,7 +90,8 @@ pub(crate) enum RecordDestination {
     Deferred,
 }
 
-/// Writes the record, and overwrites any earlier one.
+/// Replaces the record of the last apply. If an alarm blocks the write, a record without reboots is deferred on this
+/// machine.
 pub(crate) async fn write(
     etcd: &impl Etcd,
     holder: &str,

@@ -1,6 +1,7 @@
 //! The table of finding codes. `base/errors.md` explains each one, and `etcdplan explain` prints that text.
 
-/// What a warning puts at stake, the worst first. A plan shows its warnings in this order.
+/// The kind of risk that a warning describes, from the most to the least serious. A plan shows its warnings in this
+/// order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stake {
     /// TLS gets weaker.
@@ -458,14 +459,14 @@ codes! {
 
 /// Groups of codes that the program treats alike.
 impl Code {
-    /// The cluster has no quorum, or this machine sees none.
+    /// The findings that the cluster has no quorum, or that this machine cannot reach one.
     pub(crate) const NO_QUORUM: &[Self] = &[Self::QuorumLost, Self::QuorumUnreachable];
 
-    /// The plan discards the writes made after its backup.
+    /// The warnings that a plan discards the writes made after its backup.
     pub(crate) const BACK_TO_BACKUP: &[Self] =
         &[Self::RollbackDiscardsWrites, Self::RestoreDiscardsWrites];
 
-    /// A host differs from the file, or will not start its member as it runs now.
+    /// The warnings that a host differs from the file, or will not start its member as it runs now.
     pub(crate) const HOST_DRIFT: &[Self] = &[
         Self::EtcdIgnoresSetting,
         Self::ForceNewClusterPending,
@@ -499,7 +500,7 @@ impl Code {
         Self::ConflictingDiskData,
     ];
 
-    /// The recording lacks evidence that the command would gather from a live cluster.
+    /// The findings that a recording lacks evidence that the command would gather from a live cluster.
     pub(crate) const LACKS_EVIDENCE: &[Self] =
         &[Self::LeaderRevisionUnknown, Self::HostNotInRecording];
 }
@@ -510,7 +511,8 @@ mod tests {
 
     const PAGES: &str = include_str!("../errors.md");
 
-    /// The compiler reports a code that nothing uses.
+    /// Checks that `errors.md` has one page for each code, in order. Unused codes need no test: the compiler reports
+    /// them.
     #[test]
     fn each_code_has_one_page() {
         let pages = PAGES.lines().filter_map(|line| line.strip_prefix("## ")?.split(' ').next());

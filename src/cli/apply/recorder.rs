@@ -32,7 +32,7 @@ pub(in crate::cli) enum ResultFormat {
 struct RecorderState {
     form: ResultFormat,
     results: Vec<ApplyResult>,
-    /// The index of the cluster that is being applied.
+    /// The index of the cluster that is being applied, or `None` between clusters.
     turn: Option<usize>,
     phase: RecorderPhase,
     /// Whether a signal has arrived. If so, no further cluster is applied.

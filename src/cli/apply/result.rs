@@ -28,9 +28,9 @@ pub(in crate::cli) struct ApplyResult {
     outcome: ApplyResultOutcome,
     /// Why the change is not complete, in one sentence.
     reason: Option<Text>,
-    /// The exit code of the command.
+    /// The exit code of this cluster's apply. If the command never reached this cluster, it is the command's exit code.
     pub(super) exit_code: u8,
-    /// The topology file. Like the name and the ids, it is `null` if no plan was made.
+    /// The path of the topology file. It may be `null` if no plan was made, as may the cluster's name and the ids.
     file: Option<String>,
     cluster_name: Option<String>,
     /// The id of the cluster. For a recovery or a new cluster, this is the id that the plan gives it.

@@ -119,8 +119,8 @@ impl<'f> Rollout<'f> {
         Some(self.passed)
     }
 
-    /// Plans the next cluster again if its verdict allows, and applies only the change that was shown. This includes a
-    /// cluster that matched its file, because it may have changed since the initial plan.
+    /// Handles the next cluster: if its verdict allows, plans it again and applies only the change that was shown. A
+    /// cluster that matched its file is planned again too, because it may have changed.
     pub(in crate::cli) fn take_turn(
         &mut self,
         args: &ApplyArgs,
