@@ -21,7 +21,7 @@ pub(super) struct ConfigFile {
     /// The file on the host. `None` if it does not exist yet.
     pub file: Option<FetchedFile>,
     pub settings: BTreeMap<SettingName, StoredSetting>,
-    /// Why etcd refuses the file.
+    /// The reasons why etcd rejects the file, such as invalid YAML or a value of the wrong type.
     pub faults: Vec<HostConfigError>,
 }
 
@@ -39,7 +39,7 @@ impl ConfigFile {
         Ok(config)
     }
 
-    /// Replaces the stored flags and their variables with the settings of this file. etcd ignores them if it
+    /// Replaces the flags and their variables in `stored` with this file's settings, because etcd ignores both when it
     /// has a configuration file.
     pub(super) fn take_over(&self, stored: &mut StoredSettings) {
         stored.settings.retain(|key, _| key.flag().is_none() || *key == SettingName::CONFIG_FILE);

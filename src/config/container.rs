@@ -50,7 +50,8 @@ pub(crate) struct ContainerSpec {
     pub published_ports: Vec<u16>,
     /// The program that replaces the image's entry point.
     pub entrypoint: Option<String>,
-    /// The first word of the command that replaces the image's, unless that word is a flag.
+    /// The first word of the command that overrides the image's default. `None` if there is no such command, or if it
+    /// begins with a flag.
     pub command: Option<String>,
     /// The working directory in the container. `None` uses the image's default.
     pub working_dir: Option<String>,
@@ -61,8 +62,8 @@ pub(crate) struct ContainerSpec {
 /// A volume that the container engine manages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ContainerVolume {
-    /// The volume's name in the engine. `None` for an anonymous or in-memory volume, which a new
-    /// container does not get.
+    /// The volume's name in the engine. `None` for an anonymous or in-memory volume, whose content is lost when the
+    /// container is recreated.
     pub name: Option<String>,
     /// The path in the container.
     pub container: String,

@@ -8,7 +8,7 @@ pub(super) struct DiskOverlay<'a> {
     files: &'a FetchedFiles,
     /// The edited files by their real path, so that an edit is also visible through a symbolic link.
     edited: BTreeMap<String, FileEdit>,
-    /// The edited files that did not exist.
+    /// The paths of the files that the edits create.
     created: Vec<String>,
 }
 
@@ -102,7 +102,7 @@ pub(super) fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or_default()
 }
 
-/// Whether a shell pattern matches a path. Character classes in brackets match nothing.
+/// Whether a shell pattern matches a path. Character classes are not supported: brackets match literally.
 pub(super) fn matches(pattern: &str, path: &str) -> bool {
     let (mut pattern_rest, mut path_rest) = (pattern.chars(), path.chars());
     match (pattern_rest.next(), path_rest.next()) {

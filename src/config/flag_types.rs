@@ -87,7 +87,7 @@ const UNITS: [(&str, i64); 8] = [
 ];
 
 impl FlagType {
-    /// Returns the type of a flag, or `None` if no known release has the flag.
+    /// Returns the type of a flag, ignoring any `experimental-` prefix. Returns `None` for an unknown flag.
     pub(super) fn of_flag(flag: &str) -> Option<Self> {
         let flag = flag.strip_prefix("experimental-").unwrap_or(flag);
         let has_flag = |(_, flags): &&(Self, &str)| flags.split(' ').any(|known| known == flag);

@@ -9,7 +9,7 @@ use crate::config::{SettingName, SettingValues};
 pub(super) struct EtcdFlags {
     /// The flags in their order. If a setting occurs twice, the last flag wins.
     pub all: Vec<EtcdFlag>,
-    /// Why etcd refuses these arguments.
+    /// The reasons why etcd rejects these arguments, such as a flag without its value.
     pub faults: Vec<String>,
 }
 
@@ -106,7 +106,8 @@ impl EtcdFlags {
         self.all.iter().filter_map(conflict).collect()
     }
 
-    /// Returns the arguments for a new flag, in the same form as the last flag that has a value.
+    /// Returns the arguments for a new flag: `--flag value` if the last known non-boolean flag has that form and the
+    /// new flag allows it, and otherwise `--flag=value`.
     pub(super) fn arguments_for(&self, flag: &str, value: &str) -> Vec<String> {
         let may_be_separate =
             |kind: Option<FlagType>| kind.is_some_and(|kind| kind != FlagType::Boolean);

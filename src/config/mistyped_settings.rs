@@ -39,7 +39,8 @@ impl SettingMistake {
         Some(Self { problem: format!("etcd has no setting `{key}`"), remedy })
     }
 
-    /// Reports a value on which etcd exits, without quoting it. A setting that `version` lacks is not checked.
+    /// Reports a value that makes etcd exit. The problem text omits the value. A setting that `version` lacks is not
+    /// checked.
     pub(crate) fn in_value(
         key: &SettingName,
         value: &str,

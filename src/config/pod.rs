@@ -15,7 +15,7 @@ use crate::config::{BindMount, FetchedFiles, HostConfigError, StoredSettings, pr
 /// A static pod with a container that runs etcd.
 #[derive(Clone, Debug)]
 pub(crate) struct EtcdPod {
-    /// The volumes of the container. Paths in the settings are paths inside the container.
+    /// The `hostPath` volumes that the container mounts. Paths in the settings are paths inside the container.
     pub mounts: Vec<BindMount>,
     /// The URLs of the kubelet's health probes.
     pub probes: Urls,

@@ -78,8 +78,8 @@ const RENAMED: [(&str, &str); 2] = [
     ("experimental-backend-bbolt-freelist-type", "ETCD_BACKEND_BBOLT_FREELIST_TYPE"),
 ];
 
-/// The `experimental-` flags that became feature gates, each with its gate. The others lost the prefix,
-/// so 3.7 has no such flag.
+/// The `experimental-` flags that became feature gates, each with its gate. The other experimental flags were renamed
+/// or dropped, so no flag in 3.7 has that prefix.
 const FEATURE_GATES: [(&str, &str); 6] = [
     ("compact-hash-check-enabled", "CompactHashCheck"),
     ("enable-lease-checkpoint", "LeaseCheckpoint"),
@@ -89,7 +89,7 @@ const FEATURE_GATES: [(&str, &str); 6] = [
     ("txn-mode-write-with-shared-buffer", "TxnModeWriteWithSharedBuffer"),
 ];
 
-/// Removed values of flags that still exist.
+/// Removed values of flags that still exist, as `(minor version that removed the value, flag, value)`.
 const VALUES: [(u16, &str, &str); 2] =
     [(5, "logger", "capnslog"), (6, "v2-deprecation", "not-yet")];
 
@@ -156,7 +156,8 @@ impl UnsupportedSetting {
         (removed.minor <= version.minor).then_some(removed)
     }
 
-    /// Whether etcd ignores the setting as a variable or key. It exits if it lacks only the value.
+    /// Whether etcd ignores the setting as a variable or a configuration key. If the flag exists and only the value is
+    /// unsupported, etcd exits instead.
     pub(super) const fn is_ignored(&self) -> bool {
         self.value.is_none()
     }

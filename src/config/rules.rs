@@ -61,7 +61,7 @@ pub(crate) enum SettingEffect {
 }
 
 impl MemberSettings {
-    /// Applies every rule.
+    /// Checks the settings against every rule, and returns the problems found.
     pub(crate) fn problems(&self) -> Vec<SettingProblem> {
         let rules = [
             timers::problems,

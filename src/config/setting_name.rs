@@ -94,7 +94,7 @@ impl SettingName {
         flag_types::number(value)?.try_into().ok()
     }
 
-    /// Whether a release of etcd has this flag.
+    /// Whether a release of etcd has this setting's flag, with or without the `experimental-` prefix.
     pub(crate) fn is_known(&self) -> bool {
         self.flag_type().is_some()
     }

@@ -9,7 +9,7 @@ use crate::config::config_file::keys;
 use crate::config::text::quoting::{Quote, Quoting};
 use crate::config::text::yaml;
 
-/// Where a setting is written.
+/// The file and the syntax in which a setting is written.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Place")]
 pub(crate) struct SettingLocation {
@@ -52,21 +52,21 @@ pub(crate) enum SettingSyntax {
         name: String,
         /// The part of the image before the variable.
         prefix: String,
-        /// How the variable is set.
+        /// The syntax in which the variable itself is defined.
         syntax: Box<Self>,
     },
     /// `NAME=m1`, where `ExecStart=` has `--name=${NAME}`.
     Variable {
         /// The name of the variable that holds the value.
         name: String,
-        /// How the variable is set.
+        /// The syntax in which the variable itself is defined.
         syntax: Box<Self>,
     },
     /// `DAEMON_ARGS=--name=m1`, where `ExecStart=` has `$DAEMON_ARGS`.
     FlagInVariable {
         /// The name of the variable that holds the flags.
         name: String,
-        /// How the variable is set.
+        /// The syntax in which the variable itself is defined.
         syntax: Box<Self>,
     },
     /// `name: m1` in the file of `--config-file`.

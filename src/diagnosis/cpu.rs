@@ -31,7 +31,7 @@ const WITNESS_PINGS: u64 = 12;
 /// The CPU percentage at which a core counts as fully used.
 const BUSY: u64 = 85;
 
-/// An idle etcd stays below this percentage of a core.
+/// The CPU use that an idle etcd stays below, in percent of a core.
 const IDLE: u64 = 15;
 
 /// The most CPU that one login per second takes with etcd's default `--bcrypt-cost`, in percent of a core.
@@ -132,7 +132,7 @@ fn is_network_path_reliable(examination: &Examination, process: &ProcessMetrics)
         && own.count_from(BRIEF_PAUSE) * 5 <= late_pings(process)
 }
 
-/// Whether a problem with the CPU is reported for this member.
+/// Whether a member is short of CPU: it stalls, uses all its cores, or is busy with expensive requests or logins.
 pub(super) fn lacks_cpu(examination: &Examination, member: &ExaminedMember) -> bool {
     let is_busy = |process: &ProcessMetrics| uses_all_cores(process) || has_costly_logins(process);
     is_stalled(examination, member)

@@ -7,7 +7,7 @@ use crate::base::help::{Hint, InspectionSubject};
 use crate::evidence::examination::{Examination, LastApplyStatus};
 use crate::evidence::speed::{Counter, SpeedMetrics};
 
-/// etcd's mixin alerts at this many changes within 15 minutes.
+/// The number of leader changes within 15 minutes at which etcd's monitoring mixin alerts.
 const CHANGES: u64 = 4;
 
 /// A threshold for the leader changes that a member has seen. Reaching either field is enough.

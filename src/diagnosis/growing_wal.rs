@@ -32,7 +32,7 @@ struct LargeWal {
     /// Whether the WAL is larger than the free space on its disk.
     lacks_room: bool,
     evidence: String,
-    /// A snapshot count with which the WAL stays small, unless the member already has one.
+    /// A lower snapshot count that would keep the WAL small. `None` if lowering the count would not help.
     better_count: Option<u64>,
     /// Whether `--max-wals` is unlimited, or above its default.
     keeps_more_files: bool,

@@ -17,7 +17,7 @@ const READ_LIMIT: Duration = Duration::from_millis(150);
 /// `v3_server.go`).
 const BACKLOG: u64 = 5000;
 
-/// etcd's mixin alerts at this many failed proposals in a second.
+/// The number of failed proposals per second above which etcd's monitoring mixin alerts.
 const FAILURES: u64 = 5;
 
 /// etcd's default `--warning-apply-duration`.

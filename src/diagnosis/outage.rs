@@ -51,7 +51,8 @@ pub(crate) struct HostVerdict {
     /// Whether a crash loop or a definite fault was found. A running member whose log is the only evidence does not
     /// count.
     pub has_a_cause: bool,
-    /// The listed members that need no other finding: those of the incidents, and those that only wait for them.
+    /// The listed members that need no other finding: those with a fault, except running members whose cause is
+    /// unknown, and those that only wait for the others.
     pub explained: Vec<MemberId>,
     /// Findings other than incidents, such as future failures and unread hosts. Those that are certain are errors.
     pub risks: Vec<Finding>,
@@ -185,7 +186,7 @@ impl HostEvidence {
     }
 }
 
-/// The problems that `doctor --hosts` finds on the hosts, for the tests.
+/// Returns the incidents and certain risks that `doctor --hosts` finds on the hosts. Used by tests.
 pub fn host_problems(evidence: &HostEvidence, topology: &Topology) -> Vec<Finding> {
     let file = RemedyPlanInput {
         topology: &topology.clone().into(),

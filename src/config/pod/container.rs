@@ -23,7 +23,8 @@ pub(super) struct PodContainer<'d> {
     pub faults: Vec<HostConfigError>,
 }
 
-/// The variables of `env`. The value is `None` for one with `valueFrom`, and for those that refer to it.
+/// A container's `env` variables, by name. A value is `None` if it depends on `valueFrom`, directly or through a
+/// reference.
 type PodVariables<'d> = BTreeMap<&'d str, Option<String>>;
 
 impl<'d> PodContainer<'d> {

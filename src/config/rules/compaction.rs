@@ -8,7 +8,8 @@ use crate::config::flag_types;
 const MODE: &str = "ETCD_AUTO_COMPACTION_MODE";
 const RETENTION: &str = "ETCD_AUTO_COMPACTION_RETENTION";
 
-/// The longest plausible retention. One beyond this or the next two bounds probably has the wrong mode or unit.
+/// The longest plausible retention. A retention beyond this bound, or beyond the revision bounds below, probably has
+/// the wrong mode or unit.
 const MOST_SECONDS: u64 = 31 * 24 * 60 * 60;
 const MOST_REVISIONS: u64 = 100_000_000;
 const FEWEST_REVISIONS: u64 = 100;

@@ -17,7 +17,8 @@ pub(super) fn problems(settings: &MemberSettings) -> Vec<SettingProblem> {
     rules.iter().filter_map(|rule| rule(settings)).collect()
 }
 
-/// Checks that persisted checkpoints are also enabled. 3.6 has both the flags and the feature gates.
+/// Checks that lease checkpoints are enabled if their persistence is. etcd 3.6 accepts both flags and feature gates for
+/// these settings.
 fn lease_checkpoints(settings: &MemberSettings) -> Option<SettingProblem> {
     if settings.is_on(CHECKPOINTS) || has_gate(settings, "LeaseCheckpoint") {
         return None;

@@ -64,7 +64,7 @@ fn transaction_size(settings: &MemberSettings) -> Option<SettingProblem> {
     Some(SettingProblem::new(effect, problem, remedy))
 }
 
-/// Checks the streams per connection. Zero selects a default.
+/// Checks for a very low limit on concurrent streams per connection. Zero selects a default.
 fn streams(settings: &MemberSettings) -> Option<SettingProblem> {
     const NAME: &str = "ETCD_MAX_CONCURRENT_STREAMS";
 
@@ -75,7 +75,8 @@ fn streams(settings: &MemberSettings) -> Option<SettingProblem> {
     Some(SettingProblem::new(Risky, problem, "allow at least 100 streams"))
 }
 
-/// Checks the unit of the quota. `safety/quota.rs` compares it with the actual database.
+/// Checks for a quota so small that its unit is probably wrong. `safety/quota.rs` compares the quota with the actual
+/// database.
 fn quota(settings: &MemberSettings) -> Option<SettingProblem> {
     const NAME: &str = "ETCD_QUOTA_BACKEND_BYTES";
 

@@ -16,7 +16,7 @@ use crate::config::{SettingName, SettingValues, SystemdManager, of_process};
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/tmp/settings");
 
-/// Stands in for etcd, and prints what it was started with.
+/// The source of a program that stands in for etcd, and prints its arguments and environment.
 const STAND_IN: &str = r#"fn main() {
     let read = |name| std::fs::read_to_string(format!("/proc/self/{name}")).unwrap();
     print!("{}\x1f{}", read("cmdline"), read("environ"));
@@ -101,7 +101,7 @@ fn variables<'a>(assignments: impl Iterator<Item = &'a str>) -> BTreeMap<String,
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
-/// How the process differs from what was read. `None`: it does not.
+/// Describes how the started process differs from the settings read from its unit. Returns `None` if they match.
 fn difference(host: &Host, printed: &str) -> Option<String> {
     let Some((arguments, environment)) = printed.split_once('\x1f') else {
         return Some("it did not start".to_owned());

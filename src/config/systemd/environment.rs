@@ -37,7 +37,8 @@ pub(super) struct UnitEnvironment {
     pub unset: BTreeSet<String>,
     /// The environment files in their order, including those that are missing.
     pub files: Vec<ReferencedEnvFile>,
-    /// The files that could not be read. The variables from the other files are still useful for a search.
+    /// The errors from environment files that could not be read. The other files' variables are still useful for a
+    /// search.
     pub errors: Vec<HostConfigError>,
 }
 

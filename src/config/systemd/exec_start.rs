@@ -27,11 +27,11 @@ pub(super) struct ExecStart {
     pub directive: Directive,
     /// The absolute path of the binary, or of the engine's program.
     pub program: String,
-    /// The word before the arguments.
+    /// The last word before etcd's arguments, usually the program or the image.
     pub program_word: TracedText,
     /// The arguments, including a placeholder for each empty variable.
     pub words: Vec<TracedText>,
-    /// The variables as etcd gets them.
+    /// The environment that the etcd process receives.
     pub environment: UnitEnvironment,
     /// The variables that the command refers to, once per reference.
     pub references: Vec<String>,
@@ -420,8 +420,8 @@ impl<'a> ExecStartParser<'a> {
     }
 }
 
-/// Resolves a program's name to its path. A program that is not found is assumed to be in `/usr/bin`, where a
-/// package will install it.
+/// Resolves a program's name to its path and file. A name without a slash that is not found is assumed to be in
+/// `/usr/bin`, where a package will install it.
 pub(super) fn find_program(
     name: &str,
     path: Option<&str>,

@@ -10,7 +10,7 @@ pub(crate) const FLAGS: [&str; 5] = ["name", "cors", "data-dir", "auth-token", "
 pub(crate) const VARIABLES: [&str; 2] = ["GOGC", "NOTE"];
 pub(crate) const PROGRAM: &str = "/usr/local/bin/etcd";
 
-/// What values are made of: each piece means something to one of the readers.
+/// The fragments from which random values are built. Most have a special meaning to one of the parsers.
 const PIECES: [&str; 30] = [
     "a",
     "b7",
@@ -46,7 +46,7 @@ const PIECES: [&str; 30] = [
 
 pub(crate) struct Generator {
     random: Rng,
-    /// The start of all its names, so that many units fit on one host.
+    /// The prefix of the generated unit and directory names, so that many units fit on one host.
     prefix: String,
 }
 
@@ -172,7 +172,7 @@ impl Generator {
         self.pick(&[" ", " ", " \\\n  ", "\\\n# c\n\t"])
     }
 
-    /// The text with one kind of line ending, and sometimes without the last.
+    /// Returns the text as a file's content, at random with CRLF line endings or without its final line break.
     fn file(&mut self, text: &str) -> String {
         match self.random.u8(..8) {
             0 => text.replace('\n', "\r\n"),

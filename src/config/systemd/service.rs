@@ -22,7 +22,7 @@ use crate::config::{
 pub(crate) struct SystemdService {
     /// The unit's file and its drop-ins, in the order in which they apply.
     pub files: Vec<String>,
-    /// The value of `User=`. `None` if the unit runs as root, or with `DynamicUser=`.
+    /// The value of `User=`. `None` if that directive is unset, or if `DynamicUser=` is on.
     pub user: Option<String>,
     /// The value of `Group=`.
     pub group: Option<String>,
@@ -34,9 +34,11 @@ pub(crate) struct SystemdService {
     pub working_directory: String,
     /// Whether `ExecStart=` runs etcd itself, or a command whose words suggest that it may run etcd.
     pub may_run_etcd: bool,
-    /// Every absolute path in the unit, its environment and its wrapper script, for searches that must not miss one.
+    /// The absolute paths in the unit's directives, variables (except `PATH`), wrapper script and etcd settings, for
+    /// searches that must not miss one.
     pub named_paths: Vec<String>,
-    /// The first environment file that is required, and does not exist.
+    /// The first required environment file that does not exist. Files in `/run` do not count, because another unit may
+    /// create them.
     pub missing_file: Option<String>,
     /// The file from which podman generates the unit.
     pub quadlet: Option<String>,
@@ -47,8 +49,8 @@ pub(crate) struct SystemdService {
 /// The etcd process that a unit starts, with its settings.
 #[derive(Clone, Debug)]
 pub(crate) struct UnitEtcdProcess {
-    /// The absolute path of the binary, also behind `bash -c` and `env`. It may not exist.
-    /// For a container, it is the engine's program.
+    /// The absolute path of the etcd binary, after following wrappers such as `bash -c` and `env`. The file may not
+    /// exist. For a container, this is the engine's program.
     pub program: String,
     pub container: Option<ContainerSpec>,
     pub stored: StoredSettings,

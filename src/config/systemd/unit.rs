@@ -106,7 +106,7 @@ impl<'a> LoadedUnit<'a> {
         self.list(name).last().map(|directive| self.specifiers.expand(&directive.value).text())
     }
 
-    /// Returns the words of all directives with this name.
+    /// Returns the words of the directives with this name, after the last empty directive, which resets them.
     pub(super) fn words(&self, name: &str) -> Vec<String> {
         let words = self.list(name).into_iter().flat_map(|directive| self.words_of(directive));
         words.map(|word| word.text()).collect()

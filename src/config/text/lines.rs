@@ -67,7 +67,8 @@ impl FileSplice {
         self
     }
 
-    /// Puts added words on their own line, if the word that `last` would remove is at the start of a line.
+    /// Moves added words to their own line if the previous flag begins a line too. `last` is the splice that would
+    /// remove that flag, and gives its indentation.
     pub(in crate::config) fn like(self, last: &Self, is_in_unit: bool) -> Self {
         let head = last_line(&last.before);
         if !head.trim_matches(BLANKS).is_empty() {

@@ -338,8 +338,8 @@ impl TracedText {
         }
     }
 
-    /// Whether this layer's quotes apply at a range of the parent. A shell ignores quotes in a variable's
-    /// value, whereas systemd splits nothing but a variable's value.
+    /// Whether this layer's quoting applies at a range of the parent. A shell's quoting applies only outside a
+    /// variable's value, and that of systemd's `$NAME` splitting only inside one.
     fn is_quoted_at(&self, at: &Range<usize>, follows: EditableVariableFilter) -> bool {
         let LayerParent::Text(parent) = &self.0.parent else { return false };
         let is_in_variable = parent.followed(at, follows).is_some();

@@ -62,7 +62,7 @@ pub(in crate::config) enum YamlScalarStyle {
 }
 
 pub(in crate::config) enum YamlError {
-    /// The text is not YAML from this line on.
+    /// The text has a YAML syntax error on this line.
     Invalid { line: usize },
     /// The text is valid, but uses this unsupported feature.
     Unsupported(&'static str),

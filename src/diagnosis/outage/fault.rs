@@ -12,13 +12,14 @@ pub(crate) struct MemberFault {
     pub cause: FailureCause,
     /// Whether the member's process is running, and is allowed to keep running.
     pub runs: bool,
-    /// Whether the host's state confirms the cause. If not, the cause is unknown or comes only from the log.
+    /// Whether the cause counts as established. False if the member's log is the only evidence and is not conclusive,
+    /// as for most errors of a running process.
     pub is_from_facts: bool,
     /// Whether the operator must rename the data on the host. A join renames only the data of a removed member.
     pub needs_rename: bool,
     /// The lines of evidence, most important first.
     pub evidence: Vec<Text>,
-    /// What the operator must do on the host first, in this order.
+    /// The manual repairs that the operator must make first, in order.
     pub repairs: Vec<Text>,
 }
 
@@ -55,7 +56,7 @@ impl MemberFault {
         self
     }
 
-    /// Adds a further obstacle of the same member.
+    /// Adds another start obstacle of the same member to this fault's evidence and repairs.
     pub(super) fn and(mut self, StartObstacle { finding, .. }: StartObstacle) -> Self {
         let Finding { message, details, help, .. } = finding;
         self.evidence.push(format!("also {}", message.as_str()).into());

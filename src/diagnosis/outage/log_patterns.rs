@@ -67,7 +67,7 @@ const PATTERNS: &[(FailureCause, &[&str])] = &[
     ),
 ];
 
-/// The cause that a log names, with the message that names it.
+/// Returns the first cause in `PATTERNS` that matches a log message, together with that message.
 pub(super) fn cause_in(log: &EtcdLog) -> Option<(FailureCause, &Text)> {
     PATTERNS.iter().find_map(|(cause, patterns)| {
         let matches = |message: &&Text| {

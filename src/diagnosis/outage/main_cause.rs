@@ -33,7 +33,7 @@ pub(crate) struct MemberOnHost<'a> {
     pub job: Job,
     pub facts: &'a HostFacts,
     pub last_start: &'a LastStart,
-    /// The other running members, with the facts about their hosts.
+    /// The other running members, with the facts about their hosts. With a quorum, only those that serve are included.
     pub peers: Vec<(Name, &'a HostFacts)>,
 }
 
@@ -240,8 +240,8 @@ impl MemberOnHost<'_> {
         }
     }
 
-    /// Replaces a data fault's repairs with a hint to correct the data or WAL path, if another path is likely. A wrong
-    /// path looks like lost data.
+    /// Clears a data fault's repairs, and adds a hint to correct the data or WAL path if another path is likely. A
+    /// wrong path looks like lost data.
     fn with_other_data(&self, mut fault: MemberFault) -> MemberFault {
         let data = &self.facts.data;
         fault.repairs.clear();

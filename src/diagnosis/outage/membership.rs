@@ -112,7 +112,7 @@ impl OutageContext<'_> {
         Some(MemberFault { needs_rename, ..MemberFault::new(cause, vec![evidence]) })
     }
 
-    /// Explains an outage in which most hosts have lost the address that both their settings and the member list have.
+    /// Returns a fault for a host whose address changed, if the quorum is lost and most members' addresses changed too.
     fn new_subnet(&self, place: &DiagnosedHost<'_>) -> Option<MemberFault> {
         let moved = self.places.iter().filter_map(DiagnosedHost::urls_at_new_address).count();
         if self.has_quorum() || 2 * moved <= self.members.len() {
@@ -189,7 +189,7 @@ impl OutageContext<'_> {
         compared.max() == Some(&false)
     }
 
-    /// The member whose data this host has, if that member also has it on its own host.
+    /// Returns the name of the member `owner` if this host has a copy of its data, and its own host has the original.
     fn original(&self, place: &DiagnosedHost<'_>, owner: MemberId) -> Option<&Name> {
         if place.member.as_ref().is_some_and(|member| member.id == owner) {
             return None;
@@ -451,7 +451,7 @@ impl DiagnosedHost<'_> {
         Some(fault.repaired_by(self.readdress_hint(member, &own, &clients)))
     }
 
-    /// Says how to give the member these URLs in the topology file.
+    /// Returns the hint to give the member these URLs in the topology file.
     fn readdress_hint(&self, member: &LiveMember, peers: &Urls, clients: &Urls) -> Hint {
         let is_new = !clients.is_empty() && *clients != member.client_urls;
         let clients = if is_new { format!(" the client URL `{clients}`,") } else { String::new() };

@@ -231,7 +231,7 @@ impl ProjectedCluster {
         self.ask(|advisor| advisor.offer(finding, hint, &self.settled));
     }
 
-    /// Calls `question` with an advisor for the projected state.
+    /// Calls `question` with a `HintChecker` for the projected state.
     fn ask<T>(&self, question: impl FnOnce(HintChecker<'_>) -> T) -> T {
         let Self { file, live, hosts, damaged, .. } = self;
         let remains = assumed_remains(file, live, Some(hosts), damaged);

@@ -19,7 +19,7 @@ use crate::plan::start_obstacles::FailureCause;
 use by_hand::by_hand;
 use commands::apply;
 
-/// Members that are down for the same cause.
+/// A group of members that fail for the same cause, with their remedy and the finding that reports them.
 #[derive(Debug, Serialize)]
 pub(crate) struct Incident {
     pub members: Vec<Name>,
@@ -283,7 +283,7 @@ impl<'a> RemedyPlanner<'a> {
     }
 }
 
-/// Whether the remedy is a change of members.
+/// Whether a host's fault needs a membership change, such as a join or a replacement.
 fn changes((place, fault): &(&DiagnosedHost<'_>, MemberFault)) -> bool {
     !fault.runs && !can_come_back(place, fault) && fault.cause != FailureCause::OtherAddress
 }

@@ -11,7 +11,7 @@ use crate::config::{ContainerEngine, SettingName};
 #[derive(Clone)]
 pub(in crate::config::systemd) struct RunCommand {
     pub engine: ContainerEngine,
-    /// The word `run`. A quadlet has none.
+    /// The `run` subcommand, as written in the unit or script. `None` for a quadlet.
     pub verb: Option<TracedText>,
     pub options: Vec<RunOption>,
     pub image: TracedText,
@@ -132,7 +132,8 @@ impl RunCommand {
         }
     }
 
-    /// Whether a flag can be added. The first word after the image replaces the image's own command.
+    /// Whether an etcd flag can be appended. That needs a program or an argument already, because the first word after
+    /// the image replaces the image's own command.
     pub(in crate::config::systemd) fn takes_flags(&self) -> bool {
         self.program().is_some() || self.arguments.iter().any(|word| !word.vanishes())
     }

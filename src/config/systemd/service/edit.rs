@@ -216,8 +216,8 @@ impl EditStep<'_> {
         }
     }
 
-    /// Adds the flag after the last flag in the same place. If that flag has its own line, the new one gets a
-    /// line too.
+    /// Adds the new flag after the last flag in the target file or variable. If that flag has its own line, the new
+    /// flag gets one too.
     fn add_flag(&self) -> Option<FileEdit> {
         let command = &self.parsed.start.command;
         let follows = self.follows();

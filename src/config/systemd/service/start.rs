@@ -23,7 +23,7 @@ pub(super) struct EtcdStart {
     pub faults: Vec<HostConfigError>,
 }
 
-/// The command, with its arguments read as flags.
+/// The command that starts etcd, with its arguments parsed as flags.
 pub(super) struct EtcdCommandLine {
     pub exec_start: ExecStart,
     pub arguments: Vec<TracedText>,
@@ -33,7 +33,7 @@ pub(super) struct EtcdCommandLine {
 /// Finds where each setting of a unit is defined, and where a new value must be written.
 struct SettingLocator<'a> {
     unit: &'a LoadedUnit<'a>,
-    /// The variables as systemd has them, before the command changes any.
+    /// The variables that systemd passes to the command, before wrappers such as `env` change any.
     environment: &'a UnitEnvironment,
     command: &'a EtcdCommandLine,
 }
@@ -106,7 +106,7 @@ impl EtcdStart {
 }
 
 impl EtcdCommandLine {
-    /// Returns a flag's value, or `None` if the flag is a boolean without a value.
+    /// Returns a flag's value, or `None` if the flag is written without one.
     pub(super) fn value_of(&self, flag: &EtcdFlag) -> Option<TracedText> {
         let word = self.arguments.get(flag.last_index())?;
         match flag.form {
@@ -220,7 +220,8 @@ impl SettingLocator<'_> {
         }
     }
 
-    /// Returns the places where a new flag can be written. The place that has the most settings comes first.
+    /// Returns the places where a new flag can be written, those with the most settings first. If a required
+    /// environment file is missing, it may be the only place returned.
     fn for_flags(&self, settings: &BTreeMap<SettingName, StoredSetting>) -> Vec<SettingLocation> {
         let start = &self.command.exec_start;
         let for_variables = self.for_variables();
@@ -349,7 +350,7 @@ impl SettingLocator<'_> {
         SettingLocation { file, syntax: form(name.to_owned(), Box::new(syntax)) }
     }
 
-    /// Returns the file that has `ExecStart=`.
+    /// Returns the file that has `ExecStart=`, or `Image=` for a quadlet.
     fn file(&self) -> &str {
         &self.command.exec_start.directive.file
     }

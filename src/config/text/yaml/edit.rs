@@ -71,8 +71,8 @@ impl YamlDocument<'_> {
         self.remove(&ranges, indices, list.is_flow())
     }
 
-    /// Replaces whole words, the range `part` of a scalar's value, and keeps the way its lines are folded. `new`
-    /// is not escaped, so the caller must read the result again.
+    /// Replaces the range `part` of a scalar's value, which must span whole words, and keeps the line folding. `new` is
+    /// not escaped, so the caller must parse the result again.
     pub(in crate::config) fn splice(
         &self,
         scalar: &YamlNode,
