@@ -117,7 +117,8 @@ impl StoredSettings {
         set.map(|(key, setting)| (key.clone(), setting.value.clone())).collect()
     }
 
-    /// Returns where a setting is written. A new setting gets the syntax `like`, if this host allows it.
+    /// Returns the location where a setting is written. A new setting uses the syntax in `like`, if this host allows
+    /// it.
     pub(crate) fn place_of(
         &self,
         key: &SettingName,

@@ -132,7 +132,7 @@ async fn stream(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding
 }
 
 /// Awaits `backup`, and warns if the source member runs low on space meanwhile. The backup continues after the warning,
-/// because it is worth that space.
+/// because having a backup matters more than the space.
 async fn watching_room<T>(
     backup: impl Future<Output = T>,
     cluster: &Cluster,

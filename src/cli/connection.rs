@@ -47,8 +47,8 @@ pub(super) struct ConnectionFlags {
 }
 
 impl ConnectionFlags {
-    /// Creates a client for the command's cluster. No connection is made yet, unless a certificate must be read from a
-    /// host.
+    /// Creates a client for the command's cluster, through an ssh gateway if the topology file asks for ssh access. No
+    /// connection is made yet, unless a certificate must be read from a host.
     pub(super) async fn cluster(
         &self,
         wanted: Option<&LoadedTopology>,

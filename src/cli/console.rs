@@ -32,7 +32,7 @@ pub(super) struct Console {
     pub(super) can_ask: bool,
     /// Whether a progress line can be redrawn in place.
     pub(super) can_redraw: bool,
-    /// Whether to print only the result and errors.
+    /// Whether `--quiet` suppresses notes, such as progress and next steps. Results and findings are still printed.
     pub(super) is_quiet: bool,
     /// Whether findings are printed as JSON.
     pub(super) reports_json: bool,

@@ -27,7 +27,8 @@ use crate::report::label;
 /// miette would print the whole line.
 const LONGEST_LINE: usize = 400;
 
-/// A placeholder for a non-breaking space. It is one column wide, and is a private-use character that no text contains.
+/// A placeholder for a non-breaking space. It is a private-use character, one column wide, that ordinary text does not
+/// contain.
 const FIXED: &str = "\u{f8fe}";
 
 /// The suffixes that mark the name of a field or variable as secret.

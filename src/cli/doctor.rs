@@ -57,7 +57,7 @@ pub(super) fn run(args: &DoctorArgs, console: Console) -> Result<Exit, Vec<Findi
     Ok(if checkup.findings.is_empty() { Exit::Done } else { Exit::Refused })
 }
 
-/// Diagnoses a live cluster. If no member answers and the hosts may be read, diagnoses it from the hosts alone.
+/// Diagnoses a live cluster. If no member answers and reading the hosts is allowed, the diagnosis uses only the hosts.
 async fn of_cluster(args: &DoctorArgs, console: Console) -> Result<DoctorReport, Vec<Finding>> {
     let (login, connection) = (&args.login, &args.cluster.connection);
     let wanted = args.cluster.file.as_deref().map(|path| hosts::topology_with_login(path, login));

@@ -30,11 +30,11 @@ const LARGEST: u64 = 64 << 20;
 /// A topology file, with its secrets and the other details that only the command line needs.
 #[derive(Clone, Debug)]
 pub(super) struct LoadedTopology {
-    /// What the file says, with values that look secret withheld.
+    /// The parsed topology file, with values that look secret withheld.
     pub(super) file: TopologyFile,
     /// The digest of the file's text. Plans of earlier releases store this digest even if the file holds secrets.
     text_digest: String,
-    /// The driver as the file's text has it. In `file`, the ssh flags may have overridden it.
+    /// The driver as written in the topology file. The driver in `file` may have been overridden by the ssh flags.
     pub(super) own_driver: Driver,
     secrets: Secrets,
 }

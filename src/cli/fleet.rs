@@ -46,7 +46,7 @@ pub(super) struct FleetFile {
     extended: Vec<PathBuf>,
 }
 
-/// Tells which files describe the same cluster.
+/// Detects topology files that describe the same cluster.
 pub(super) struct DuplicateDetector<'f> {
     identities: Vec<(&'f Path, ClusterIdentity)>,
     refuses: bool,
@@ -61,7 +61,8 @@ impl Fleet {
         Ok(Self { skipped_folders: listing.warning(&read), files, order: None, is_recursive })
     }
 
-    /// Reads the files like `read`, but treats a file that violates its own `policy` as invalid, as a change requires.
+    /// Reads the files like `read`, but treats a file that violates its own `policy` as invalid, because such a file
+    /// must not be applied.
     pub(super) fn for_change(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
         let mut fleet = Self::read(paths, is_recursive)?;
         for file in &mut fleet.files {

@@ -37,7 +37,8 @@ pub(super) struct HostSource<'a> {
 pub(super) struct ExaminedHosts {
     pub evidence: HostEvidence,
     pub topology: TopologyFile,
-    /// The record that the only voter's new host keeps while that voter is down for its move.
+    /// The recording that is kept on the destination host while a cluster's only voter is down for a move. It is read
+    /// only if a topology file is given and no member answers.
     pub move_of_only_voter: Option<Recording>,
     has_file: bool,
 }
@@ -165,7 +166,7 @@ impl HostSource<'_> {
     }
 }
 
-/// The file that `adopt` would write for these members.
+/// Builds the topology file that `adopt` would write for these members. Returns `None` if that file is invalid.
 fn adopted(
     known: &Observation,
     route: &DiscoveredRoute,

@@ -71,7 +71,8 @@ impl CliInvocation {
         self.complete_lock_hints(findings);
     }
 
-    /// Replaces the bare `--lock none` in a hint with this whole command, which makes the same plan.
+    /// Replaces the bare `--lock none` in hints with a complete `apply` command, which has this invocation's arguments
+    /// and so makes the same plan.
     fn complete_lock_hints(&self, findings: &mut [Finding]) {
         for help in findings.iter_mut().flat_map(|finding| &mut finding.help) {
             if StockHint::stored_as(help) != Some(StockHint::SkipLock) {

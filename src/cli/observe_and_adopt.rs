@@ -22,7 +22,7 @@ use crate::machines::DiscoveredRoute;
 use crate::report::adopt::{self, ReachedHosts};
 use crate::report::counted;
 
-/// `etcdplan observe`: the live cluster as a file for `plan --live`.
+/// Runs `etcdplan observe`: prints a JSON recording of the live cluster, for `plan --live`.
 pub(super) fn observe(args: &args::ObserveArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
     let machines = wanted.as_ref().map(|wanted| wanted.machines(console)).transpose()?;
@@ -50,7 +50,7 @@ pub(super) fn observe(args: &args::ObserveArgs, console: Console) -> Result<Exit
     console.print_json(&live.to_json())
 }
 
-/// `etcdplan adopt`: the live cluster as a topology file.
+/// Runs `etcdplan adopt`: writes a topology file for a live or recorded cluster.
 pub(super) fn adopt(args: &args::AdoptArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let (live, record, route) = match &args.live {
         Some(recording) => {

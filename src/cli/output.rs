@@ -12,7 +12,7 @@ use crate::report::{self, Depth, PlanOrFailure, PlanView, Report, ReportAudience
 #[derive(Default)]
 pub(super) struct PlanResults {
     files: Vec<PlanOrFailure>,
-    /// Whether the output has the form for many files even if there is only one.
+    /// Whether to use the multi-cluster output format even if there is only one file.
     is_for_many: bool,
 }
 

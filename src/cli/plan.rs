@@ -103,7 +103,8 @@ fn fail_as_a_whole(
     Ok(exit)
 }
 
-/// The files of all clusters, or of those that `--changed` touches.
+/// Returns the files of all clusters, or with `--changed` only those that are touched or do not exist. Fails if a
+/// single-cluster flag is used with several files.
 pub(super) fn files_to_plan<'f>(
     fleet: &'f Fleet,
     args: &args::PlanArgs,

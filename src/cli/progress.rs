@@ -61,7 +61,7 @@ pub(super) struct ProgressView {
     leader_moves: Vec<usize>,
     /// The numbers of the steps that promote a learner.
     promotions: Vec<usize>,
-    /// The cluster's standing at the last observation. `None`: that observation failed.
+    /// The voter counts at the last observation. `None` before the first observation, or if the last one failed.
     standing: Option<Standing>,
     /// The findings that the run has ended with. After a complete run, they are follow-up work for the operator.
     pub(super) final_findings: Vec<Finding>,
@@ -73,7 +73,7 @@ pub(super) struct ProgressView {
     expected: Option<(String, Option<Instant>)>,
     /// When the run began to watch a canary. The next action resets it.
     watch_began: Option<Instant>,
-    /// When the reason for waiting was last logged.
+    /// When the current step's reason for waiting, or its copy progress, was last logged.
     logged: Option<Instant>,
 }
 
@@ -109,8 +109,8 @@ fn moves_leader(action: &Action) -> bool {
     matches!(action.op(), Op::MoveLeader { .. })
 }
 
-/// Describes the effect that the run waits for after an action. Returns `None` unless the member may look unhealthy
-/// meanwhile.
+/// Describes the effect that the run waits for after a start, stop, restart, reboot, removal or promotion, during which
+/// the member may look unhealthy. Returns `None` for other actions.
 fn expected_effect(action: &Action) -> Option<String> {
     let member = &action.member;
     match action.op() {
@@ -303,7 +303,8 @@ impl ProgressView {
         activity::set(Some(Activity { title, reason: Some(reason), since }));
     }
 
-    /// Reports the current step as done. An earlier run or an election may have left nothing to do.
+    /// Reports the current step as done. A step that never began, because an earlier run or an election made it
+    /// unnecessary, is shown as "nothing to do".
     fn finish(&mut self) {
         let time = match self.began.take() {
             Some(began) => TimeSpan::rounded(began.elapsed()).to_string(),

@@ -187,13 +187,13 @@ fn described(file: &UnpackedBackup) -> Result<BackupContents, Finding> {
     Ok(contents)
 }
 
-/// `etcdplan inspect`: what a data directory holds, as JSON for people and for `recover --disk`.
+/// Runs `etcdplan inspect`: prints a JSON description of a data directory, for operators and for `recover --disk`.
 pub(super) fn inspect_disk(args: &DataDirArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let disk = inspection(&args.dir, args.wal_dir.as_deref())?;
     console.print_json(&json::write(&disk))
 }
 
-/// `etcdplan salvage`: a database file with everything that a data directory holds.
+/// Runs `etcdplan salvage`: replays a data directory's log into its database, either in a new file or in place.
 pub(super) fn salvage_disk(args: &SalvageArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let DataDirArgs { dir, wal_dir } = &args.data;
     let (wal_dir, quota) = (wal_dir.as_deref(), args.quota_backend_bytes);

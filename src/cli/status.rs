@@ -301,7 +301,8 @@ fn print_only_hosts(
     }
 }
 
-/// Prints a line of JSON for each observation, or the text whenever it changes. A failed observation is printed too.
+/// Observes the cluster repeatedly, and prints each result or failure. JSON gets one line per observation. Text is
+/// redrawn on a terminal, and otherwise printed only when it changes.
 async fn watch(
     cluster: &Cluster,
     wanted: Option<&LoadedTopology>,

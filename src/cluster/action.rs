@@ -20,22 +20,22 @@ use crate::cluster::member::{ClusterId, MemberId, Name};
 pub struct Action {
     /// The member's name in the plan.
     pub member: Name,
-    /// What is done to it.
+    /// The operation to perform on the member.
     #[serde(flatten)]
     pub kind: Kind,
 }
 
-/// What can be done, grouped by who performs it.
+/// The operation of a step, grouped by how it is performed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, IntoStaticStr, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, expecting = "unknown `kind` of step, or one of its fields is missing")]
 pub enum Kind {
-    /// By etcd's membership API.
+    /// A call to etcd's membership API.
     #[strum(transparent)]
     Member(MemberCall),
-    /// On the member's machine.
+    /// A task on the member's host.
     #[strum(transparent)]
     Host(HostTask),
-    /// By etcd's maintenance API.
+    /// A call to etcd's maintenance API.
     #[strum(transparent)]
     Upkeep(Upkeep),
 }
@@ -47,90 +47,90 @@ pub enum Kind {
 pub enum MemberCall {
     /// Adds a member that does not vote yet.
     AddLearner {
-        /// Where its peers will find it.
+        /// The peer URLs of the new member.
         #[serde(rename = "peerURLs")]
         peer_urls: Urls,
     },
     /// Makes a learner a voter.
     Promote,
-    /// Hands leadership over.
+    /// Transfers leadership from the member to another voter.
     MoveLeader {
         /// The next leader.
         to: Name,
     },
-    /// Changes its peer URLs. A bad URL puts every other member into a crash loop (etcd issue 9173).
+    /// Changes the member's peer URLs. A bad URL puts every other member into a crash loop (etcd issue 9173).
     #[serde(rename = "updatePeerURLs")]
     #[strum(serialize = "updatePeerURLs")]
     UpdatePeerUrls {
-        /// Where its peers will find it.
+        /// The member's new peer URLs.
         #[serde(rename = "peerURLs")]
         peer_urls: Urls,
     },
-    /// Takes it out of the cluster.
+    /// Removes the member from the cluster.
     Remove,
 }
 
-/// Work on the member's machine, one short script each.
+/// A task that runs on the member's host.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, IntoStaticStr, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "camelCase", rename_all_fields = "camelCase")]
 #[strum(serialize_all = "camelCase")]
 pub enum HostTask {
-    /// Starts its process, and enables it at boot.
+    /// Starts the member's etcd process, and enables it at boot.
     Start {
-        /// Where it runs.
+        /// The host and data directory of the member to start.
         at: DataLocation,
     },
-    /// Stops its process, and disables it at boot.
+    /// Stops the member's etcd process, and disables it at boot.
     Stop {
-        /// Where it runs.
+        /// The host and data directory of the member to stop.
         at: DataLocation,
     },
-    /// Restarts its process with the settings of the file.
+    /// Restarts the member's etcd process with the settings of the topology file.
     Restart {
-        /// Where it runs.
+        /// The host and data directory of the member to restart.
         at: DataLocation,
         /// The etcd version after the restart; if absent, whichever is installed.
         version: Option<Version>,
     },
     /// Copies the data of a stopped member to another host.
     MoveData {
-        /// Where it is.
+        /// The host and data directory to copy from.
         from: DataLocation,
-        /// Where it goes.
+        /// The host and data directory to copy to.
         to: DataLocation,
     },
     /// Clears the data of a removed member.
     Wipe {
-        /// Where it is.
+        /// The host and data directory to clear.
         at: DataLocation,
     },
     /// Renames the data directory of a lost cluster, so that nothing old is deleted.
     PutAside {
-        /// Where it is.
+        /// The host and directory of the data to rename.
         at: DataLocation,
-        /// The lost cluster. Only its data is put aside.
+        /// The id of the lost cluster. Only data of this cluster is renamed.
         #[serde(rename = "clusterID")]
         cluster: ClusterId,
     },
     /// Creates a new single-member cluster with the data of the lost one, and with higher revisions.
     Restore {
-        /// Where it will run.
+        /// The host and data directory of the restored member.
         at: DataLocation,
         /// The new cluster's id, which etcd derives from the token and the peer URLs.
         #[serde(rename = "clusterID")]
         cluster: ClusterId,
-        /// The member's id in it.
+        /// The member's id in the new cluster.
         #[serde(rename = "newMemberID")]
         new_member: MemberId,
         /// etcd's `--initial-cluster-token`, which is used once. It begins with `in-place-without-` in a plan
         /// that requires `forceNewCluster`: the member then keeps its data and its ids, and drops the others.
         token: String,
-        /// Where its peers will find it.
+        /// The peer URLs of the restored member.
         #[serde(rename = "peerURLs")]
         peer_urls: Urls,
-        /// Where the data comes from.
+        /// The source of the restored data.
         from: Origin,
-        /// By how much revisions are raised, so that no watcher goes back in time.
+        /// The amount that is added to the revision, so that no watcher sees it decrease.
         raise_revisions: u64,
     },
 }
@@ -139,13 +139,13 @@ pub enum HostTask {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Origin {
-    /// The data that was put aside on that host, with its log replayed (`etcdplan salvage`).
+    /// The renamed data directory on the member's host, with its log replayed (`etcdplan salvage`).
     Log,
-    /// A backup.
+    /// A backup file.
     Backup {
         /// The path on the machine that runs etcdplan.
         path: String,
-        /// Its digest when the plan was made.
+        /// The SHA-256 digest of the backup when the plan was made.
         sha256: String,
     },
 }
@@ -165,7 +165,7 @@ pub enum Upkeep {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DataLocation {
-    /// The machine, as the driver reaches it.
+    /// The address at which the driver reaches the host.
     pub host: String,
     /// etcd's `--data-dir`; if absent, the one configured on the machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]

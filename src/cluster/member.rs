@@ -23,7 +23,7 @@ use crate::base::url::Urls;
 pub struct Name(Arc<str>);
 
 impl Name {
-    /// Why this name cannot be used in etcd's `--initial-cluster`, if it cannot.
+    /// Returns the reason why this name cannot be used in etcd's `--initial-cluster`, or `None` if it is valid.
     pub fn problem(&self) -> Option<String> {
         let breaks = |c: &char| matches!(c, '=' | ',') || c.is_control() || c.is_whitespace();
         match self.0.chars().find(breaks) {
@@ -131,7 +131,7 @@ impl ClusterId {
         Self(0)
     }
 
-    /// The id by which the steps of a recovery name the lost cluster.
+    /// Returns the id that a recovery's steps use for the lost cluster: the `recorded` id, or else a placeholder.
     pub(crate) fn of_lost_cluster(recorded: Option<Self>) -> Self {
         recorded.unwrap_or(Self::UNRECORDED)
     }
@@ -162,10 +162,10 @@ impl ClusterId {
 #[serde(rename_all = "camelCase")]
 #[strum(serialize_all = "camelCase")]
 pub enum Role {
-    /// It counts towards quorum.
+    /// A member that votes, and counts towards quorum.
     #[default]
     Voter,
-    /// It receives the log and does not vote.
+    /// A member that receives the log, but does not vote.
     Learner,
 }
 
@@ -201,17 +201,17 @@ pub enum Health {
     /// Running with an active CORRUPT alarm: it holds different data from the others.
     #[strum(to_string = "corrupt")]
     Corrupt,
-    /// Listed, and never started.
+    /// A member that is in the member list, but has never started.
     #[strum(to_string = "not started yet")]
     Unstarted,
-    /// We cannot reach it, but its peers may.
+    /// A member that etcdplan cannot reach, although its peers may still reach it.
     #[default]
     #[strum(to_string = "unreachable from here")]
     Unknown,
-    /// Down, but a restart policy or a reboot may bring it back.
+    /// A member that is down, but that a restart policy or a reboot may bring back.
     #[strum(to_string = "dead")]
     Dead,
-    /// Down, and it stays down.
+    /// A member that is down, and will not restart by itself.
     #[strum(to_string = "stopped")]
     Stopped,
     /// Stopped, and its data directory is empty.
@@ -220,7 +220,8 @@ pub enum Health {
 }
 
 impl Health {
-    /// Whether its process may be running. `Unknown` counts, because it is unsafe to assume that it is down.
+    /// Whether the member's process may be running. `Unknown` counts, because it is unsafe to assume that the member is
+    /// down.
     pub const fn may_run(self) -> bool {
         !matches!(self, Self::Unstarted | Self::Dead | Self::Stopped | Self::Wiped)
     }

@@ -49,18 +49,18 @@ pub struct ClusterModel {
 /// A member, reduced to the state that the safety rules need.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Member {
-    /// Whether it votes.
+    /// Whether the member is a voter or a learner.
     pub role: Role,
-    /// Its health.
+    /// The member's observed or predicted health.
     pub health: Health,
-    /// The URLs that its peers connect to.
+    /// The URLs at which the other members reach this member.
     pub peer_urls: Urls,
-    /// Its etcd version.
+    /// The member's etcd version, if known.
     pub version: Option<Version>,
     /// Whether the member's process predates the plan, as far as is known. If so, a `start` or `restart` is not done
     /// yet.
     pub settled: bool,
-    /// Its data was moved to another host after the plan was made.
+    /// Whether the member's data was moved to another host after the plan was made.
     pub data_moved: bool,
 }
 
@@ -256,12 +256,13 @@ impl ClusterModel {
         self.members.iter().filter(|(_, member)| member.role == Role::Learner)
     }
 
-    /// Whether this member leads.
+    /// Whether the named member is the leader.
     pub fn leads(&self, name: &Name) -> bool {
         self.leader.as_ref() == Some(name)
     }
 
-    /// Whether both have the same members, roles and locations. Only an operator can change these.
+    /// Whether both models have the same cluster id, members, roles, peer URLs and data moves. Only an operator can
+    /// change these.
     pub fn same_members(&self, other: &Self) -> bool {
         let listed = |model: &Self| -> Vec<_> {
             let place =
@@ -363,7 +364,8 @@ impl Member {
     }
 }
 
-/// Whether a member runs in the same process as before. A member that was down has a new one now.
+/// Whether a member may still run in the same process as before. An unknown start time counts as the same process.
+/// Returns false if the member was down before.
 pub fn is_same_process(before: &LiveMember, now: &LiveMember) -> bool {
     before.health.may_run() && is_same_start(before.started_at, now.started_at)
 }
@@ -375,7 +377,7 @@ pub(crate) fn is_same_start(before: Option<u64>, now: Option<u64>) -> bool {
     before.zip(now).is_none_or(|(a, b)| matches!(a.abs_diff(b), 0 | 1000))
 }
 
-/// The finding for voters that are enough for a quorum, but cannot all reach each other.
+/// Builds the finding for a cluster in which a quorum of voters is running, but they cannot all reach each other.
 pub fn kept_apart() -> Finding {
     needs_restart([HintFlag::RESTART_ALL])
 }
@@ -393,7 +395,8 @@ pub fn look_elsewhere(finding: Finding) -> Finding {
     finding.help(StockHint::LookElsewhere)
 }
 
-/// Details for the operator about a member that is not healthy yet.
+/// Describes why a member is not healthy: its recorded reason, or else a learner's lag. Returns `None` if it has
+/// neither.
 pub fn evidence(member: &LiveMember) -> Option<Text> {
     let is_learner = member.role == Role::Learner;
     let lag = member.lag.filter(|lag| is_learner && *lag > 0);

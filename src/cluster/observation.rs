@@ -25,7 +25,7 @@ use crate::cluster::quorum::Standing;
 /// The prefix of the `--initial-cluster-token` that a bootstrap uses.
 pub(crate) const BOOTSTRAP_TOKEN: &str = "etcdplan-";
 
-/// How many members a cluster may have, in any file: etcd's manual advises against more than seven.
+/// The maximum number of members in any input file. It is generous: etcd's manual advises against more than seven.
 pub const MEMBER_LIMIT: usize = 100;
 
 /// The state of a cluster, from asking all its members once.
@@ -34,7 +34,7 @@ pub const MEMBER_LIMIT: usize = 100;
 pub struct Observation {
     /// The version of this format.
     pub format_version: String,
-    /// When it was made: UTC, RFC 3339, whole seconds.
+    /// When the cluster was observed: UTC, RFC 3339, whole seconds.
     pub observed_at: String,
     /// The cluster id that every answering member reports; absent if only a backup is left.
     #[serde(rename = "clusterID", default, skip_serializing_if = "json::is_default")]
@@ -48,7 +48,7 @@ pub struct Observation {
     /// Conditions that currently make a membership change risky, each with its evidence.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub disturbances: BTreeMap<Disturbance, Text>,
-    /// The leader's raft index at the time of the observation.
+    /// The leader's raft index or, if no leader answered, the highest index that a member reported.
     pub raft_index: Option<u64>,
     /// The DNS addresses of the members' hosts, including those in the topology file.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -79,10 +79,10 @@ fn read_strangers<'de, D: Deserializer<'de>>(
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LastApply {
-    /// The plan that it performed.
+    /// The id of the applied plan.
     #[serde(rename = "planID")]
     pub plan_id: Text,
-    /// Who performed it, and where.
+    /// Who ran the apply, and on which machine.
     pub by: Text,
     /// The raft index when this record was written.
     pub raft_index: u64,
@@ -94,39 +94,39 @@ pub struct LastApply {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LiveMember {
-    /// Its id.
+    /// The member id that etcd assigned.
     pub id: MemberId,
-    /// Its name: absent until it has started, and not necessarily unique.
+    /// The member's name: absent until the member has started, and not necessarily unique.
     pub name: Option<Name>,
-    /// Where its peers reach it.
+    /// The URLs at which the other members reach this member.
     #[serde(rename = "peerURLs")]
     pub peer_urls: Urls,
-    /// The client URLs that it advertises; empty until it has started.
+    /// The client URLs that the member advertises; empty until it has started.
     #[serde(rename = "clientURLs")]
     pub client_urls: Urls,
-    /// Whether it votes.
+    /// Whether the member is a voter or a learner.
     pub role: Role,
-    /// Its health, judged from all available evidence.
+    /// The member's health, judged from all available evidence.
     pub health: Health,
-    /// Whether it appears to be running although it does not answer: a peer is connected to it, or a process
-    /// listens at its address. For a dead member: a peer still has a connection to it, on which nothing arrives.
+    /// Whether the member seems to run although it does not answer: a peer is connected to it, or a process listens at
+    /// its address. For a dead member: a peer still has a silent connection to it.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub connected: bool,
-    /// A human-readable reason why it is not healthy.
+    /// A human-readable reason why the member is not healthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<Text>,
-    /// Its etcd version.
+    /// The member's etcd version, if known.
     pub version: Option<Version>,
     /// The URL at which the member answered.
     pub endpoint: Option<Url>,
-    /// How many log entries it is behind the leader.
+    /// How many log entries the member is behind the leader.
     pub lag: Option<u64>,
-    /// The size of its database file.
+    /// The size of the member's database file.
     pub db_size: Option<Size>,
-    /// Its database size limit; absent if it has none or did not report one.
+    /// The member's database size limit; absent if it has none or did not report one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<Size>,
-    /// When its process started, in milliseconds since 1970 by its own clock.
+    /// When the member's process started, in milliseconds since 1970 by its host's clock.
     pub started_at: Option<u64>,
 }
 
@@ -158,7 +158,7 @@ pub enum Disturbance {
     #[serde(rename = "CORRUPT")]
     #[strum(serialize = "CORRUPT")]
     Corrupt,
-    /// The CORRUPT alarm is active, and names either no member or most voters.
+    /// The CORRUPT alarm is active, and names either no member, or so many voters that the rest are not a quorum.
     Inconsistent,
     /// A downgrade is enabled: a new member would have to be exactly one minor version lower.
     Downgrade,
@@ -170,12 +170,12 @@ pub enum Disturbance {
     SecondCluster,
 }
 
-/// How the machines behind two addresses compare.
+/// Whether two addresses belong to the same machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Machine {
-    /// They are one machine.
+    /// Both addresses belong to the same machine.
     Same,
-    /// They are two machines.
+    /// The addresses belong to different machines.
     Other,
     /// A host name could not be resolved, or the evidence conflicts.
     Unknown,
@@ -187,7 +187,7 @@ impl Observation {
         self.members.iter().find(|member| member.id == id)
     }
 
-    /// Whether this member leads.
+    /// Whether `member` is the leader.
     pub fn leads(&self, member: &LiveMember) -> bool {
         self.leader == Some(member.id)
     }
@@ -215,7 +215,7 @@ impl Observation {
         self.serves() && !alarms.iter().any(|alarm| self.disturbances.contains_key(alarm))
     }
 
-    /// Returns the ids of the unhealthy members, except learners that only lag behind.
+    /// Returns the ids of the unhealthy members, except learners whose health is `Behind`.
     pub(crate) fn down(&self) -> impl Iterator<Item = MemberId> {
         let members = self.members.iter();
         members.filter(|it| !matches!(it.health, Health::Healthy | Health::Behind)).map(|it| it.id)
@@ -411,8 +411,8 @@ impl From<AlarmKind> for Disturbance {
 }
 
 impl LiveMember {
-    /// Whether a peer that started on a copy of its data has overwritten its name and client URLs. Only a restart
-    /// publishes its own again.
+    /// Whether a peer that started on a copy of this member's data has overwritten this member's name and client URLs.
+    /// Only a restart of this member publishes the correct ones again.
     pub(crate) fn is_impersonated(&self, members: &[Self]) -> bool {
         let is_at_home = |member: &Self| member.client_urls.shares_host(&member.peer_urls);
         let is_twin = |it: &&Self| it.name == self.name && it.client_urls == self.client_urls;
@@ -425,13 +425,13 @@ impl LiveMember {
             && self.endpoint.iter().any(|url| self.client_urls.contains(url))
     }
 
-    /// Whether it counts as dead only because it sends nothing to the leader. That is enough to replace it, but it may
-    /// be running behind a broken network, so its data is never deleted or moved.
+    /// Whether the member counts as dead only because it sends nothing to the leader. It can be replaced, but it may be
+    /// running behind a broken network, so its data is never deleted or moved.
     pub(crate) fn is_silent(&self) -> bool {
         self.health == Health::Dead && self.connected
     }
 
-    /// Whether there is a sign that it runs, although it does not answer.
+    /// Whether the member appears to be running, although it does not answer.
     pub(crate) fn is_heard_of(&self) -> bool {
         self.connected && !self.is_silent()
     }

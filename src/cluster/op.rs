@@ -79,7 +79,7 @@ pub(crate) enum Op<'a> {
     Defragment { expected_size: Option<Size> },
     /// Clears an alarm, so that the cluster accepts writes again.
     Disarm { alarm: AlarmKind },
-    /// Lowers the cluster version to the minor version of `to`, and has every member convert its data for that.
+    /// Lowers the cluster version to the minor version of `to`, and has every member convert its data to that version.
     EnableDowngrade { to: Version },
     /// Cancels a downgrade, so that the cluster version can rise again.
     CancelDowngrade,

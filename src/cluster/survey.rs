@@ -31,22 +31,22 @@ pub struct Survey {
     pub lost: BTreeSet<Name>,
 }
 
-/// What a data directory holds, as `etcdplan inspect DIR` prints it.
+/// A description of a data directory, as `etcdplan inspect DIR` prints it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Disk {
     /// The member that owns the data; absent if only the database is left, which does not record its owner.
     #[serde(rename = "memberID", default, skip_serializing_if = "json::is_default")]
     pub member: MemberId,
-    /// Its cluster, if its member is known.
+    /// The id of the cluster that the data belongs to; absent if the owning member is unknown.
     #[serde(rename = "clusterID", default, skip_serializing_if = "json::is_default")]
     pub cluster: ClusterId,
-    /// Whether a process uses it.
+    /// Whether the data directory is in use, unused, or renamed by a recovery.
     pub state: DiskState,
     /// Why etcd cannot start on this data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flaw: Option<Flaw>,
-    /// The extent of its log.
+    /// The extent and terms of the raft log in the data directory.
     pub log: Log,
     /// The current member list, and the list after applying the rest of the log.
     pub lists: [Vec<ListedMember>; 2],
@@ -56,12 +56,12 @@ pub struct Disk {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum DiskState {
-    /// etcd runs on it.
+    /// etcd is running on the data directory.
     Runs,
-    /// No process uses it.
+    /// No process uses the data directory.
     #[default]
     Stopped,
-    /// A recovery has renamed it, so that etcd does not start on it.
+    /// A recovery has renamed the data, so that etcd does not start on it.
     PutAside,
 }
 
@@ -73,29 +73,29 @@ pub enum Flaw {
     BrokenLog,
     /// The log is missing, or does not continue the database, which can be restored alone.
     LostLog,
-    /// The database or its raft snapshot is missing, damaged or too old. The log has every entry that is needed
-    /// to make up for that.
+    /// The database or its raft snapshot is missing, damaged or too old. The log has every entry that is needed to
+    /// rebuild the database.
     LostDatabase,
     /// Nothing can be restored. What is left of the log still proves what was committed.
     LostData,
 }
 
-/// A member as a log lists it.
+/// An entry of the member list that is stored in a data directory or a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ListedMember {
-    /// Its id.
+    /// The member id that etcd assigned.
     pub id: MemberId,
-    /// Its name, once it has started.
+    /// The member's name; absent until the member has started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<Name>,
-    /// Where its peers reach it.
+    /// The URLs at which the other members reach this member.
     #[serde(rename = "peerURLs")]
     pub peer_urls: Urls,
-    /// Where clients reach it.
+    /// The URLs at which clients reach this member.
     #[serde(rename = "clientURLs", default)]
     pub client_urls: Urls,
-    /// Whether it votes.
+    /// Whether the member is a voter or a learner.
     pub role: Role,
 }
 
@@ -104,11 +104,11 @@ pub struct ListedMember {
 pub struct Backup {
     /// The path on the machine that runs etcdplan.
     pub path: String,
-    /// The digest of the whole file.
+    /// The SHA-256 digest of the whole database file, after unpacking if the backup is compressed or archived.
     pub sha256: String,
-    /// The index of its last entry.
+    /// The raft index of the last entry that was applied to the database.
     pub index: u64,
-    /// Its member list.
+    /// The member list that is stored in the backup.
     pub members: Vec<ListedMember>,
 }
 
@@ -118,22 +118,24 @@ pub struct Backup {
 /// therefore enough to decide whether one log contains another.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Log {
-    /// The term that begins at each index. Older entries are in the database: they were committed.
+    /// Maps the first known log index of each raft term to that term. Entries before the lowest index were committed,
+    /// and are in the database.
     pub terms: BTreeMap<u64, u64>,
-    /// The index of its last entry.
+    /// The index of the last log entry.
     pub last: u64,
-    /// How much of it is known to be committed.
+    /// The highest log index that is known to be committed.
     pub committed: u64,
-    /// The index and digest of the first write, which differ between clusters.
+    /// The index and checksum of the cluster's first write, if the log still has it. They distinguish clusters that
+    /// have the same id.
     pub beginning: Option<(u64, u32)>,
 }
 
 /// The position of a log entry. Greater means more up to date, as in raft's voting rule.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogPosition {
-    /// The term of the leader that wrote it.
+    /// The term of the leader that wrote the entry.
     pub term: u64,
-    /// Its place in the log.
+    /// The entry's index in the raft log.
     pub index: u64,
 }
 
@@ -163,7 +165,8 @@ impl Log {
         committed.index <= end && (own == committed || !is_told)
     }
 
-    /// The entry at this index, if the log still has its term.
+    /// Returns `index` with the term that applies there, or `None` if it precedes all known terms. An index beyond the
+    /// end of the log gets the last term.
     pub fn at(&self, index: u64) -> Option<LogPosition> {
         let (_, term) = self.terms.range(..=index).next_back()?;
         Some(LogPosition { term: *term, index })

@@ -17,7 +17,7 @@ use crate::plan::{Plan, Step};
 /// The results of checking each member's host, by member id.
 pub type Peers = BTreeMap<MemberId, Facts>;
 
-/// All findings about a host on which a job will start etcd, from the results of the caller's own check.
+/// Judges the `facts` from the caller's check of a host on which `job` will start etcd, and returns all findings.
 pub fn judge(plan: &Plan, job: &Job, facts: &Facts, peers: &Peers) -> Vec<Finding> {
     let host = &job.place().host;
     let makes_room = |step: &Step| {

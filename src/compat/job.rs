@@ -22,17 +22,19 @@ pub struct Job {
     pub plan: String,
     /// The step's number.
     pub step: usize,
-    /// The member, as the plan calls it.
+    /// The member's name in the plan.
     pub member: Name,
     /// The task to perform for the member.
     pub task: HostTask,
-    /// The member as the cluster lists it, or did before it was removed. `None` if it is not listed yet.
+    /// The member as the cluster lists it, or did before it was removed. `None` if the member is not listed yet, is
+    /// treated as new, or was not looked up.
     pub live: Option<LiveMember>,
     /// The member's entry in the topology file. `None` if the member is being removed.
     pub entry: Option<MemberSpec>,
-    /// Every member that the cluster lists, including this one, each with a unique name.
+    /// The members that the cluster lists, each with a unique name and its peer URLs. Empty if the job was built
+    /// without a member list, as by `Job::at_home`.
     pub members: Vec<(Name, Urls)>,
-    /// The cluster's id. `None`: these members bootstrap a new cluster.
+    /// The cluster's id. `None` if the job was built without a cluster, as by `Job::at_home`.
     pub cluster: Option<ClusterId>,
     /// In a recovery that restores data: the ids of the lost cluster and of the new one. They are equal after
     /// `--force-new-cluster`.
@@ -50,7 +52,7 @@ impl Job {
         Self::released(job::Job::at_home(entry))
     }
 
-    /// Where the job runs. For a move, this is the destination.
+    /// Returns the host and data directory that the job works on. For a move, this is the destination.
     pub fn place(&self) -> &DataLocation {
         self.task.place()
     }

@@ -39,7 +39,7 @@ pub mod journal {
     pub use crate::backend::journal::{Fact, Journal, JournalEntry, folder};
 }
 
-/// What a run knows about its cluster.
+/// A run's last observation of its cluster, and the actions that the run has completed.
 pub mod known {
     pub use crate::compat::running::Known;
 }

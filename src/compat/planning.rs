@@ -103,13 +103,14 @@ pub fn safest(graph: &Graph<'_>, plan: &Plan) -> Result<Order, Vec<Finding>> {
     order::find_safest(graph, plan, &NamedEvidence::default())
 }
 
-/// Judges an action. An empty list means that it is safe.
+/// Checks an action against the safety rules, and returns the findings. An empty list means that the action is safe.
 pub fn assess(cluster: &ClusterModel, action: &Action, limits: &Limits) -> Vec<Finding> {
     let (Ok(findings) | Err(findings)) = judge(cluster, action, &NamedEvidence::default(), limits);
     findings
 }
 
-/// A digest of the whole plan except its id.
+/// Returns a digest of the whole plan except its id. For an intact plan that has lost its change id by being read as a
+/// `Plan`, returns the original plan id.
 pub fn digest(plan: &Plan) -> String {
     if PlanDocument::from(plan.clone()).has_lost_change_id() {
         return plan.plan_id.clone();

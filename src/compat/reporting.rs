@@ -13,7 +13,7 @@ pub fn report(plan: &Plan) -> Report {
     of_plan(&plan.clone().into())
 }
 
-/// Writes a live cluster as a topology file. `name` is the cluster's display name.
+/// Returns the text of a topology file for a live cluster, and any warnings. `name` is the cluster's display name.
 pub fn adopt(live: &Observation, name: Option<&str>, connect: &Connect) -> (String, Vec<Finding>) {
     topology_file(live, None, name, connect, &DiscoveredRoute::default(), None)
 }

@@ -34,8 +34,10 @@ pub trait World {
         async { Ok(false) }
     }
 
-    /// Performs an action, which is safe to repeat. Only the next observation shows the outcome: after *not yet* the
-    /// action may still take effect; after any other error it will not, even if retried.
+    /// Performs an action, which is safe to repeat. Only the next observation shows the outcome.
+    ///
+    /// After an error with `Severity::NotYet`, the action may still take effect. After any other error it will not,
+    /// even if retried.
     fn act(&mut self, action: &Action) -> impl Future<Output = Result<(), Finding>>;
 
     /// Reports an event to the operator and the journal. The entry is on disk when this returns.
@@ -44,7 +46,7 @@ pub trait World {
     /// Sleeps, returning early on an interrupt.
     fn rest(&mut self, span: Duration) -> impl Future<Output = ()>;
 
-    /// Time since some fixed moment.
+    /// Returns the time that has elapsed since an arbitrary fixed moment.
     fn now(&self) -> Duration;
 }
 

@@ -13,7 +13,7 @@ use crate::cli::file::unreadable;
 use crate::report::code;
 use crate::storage::{KUBESPRAY_SNAPSHOT, entries};
 
-/// By how many seconds the clock of the machine that took a backup may be ahead.
+/// The allowed clock skew in seconds: how far in the future a backup may be dated.
 const CLOCK_SKEW: i64 = 3600;
 
 /// A backup file to verify, with its cluster and its time if they are known.

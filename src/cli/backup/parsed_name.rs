@@ -26,7 +26,8 @@ pub(super) enum NamedTime {
     Latest(i64),
 }
 
-/// When a backup was taken, if its name has both the time and the time zone.
+/// Returns when a backup was taken, in Unix seconds. Returns `None` unless the file name has one of the forms that
+/// `etcdplan backup` writes.
 pub(in crate::cli) fn exact_time(backup: &Path) -> Option<i64> {
     match ParsedBackupName::parse(backup.file_name()?.to_str()?)?.time? {
         NamedTime::Exact(time) => Some(time),

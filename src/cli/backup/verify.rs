@@ -151,7 +151,8 @@ fn print(
     Ok(if bad.is_empty() { Exit::Done } else { Exit::Error })
 }
 
-/// Checks a backup, and reads it back with the given `etcdutl`, or else with the one on `PATH`.
+/// Checks a backup, and reads it back with the given `etcdutl`, or else with etcd's snapshot tool on `PATH`, if there
+/// is one.
 pub(super) async fn verify(path: &Path, etcdutl: Option<&Path>) -> Result<VerifiedBackup, Finding> {
     let (file, _, verified) = read(path).await?;
 

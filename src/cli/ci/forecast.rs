@@ -26,7 +26,7 @@ pub(super) struct MergeForecast {
     pub resumes: BTreeSet<u64>,
     /// The other pull requests whose changes the run after the merge will apply.
     applies: BTreeSet<u64>,
-    /// A sentence for the comment's heading that says what would hold that run back.
+    /// A sentence for the comment's heading that says what would hold back the run after the merge.
     hold: Option<String>,
     /// For each listed cluster: whether the comment's plans already show its change, and its line in the list.
     lines: Vec<(bool, String)>,

@@ -25,7 +25,7 @@ pub(super) struct Commit {
 
 impl Commit {
     /// Whether both commits may come from one rebase, which creates its commits within seconds. GitHub or GitLab may
-    /// link only the last of them to the pull request.
+    /// link only the last rebased commit to the pull request.
     pub(super) fn may_be_rebased_with(&self, other: &Self) -> bool {
         self.time.zip(other.time).is_some_and(|(own, other)| own.abs_diff(other) <= 10)
     }

@@ -33,7 +33,8 @@ struct ApplyJobRun<'a> {
     fleet: &'a Fleet,
     rollout: Rollout<'a>,
     reviews: ReviewFinder<'a>,
-    /// For each cluster, the pull request and file path of each of its reviews. A direct push has `None`.
+    /// For each cluster, the pull request and file path of each of its reviews. An entry is `None` if no pull request
+    /// was found, as for a direct push.
     places: Vec<Vec<Option<ReviewLocation>>>,
     /// The rollout stops that earlier runs of this job recorded, by pull request.
     stops: BTreeMap<u64, RolloutStop<String>>,

@@ -22,7 +22,7 @@ use crate::rollout::decision::ReviewedPlan;
 use crate::rollout::markers::PullRequestComment;
 use crate::topology::is_yaml;
 
-/// The start of the hidden marker in a comment that warns of a grown plan.
+/// The start of the hidden marker in a comment that warns that a plan now has additional changes.
 const NOTICE: &str = "<!-- etcdplan:notice ";
 
 /// The plans made for a pull request, with their Markdown report and exit code.
@@ -83,7 +83,8 @@ pub(super) fn run(
     }
 }
 
-/// Refuses a path in the job's `files` that is gone. Git drops a directory along with its last file.
+/// Fails if a path in the job's `files` does not exist, unless it names a YAML file. Git drops a directory along with
+/// its last file.
 fn check_paths_exist(paths: &[PathBuf]) -> Result<(), Finding> {
     let Some(path) = paths.iter().find(|path| !path.exists() && !is_yaml(path)) else {
         return Ok(());

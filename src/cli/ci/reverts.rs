@@ -111,8 +111,8 @@ impl<'r, 'j> RevertFinder<'r, 'j> {
         Ok(None)
     }
 
-    /// A cluster's topology at the commit with the index `base`, after the pull request, and now. Returns `None` if the
-    /// file is missing or unreadable at either of the last two.
+    /// Returns a cluster's topology at three points: at the commit with the index `base`, after the pull request, and
+    /// now. Returns `None` if either of the last two cannot be read.
     fn history(
         &mut self,
         number: u64,

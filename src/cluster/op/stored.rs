@@ -66,7 +66,7 @@ impl Action {
         if let Kind::Host(task) = self.as_saved().kind { Some(task) } else { None }
     }
 
-    /// The action as it reads in JSON, where a reboot is a restart.
+    /// Returns the action as it is saved in JSON, where a reboot becomes a restart.
     pub(crate) fn as_saved(&self) -> Self {
         let Op::Reboot { at, version } = self.op() else { return self.clone() };
         Op::Restart { at: &at.decode(), version }.on(&self.member)
@@ -99,7 +99,7 @@ impl Kind {
         }
     }
 
-    /// Whether it starts a process.
+    /// Whether the action starts or restarts an etcd process.
     pub const fn starts(&self) -> bool {
         match self {
             Self::Member(_) => false,
@@ -113,7 +113,7 @@ impl Kind {
         matches!(self, Self::Host(HostTask::MoveData { .. }))
     }
 
-    /// Whether it removes or interrupts its member.
+    /// Whether the action removes or interrupts its member.
     pub fn takes_down(&self) -> bool {
         self.op().takes_down()
     }
@@ -275,10 +275,10 @@ enum Maintenance<Text> {
     },
     /// Clears an alarm, so that the cluster accepts writes again.
     Disarm {
-        /// NOSPACE ends for all members, CORRUPT only for those that have left.
+        /// The alarm to clear. NOSPACE is cleared for all members, CORRUPT only for those that have left the cluster.
         alarm: AlarmKind,
     },
-    /// Lowers the cluster version, and has every member convert its data for that.
+    /// Lowers the cluster version, and has every member convert its data to that version.
     EnableDowngrade {
         /// The version that the members are restarted with afterwards.
         to: Version,

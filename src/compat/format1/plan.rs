@@ -26,7 +26,7 @@ pub(super) const HELP: &str = "make the plan again: `etcdplan plan -f FILE -o PL
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Format1Plan {
-    /// The whole document.
+    /// The whole plan as raw JSON.
     #[serde(skip)]
     pub(super) json: Value,
     #[serde(rename = "planID")]
@@ -229,7 +229,7 @@ pub(super) struct NewCluster {
     pub(super) from: Format1RestoreSource,
     #[serde(rename = "clusterID")]
     pub(super) id: ClusterId,
-    /// What is appended to the names of the old data directories.
+    /// The suffix that is appended to the names of the old data directories.
     pub(super) aside: String,
 }
 

@@ -40,7 +40,7 @@ struct Format1Member {
     peer_port: Witness,
 }
 
-/// What a member's client URL answered.
+/// The result of querying a member at its client URL.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 enum Format1MemberCondition {
@@ -89,7 +89,7 @@ pub(super) enum Format1Disturbance {
     NoQuorum,
 }
 
-/// The member that an alarm names. An alarm that names none has the id 0.
+/// The id of the member that an alarm names. `None` if the alarm names no member, which is recorded as the id 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(from = "String")]
 pub(super) struct AlarmedMember(Option<MemberId>);

@@ -179,8 +179,8 @@ impl ComposeServiceEditor<'_> {
         self.document.set(self.node, &[field], &json!([]))
     }
 
-    /// Sets or removes a variable in `environment`. A variable that is defined elsewhere is overridden with an empty
-    /// value, which etcd ignores.
+    /// Sets a variable in `environment`, or removes it if `value` is `None`. To remove a variable that is defined
+    /// elsewhere, overrides it with an empty value, which etcd ignores.
     fn set_variable(&self, name: &str, value: Option<&str>) -> Option<String> {
         const FIELD: &str = "environment";
         let Self { document, node, .. } = self;

@@ -66,8 +66,8 @@ pub(super) fn entries(file: &FetchedFile) -> Result<Vec<ComposeEnvEntry>, HostCo
     Ok(entries)
 }
 
-/// Returns the file's text after one edit that sets or removes a variable. A variable that another file defines is
-/// overridden with an empty value.
+/// Returns the file's text after one edit that sets or removes a variable. To remove a variable that another file
+/// defines, overrides it with an empty value.
 pub(super) fn set(file: &FetchedFile, name: &str, value: Option<&str>) -> Option<String> {
     let mut text = file.text.clone()?;
     match (entries(file).ok()?.into_iter().rfind(|entry| entry.name == name), value) {

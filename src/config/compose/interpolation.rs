@@ -8,7 +8,8 @@ const MALFORMED: &str = "has a `${` that is not a valid reference to a variable"
 /// The nesting limit for references inside default values.
 const MAX_DEPTH: usize = 16;
 
-/// Each variable's value, or why it is unknown. The reason continues "the service `etcd` ...".
+/// The variables for interpolation, each with its value or the reason why it is unknown. A reason completes the
+/// sentence "the service `etcd` ...".
 #[derive(Clone, Default)]
 pub(super) struct ComposeVariables(pub BTreeMap<String, Result<String, String>>);
 

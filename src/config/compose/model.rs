@@ -36,7 +36,7 @@ pub(super) struct ComposeServiceDefinition {
     pub doubts: Vec<HostConfigError>,
     /// The first file that has the service.
     file: String,
-    /// The last file that has each field, and each `environment.NAME`.
+    /// Maps each field, and each `environment.NAME`, to the last compose file that sets it.
     origins: BTreeMap<String, String>,
 }
 

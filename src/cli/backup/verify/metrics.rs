@@ -27,7 +27,8 @@ pub(super) fn check_is_replaceable(asked: &VerifyArgs) -> Result<(), Finding> {
     Err(Code::FileExists.error(message).help("name another file"))
 }
 
-/// Replaces the file of `--metrics` in one step, so that the collector never reads half of it.
+/// Writes the results to the `--metrics` file, if one is given. The write is atomic, so that the collector never reads
+/// a partial file.
 pub(super) fn write(
     asked: &VerifyArgs,
     all: &[BackupCheckResult<'_>],

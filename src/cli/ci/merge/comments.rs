@@ -178,7 +178,8 @@ impl ApplyJobRun<'_> {
         rows
     }
 
-    /// The positions of the clusters that a comment calls applied, and whose change was reverted since.
+    /// Returns the positions of the clusters that a comment records as applied, but whose change has since been
+    /// reverted.
     fn no_longer_applied(
         &self,
         number: u64,
@@ -234,8 +235,8 @@ impl ApplyJobRun<'_> {
         }
     }
 
-    /// Returns the job's clusters for which a pull request has an open review. A pull request that predates the
-    /// pipeline gets no comment, so it has none, unless it is this run's own.
+    /// Returns the job's clusters for which a pull request has an open review. The list is empty for a pull request
+    /// that predates the pipeline, unless its merge created this run's commit.
     fn parts<'r>(
         &'r self,
         number: u64,
