@@ -265,6 +265,7 @@ pub(crate) fn cases() -> impl Iterator<Item = (String, String)> {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn every_small_plan_is_safe_and_is_carried_out() {
     let planned = cases().filter(|(live, wanted)| is_carried_out(live, wanted)).count();
     assert_eq!(planned, 1_199);

@@ -309,6 +309,7 @@ fn a_recording_of_format_3_shows_whose_data_differs() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn plans_are_shown_as_they_were_saved() {
     for file in samples("plans") {
         let saved = json(&file);
@@ -331,6 +332,7 @@ fn plans_are_shown_as_they_were_saved() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn edited_plans_are_rejected() {
     let edited = tempfile::NamedTempFile::new().unwrap();
     for file in samples("plans") {

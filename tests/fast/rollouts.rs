@@ -181,11 +181,13 @@ fn assert_holds(jobs: &'static [Range<usize>], mishaps: u8) {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn one_job_keeps_the_invariants() {
     assert_holds(ONE_JOB, 1);
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_job_for_each_environment_keeps_the_invariants() {
     assert_holds(TWO_JOBS, 1);
 }

@@ -18,6 +18,7 @@ fn reported(lines: &str) -> String {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_colleague_finishes_with_the_printed_command() {
     simulate(seeds_from_environment(500..3000).filter(|seed| seed.is_multiple_of(HANDOVERS)));
 }

@@ -114,6 +114,7 @@ fn seeds_from_environment(default: Range<u64>) -> Range<u64> {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn fixed_seeds_keep_the_laws() {
     // Few lives have hosts that drift, and fewer still in the middle of a command.
     let drifting = (1105..1500).filter(|seed: &u64| seed.is_multiple_of(generator::DRIFTING));

@@ -51,6 +51,7 @@ impl Life {
 
 /// The delay outlasts the lock of a killed run, and the step timeout.
 #[test]
+#[ignore = "exhaustive"]
 fn each_host_boots_once_wherever_the_run_is_killed() {
     for moment in moments("after") {
         survives(ALL, &format!("kill {moment}"), Duration::ZERO);

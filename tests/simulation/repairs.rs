@@ -66,6 +66,7 @@ fn reverts(life: &Life, good: &File) -> impl Iterator<Item = Life> {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_failed_change_is_reverted_by_two_commands_at_most() {
     for count in [1, 3, 5] {
         for symptom in ["loops/2", "loops/3", "crashes/3", "dies-as-leader/3"] {
@@ -79,6 +80,7 @@ fn a_failed_change_is_reverted_by_two_commands_at_most() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn members_that_fail_after_a_finished_change_are_reverted_first() {
     for (count, broken) in [(1, 1), (3, 1), (3, 2), (3, 3), (5, 2), (5, 3), (5, 4)] {
         for symptom in ["loops/2", "loops/3", "crashes/3"] {

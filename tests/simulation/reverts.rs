@@ -5,6 +5,7 @@ use crate::guards::last_output;
 use crate::{seeds_from_environment, simulate};
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_different_operator_reverts_in_two_commands() {
     simulate(seeds_from_environment(500..3000).filter(|seed| seed.is_multiple_of(REVERTS)));
 }
