@@ -161,17 +161,18 @@ impl SshDriver {
     /// Probes the host, renders its settings files, and runs the script. A cluster's first member needs two passes.
     async fn perform_once(&self, job: &Job, say: &mut Say<'_>) -> Result<(), Finding> {
         let mut probed = self.probe(job).await?;
-        let mut host = self.provide_restore_tools(job, &probed, say).await?;
+        // Only a recovery needs tools. Other jobs just get the inputs of their script.
+        let mut inputs = self.provide_restore_tools(job, &probed, say).await?;
 
         let gets_settings = job.starts() && !self.restarts_on_old_host(job);
         if gets_settings {
             let changes = self.checked_changes(job, &mut probed).await?;
             // Rebuild the inputs, because the check may have added facts about a container.
-            host = ScriptInputs::probed(job, &probed.facts);
+            inputs = ScriptInputs::probed(job, &probed.facts);
             if let Some(originals) = self.originals.get(&job.member) {
-                host.originals = probed.originals_around(job, originals, &changes);
+                inputs.originals = probed.originals_around(job, originals, &changes);
             }
-            host.files = probed.files_with(&changes).map_err(|why| {
+            inputs.files = probed.files_with(&changes).map_err(|why| {
                 let (member, host) = (&job.member, &job.place().host);
                 Code::UnsupportedConfigFormat
                     .error(format!("cannot write the settings of {member} on `{host}`"))
@@ -180,12 +181,12 @@ impl SshDriver {
         }
 
         let old_pid = probed.facts.process.as_ref().map(|process| process.pid);
-        let script = Script::over_ssh(job, &host);
+        let script = Script::over_ssh(job, &inputs);
         let say = &mut |line: String| say(line.into());
         self.while_checking_next_host(job, self.client.run(&script, say)).await?;
 
         if gets_settings && verify_start::is_needed(job) {
-            let is_replaced = job.op().restarts() || !host.files.is_empty();
+            let is_replaced = job.op().restarts() || !inputs.files.is_empty();
             let replaced_pid = if is_replaced { old_pid } else { None };
             self.verify_settings(job, replaced_pid).await?;
         }
