@@ -50,7 +50,7 @@ pub(crate) struct SettingProblem {
 pub(crate) enum SettingEffect {
     /// etcd exits during startup.
     Exits,
-    /// etcd starts, but rejects every write, every transaction or every TLS handshake.
+    /// etcd starts, but rejects all or nearly all writes, every transaction, or TLS handshakes.
     BlocksRequests,
     /// etcd runs as if the setting were absent.
     Ignored,

@@ -185,7 +185,7 @@ fn late_pings(process: &ProcessMetrics) -> u64 {
     process.pings.count_from(late_from(process))
 }
 
-/// Whether at least four pings and a fifth of all were late, or at least two were very late.
+/// Whether pings are answered unevenly: at least 20% (and no fewer than four) were late, or two were very late.
 fn is_uneven(process: &ProcessMetrics) -> bool {
     let (late, pings) = (late_pings(process), &process.pings);
     (late >= 4 && late * 5 >= pings.count())

@@ -95,8 +95,8 @@ impl GivenSettings {
         }
     }
 
-    /// Returns the listeners that a start must close, because the file no longer lists them. A host may serve one
-    /// through a wildcard, which is closed too, unless it also serves a listener that stays.
+    /// Returns the listeners that a start must close, because the file no longer lists them. Includes their wildcard
+    /// forms, except one that also serves a listener that stays.
     pub(crate) fn closed_listeners(&self, id: MemberId, entry: &MemberSpec) -> Urls {
         let sides = listeners_of(entry);
         let dropped = sides.iter().flat_map(|(key, _)| self.dropped(Some(id), key, entry).to_vec());

@@ -49,7 +49,7 @@ pub struct ManagedSettings {
     pub(crate) named: SettingValues,
     /// The settings that the file has dropped.
     pub(crate) dropped: BTreeSet<SettingName>,
-    /// The originals in the cluster's record.
+    /// The value that each setting had before the topology file named it, as recorded in the cluster.
     pub(crate) recorded: SettingValues,
 }
 

@@ -152,8 +152,8 @@ impl PlanDocument {
         originals
     }
 
-    /// If `step` first starts a new member, returns the restarts of its peers. The member may inherit a peer's settings
-    /// from before that restart.
+    /// Returns the plan's restarts if `step` is a learner's first start, and the driver probes hosts. The learner may
+    /// inherit the settings that a peer had before its restart.
     fn peers_to_copy(&self, step: &Step) -> impl Iterator<Item = &Step> {
         let copies = self.topology.driver.capabilities().probes_hosts
             && self.is_first_start_of_learner(step);
