@@ -54,9 +54,10 @@ pub use crate::compat::planning::assess;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Limits {
-    /// How many voter failures the cluster must tolerate: `policy.minCanLose`. Not set for `auto`.
+    /// How many voter failures the cluster must tolerate: `policy.minCanLose`. Not set for `auto`, or in a plan that
+    /// recovers, rolls back or destroys the cluster.
     pub min_can_lose: Option<i64>,
-    /// Whether steps may cause an outage: `--allow-outage`.
+    /// Whether steps may cause an outage: `--allow-outage`. Also true in a recovery.
     pub allow_outage: bool,
 }
 

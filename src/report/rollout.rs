@@ -23,7 +23,7 @@ const LINE: usize = 200;
 pub(crate) struct RolloutResultRow {
     pub file: String,
     pub verdict: RolloutDecision,
-    /// Whether the cluster differs from its file.
+    /// Whether the cluster's plan has changes or is refused.
     pub differs: bool,
     pub trouble: Option<Text>,
     pub turn: Option<ClusterApplyResult>,

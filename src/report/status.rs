@@ -46,9 +46,9 @@ pub(crate) struct ClusterStatus {
     pub live: Observation,
     /// The cluster's name in the topology file.
     name: Option<String>,
-    /// The problems, worst first. Empty if the cluster is healthy.
+    /// The cluster's problems. Empty if the cluster is healthy.
     pub findings: Vec<Finding>,
-    /// Warnings about future problems. They do not make the cluster unhealthy.
+    /// The findings that do not make the cluster unhealthy, such as an expiring certificate or an unfinished apply.
     pub warnings: Vec<Finding>,
     pub data: Comparison,
     /// The result of `--check-data`, or `None` without that flag.

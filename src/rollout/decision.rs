@@ -9,13 +9,13 @@ use crate::rollout::footprint::Footprint;
 /// One cluster of a rollout, with its live state and the reviews of its file.
 #[derive(Clone, Debug, Default)]
 pub struct RolloutCluster {
-    /// The cluster's live state and plan. `None` if there is no plan, as for a cluster that cannot be reached.
+    /// The cluster's live state and plan. `None` if there is no plan, or the cluster was not observed after its apply.
     pub live: Option<LiveClusterState>,
     /// One review for each pull request or direct push that changed the cluster's file, newest first.
     pub reviews: Vec<Review>,
-    /// Whether the push that started this run changed the cluster's file.
+    /// Whether this run is for the cluster's file: its push or pull request changed the file, or `apply` was given it.
     pub is_in_push: bool,
-    /// Whether a commit newer than this run's has changed the cluster's file.
+    /// Whether a commit newer than this run's has changed the cluster's file, or an earlier one in the written order.
     pub is_outdated: bool,
     /// Whether this job's apply of the cluster failed.
     pub has_failed: bool,
@@ -55,7 +55,8 @@ pub enum PlanStatus {
 /// What one pull request's comment records about one cluster: the reviewed plan, and the state of its rollout.
 #[derive(Clone, Debug, Default)]
 pub struct Review {
-    /// The pull request's number. `None` for a direct push, or a pull request that is older than the pipeline.
+    /// The pull request's number. `None` without a pull request, as for a direct push, or if it has no etcdplan
+    /// comment.
     pub request: Option<u64>,
     /// How many commits are newer than the pull request's merge.
     pub age: usize,
@@ -110,11 +111,11 @@ pub enum RolloutDecision {
 /// Why a run stops at a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StopReason {
-    /// No plan could be made for the cluster.
+    /// No plan could be made for the cluster, or it could not be observed after its apply.
     Unseen,
     /// The cluster's plan is refused.
     Refused,
-    /// No comment shows a plan for the cluster's file.
+    /// No comment shows a plan for the newest change to the cluster's file.
     Unreviewed,
     /// The reviewed plan does not cover the cluster's current plan.
     Changed,

@@ -9,7 +9,7 @@ use crate::rollout::decision::{RolloutCluster, RolloutDecision};
 /// The point in the commit history at which a rollout stopped, after a job began to apply it and did not succeed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RolloutStop<Commit> {
-    /// The job recorded no end, so any commit may be older than the stop.
+    /// The stop has no commit, as when the job recorded no end or could not fetch the branch. Any commit may be older.
     Undated,
     /// The commits after this one were merged after the stop.
     At(Commit),

@@ -35,6 +35,8 @@ pub fn unfinished_apply(live: &Observation) -> Option<Finding> {
 
 /// Blocks membership changes and interruptions during an alarm, election, downgrade or disagreement, except those that
 /// may resolve it.
+///
+/// `--allow-outage` overrides NOSPACE, and CORRUPT has its own rule.
 pub(super) fn nothing_disturbs(case: &RuleContext<'_>) -> Option<Finding> {
     when(case.changes_members() || case.interrupts())?;
 

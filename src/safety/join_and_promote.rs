@@ -68,8 +68,10 @@ pub(super) fn only_members_in_sync_vote(case: &RuleContext<'_>) -> Option<Findin
         .into()
 }
 
-/// Delays interrupting a running member while a learner is catching up. An interrupted snapshot transfer would start
-/// over. A member that is down sends none, and without a quorum nobody does.
+/// Delays interrupting a running member while an unhealthy learner may be catching up.
+///
+/// An interrupted snapshot transfer would start over. A member that is down sends none, and without a quorum nobody
+/// does.
 pub(super) fn learners_catch_up_undisturbed(case: &RuleContext<'_>) -> Option<Finding> {
     when(case.interrupts() && case.before.has_quorum() && case.target()?.health.may_run())?;
 

@@ -24,9 +24,9 @@ pub(crate) struct NextQuota {
 /// The circumstances of a start, which decide whether too small a quota is a refusal or a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum QuotaSituation {
-    /// The cluster serves, and the member keeps its host.
+    /// The member keeps its host, outside a recovery. Also used for a start that no plan makes, as after a boot.
     Restart,
-    /// The cluster serves, and the member is new on its host.
+    /// The member is new on its host, outside a recovery.
     Join,
     /// A cluster that serves is replaced by a backup.
     RollBack,

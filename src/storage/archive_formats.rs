@@ -25,7 +25,7 @@ pub(super) enum ArchiveFormat {
 /// The reason why a backup could not be unpacked.
 #[derive(Debug)]
 pub(super) enum UnpackError {
-    /// The file is damaged, encrypted, or compressed by a method that is not built in.
+    /// The file is unreadable, damaged, encrypted, or compressed by a method that is not built in.
     Read(io::Error),
     Write(io::Error),
     /// The format is recognized, but etcdplan cannot unpack it.

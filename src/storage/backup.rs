@@ -14,8 +14,8 @@ use super::unreadable;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::cluster::survey::{Backup, ListedMember};
 
-/// Reads a backup, and refuses one that is truncated or damaged. If it is packed with gzip or zip, the digest
-/// is that of the database inside.
+/// Reads a backup, and refuses one that is truncated or damaged. If it is packed with gzip, zip or tar, the digest is
+/// that of the database inside.
 pub fn read_backup(path: &Path) -> Result<Backup, Finding> {
     UnpackedBackup::open(path)?.read()
 }

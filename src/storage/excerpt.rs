@@ -25,7 +25,7 @@ const LONGEST_PAGE: u64 = 16 << 20;
 pub(crate) struct DatabaseExcerpt {
     file: File,
     added: Vec<Range<u64>>,
-    /// Whether etcd wrote to the database while the parts were read.
+    /// Whether etcd may have written to the database while the parts were read.
     pub has_changed: bool,
 }
 
@@ -33,7 +33,7 @@ pub(crate) struct DatabaseExcerpt {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ExcerptQuery<'a> {
     Members,
-    /// The members, and the last write.
+    /// The members, the last write, the authentication state and, for an unconfigured etcd, the number of keys.
     History,
     /// The database's write at the same revision as the given write.
     Write(&'a WriteFingerprint),

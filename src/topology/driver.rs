@@ -30,7 +30,7 @@ pub enum DriverKind {
     /// Each step on a host prints a script for you to run.
     #[default]
     Manual,
-    /// etcdplan runs each step's script over ssh, on machines with systemd.
+    /// etcdplan runs each step's script over ssh.
     Ssh,
     /// etcdplan runs your own program for each action.
     Exec,

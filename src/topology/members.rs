@@ -63,7 +63,8 @@ pub struct MemberSpec {
     /// What happens to the member's data when its address changes.
     #[serde(default)]
     pub data: DataPolicy,
-    /// Refuse to replace or demote this member. Deleting the whole entry still removes the member.
+    /// Refuse to replace or demote this member, or to destroy its cluster. Deleting the whole entry still removes the
+    /// member.
     #[serde(default)]
     pub protect: bool,
     /// The machine that the member runs on.
@@ -83,10 +84,10 @@ pub struct Host {
     pub wal_dir: Option<String>,
     /// The systemd unit that runs etcd.
     pub unit: Option<String>,
-    /// etcd's --listen-peer-urls; default: the peer URLs where their host is an IP.
+    /// etcd's --listen-peer-urls; default: the peer URLs, with `0.0.0.0` in place of a host name.
     #[serde(rename = "listenPeerURLs")]
     pub listen_peer_urls: Urls,
-    /// etcd's --listen-client-urls; default: the client URLs where their host is an IP.
+    /// etcd's --listen-client-urls; default: the member's own client URLs, with `0.0.0.0` in place of a host name.
     #[serde(rename = "listenClientURLs")]
     pub listen_client_urls: Urls,
     /// Extra environment variables for etcd.

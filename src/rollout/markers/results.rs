@@ -50,9 +50,9 @@ pub(crate) struct JobResultUpdate<'a> {
 pub(crate) enum JobResultState {
     Started,
     Failed,
-    /// The job succeeded, and a rollout has applied the pull request's changes.
+    /// A rollout has applied the pull request's changes. The job succeeded, or failed only for another pull request.
     Applied,
-    /// The job succeeded, and applied no change other than a revert.
+    /// Like `Applied`, but the pull request's clusters got no change other than a revert.
     Finished,
 }
 
@@ -61,7 +61,7 @@ impl PullRequestComment {
         !self.results.is_empty()
     }
 
-    /// Returns the text of a job's result, unless that job succeeded.
+    /// Returns the text of a job's result, unless its state is `applied` or `finished`.
     pub(crate) fn unfinished_result(&self, job: &str) -> Option<&str> {
         self.result_of(job).filter(|result| !result.has_ended_well()).map(|it| it.text.as_str())
     }
