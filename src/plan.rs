@@ -92,11 +92,12 @@ pub struct Plan {
     pub created_at: String,
     /// The topology file that the plan was made from.
     pub source: Source,
-    /// The parsed content of the topology file.
+    /// The parsed topology file. Hooks and some options are recorded in other fields, and a recovery omits the file's
+    /// ids.
     pub topology: Topology,
     /// The cluster: its name in the file, and its live id and version.
     pub cluster: Cluster,
-    /// The cluster when the plan was made.
+    /// The cluster that the plan starts from. In a bootstrap, this is the first member, which has not started yet.
     pub base: Observation,
     /// The safety limits: whether an outage is allowed, and the minimum fault tolerance.
     pub limits: Limits,
@@ -106,7 +107,7 @@ pub struct Plan {
     pub changes: Vec<Change>,
     /// The steps, in the order in which they are performed.
     pub steps: Vec<Step>,
-    /// Warnings, or the reasons why no safe plan exists.
+    /// The warnings, and the reasons why the plan is refused, if it is.
     pub findings: Vec<Finding>,
     /// Whether `apply` accepts the plan: no finding refuses it.
     pub applyable: bool,
@@ -126,7 +127,7 @@ pub struct Summary {
     pub add: usize,
     /// The number of members that stay and change.
     pub change: usize,
-    /// The number of members that leave.
+    /// The number of members that leave, or that `--destroy` stops.
     pub destroy: usize,
     /// The total number of steps.
     pub steps: usize,
@@ -136,7 +137,7 @@ pub struct Summary {
     pub min_can_lose: i64,
 }
 
-/// One step of a plan: an action on one member, with its reason and its effect on the quorum.
+/// One step of a plan: an action on one member or on the whole cluster, with its reason and its effect on the quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Step {

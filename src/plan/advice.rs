@@ -39,8 +39,8 @@ pub(crate) struct HintChecker<'a> {
     pub recording: &'a Recording,
     /// The command line whose output has the hints.
     pub request: &'a PlanRequest,
-    /// Whether the hints belong to a refusal of `request`. If so, a hint with only flags means adding them to that
-    /// request.
+    /// Whether the hints belong to a refusal of `request`, or come through `offer`. If so, a hint with only flags adds
+    /// them to that request, if it accepts them.
     pub is_refused: bool,
 }
 
@@ -279,7 +279,8 @@ impl HintChecker<'_> {
     }
 }
 
-/// Whether a finding blocks the plan. The hints of warnings are not checked, because they are meant for after the plan.
+/// Whether a finding blocks the plan. The hints of a plan's warnings are not checked, because they are meant for after
+/// the plan.
 fn is_refusal(finding: &Finding) -> bool {
     finding.severity > Severity::Warning
 }

@@ -1,6 +1,6 @@
-//! The cases in which the planner or a run assumes a health that differs from the observed one, and why.
+//! The main cases in which the planner or a run assumes a health that differs from the observed one, and why.
 //!
-//! The rule book judges by health alone. Only these functions adjust a member's health to reflect other evidence.
+//! The rule book judges by health alone. These functions adjust a member's health to reflect other evidence.
 
 use std::collections::BTreeSet;
 

@@ -22,7 +22,7 @@ use crate::plan::purpose::PlanPurpose;
 use crate::topology::Topology;
 
 impl PlanDocument {
-    /// The id for `apply --expect`. A refused plan has none, and neither has a plan of an earlier release.
+    /// The id for `apply --expect`. A refused plan has none, and neither has a plan that was saved without one.
     pub fn change_id(&self) -> Option<&str> {
         self.change_id.as_deref()
     }

@@ -32,7 +32,8 @@ pub struct Change {
     pub kind: ChangeKind,
     /// The plan's name for the live member, or for the new member if there is no live one.
     pub member: Name,
-    /// The id of the live member, if there is one.
+    /// The id of the live member, if there is one. In a bootstrap, the id that the first member will get. In a
+    /// recovery, it may be that of a former member whose data is on the host.
     #[serde(rename = "memberID")]
     pub member_id: Option<MemberId>,
     /// The name of the file's entry that the member becomes, or that replaces it.
@@ -46,11 +47,11 @@ pub struct Change {
 #[serde(rename_all = "camelCase")]
 #[strum(serialize_all = "camelCase")]
 pub enum ChangeKind {
-    /// The member is unchanged.
+    /// The member keeps its role, name and URLs. It may still be defragmented, or stopped by a recovery.
     Keep,
     /// The member joins the cluster.
     Add,
-    /// The member leaves the cluster.
+    /// The member leaves the cluster, or `--destroy` stops it.
     Remove,
     /// A new member replaces the member.
     Replace,
@@ -66,7 +67,7 @@ pub enum ChangeKind {
     Rename,
     /// The member's etcd version changes.
     Upgrade,
-    /// The member is restarted, and keeps its name and URLs.
+    /// The member is restarted, or its host is rebooted. In a recovery, it starts on its own data or on restored data.
     Restart,
 }
 

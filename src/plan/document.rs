@@ -47,8 +47,8 @@ pub struct PlanDocument {
     /// The facts read from the hosts, and the settings that `apply` writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) hosts: Option<HostSection>,
-    /// For a recovery after a power cut: the peer traffic that the survivors had received. If no more has arrived
-    /// since, `apply` need not wait for silence again.
+    /// For a recovery: the peer traffic that the survivors had received. If no more has arrived since, `apply` need not
+    /// wait for silence again.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(super) silence: Silence,
     /// The kind of plan, such as a change or a recovery. It is not saved, but derived from the requirements and steps
@@ -78,7 +78,8 @@ pub(crate) struct Requirements {
     /// The first step starts a new cluster, and only if all hosts are still empty.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) bootstrap: bool,
-    /// `apply` must write exactly the settings listed in `hosts`, because the restarts are planned for those settings.
+    /// `apply` must write exactly the settings listed in `hosts`, because the plan was made by comparing the hosts with
+    /// the file.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) exact_settings: bool,
     /// `policy.allowOutage`: a restart stops all writes, because the cluster has fewer than three voters.

@@ -29,7 +29,7 @@ pub(crate) use inheritance::SettingsSource;
 pub(crate) use listeners::{LISTENERS, urls};
 pub(crate) use renaming::HostRenaming;
 
-/// The settings that etcd reads only at a member's first start. `ETCD_INITIAL_ELECTION_TICK_ADVANCE` has the
+/// The membership settings that etcd reads only at a member's first start. `ETCD_INITIAL_ELECTION_TICK_ADVANCE` has the
 /// same prefix, but is read at every start.
 pub(crate) const FIRST_START: [&str; 3] =
     ["ETCD_INITIAL_ADVERTISE_PEER_URLS", "ETCD_INITIAL_CLUSTER", "ETCD_INITIAL_CLUSTER_STATE"];
@@ -208,8 +208,8 @@ fn has_had_peers(values: &SettingValues, facts: &HostFacts) -> bool {
     is_same("ETCD_INITIAL_ADVERTISE_PEER_URLS") && (joins || !is_same("ETCD_INITIAL_CLUSTER"))
 }
 
-/// The host path of the data directory that these settings select. `None`: the directory is in no volume of the
-/// pod.
+/// The host path of the data directory that these settings select. `None`: the directory is in no volume of the pod or
+/// container.
 pub(crate) fn data_dir(values: &SettingValues, supervisor: &Supervisor) -> Option<String> {
     let default =
         || format!("{}.etcd", values.get(&SettingName::NAME).map_or("default", String::as_str));

@@ -1,7 +1,7 @@
 //! Decides before which steps the `install` hook runs, and which members must restart because it ran earlier.
 //!
-//! The installed version is never inferred from the running one. The hook runs unless the member runs the wanted version
-//! and no earlier call may have left another.
+//! The installed version is never inferred from the running one. The hook runs if a member that stays on its host does
+//! not run the wanted version, or if an earlier call may have left another.
 
 use crate::base::version::Version;
 use crate::cluster::member::{Health, Name};

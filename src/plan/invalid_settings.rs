@@ -74,7 +74,8 @@ pub(crate) fn problems_in(topology: &Topology) -> Vec<Finding> {
     fatal.chain(others.findings(warning)).collect()
 }
 
-/// Refuses the starts that would fail, and warns of those that depend on a setting which the driver cannot see.
+/// Refuses the starts that would fail or block requests, and warns of those that depend on a setting which the driver
+/// cannot see.
 pub(super) fn refusals(plan: &PlanDocument) -> Vec<Finding> {
     let findings = PlannedStarts::judge(plan).failing.findings(|problem, members| {
         if problem.effect == SettingEffect::BlocksRequests {

@@ -1,5 +1,7 @@
-//! Provides the etcdplan binary that reads a member's data on its host. An installed binary is used if it is
-//! identical to this one. Otherwise this one is uploaded.
+//! Provides the etcdplan binary that reads a member's data on its host.
+//!
+//! An installed binary is used if it is identical to this one. Otherwise this one is uploaded. If it does not run
+//! there, an installed binary of the same version is used.
 
 use std::io;
 use std::path::PathBuf;

@@ -71,7 +71,7 @@ pub(super) use target::ProbeTarget;
 #[derive(Clone, Default)]
 pub(super) struct ProbeResults {
     pub hosts: MemberSites,
-    /// The manifest or compose file for each entry whose host has none.
+    /// The manifest or compose file that each entry gets if its host has none.
     pub templates: BTreeMap<Name, InstallationTemplate>,
 }
 

@@ -9,7 +9,7 @@ use crate::machines::ssh::{SshDriver, probe};
 use crate::plan::job::Job;
 
 impl SshDriver {
-    /// Probes all hosts after a hook, which may have changed any of them.
+    /// Probes all hosts again, without cached answers, because a hook may have changed any of them.
     pub(in crate::machines) async fn fresh_facts(&self, live: &Observation) -> MemberSites {
         self.client.recent.forget();
         probe::gather(&self.client, &self.topology, live, probe::ProbeDepth::Run).await.hosts

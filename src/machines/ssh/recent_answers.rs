@@ -1,7 +1,7 @@
 //! A short-lived cache of probe answers, so that several checks in a row probe a host only once.
 //!
 //! A script checks the data and the files that it edits again when it acts. The certificates and the etcd binary have
-//! no such check, so answers about them are never reused.
+//! no such check, so the certificates and etcd's version are always read again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -10,7 +10,8 @@ const COMMON: [&str; 4] = ["etcd", "default", "localhost", "127.0.0.1"];
 pub(crate) struct HostRenaming(Vec<(String, String)>);
 
 impl HostRenaming {
-    /// Adds a pair, unless the old word already has a replacement.
+    /// Adds a pair, unless the new word is empty, or the old word already has a replacement, is in `COMMON` or is
+    /// shorter than two characters.
     pub(super) fn add(&mut self, old: &str, new: &str) {
         let is_known = self.0.iter().any(|(known, _)| known == old);
         if !is_known && old.len() > 1 && !new.is_empty() && !COMMON.contains(&old) {

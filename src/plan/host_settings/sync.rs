@@ -1,7 +1,9 @@
 //! What follows from comparing the hosts with the file: which members restart, and which differences remain.
 //!
-//! Drift never blocks a repair. Drift that cannot be corrected causes a refusal only if the plan has nothing else to
-//! do.
+//! Drift never blocks a repair.
+//!
+//! Drift that cannot be corrected causes a refusal only if the plan has nothing else to do. With `DriftMode::Sync`, a
+//! running member whose settings cannot be read refuses any plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -117,7 +117,8 @@ pub(in crate::machines::ssh) fn lost_connection(host: &str) -> Finding {
 /// Why a login has failed.
 pub(in crate::machines::ssh) struct FailedLogin {
     pub why: Finding,
-    /// Whether authentication failed at the host or its jump host, which may count toward locking the user out.
+    /// Whether authentication failed at the host or its jump host, or a proxy prompted for input. Either may count
+    /// toward locking the user out.
     pub is_rejected: bool,
 }
 

@@ -70,7 +70,8 @@ struct OwnMaster {
 /// Why a master could not forward a connection.
 #[derive(Debug, PartialEq, Eq)]
 pub(in crate::machines::ssh) enum ForwardingError {
-    /// Nothing listens on the port.
+    /// Nothing listens on the port. With the operator's master, whose log cannot be read, this is any failed connection
+    /// from a host that allows forwarding.
     Refused,
     /// sshd does not allow forwarding.
     Forbidden,

@@ -14,7 +14,8 @@ use crate::machines::ssh::probe::{ProbeTarget, api_server, kubelet, originals};
 const FORCE_NEW_CLUSTER: SettingName = SettingName::named("ETCD_FORCE_NEW_CLUSTER");
 
 impl HostInventory<'_> {
-    /// Builds all facts about a member's host except readiness, which depends on the settings that the member will get.
+    /// Builds the facts about a member's host that the inventory shows. Crashes, boot facts and readiness are added
+    /// later: readiness depends on the settings that the member will get.
     pub(super) fn facts(&self, target: &ProbeTarget, found: &FoundMember) -> HostFacts {
         let mut facts = HostFacts {
             machine: self.machine.clone(),

@@ -1,4 +1,5 @@
-//! Parses what the functions of `discover/probe_over_ssh.sh` print. Some of it holds secrets, so none of it is `Debug`.
+//! Parses what the functions of `discover/probe_over_ssh.sh` print. Some of it holds secrets, so raw answers are not
+//! `Debug`.
 
 use std::collections::BTreeMap;
 

@@ -22,7 +22,8 @@ pub(in crate::machines::ssh::probe) struct InspectedImage {
 }
 
 impl MemberContainers {
-    /// Inspects the image that the next start would use. Returns `None` if the host lacks it, or the engine is down.
+    /// Inspects the image that the next start would use. Returns `None` if the image or its program is unknown, the
+    /// host lacks the image, or the engine is down.
     pub(in crate::machines::ssh::probe) async fn image(
         &self,
         session: &ProbeSession<'_>,
