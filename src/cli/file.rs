@@ -32,7 +32,8 @@ const LARGEST: u64 = 64 << 20;
 pub(super) struct LoadedTopology {
     /// The parsed topology file, with values that look secret withheld.
     pub(super) file: TopologyFile,
-    /// The digest of the file's text. Plans of earlier releases store this digest even if the file holds secrets.
+    /// The digest of the file's text, or for a saved plan the digest that it stores. Plans of earlier releases store
+    /// the text's digest even if the file holds secrets.
     text_digest: String,
     /// The driver as written in the topology file. The driver in `file` may have been overridden by the ssh flags.
     pub(super) own_driver: Driver,

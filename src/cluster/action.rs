@@ -85,7 +85,8 @@ pub enum HostTask {
         /// The host and data directory of the member to stop.
         at: DataLocation,
     },
-    /// Restarts the member's etcd process with the settings of the topology file.
+    /// Restarts the member's etcd process with the settings of the topology file. In a plan that requires `reboot`,
+    /// reboots its host instead, and writes no settings.
     Restart {
         /// The host and data directory of the member to restart.
         at: DataLocation,
@@ -104,11 +105,12 @@ pub enum HostTask {
         /// The host and data directory to clear.
         at: DataLocation,
     },
-    /// Renames the data directory of a lost cluster, so that nothing old is deleted.
+    /// Renames a member's data instead of deleting it: in a recovery, or if a removed member may have keys that the
+    /// others lack.
     PutAside {
         /// The host and directory of the data to rename.
         at: DataLocation,
-        /// The id of the lost cluster. Only data of this cluster is renamed.
+        /// The id of the cluster that the data belongs to. Only data of this cluster is renamed.
         #[serde(rename = "clusterID")]
         cluster: ClusterId,
     },

@@ -106,7 +106,8 @@ hex_id! {
 }
 
 hex_id! {
-    /// The id of a cluster, which all its members share. A restored cluster gets a new one.
+    /// The id of a cluster, which all its members share. A restored cluster gets a new one, unless it is recovered in
+    /// place.
     ClusterId
 }
 
@@ -189,13 +190,13 @@ pub enum Health {
     /// A voter that serves linearizable reads, or a learner that follows the leader's log closely.
     #[strum(to_string = "healthy")]
     Healthy,
-    /// A learner that has not caught up with the leader's log, or that the leader does not reach.
+    /// A learner that has not caught up with the leader's log, has no leader, or is cut off from its peers.
     #[strum(to_string = "behind the leader's log")]
     Behind,
     /// A voter that runs, and serves no linearizable read: it has no leader, or is too slow. Its reason says which.
     #[strum(to_string = "not serving reads")]
     Leaderless,
-    /// A voter that serves reads over its outgoing connections, although its peers cannot connect to it.
+    /// A voter that serves reads, although most of its peers cannot connect to it, or its link to a follower is broken.
     #[strum(to_string = "unreachable for its peers")]
     Isolated,
     /// Running with an active CORRUPT alarm: it holds different data from the others.
@@ -214,7 +215,7 @@ pub enum Health {
     /// A member that is down, and will not restart by itself.
     #[strum(to_string = "stopped")]
     Stopped,
-    /// Stopped, and its data directory is empty.
+    /// A member without data to start on: its data is missing, was renamed, or was declared lost.
     #[strum(to_string = "without data")]
     Wiped,
 }

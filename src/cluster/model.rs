@@ -40,7 +40,7 @@ pub struct ClusterModel {
     pub disturbances: BTreeSet<Disturbance>,
     /// Removed members whose process may still run.
     pub leftover: BTreeSet<Name>,
-    /// Removed members whose data is still on their host.
+    /// Removed members whose data may still be on their host, neither deleted nor renamed.
     pub uncleared: BTreeSet<Name>,
     /// Whether the backup of this plan was saved and verified.
     pub has_backup: bool,
@@ -57,8 +57,8 @@ pub struct Member {
     pub peer_urls: Urls,
     /// The member's etcd version, if known.
     pub version: Option<Version>,
-    /// Whether the member's process predates the plan, as far as is known. If so, a `start` or `restart` is not done
-    /// yet.
+    /// Whether the member's process counts as predating the plan, so that a `start` or `restart` is not done yet. If a
+    /// restart is planned, a newer process that the plan did not start counts too.
     pub settled: bool,
     /// Whether the member's data was moved to another host after the plan was made.
     pub data_moved: bool,

@@ -25,7 +25,8 @@ use crate::cluster::quorum::Standing;
 /// The prefix of the `--initial-cluster-token` that a bootstrap uses.
 pub(crate) const BOOTSTRAP_TOKEN: &str = "etcdplan-";
 
-/// The maximum number of members in any input file. It is generous: etcd's manual advises against more than seven.
+/// The maximum number of members in a topology file or a recording. It is generous: etcd's manual advises against more
+/// than seven.
 pub const MEMBER_LIMIT: usize = 100;
 
 /// The state of a cluster, from asking all its members once.
@@ -36,7 +37,7 @@ pub struct Observation {
     pub format_version: String,
     /// When the cluster was observed: UTC, RFC 3339, whole seconds.
     pub observed_at: String,
-    /// The cluster id that every answering member reports; absent if only a backup is left.
+    /// The cluster id that the members report; absent if it is unknown, for example if only a backup is left.
     #[serde(rename = "clusterID", default, skip_serializing_if = "json::is_default")]
     pub cluster_id: ClusterId,
     /// The cluster version: the lowest minor version of its members, or the target of a downgrade once all are ready for it.
@@ -84,7 +85,7 @@ pub struct LastApply {
     pub plan_id: Text,
     /// Who ran the apply, and on which machine.
     pub by: Text,
-    /// The raft index when this record was written.
+    /// The raft index that the apply had observed when it wrote this record; 0 if unknown.
     pub raft_index: u64,
     /// Whether every step was done.
     pub finished: bool,
@@ -119,7 +120,7 @@ pub struct LiveMember {
     pub version: Option<Version>,
     /// The URL at which the member answered.
     pub endpoint: Option<Url>,
-    /// How many log entries the member is behind the leader.
+    /// How many log entries the member has yet to apply to reach the cluster's `raftIndex`.
     pub lag: Option<u64>,
     /// The size of the member's database file.
     pub db_size: Option<Size>,
@@ -162,7 +163,8 @@ pub enum Disturbance {
     Inconsistent,
     /// A downgrade is enabled: a new member would have to be exactly one minor version lower.
     Downgrade,
-    /// Members follow different leaders, or the term rises: an election is going on.
+    /// An election may be in progress: members report different leaders or terms, or a quorum of voters answers without
+    /// a common leader.
     Election,
     /// Members disagree on the member list.
     ListsDiffer,

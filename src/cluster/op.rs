@@ -20,7 +20,7 @@ use crate::cluster::member::{ClusterId, MemberId, Name};
 use stored::EncodedLocation;
 pub(crate) use stored::force_new_cluster_token;
 
-/// What a step does to its member. A step for the whole cluster, such as a compaction, names the leader.
+/// What a step does to its member. A step for the whole cluster also names a member, not always the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumDiscriminants)]
 #[strum_discriminants(name(StepKind), vis(pub), derive(PartialOrd, Ord, EnumIter))]
 #[strum_discriminants(doc = "A kind of step, without its arguments.")]
@@ -46,7 +46,7 @@ pub(crate) enum Op<'a> {
     Reboot { at: EncodedLocation<'a>, version: Option<Version> },
     /// Copies the data of a stopped member to another host.
     MoveData { from: &'a DataLocation, to: &'a DataLocation },
-    /// Deletes the data of a removed member.
+    /// Deletes the data of a removed member. The `ssh` driver renames it instead if `HostFacts::keeps_old_data` holds.
     Wipe { at: &'a DataLocation },
     /// Renames the data directory if it belongs to `cluster`, so that the data is kept and etcd cannot start on it.
     PutAside { at: &'a DataLocation, cluster: ClusterId },

@@ -108,7 +108,7 @@ pub struct Backup {
     pub sha256: String,
     /// The raft index of the last entry that was applied to the database.
     pub index: u64,
-    /// The member list that is stored in the backup.
+    /// The member list that is stored in the backup. `recover --foreign-backup` clears it.
     pub members: Vec<ListedMember>,
 }
 

@@ -185,7 +185,7 @@ impl Known<'_> {
         self.with_progress(|progress| progress.observe(look))
     }
 
-    /// Refuses a plan that predates the last apply and would undo it, unless all its steps are done.
+    /// Refuses a plan that has finished, or predates the last apply, unless all its steps are done.
     pub fn check_age(&mut self, cluster: ClusterModel) -> Result<ClusterModel, Finding> {
         self.with_progress(|progress| progress.check_age(cluster))
     }

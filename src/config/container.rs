@@ -38,20 +38,20 @@ pub(crate) enum ContainerEngine {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ContainerSpec {
     pub engine: ContainerEngine,
-    /// The container's name. `None` if the engine or Compose generates it.
+    /// The container's name. `None` if it is generated, or if the container is identified by its Compose service.
     pub name: Option<String>,
     /// The bind mounts of host directories and files, with absolute paths.
     pub mounts: Vec<BindMount>,
     pub volumes: Vec<ContainerVolume>,
-    /// The user to run as: `USER` or `USER:GROUP`, by number or by a name on the host. `None` uses the image's default.
+    /// The user to run as: `USER` or `USER:GROUP`, by number or by name. `None` uses the image's default.
     pub user: Option<String>,
     pub has_host_network: bool,
     /// The host ports that are forwarded into the container's own network.
     pub published_ports: Vec<u16>,
-    /// The program that replaces the image's entry point.
+    /// The program that replaces the image's entry point. For an existing container, the program that it runs.
     pub entrypoint: Option<String>,
-    /// The first word of the command that overrides the image's default. `None` if there is no such command, or if it
-    /// begins with a flag.
+    /// The first word of the command that overrides the image's default. `None` if there is no such command, if it
+    /// begins with a flag, or if this describes an existing container.
     pub command: Option<String>,
     /// The working directory in the container. `None` uses the image's default.
     pub working_dir: Option<String>,

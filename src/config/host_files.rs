@@ -28,7 +28,7 @@ pub(crate) struct FetchedFile {
     pub real_path: String,
     /// The file's content. `None` if the file is binary, is very large, or holds a private key.
     pub text: Option<String>,
-    /// The modification time, in milliseconds since 1970.
+    /// The modification time, in milliseconds since 1970. It is 0 for a file that does not exist on the host yet.
     pub modified: i64,
 }
 

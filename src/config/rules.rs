@@ -56,7 +56,7 @@ pub(crate) enum SettingEffect {
     Ignored,
     /// etcd keeps so much history that auto-compaction is effectively off.
     EndlessRetention,
-    /// etcd works, but some workloads or clients will fail.
+    /// etcd starts, but the setting is probably a mistake: it may harm clients or performance, or lack its effect.
     Risky,
 }
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::url::Url;
 use crate::config::flag_types::{self, FlagType};
 
-/// Variables that etcd reads although it has no flag for them. It ignores `ETCD_VERSION`.
+/// The `ETCD_*` variables that do not stand for a flag. etcd ignores `ETCD_VERSION`, and reads the others directly.
 const WITHOUT_FLAG: [&str; 4] =
     ["ETCD_CLIENT_DEBUG", "ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY", "ETCD_VERSION"];
 

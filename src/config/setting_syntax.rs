@@ -81,7 +81,7 @@ pub(crate) enum SettingSyntax {
     ComposeVariable,
     /// `ETCD_NAME=m1` in a file that `env_file` of a compose service names.
     ComposeEnvFile,
-    /// A flag or a variable of an existing container, which no file describes.
+    /// A flag, a variable or the image of an existing container, which no file describes.
     Engine,
 }
 

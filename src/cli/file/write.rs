@@ -48,7 +48,8 @@ pub(in crate::cli) fn read_back(plan: &PlanDocument) -> Result<(), Finding> {
         .detail("this is a bug in etcdplan; nothing was changed"))
 }
 
-/// Writes a file atomically, replacing any existing one. The umask applies to `mode`.
+/// Writes a file atomically, replacing any existing one, but appends to a device such as `/dev/stdout`. The umask
+/// applies to `mode`.
 pub(in crate::cli) fn replace(path: &Path, text: &str, mode: u32) -> Result<(), Finding> {
     let write = || {
         // A rename would replace `/dev/stdout` itself.

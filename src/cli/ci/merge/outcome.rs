@@ -20,7 +20,7 @@ use crate::rollout::stop::JobEnd;
 #[derive(Clone, Copy)]
 pub(super) enum JobInterruption {
     Cancel,
-    /// The branch could not be fetched.
+    /// The branch could not be fetched, or its newer commits could not be checked.
     NoFetch,
     /// The start of the apply could not be recorded in a comment.
     NoRecord,
