@@ -73,7 +73,7 @@ pub struct Lock {
 pub enum LockAttempt<L = Lock> {
     /// This run now holds the lock.
     Taken(L),
-    /// Another run holds the lock. The finding names that run.
+    /// Another run holds the lock or has just released it, or the lock is stuck. The finding says which.
     Held(Finding),
     /// An alarm prevents etcd from writing any key. The finding is a warning.
     BlockedByAlarm(Finding),

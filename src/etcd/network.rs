@@ -60,7 +60,7 @@ pub(crate) enum TunnelError {
 /// The result of a connection attempt. For a host with several addresses, the latest variant in this order wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum PortState {
-    /// Nothing has answered in time, or the tunnel is broken.
+    /// Nothing has answered in time, the host is unreachable, or the tunnel is broken.
     Silent,
     /// The connection was refused, or could not be tried.
     Closed,

@@ -78,7 +78,7 @@ impl Cluster {
         self.state().broken_links.clone()
     }
 
-    /// The counters of a member's process in the last observation.
+    /// The counters of a member's process in the last successful observation.
     pub(crate) fn process_counters(&self, member: MemberId) -> ProcessCounters {
         self.state().process_counters.get(&member).copied().unwrap_or_default()
     }

@@ -17,7 +17,7 @@ pub(super) const ANSWER: Duration = Duration::from_secs(3);
 /// timeout, after which the member's peers give up on it too.
 const ANSWER_AGAIN: Duration = Duration::from_secs(1);
 
-/// How long one member may take to read or write the lock, or the record of an apply.
+/// How long one member may take for a small request, such as reading or writing a key, or renewing a lease.
 pub(super) const KEY: Duration = Duration::from_secs(3);
 
 /// The login timeout. A login takes 60 ms, longer during an election, and never succeeds without a quorum.
@@ -26,8 +26,10 @@ pub(super) const LOGIN: Duration = Duration::from_secs(3);
 /// The login timeout for a member that has a leader, but may be short of CPU.
 pub(super) const SLOW_LOGIN: Duration = Duration::from_secs(15);
 
-/// The timeout of a membership call. etcd sets none, so without a quorum a call would wait forever. A
-/// successful call takes milliseconds, and five seconds is longer than an election.
+/// The timeout of a membership, alarm or downgrade call.
+///
+/// etcd sets none for a membership call, which would wait forever without a quorum. A successful call takes
+/// milliseconds, and five seconds is longer than an election.
 pub(super) const CHANGE: Duration = Duration::from_secs(5);
 
 /// The number of consecutive late observations after which a member gets the full [`ANSWER`] timeout once more, because

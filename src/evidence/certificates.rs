@@ -35,7 +35,7 @@ pub struct Certificates {
     /// The members whose peer URL answers a handshake with an error instead of a certificate.
     #[serde(skip_serializing_if = "is_default")]
     pub unusable: BTreeMap<MemberId, Url>,
-    /// The peer URLs of running members with which there was no handshake.
+    /// The HTTPS peer URLs with which there was no handshake, although their members answer clients.
     #[serde(skip_serializing_if = "is_default")]
     pub unreached: BTreeSet<Url>,
     /// The peer certificate that each member will load at its next start, if its certificate files are on this machine.

@@ -46,12 +46,13 @@ pub(crate) struct Divergence {
     pub(crate) trust: Option<MemberId>,
 }
 
-/// A comparison in which every voter was asked for its hash, whatever that costs.
+/// The result of comparing the members' data, with the outcome of any requests for hashes.
 #[derive(Clone, Debug, Default)]
 pub struct Verification {
     /// The differences that were found, and the checks that could not be made.
     pub comparison: Comparison,
-    /// The agreement, if all voters that answer, and at least two, gave the same hash of the same revisions.
+    /// The agreement, if no difference was found, and all compared voters (at least two) gave the same hash of the same
+    /// revisions.
     pub agreement: Option<Agreement>,
     /// The voters whose hash equals that of another voter.
     pub matched: BTreeSet<MemberId>,

@@ -26,7 +26,7 @@ pub struct DiskInspections {
 /// The state of the members' hosts, apart from their data directories. Most of it needs the `ssh` driver.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HostStates {
-    /// The members whose hosts do not answer.
+    /// The members whose hosts do not answer, or could not be probed for another reason.
     pub unreachable: BTreeSet<Name>,
     /// The members whose etcd a unit or a kubelet may start at any moment.
     pub supervised: BTreeSet<Name>,
@@ -41,7 +41,7 @@ pub(crate) struct HostStates {
     pub settings: BTreeMap<Name, HostSettings>,
     /// For each host with the default ids: the commands that clear it for a different member.
     pub rename_hints: BTreeMap<Name, Vec<Text>>,
-    /// The version of the binary that each stopped member's unit would start.
+    /// The version of the binary that the unit of each stopped or crashing member would start.
     pub installed: BTreeMap<Name, Version>,
     /// The API server on the host of each member.
     pub api_servers: BTreeMap<Name, ApiServer>,
@@ -60,7 +60,7 @@ impl DiskInspections {
         self.hosts.api_servers.insert(member, server);
     }
 
-    /// Records that the `ssh` driver cannot reach a member's host.
+    /// Records that the `ssh` driver cannot probe a member's host.
     pub fn add_unreachable(&mut self, member: Name) {
         self.hosts.unreachable.insert(member);
     }

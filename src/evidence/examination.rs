@@ -52,7 +52,7 @@ pub enum Contact {
     Hangs,
     /// The process answers, but not with its metrics, which wait for a lock of the database.
     Blocked,
-    /// No connection is made.
+    /// No connection is made, or the member gave no usable answer although it does not hang.
     Fails,
 }
 

@@ -19,7 +19,8 @@ pub struct LastChange {
     pub topology: String,
     /// Whether every step was done, and the members then had the same data and the right version.
     pub finished: bool,
-    /// The members that were down before the first attempt to apply this topology.
+    /// The members that were down before the first attempt to apply this topology. A change that follows an unfinished
+    /// one, or needs no run, keeps the earlier list.
     pub down_before: BTreeSet<MemberId>,
     /// The members that were started since the previous change finished. Each is recorded before its start.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

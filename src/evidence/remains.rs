@@ -62,7 +62,7 @@ pub struct BackupFacts {
     pub has_authentication: bool,
     /// The number of keys in the backup, if they were counted.
     pub keys: Option<u64>,
-    /// When the backup was taken, in seconds since 1970, if its file name has the time.
+    /// When the backup was taken, in seconds since 1970, if its file name has a form that `etcdplan backup` writes.
     pub taken_at: Option<i64>,
 }
 

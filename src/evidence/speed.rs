@@ -67,7 +67,7 @@ pub(crate) struct ProcessMetrics {
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct ClientLoad {
     pub reads: u64,
-    /// The writes of the whole cluster, since every member applies them.
+    /// The committed raft entries. They count the writes of the whole cluster, since every member applies them.
     pub writes: u64,
     pub logins: u64,
     pub watch_events: u64,

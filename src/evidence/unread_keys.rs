@@ -15,12 +15,12 @@ const ADD_ROLE: &str = "if the user has no role, add one first: `etcdctl role ad
 pub(crate) enum UnreadKeys {
     /// The user lacks permission. Holds etcd's message.
     Denied(Text),
-    /// The read failed for a reason other than permissions. Holds the error message.
+    /// The read failed for a reason other than permissions, or the record is damaged. Holds the error message.
     Failed(Text),
 }
 
 impl UnreadKeys {
-    /// Returns a warning if the user lacks permission. Other failures are temporary, or show in the health of the
+    /// Returns a warning if the user lacks permission. Most other failures are temporary, or show in the health of the
     /// members.
     pub(crate) fn warning(&self) -> Option<Finding> {
         let Self::Denied(why) = self else { return None };

@@ -23,7 +23,8 @@ pub(crate) const START: Duration = Duration::from_secs(3);
 /// The pause between two observations.
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// Observes a cluster for a read-only command. The caller does not retry, so every finding is an error.
+/// Observes a cluster, and waits a limited time for it to settle. The caller does not retry, so every finding is an
+/// error.
 pub async fn look(cluster: &impl Etcd) -> Result<Observation, Vec<Finding>> {
     look_and_tell(cluster, Duration::ZERO, &mut |_| {}).await
 }

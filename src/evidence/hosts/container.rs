@@ -51,7 +51,7 @@ pub(crate) struct StandaloneContainer {
     pub compose: Option<ComposeServiceRef>,
     /// Whether the engine starts the existing container at boot.
     pub starts_at_boot: bool,
-    /// Whether the container runs etcd for this member, or did so until it was stopped.
+    /// Whether the container runs etcd on this member's data, or is set up to do so.
     pub owns_data: bool,
 }
 

@@ -27,7 +27,7 @@ use crate::evidence::restored_data::UnstartedRestore;
 pub(crate) struct HostFacts {
     pub machine: HostIdentity,
     pub supervisor: Supervisor,
-    /// Whether the supervisor runs etcd on a different data directory.
+    /// Whether the supervisor runs etcd on a different data directory, or is set up to start it on other data.
     #[serde(rename = "isTaken", skip_serializing_if = "is_default")]
     pub supervisor_runs_other_data: bool,
     /// Whether the stored settings name a different directory that contains data.
@@ -125,7 +125,8 @@ pub(crate) struct HostIdentity {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RunningEtcd {
     pub pid: u32,
-    /// The settings that the process was started with. Absent if its configuration file has changed since.
+    /// The settings that the process was started with. Absent if they are unknown, as when its configuration file has
+    /// changed since.
     pub settings: Option<SettingValues>,
     /// Whether the supervisor started this process.
     pub is_supervised: bool,
@@ -174,7 +175,8 @@ pub(crate) struct DataDirectory {
     pub real_path: String,
     #[serde(skip_serializing_if = "is_default")]
     pub wal_dir: Option<String>,
-    /// Whether the path is a guess, because nothing on the host names it.
+    /// Whether the path is a guess, because neither the host nor the topology file names it. With the `process` driver:
+    /// whether the data cannot be read.
     #[serde(skip_serializing_if = "is_default")]
     pub is_guess: bool,
     pub state: DataState,
@@ -244,8 +246,8 @@ impl From<FirstEntry> for (u64, u32) {
     }
 }
 
-/// A summary of a member's database, from a few of its pages. It is read only if some host has data that is not being
-/// served.
+/// A summary of a member's database, from a few of its pages. It is read if some host has data that is not being
+/// served, or sets `force-new-cluster`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(rename = "History")]
@@ -290,7 +292,7 @@ pub(crate) enum DataState {
     #[default]
     #[strum(to_string = "no data")]
     Empty,
-    /// A log with entries, and its database.
+    /// A log with entries, and its database unless etcd can rebuild that from the log.
     #[strum(to_string = "data")]
     Whole,
     /// A log that has no entry yet.
@@ -299,7 +301,7 @@ pub(crate) enum DataState {
     /// Data without a log: a first start failed, or the log is elsewhere.
     #[strum(to_string = "data without a log")]
     WithoutLog,
-    /// A log whose database file is missing.
+    /// A log whose database file is missing or empty, and cannot be rebuilt from the log.
     #[strum(to_string = "a log without a database")]
     WithoutDatabase,
     /// The log cannot be read, or is not etcd's.

@@ -41,10 +41,11 @@ pub(crate) struct LastStart {
     pub is_database_damaged: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub open_files: Option<OpenFiles>,
-    /// The paths and owners of etcd data in the usual locations, if the member's own directory has none.
+    /// The paths and owners of etcd data in the usual locations, if the member's own data is missing or incomplete.
     pub other_data: Vec<(String, WalOwner)>,
     pub unused_data: Vec<UnusedData>,
-    /// The unit's `TimeoutStartSec`, if systemd has killed etcd for it, and no start has met it since.
+    /// The unit's `TimeoutStartSec`, if the last start exceeded it. That start may still have succeeded, because
+    /// etcdplan lifts the limit.
     pub exceeded_timeout: Option<String>,
 }
 

@@ -77,7 +77,7 @@ pub(crate) struct HostReadiness {
     /// A data file whose mode keeps the unit's user from reading or writing it.
     #[serde(skip_serializing_if = "is_default")]
     pub closed_file: Option<String>,
-    /// A parent folder of the data or the WAL that the unit's user cannot access.
+    /// A parent directory of the data or the WAL that the unit's user cannot enter, or cannot create the WAL in.
     #[serde(skip_serializing_if = "is_default")]
     pub closed_folder: Option<String>,
     /// The parent folder of the data or the WAL, if it does not exist.

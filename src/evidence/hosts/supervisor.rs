@@ -53,7 +53,7 @@ pub(crate) struct SupervisingUnit {
     /// masked.
     #[serde(skip_serializing_if = "is_default")]
     pub is_quadlet: bool,
-    /// Whether the unit, as currently configured, runs etcd on this data. Only then is it stopped for this
+    /// Whether the unit runs etcd on this data, or is taken to be set up for that. Only then is it stopped for this
     /// member.
     pub owns_data: bool,
 }

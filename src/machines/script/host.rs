@@ -54,7 +54,8 @@ pub(in crate::machines) struct ScriptInputs {
 /// The supervisor that a script uses to start and stop etcd.
 #[derive(Clone, Debug)]
 pub(in crate::machines) enum ScriptSupervisor {
-    /// No unit: etcd is a plain process, or something unknown starts it.
+    /// No supervisor is used: etcd is a plain process, something unknown starts it, or its supervisor does not own the
+    /// data.
     Process,
     Unit(String),
     Pod(Kubelet),
