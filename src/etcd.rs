@@ -98,21 +98,25 @@ struct ClientState {
     clients: BTreeMap<Url, (Client, Option<Arc<EtcdLogin>>)>,
     /// The cached metrics pages, and when each was read.
     pages: BTreeMap<Url, (Instant, Metrics)>,
-    /// The member endpoints from the last observation. The leader comes first, because it renews a lease
-    /// without forwarding the request. The healthy members follow.
+    /// The member endpoints from the last successful observation.
+    ///
+    /// The leader comes first, because it renews a lease without forwarding the request. The healthy members follow.
+    /// `ask_any` moves an endpoint that does not serve a call to the end.
     endpoints: Vec<Url>,
     /// The lease of this client's lock. It is set until the lock is released, even if the lease has expired.
     lease_of_lock: Option<i64>,
-    /// The members of the last observation.
+    /// The members of the last successful observation.
     members: Vec<PbMember>,
     /// The status of each member's database in the last observation.
     databases: Databases,
-    /// The counters of the members' processes in the last observation.
+    /// The counters of the members' processes in the last successful observation.
     process_counters: BTreeMap<MemberId, ProcessCounters>,
     /// The followers that could not reach each other in the last observation.
     broken_links: Vec<BrokenLink>,
-    /// Members that we removed, and their endpoints. A removed member panics if it gets a status request
-    /// before its process exits (`IsLocalMemberLearner` in etcd's `membership/cluster.go`).
+    /// Members that we removed or may have removed, and their endpoints.
+    ///
+    /// A removed member panics if it gets a status request before its process exits (`IsLocalMemberLearner` in etcd's
+    /// `membership/cluster.go`).
     removed: BTreeMap<MemberId, Url>,
     /// When each member last refused a change because it considers a peer inactive. That state can last until
     /// the member restarts.

@@ -37,10 +37,11 @@ const IDLE: u64 = 15;
 /// The most CPU that one login per second takes with etcd's default `--bcrypt-cost`, in percent of a core.
 const LOGIN_COST: u64 = 10;
 
-/// The percentage of a core that logins may take before they are a problem.
+/// The percentage of a core that logins may take before they are a problem, if the process answers evenly.
 const LOGIN_LIMIT: u64 = 25;
 
-/// The minimum number of late heartbeats to report. Fewer may come from a single stall.
+/// The minimum number of late heartbeats since a member's start that get their own warning. Fewer may come from a
+/// single stall.
 const LATE_HEARTBEATS: u64 = 10;
 
 fn cpu_hint() -> Hint {

@@ -23,7 +23,8 @@ const FAILURES: u64 = 5;
 /// etcd's default `--warning-apply-duration`.
 const SLOW_APPLY: Duration = Duration::from_millis(100);
 
-/// The minimum number of slow requests since a member's start to report. Fewer may come from a single stall.
+/// The minimum number of slow requests since a member's start for the warning about occasional ones. Fewer may come
+/// from a single stall.
 const MANY_SLOW_APPLIES: u64 = 20;
 
 pub(super) fn findings(examination: &Examination) -> Vec<Finding> {

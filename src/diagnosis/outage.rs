@@ -39,7 +39,7 @@ pub(crate) use remedy::{Incident, IncidentRemedy};
 /// An observation of the cluster, with a report from each host.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct HostEvidence {
-    /// The observation, or `None` if no member answers.
+    /// The observation, or `None` if there is none, as when no member answers.
     pub(crate) live: Option<Observation>,
     pub(crate) reports: Vec<HostReport>,
 }
@@ -48,8 +48,8 @@ pub struct HostEvidence {
 #[derive(Debug, Default)]
 pub(crate) struct HostVerdict {
     pub incidents: Vec<Incident>,
-    /// Whether a crash loop or a definite fault was found. A running member whose log is the only evidence does not
-    /// count.
+    /// Whether a crash loop or a definite fault was found. A running member whose only evidence is an inconclusive log
+    /// does not count.
     pub has_a_cause: bool,
     /// The listed members that need no other finding: those with a fault, except running members whose cause is
     /// unknown, and those that only wait for the others.
@@ -77,8 +77,8 @@ struct OutageContext<'a> {
     cluster: Option<ClusterId>,
     /// The reference host: its data counts as the cluster's, and all other data is compared with it.
     anchor: Option<&'a MemberSite>,
-    /// Whether most hosts have a different cluster id than the serving cluster, and the file does not say which is
-    /// right.
+    /// Whether the most common cluster id on the hosts differs from the serving cluster's, and the file does not say
+    /// which is right.
     is_contested: bool,
     places: Vec<DiagnosedHost<'a>>,
     members: Vec<LiveMember>,

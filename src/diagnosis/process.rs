@@ -16,7 +16,7 @@ const RESERVED_FILES: u64 = 150;
 /// The memory that counts as normal on top of twice the database size. etcd maps and indexes its database.
 const SPARE_MEMORY: u64 = 256 << 20;
 
-/// The raft log in memory keeps at least this many entries (`DefaultSnapshotCatchUpEntries`).
+/// The minimum number of entries that the raft log keeps in memory (`DefaultSnapshotCatchUpEntries`).
 const KEPT_ENTRIES: u64 = 5000;
 
 /// The approximate memory use of one watcher.

@@ -14,7 +14,7 @@ use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
 use crate::evidence::speed::{Latency, SpeedMetrics};
 
-/// A sync that takes this many times its limit is a stall.
+/// The multiple of its limit at which a sync counts as a stall.
 const STALL: u32 = 5;
 
 /// The sync time at which a single sync can cost the leadership. etcd's mixin calls it critical.

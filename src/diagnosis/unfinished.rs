@@ -14,8 +14,8 @@ use crate::plan::unfinished::{RestoreStage, UnfinishedWork};
 pub struct UnfinishedApply {
     /// The unfinished work as seen from any machine, without a journal.
     pub work: UnfinishedWork,
-    /// The run according to the local journal. `None` if no readable journal here records it, as when it ran on another
-    /// machine.
+    /// The run according to the local journal. `None` if no readable journal here matches the unfinished work, as when
+    /// it ran on another machine.
     pub local_run: Option<LocalRun>,
 }
 
@@ -27,7 +27,7 @@ pub struct LocalRun {
     pub is_running: bool,
     /// Who last ran the apply.
     pub by: String,
-    /// Lines that say how and where the run ended.
+    /// Lines that give the run's state, its last step, and when its journal ends.
     pub summary: Vec<Text>,
 }
 

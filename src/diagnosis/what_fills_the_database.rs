@@ -14,13 +14,13 @@ const NOTABLE: u64 = 8 << 20;
 /// The number of old revisions that is worth reporting, however small they are.
 const MANY_REVISIONS: u64 = 10_000;
 
-/// A prefix counts as holding all keys if fewer than this many are outside it, such as etcdplan's own.
+/// The number of keys outside a prefix, such as etcdplan's own, below which the prefix counts as holding all keys.
 const STRAY_KEYS: u64 = 5;
 
 /// The longest time between two compactions that still counts as regular, in seconds.
 const COMPACTION_PERIOD: u64 = 24 * 60 * 60;
 
-/// etcd revokes at most this many leases in a second (`leaseRevokeRate` in `lessor.go`).
+/// The most leases that etcd revokes in a second (`leaseRevokeRate` in `lessor.go`).
 const REVOKE_RATE: u64 = 1000;
 const MANY_LEASES: u64 = 50 * REVOKE_RATE;
 

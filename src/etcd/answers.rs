@@ -24,7 +24,7 @@ pub(super) struct ClusterAnswers {
     pub(super) clients: BTreeMap<Url, Result<MemberAnswer, EndpointError>>,
     /// The peer URLs that accept connections. Only members that need more evidence are probed.
     pub(super) open_ports: BTreeSet<Url>,
-    /// The members of the last observation. They supply names that no current member list has.
+    /// The members of the last successful observation. They supply names that no current member list has.
     pub(super) earlier: Vec<PbMember>,
     /// The members' counters of received bytes, and how long each has been unchanged.
     pub(super) traffic: PeerTraffic,
@@ -37,11 +37,14 @@ pub(super) struct MemberAnswer {
     /// metrics, which lack it.
     pub(super) from: PbResponseHeader,
     pub(super) status: PbStatusResponse,
-    /// Whether the member served a linearizable read, which proves that it has a leader with a quorum.
+    /// Whether the member served a linearizable read, or denied permission for it. Either proves that it has a leader
+    /// with a quorum.
     pub(super) reads: bool,
     /// The record of the last apply, from that read or, without a leader, from the member's local data.
     pub(super) last_apply: Option<LastApply>,
     /// The member list as this member has it. After a linearizable read, the list is up to date.
+    ///
+    /// A learner gives no list. If a survivor of a lost cluster gives none, this is the list in `Settings::lost`.
     pub(super) members: Vec<PbMember>,
     pub(super) metrics: Option<Metrics>,
 }

@@ -31,7 +31,7 @@ const LEADER_POLL: Duration = Duration::from_millis(50);
 
 /// The outcome of reading the record of the last apply from one member.
 pub(super) struct ReadOutcome {
-    /// Whether the member served the read through its leader.
+    /// Whether the member served the read through its leader, or has a leader and denied permission for the read.
     pub(super) is_linearizable: bool,
     last_apply: Option<LastApply>,
 }

@@ -98,8 +98,8 @@ impl Cluster {
         found
     }
 
-    /// Like [`certificates`](Self::certificates), but with new handshakes and the longest timeout. A decision
-    /// to restart a member uses this.
+    /// Like [`certificates`](Self::certificates), but with new handshakes at the peer URLs and the longest timeout. A
+    /// decision to restart a member uses this.
     pub(crate) async fn fresh_certificates(
         &self,
         live: &Observation,

@@ -52,12 +52,12 @@ enum HashPolicy {
 }
 
 impl Cluster {
-    /// Compares the data of the members that answered in an observation, at little cost to them.
+    /// Compares the data of the answering members that are healthy, isolated or behind, at little cost to them.
     pub(crate) async fn compare(&self, live: &Observation) -> Comparison {
         self.compare_until_sure(live, HashPolicy::IfCheapOrSuspect).await.comparison
     }
 
-    /// Compares the hashes of all voters at one revision.
+    /// Compares the voters' hashes at one revision. Skips voters that did not answer, or are leaderless.
     pub(crate) async fn verify(&self, live: &Observation) -> Verification {
         Box::pin(self.compare_until_sure(live, HashPolicy::Always)).await
     }

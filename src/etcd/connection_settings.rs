@@ -16,7 +16,7 @@ pub struct Settings {
     pub members: Urls,
     /// The id of the target cluster, if known.
     pub cluster: Option<ClusterId>,
-    /// The cluster that lost its quorum. It supplies the member list if the surviving members cannot.
+    /// The cluster that lost its quorum. It supplies the member list if the surviving members cannot. Empty by default.
     pub lost: Observation,
     /// Whether any configured endpoint uses `https`, even one that a flag or other source overrides.
     pub gave_https: bool,

@@ -26,7 +26,7 @@ pub(super) struct EndpointError {
 /// What a failed request shows about the process at an endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EndpointPresence {
-    /// There was no response.
+    /// The failure shows nothing about the process, as after a timeout or a broken connection.
     Unknown,
     /// etcd serves its metrics there, so the network works, but it has not answered the request in time.
     Stalled,
@@ -36,7 +36,8 @@ pub(super) enum EndpointPresence {
     Hidden,
     /// The host refused the connection: nothing listens there.
     Refused,
-    /// A process answers but rejects us. A member there is not dead, whatever its peers report.
+    /// A process answers, but is unusable: it rejects us, TLS fails, or it does not serve etcd's API. A member there is
+    /// not dead, whatever its peers report.
     Answers,
 }
 
@@ -213,7 +214,7 @@ impl Cluster {
     }
 }
 
-/// The error for a process that answers, but rejects us.
+/// The error for a process that answers, but is unusable.
 pub(super) fn rejected(finding: Finding) -> EndpointError {
     EndpointError { presence: EndpointPresence::Answers, finding }
 }

@@ -119,7 +119,7 @@ struct ClusterView<'a> {
     by_member: BTreeMap<MemberId, &'a MemberAnswer>,
     /// The URL at which each listed member answered.
     endpoints: BTreeMap<MemberId, &'a Url>,
-    /// The leader, if all members that serve reads agree on it.
+    /// The leader, if all members that serve reads and name a leader agree on it.
     leader: Option<MemberId>,
 }
 

@@ -33,7 +33,7 @@ const SET_AT_START: [&str; 8] = [
 #[derive(Clone, Default)]
 pub(super) struct UnitEnvironment {
     pub variables: BTreeMap<String, UnitVariable>,
-    /// The variables that are removed, even if a file sets them.
+    /// The variables that are removed by name, even if a file sets them.
     pub unset: BTreeSet<String>,
     /// The environment files in their order, including those that are missing.
     pub files: Vec<ReferencedEnvFile>,
@@ -60,7 +60,7 @@ pub(super) enum VariableOrigin {
     EnvironmentFile,
     /// A container's `--env-file`.
     EnvFile,
-    /// A container's `--env`.
+    /// A container's `--env NAME=value`, or a word of `Environment=` in a quadlet's `[Container]` section.
     EnvOption(RunOption),
     /// `NAME=value` before the program.
     Command {

@@ -60,7 +60,8 @@ enum DirectoryAccess {
 pub(crate) enum SystemdCredential {
     /// systemd copies the credential from this file, as root.
     File(String),
-    /// The credential is encrypted, is in the unit itself, or is in one of systemd's stores.
+    /// The credential has no single known source file: for example, it is encrypted, is in the unit itself or in one of
+    /// systemd's stores, or has a fallback value.
     Opaque,
 }
 

@@ -9,7 +9,8 @@ use crate::config::text::traced::{NOTHING, TracedChar, TracedText};
 /// How backslash escapes are interpreted.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum EscapeMode {
-    /// C escapes are decoded, and any other escape is an error. Used for `Environment=`.
+    /// C escapes are decoded, and any other escape is an error. Used for `Environment=`, other lists of words, and
+    /// quadlet keys.
     Strict,
     /// C escapes are decoded, and any other escape stays as it is. Used for `ExecStart=`.
     Lenient,

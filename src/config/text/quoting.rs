@@ -20,7 +20,7 @@ pub(in crate::config) enum Quoting {
     UnitWord,
     /// A word of a variable that systemd splits.
     SplitWord,
-    /// A word of `sh -c`.
+    /// A word with a shell's quoting: in `sh -c`, a wrapper script or a Compose command.
     ShellWord,
     /// A value in an environment file.
     FileValue,

@@ -64,7 +64,7 @@ pub(in crate::config) enum YamlScalarStyle {
 pub(in crate::config) enum YamlError {
     /// The text has a YAML syntax error on this line.
     Invalid { line: usize },
-    /// The text is valid, but uses this unsupported feature.
+    /// The text uses this unsupported feature, or exceeds this limit. The rest of it may not have been parsed.
     Unsupported(&'static str),
 }
 

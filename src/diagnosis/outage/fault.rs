@@ -10,10 +10,14 @@ use crate::plan::start_obstacles::{FailureCause, StartObstacle};
 #[derive(Clone, Debug)]
 pub(crate) struct MemberFault {
     pub cause: FailureCause,
-    /// Whether the member's process is running, and is allowed to keep running.
+    /// Whether the member's process is running, and the remedy keeps it. Always false for a stray process, and if the
+    /// member list, the settings and the data disagree.
     pub runs: bool,
     /// Whether the cause counts as established. False if the member's log is the only evidence and is not conclusive,
     /// as for most errors of a running process.
+    ///
+    /// Also false for a name that does not resolve while a member's host is unread: the name may be that of a lost
+    /// host.
     pub is_from_facts: bool,
     /// Whether the operator must rename the data on the host. A join renames only the data of a removed member.
     pub needs_rename: bool,
@@ -29,12 +33,12 @@ impl MemberFault {
         Self { cause, runs: false, is_from_facts: true, needs_rename: false, evidence, repairs }
     }
 
-    /// Whether the process is running, and its log is the only evidence of the cause.
+    /// Whether the process is running, and the cause is not established.
     pub(crate) const fn is_vague(&self) -> bool {
         self.runs && !self.is_from_facts
     }
 
-    /// Whether no start on the same data can succeed.
+    /// Whether the data is missing, damaged or that of a removed member, and no repair is known.
     pub(crate) const fn needs_replacement(&self) -> bool {
         self.repairs.is_empty()
             && matches!(

@@ -34,6 +34,7 @@ pub(crate) struct MemberOnHost<'a> {
     pub facts: &'a HostFacts,
     pub last_start: &'a LastStart,
     /// The other running members, with the facts about their hosts. With a quorum, only those that serve are included.
+    /// Empty when `apply` diagnoses a start.
     pub peers: Vec<(Name, &'a HostFacts)>,
 }
 

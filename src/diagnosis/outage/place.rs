@@ -12,15 +12,15 @@ use crate::topology::{MemberSpec, Topology};
 pub(super) struct DiagnosedHost<'a> {
     pub site: &'a MemberSite,
     pub name: Name,
-    /// The host's member, from the live member list. If no member answers, it comes from a database, or else from the
-    /// file.
+    /// The host's member, from the live member list. Without a trusted observation, it comes from a database, or else
+    /// from the file. `None` if the host has no member.
     pub member: Option<LiveMember>,
     /// The host's facts and etcd's last start there, if the host was read.
     pub probed: Option<(&'a HostFacts, &'a LastStart)>,
 }
 
 impl<'a> DiagnosedHost<'a> {
-    /// Pairs a host's report with its member. If no member answers, the member list stored on `anchor` is used.
+    /// Pairs a host's report with its member. Without `live`, the member list stored on `anchor` is used.
     pub(super) fn new(
         report: &'a HostReport,
         topology: &Topology,

@@ -283,7 +283,7 @@ impl<'a> RemedyPlanner<'a> {
     }
 }
 
-/// Whether a host's fault needs a membership change, such as a join or a replacement.
+/// Whether a host's fault needs a member to be added or removed, as in a join or a replacement.
 fn changes((place, fault): &(&DiagnosedHost<'_>, MemberFault)) -> bool {
     !fault.runs && !can_come_back(place, fault) && fault.cause != FailureCause::OtherAddress
 }

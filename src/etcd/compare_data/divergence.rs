@@ -21,8 +21,8 @@ use crate::cluster::member::{MemberId, Role};
 use crate::cluster::observation::LiveMember;
 use crate::evidence::comparison::{Agreement, DataGroup};
 
-/// The minimum number of samples for finding a difference. A proof needs one sample before and one after the sample
-/// that it uses, and a suspicion must repeat.
+/// The minimum number of samples for finding a difference without hashes. A proof needs one sample before and one after
+/// the sample that it uses, and a suspicion must repeat.
 pub(super) const FEWEST_SAMPLES: usize = 3;
 
 /// What one member has reported about its data.
@@ -65,7 +65,7 @@ struct RevisionBounds {
     latest: u64,
 }
 
-/// Whether all members were last seen idle at the same index and revision.
+/// Whether all members without an error were last seen idle at the same index and revision.
 pub(super) fn are_level(all: &[Replica<'_>]) -> bool {
     let mut last = all
         .iter()

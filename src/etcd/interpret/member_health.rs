@@ -155,7 +155,7 @@ impl ClusterView<'_> {
         answers.filter_map(|answer| answer?.as_ref().err())
     }
 
-    /// Explains to the operator why a member is not healthy.
+    /// Explains to the operator why a member is not healthy. `None` if it is healthy, or is a learner that only lags.
     pub(super) fn reason(&self, listed: &PbMember, health: Health) -> Option<Text> {
         let endpoint_errors = || {
             let messages = self.endpoint_errors(listed).map(|error| error.finding.message.as_str());

@@ -12,6 +12,8 @@ use crate::etcd::endpoint_error::{EndpointError, EndpointPresence};
 use crate::etcd::network::no_tunnel;
 
 /// Selects the target cluster by id, or else by endpoints. Another cluster may run at a new member's URL.
+///
+/// If none matches, every cluster that answers is a candidate. Fails unless there is exactly one candidate.
 pub(super) fn cluster(answers: &ClusterAnswers) -> Result<ClusterId, Vec<Finding>> {
     let mut all: BTreeMap<ClusterId, Vec<&str>> = BTreeMap::new();
     for (url, answer) in answered(answers).filter(|(_, answer)| answer.cluster().known().is_some())
@@ -43,7 +45,8 @@ pub(super) fn cluster(answers: &ClusterAnswers) -> Result<ClusterId, Vec<Finding
     Err(finding.into())
 }
 
-/// The error when no endpoint returned a member list. It is final if every endpoint answers but rejects us.
+/// The error when no endpoint returned a member list. It is final if every endpoint answers but rejects us, or if any
+/// reports a wrong password or a missing permission.
 pub(super) fn no_members(answers: &ClusterAnswers) -> Vec<Finding> {
     let rejects_us = |error: &EndpointError| error.presence == EndpointPresence::Answers;
     let endpoint_errors = answers.clients.iter().filter_map(|(url, answer)| {

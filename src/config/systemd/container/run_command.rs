@@ -26,7 +26,7 @@ pub(in crate::config::systemd) struct RunOption {
     /// The option's long name, without leading dashes.
     pub name: String,
     pub value: Option<TracedText>,
-    /// The word that holds the option's name.
+    /// The word that holds the option's name. For an option from a quadlet key, the word that it was derived from.
     pub first: TracedText,
     /// The word that holds the option's value, which may be the same as `first`.
     pub last: TracedText,

@@ -118,8 +118,8 @@ impl EtcdCommandLine {
 }
 
 impl SettingLocator<'_> {
-    /// Returns the variables that are settings of etcd. This excludes variables that only carry arguments, and those
-    /// that systemd sets.
+    /// Returns the variables that are settings of etcd. This excludes variables that only carry arguments, and those of
+    /// the service manager unless they begin with `ETCD_` or `GO`.
     fn variables(&self) -> Result<BTreeMap<SettingName, StoredSetting>, HostConfigError> {
         let ExecStart { environment, references, .. } = &self.command.exec_start;
         let mut settings = BTreeMap::new();

@@ -351,7 +351,7 @@ impl RemedyPlanner<'_> {
         listed(members.iter().map(|(place, _)| &place.name))
     }
 
-    /// Projects the cluster with a quorum. If `is_last`, also assumes that the stopped members and unreachable hosts
+    /// Projects the cluster with a quorum. If `is_last`, also assumes that the startable members and unreachable hosts
     /// are back.
     fn with_quorum(&self, is_last: bool) -> ProjectedCluster {
         let returns = |(place, fault): &(&DiagnosedHost<'_>, MemberFault)| {
