@@ -75,7 +75,7 @@ pub use crate::compat::reporting::report;
 /// The content of a report, independent of the output format.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// The name of the cluster or file that the report is about. For a status or an empty plan, it includes the
+    /// The report's title, usually the name of its cluster or file. For a status or an empty plan, it includes the
     /// cluster's worst problems.
     pub subject: Text,
     /// Metadata as (name, value): first the cluster or the file, then ids and dates.
@@ -156,7 +156,7 @@ pub struct Cell {
 /// The kind of change, as `diff` and terraform mark it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Sign {
-    /// The row's item is unchanged.
+    /// The row has no mark: its item is unchanged, or it is a step such as a restart.
     Same,
     /// The row's item is removed: `-`.
     Remove,

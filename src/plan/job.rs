@@ -52,7 +52,8 @@ pub struct Job {
 /// The larger operation that a job belongs to. It decides whose data the job may find, and how its member starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JobKind {
-    /// A change of a cluster that exists.
+    /// Any operation that no other variant covers, such as a change of members, `--destroy`, or a recovery that only
+    /// starts members. A job that belongs to no step also has this kind.
     Change,
     /// The start of a new, empty cluster by its first member.
     Bootstrap,
@@ -341,8 +342,9 @@ impl Job {
         is_quarantine.then(|| format!("differs-{}", live.id))
     }
 
-    /// The member and cluster ids as encoded in the WAL: fields 1 and 2 of `Metadata` in etcd's
-    /// `etcdserver.proto`. Empty if they are not known yet.
+    /// The member and cluster ids as encoded in the WAL: fields 1 and 2 of `Metadata` in etcd's `etcdserver.proto`.
+    ///
+    /// Empty if they are not known yet. Has only the cluster id for the `putAside` step of a restore.
     pub(crate) fn ids(&self) -> Vec<u8> {
         let (mut member, mut cluster) = match &self.live {
             Some(live) => (Some(live.id.0), self.cluster),

@@ -50,7 +50,8 @@ pub(crate) struct PreflightResult {
     pub findings: Vec<Finding>,
     /// The settings that are written for each member that starts.
     pub settings: Vec<MemberChanges>,
-    /// The quota that each starting member will run with, for the safety rules.
+    /// The quota that each starting member will run with, for the safety rules. A member is absent if its quota is
+    /// unlimited, or its stored settings are unknown.
     pub quotas: BTreeMap<Name, Size>,
     /// The original values of settings that each starting member saves on its host.
     pub originals: BTreeMap<Name, StartOriginals>,

@@ -33,15 +33,16 @@ use crate::plan::document::PlanDocument;
 
 /// The progress of a run: the last observation, and the completed actions that etcd does not show.
 ///
-/// Only a host shows whether a process will stay stopped and where its data is, so the driver or the operator
-/// reports those actions. The next run has forgotten them and repeats them, which is safe.
+/// Only a host shows whether a process will stay stopped and where its data is, so the driver or the operator reports
+/// those actions. The next run repeats those of which it has no evidence, which is safe.
 #[derive(Clone, Debug)]
 pub struct Progress<'p> {
     /// The plan that is performed.
     pub plan: &'p PlanDocument,
     /// The latest observation. If no member answers, the previous one is kept, and its members' health is adjusted.
     pub last_observation: Observation,
-    /// The actions that this run has completed on hosts and through the maintenance API.
+    /// The actions on hosts and of the maintenance API that count as performed. They include those whose script was
+    /// only printed, and those that an earlier run is known or assumed to have finished.
     pub done: Vec<Action>,
     /// The restarts that were requested, and those that were seen to finish.
     pub restarts: RestartTracker,
@@ -49,7 +50,8 @@ pub struct Progress<'p> {
     pub finished_upkeep: Vec<Action>,
     /// The time at which an earlier run finished the plan, if that run's journal records one.
     pub finished_at: Option<String>,
-    /// The members in a crash loop. Each counts as down until it is started.
+    /// The members in a crash loop. Each counts as down until it is started. Outside a recovery, that applies only
+    /// while the other voters are enough for a quorum.
     pub crashing: BTreeSet<Name>,
 }
 

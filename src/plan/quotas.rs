@@ -90,8 +90,8 @@ impl PlanDocument {
         live.member(step.member_id?)?.quota
     }
 
-    /// Whether the step's quota is compared with those of the peers, because its member is new or recovered and reports
-    /// none.
+    /// Whether the step's quota is compared with those of the peers, because its member is new or the plan is a
+    /// recovery.
     ///
     /// Such a member lowers the cluster's quota if it gets less than a peer has.
     pub(super) fn takes_quota_of_peers(&self, step: &Step) -> bool {

@@ -21,7 +21,7 @@ pub struct PlanRequest {
 /// Whether a plan corrects drift on the hosts. This is `policy.refresh`, as overridden by the flags.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DriftMode {
-    /// Drift is only reported, and only if the hosts are read for another reason.
+    /// Drift causes no restart. It is reported only if the hosts are read for another reason.
     #[default]
     Report,
     /// The hosts are read, and drift is corrected where possible: `policy.refresh`, or `--refresh`.
@@ -54,7 +54,7 @@ pub enum PlanTask {
 /// The options of a change of members that do not come from the topology file.
 #[derive(Clone, Debug, Default)]
 pub struct ChangeRequest {
-    /// The members that `--restart` and `--replace` name.
+    /// The members that `--restart`, `--reboot` and `--replace` name.
     pub members: Requests,
     /// Whether `--reboot` was given. If so, each restart in `members` reboots that member's host.
     pub reboots: bool,
@@ -67,10 +67,10 @@ pub struct ChangeRequest {
     /// Whether the plan must omit the `disarm` step, which formats 1 and 2 lack. The removal of a corrupt member then
     /// disarms its alarm.
     pub omits_disarm: bool,
-    /// The members that an interrupted apply restarts. Set while its plan is rebuilt, because the hosts have changed
-    /// since and no longer show which members those were.
+    /// The members that an interrupted apply restarts. Set while its plan is rebuilt from the same file, because the
+    /// hosts have changed since and no longer show which members those were.
     pub begun_restarts: Option<BTreeSet<Name>>,
-    /// The members in the order of an interrupted apply's steps. Set while its plan is rebuilt.
+    /// The members in the order of an interrupted apply's steps. Set while its plan is rebuilt from the same file.
     pub begun_order: Vec<Name>,
     /// Whether only the members named by `--restart` get the file's settings. Set if the whole change was refused.
     pub only_repairs: bool,

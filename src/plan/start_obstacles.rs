@@ -51,7 +51,7 @@ pub(crate) struct StartContext<'a> {
     pub values: &'a SettingValues,
     /// The changes that are written to the host before the start.
     pub changes: &'a [SettingChange],
-    /// The readiness facts of the peers' hosts. Empty if no peer is available for comparison.
+    /// The readiness facts of the peers' hosts. Empty if no peer is available, or if the caller checks this host alone.
     pub peers: &'a [&'a HostReadiness],
     /// Whether the `install` hook has yet to install the etcd for this start. That etcd is checked afterwards.
     pub awaits_install: bool,

@@ -27,13 +27,14 @@ pub(crate) use restore::RestoreStage;
 pub struct UnfinishedWork {
     /// The operator's topology file.
     pub file: Option<TopologyFile>,
-    /// The observed cluster, or `None` if no member answers.
+    /// The observed cluster. If no member answers, this is `None`, or the observation that a host has kept during the
+    /// move of the only voter.
     pub live: Option<Observation>,
     /// The stored intent, and the other evidence from which the suggested commands are planned.
     pub evidence: Evidence,
     /// The facts of the hosts. Empty if the hosts were not read.
     pub sites: MemberSites,
-    /// The holder of the cluster's lock, if any.
+    /// The holder of the cluster's lock, if any. It is read only if there is unfinished work and a leader.
     pub lock_holder: Option<String>,
 }
 
@@ -54,7 +55,7 @@ impl UnfinishedWork {
             || self.down().any(|it| self.was_working_on(it))
     }
 
-    /// Whether a voter was removed, and not yet replaced.
+    /// Whether the cluster has fewer voters than when the unfinished apply was planned.
     pub(crate) fn lacks_voter(&self) -> bool {
         let Some((intent, live)) = self.intent().zip(self.live.as_ref()) else { return false };
         live.voters().count() < intent.base.voters().count()

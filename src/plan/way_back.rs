@@ -21,7 +21,8 @@ pub(crate) const NAME_OLD_VALUES: &str =
 /// Which members an interrupted change has affected.
 #[derive(Debug, Default)]
 pub(crate) struct ChangeReach {
-    /// The members that were started with the change, by this run or an earlier one.
+    /// The members that were started with the change, by this run or an earlier one, and those added since the plan was
+    /// made.
     pub changed: BTreeSet<Name>,
     /// The members that still run their old process, although work on their hosts has begun.
     pub begun: BTreeSet<Name>,

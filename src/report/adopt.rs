@@ -25,7 +25,7 @@ use settings::HostEnv;
 /// Renders a live cluster as a topology file, and returns the text with any warnings.
 ///
 /// The file uses the `ssh` driver if the hosts were reached. `name` is the cluster's display name. `record` is `None`
-/// if the settings that the members were last given could not be read.
+/// if the settings that the members were last given were not read.
 pub(crate) fn topology_file(
     live: &Observation,
     record: Option<&GivenSettings>,

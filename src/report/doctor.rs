@@ -56,7 +56,7 @@ pub(crate) struct DoctorReport {
     causes: Vec<Incident>,
     #[serde(skip_serializing_if = "Option::is_none")]
     hosts: Option<HostEvidence>,
-    /// The voter counts, or `None` for a backup and if no member answers.
+    /// The voter counts, or `None` without an observation, as for a backup or if no member answers.
     #[serde(skip)]
     standing: Option<Standing>,
     /// The connection errors, if no member answers.

@@ -15,7 +15,8 @@ use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::{Plan, Step};
 use crate::topology::{MemberSpec, Topology};
 
-/// The steps of one member. No other step comes between them, so no member is left with a half-finished change.
+/// The steps of one member. They run together, so no member is left with a half-finished change. Only the cleanup of a
+/// host that may be gone is postponed to the end.
 #[derive(Clone, Debug)]
 pub struct Sequence<'a> {
     /// The change that these steps belong to.

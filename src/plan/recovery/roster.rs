@@ -15,7 +15,8 @@ use crate::plan::diff::pair::{Pairing, fits, pair};
 use crate::plan::start_obstacles::cannot_open;
 use crate::topology::{MemberSpec, Topology};
 
-/// Every member that the file or any disk lists.
+/// The entries of the file, and the members that the disks or the running members list. If neither has a member list,
+/// the backup's is used.
 #[derive(Debug)]
 pub(super) struct Roster<'a> {
     pub topology: &'a Topology,

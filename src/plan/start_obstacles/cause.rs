@@ -31,9 +31,9 @@ pub(crate) enum FailureCause {
     OtherCluster,
     /// The member was added again, but its host still has the removed member's data.
     OldData,
-    /// The member was added, but bootstrapped its own cluster instead of joining.
+    /// The member was added, but its host has the data of a separate cluster, as after a bootstrap instead of a join.
     OwnCluster,
-    /// The member's host has a copy of another member's data.
+    /// The member's host has another member's data, which may be its last copy.
     CopiedData,
     /// The member restarted on an empty disk, and votes as if it had never acknowledged a write.
     EmptyData,

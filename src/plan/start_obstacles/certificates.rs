@@ -233,7 +233,7 @@ fn certificate<'a>(start: &StartContext<'a>, setting: &str) -> Option<(String, &
     Some((path, certificate))
 }
 
-/// Whether the probe could read this file. An unreadable file is reported separately.
+/// Whether the probe found this file readable and not empty. Any other file is reported separately.
 fn is_read(start: &StartContext<'_>, path: &str) -> bool {
     let state = start.facts.readiness.files.get(path);
     matches!(state, Some(FileState::Readable | FileState::Certificate(_)))

@@ -17,8 +17,8 @@ const DISCOVERY: [&str; 4] =
 
 /// Reports stored settings that etcdplan cannot read.
 ///
-/// This is a refusal if it would write them. With `settings: check` it writes nothing, so it only warns, and lists the
-/// settings that the running process lacks.
+/// This is a refusal for a planned start or a boot. With `settings: check`, or for an automatic restart after a crash,
+/// etcdplan writes nothing, so it only warns, and lists the settings that the running process lacks.
 pub(super) fn are_understood(start: &StartContext<'_>) -> Vec<Finding> {
     let Some(why) = &start.facts.not_understood else { return Vec::new() };
     let (host, member) = (start.host(), &start.job.member);

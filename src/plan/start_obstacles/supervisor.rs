@@ -116,9 +116,11 @@ fn kubelet_problems(start: &StartContext<'_>, kubelet: &Kubelet) -> Vec<Finding>
     down.into_iter().chain(copies).collect()
 }
 
-/// Reports anything that may start a stopped member again. That is a refusal if the job takes the member's data
-/// away, because an etcd without its data can bootstrap an empty cluster at the same address. It is also one if
-/// the plan destroys the cluster, whose members would form it again. Otherwise it is a warning.
+/// Reports anything that may start a stopped member again.
+///
+/// That is a refusal if the job takes the member's data away, because an etcd without its data can bootstrap an empty
+/// cluster at the same address. It is also one if the plan destroys the cluster, whose members would form it again, or
+/// if etcdplan cannot reliably stop a running member. Otherwise it is a warning.
 pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: PlanPurpose) -> Option<Finding> {
     let (host, member, data) = (&job.origin().host, job.subject(), &facts.data);
     if data.owner.zip(job.live.as_ref()).is_some_and(|(owner, live)| owner.member != live.id) {

@@ -242,7 +242,7 @@ impl UnfinishedWork {
         "undo any edit of the file".to_owned()
     }
 
-    /// Plans a command. Returns `None` if the planner does not accept it, or if no member answers.
+    /// Plans a command. Returns `None` if the planner does not accept it, or if there is no observation.
     fn plan(&self, file: &TopologyFile, command: &HintCommand) -> Option<PlanDocument> {
         self.ask_planner(file, self.live.as_ref()?, |advisor| advisor.accepted_plan(command))
     }

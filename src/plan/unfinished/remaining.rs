@@ -13,7 +13,8 @@ use crate::evidence::intent::Intent;
 #[derive(Clone, Copy)]
 pub(crate) struct RemainingStep<'a> {
     pub action: &'a Action,
-    /// The member when the plan was made. Absent if the plan adds it.
+    /// The member when the plan was made. Absent if the plan adds it, or renames it and the intent does not record new
+    /// names.
     pub before: Option<&'a LiveMember>,
     /// The member now. Absent if it was removed, or not added yet.
     pub now: Option<&'a LiveMember>,

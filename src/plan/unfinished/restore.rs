@@ -12,9 +12,9 @@ use crate::evidence::restored_data::UnstartedRestore;
 /// The stage of an unfinished restore. A restore that has only stopped members leaves no trace, so it has no stage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RestoreStage {
-    /// API servers are stopped, and all data is in place.
+    /// API servers are stopped, and nothing else shows an unfinished restore.
     ApiServersStopped,
-    /// Old data is renamed, and one host may have the restored data.
+    /// Old data is renamed, or a host has restored data, and the new cluster has not started.
     DataRenamed,
     /// The new cluster has started, or the survivor's data was rewritten in place.
     Started,
