@@ -39,12 +39,13 @@ pub use crate::compat::running::{Run, World, apply};
 /// and a membership call times out after 5 s, so the call ends before another apply can start.
 const MAX_AGE: Duration = Duration::from_secs(5);
 
-/// One observation of the cluster, with its age and the number of interrupts so far.
+/// One observation of the cluster, with its time and the number of interrupts so far.
 #[derive(Clone, Debug)]
 pub struct Look {
-    /// When the observation began or the last confirmed lock renewal was sent, whichever is earlier.
+    /// When the observation began or, if that is earlier and there is a quorum, when the last confirmed lock renewal
+    /// was sent.
     pub since: Duration,
-    /// The cluster and its machines, or why they cannot be seen.
+    /// The cluster and its machines, or why the run cannot use them, such as no answer, no lock or a stale plan.
     pub cluster: Result<ClusterModel, Vec<Finding>>,
     /// Descriptions of the members' health problems, such as `m4 is 2500 entries behind the leader`.
     pub evidence: Vec<Text>,
@@ -65,7 +66,8 @@ impl Look {
 pub struct RunOptions {
     /// How long a step may wait, not counting the time that its action takes.
     pub step_timeout: Duration,
-    /// How long the whole run may take. After that it stops waiting, and begins no other step.
+    /// How long the whole run may take, not counting the watches of canaries. After that it stops waiting, and begins
+    /// no other step.
     pub timeout: Option<Duration>,
     /// The number of the last step to perform, counted from 1, or `None` to perform all steps.
     pub until: Option<usize>,
@@ -82,13 +84,14 @@ impl From<&Plan> for RunOptions {
 /// An event in a run, reported to the operator and the journal.
 #[derive(Clone, Copy, Debug)]
 pub enum Event<'a> {
-    /// The result of an observation: the number of steps done, and the standing if the cluster can be seen.
+    /// The result of an observation: the number of steps done, and the standing if the observation is usable.
     Look(usize, Option<Standing>),
-    /// This action comes next: the step's own, a leadership transfer, or the rollback of a failed move.
+    /// This action comes next: the step's own, a leadership transfer, a retried clean-up, or the rollback of a failed
+    /// move or join.
     Act(&'a Action),
     /// A person has to run this script.
     Script(&'a Script),
-    /// A line of output from a script or program.
+    /// A line for the operator: the output of a script or program, or a notice from the run.
     Output(&'a Text),
     /// The result of the action.
     Answer(&'a Result<(), Finding>),

@@ -173,7 +173,7 @@ pub trait Etcd: Clock + Sized {
     /// Returns etcd's error message if the user lacks the `root` role.
     fn denies_root(&self) -> impl Future<Output = Option<String>>;
 
-    /// Whether any member is defragmenting.
+    /// Whether the metrics of any member show that it is defragmenting.
     fn is_defragmenting(&self) -> impl Future<Output = bool>;
 
     /// Whether the background connection attempts to all of a member's client URLs time out. False for a member that is
@@ -215,7 +215,7 @@ pub trait Etcd: Clock + Sized {
     /// Appends an entry to the raft log that changes nothing. Whether it arrives is not checked.
     fn append_entry(&self) -> impl Future<Output = ()>;
 
-    /// Waits until the leader has ended a downgrade to this version, and returns whether it has.
+    /// Waits until the leader has ended a downgrade to this version. Returns false if the wait times out.
     fn wait_for_end_of_downgrade(&self, to: Version) -> impl Future<Output = bool>;
 
     /// Sends the API call for an action to the members in `live`. After a *not yet* error, the call may still take
@@ -244,7 +244,8 @@ pub trait Etcd: Clock + Sized {
     /// Writes a key, unless this client has taken the lock and lost it. The error is etcd's message.
     fn write_key(&self, key: &str, value: &str) -> impl Future<Output = Result<(), String>>;
 
-    /// Deletes a key, unless this client has taken the lock and lost it. The error is etcd's message.
+    /// Deletes a key, unless this client has taken the lock and lost it. If the database is full, the lock is not
+    /// checked. The error is etcd's message.
     fn delete_key(&self, key: &str) -> impl Future<Output = Result<(), String>>;
 
     /// Writes a key's current value again, through the member at this endpoint and no other. It never changes the value.

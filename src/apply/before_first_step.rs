@@ -49,7 +49,7 @@ pub struct DisksAtStart {
     pub crashing: BTreeSet<Name>,
     /// The last index of the longest raft log. A record with a higher index was written after the outage.
     pub last_index: Option<u64>,
-    /// Whether the recovered data is known to have no alarm, so that any later alarm is new.
+    /// Whether the recovered data is known to have no alarm, so that a later NOSPACE alarm counts as new.
     pub has_no_alarm: bool,
 }
 

@@ -44,7 +44,7 @@ pub struct ClusterAfterApply {
     /// The number of voters and of healthy ones, or `None` if the cluster was not observed.
     pub standing: Option<Standing>,
     /// The result of comparing the data, such as `verified: 3 of 3 members agree at revision 183204`, or why it was not
-    /// compared.
+    /// compared. `None` with `--no-verify`, and for a destroyed cluster.
     pub verdict: Option<String>,
     /// The alarms that block writes.
     pub alarms: Vec<Disturbance>,

@@ -16,7 +16,8 @@ pub trait Operator {
     /// Shows how many log entries have been appended to cause a raft snapshot.
     fn show_appended(&mut self, _entries: usize) {}
 
-    /// Asks the operator to confirm that the last script shown was run. Returns false if there is no operator to ask.
+    /// Asks the operator to confirm that the last script shown was run. Returns false if the operator does not confirm
+    /// it, or cannot be asked.
     fn confirm(&mut self) -> impl Future<Output = bool>;
 
     /// Lets the operator pause the run before an action. `Ok(true)`: the run was paused, so it observes again.

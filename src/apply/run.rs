@@ -50,7 +50,7 @@ pub struct RunObservation {
     pub recording: Recording,
     /// The index of the first compaction or defragmentation that is not done, which the model cannot show.
     pub unfinished_upkeep: Option<usize>,
-    /// Why the member that was last started will never serve, if the observation shows that.
+    /// Why the member that was last started will never serve, if its host or its peer port shows that.
     pub failed_start: Option<Finding>,
     /// The member that crashed, rejected writes or did not stay healthy after it got the change, if there is one.
     pub failed_member: Option<FailedMember>,

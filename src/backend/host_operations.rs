@@ -37,7 +37,7 @@ pub trait HostOperations {
         recorded: &SettingsBase,
     ) -> impl Future<Output = Option<hosts::MemberSites>>;
 
-    /// The settings of a job's member, if it runs on this machine.
+    /// Returns the settings of a job's member, or `None` unless the driver is `process`.
     fn local_settings(&self, job: &Job) -> Option<HostSettings>;
 
     /// Returns the original setting values that a start will save on its host. Empty if the driver saves none.
@@ -55,8 +55,8 @@ pub trait HostOperations {
         plan: &PlanDocument,
     ) -> impl Future<Output = Result<Vec<Finding>, Vec<Finding>>>;
 
-    /// Returns the facts that `check` found and the settings that it approved, or `None` if this driver does not probe
-    /// hosts.
+    /// Returns the facts that `check` found and the settings that it approved. Returns `None` before `check`, or if
+    /// this driver does not probe hosts.
     fn checked(&self) -> Option<hosts::HostSection>;
 
     /// Returns the quota that each member will start with, where `check` found one in the host's settings.
@@ -100,8 +100,8 @@ pub trait HostOperations {
 
     /// Performs a job on its host.
     ///
-    /// This is safe to repeat. After a *not yet* error, the job may still take effect. Before a member joins, leftover
-    /// data of a member that `live` no longer lists is renamed.
+    /// This is safe to repeat. After a *not yet* error, the job may still take effect. Before a member joins, the `ssh`
+    /// and `process` drivers rename leftover data of a member that `live` no longer lists.
     fn perform(
         &self,
         job: &Job,
@@ -109,8 +109,10 @@ pub trait HostOperations {
         say: &mut Say<'_>,
     ) -> impl Future<Output = Result<(), Finding>>;
 
-    /// Checks that the process that a job started has the file's settings. If so, the host forgets the originals that
-    /// the job restored. Fails with a *not yet* error if there is no process.
+    /// Checks that the process that a job started has the file's settings.
+    ///
+    /// If so, the host forgets the originals that the job restored. Fails with a *not yet* error if there is no
+    /// process. The `manual` and `exec` drivers check nothing.
     fn check_started(&self, start: &Job) -> impl Future<Output = Result<(), Finding>>;
 
     /// The processes that have the data of a job's member open. `None`: the driver cannot see them.
@@ -143,8 +145,8 @@ pub trait HostOperations {
     /// Checks once more that the members of a plan would come back from its reboots.
     fn check_reboots(&self, plan: &PlanDocument) -> impl Future<Output = Result<(), Finding>>;
 
-    /// Returns the current boot id of a job's host, or `None` if this driver cannot tell. Fails if the host is shutting
-    /// down.
+    /// Returns the current boot id of a job's host, or `None` if this driver cannot tell. Fails if the host is
+    /// unreachable or shutting down.
     fn boot_id(&self, job: &Job) -> impl Future<Output = Result<Option<BootId>, Finding>>;
 
     /// Requests a reboot of a job's host, unless it has rebooted since `boot`. A program may take up to `limit` for the

@@ -8,13 +8,13 @@ use crate::base::finding::{Code, Finding, Severity};
 pub enum Exit {
     /// Success.
     Done = 0,
-    /// An error, before anything was changed.
+    /// An error, before the cluster was changed. A rollout may have changed earlier clusters.
     Error = 1,
     /// There are changes; only with `--detailed-exitcode`.
     Changes = 2,
-    /// A rule refused the command, or the cluster is unhealthy.
+    /// A rule refused the command, the cluster is unhealthy, or a complete run did not reach its goal.
     Refused = 3,
-    /// The saved plan is stale, or the change is not the expected one; nothing was changed.
+    /// The saved plan is stale, or the change is not the expected one. That cluster was not changed.
     Stale = 4,
     /// Stopped part-way: run again to continue.
     Partial = 5,

@@ -11,11 +11,11 @@ use crate::cluster::quorum::Standing;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::way_back::ChangeReach;
 
-/// The cluster after a run that has acted.
+/// The state in which a run left the cluster, with warnings about it.
 #[derive(Debug, Default)]
 pub struct Aftermath {
-    /// The standing after a run that stopped early, or whose final check found a crash. `None` in other cases, or if
-    /// the cluster could not be observed.
+    /// The standing after a run that acted and stopped early, or whose final check found a crash. `None` in other
+    /// cases, or if the cluster could not be observed.
     pub standing: Option<Standing>,
     /// Warnings for the operator, such as members that went down unexpectedly, failed ssh tunnels and stopped API
     /// servers.

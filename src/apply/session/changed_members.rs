@@ -23,7 +23,7 @@ use crate::plan::job::Job;
 pub(super) struct ChangedMembers {
     /// The steps that start the canaries, as shown in the plan.
     pub canaries: Vec<Step>,
-    /// The members that unfinished earlier runs have started, and that this run has not touched.
+    /// The members that unfinished earlier runs have started, and that this run has not taken down or started.
     pub inherited: BTreeMap<MemberId, StartedWith>,
     /// The starts that this run has sent, and whose members are not serving yet.
     pub starting: Vec<Action>,
@@ -39,7 +39,7 @@ pub(super) enum StartedWith {
     OtherFile,
 }
 
-/// A member that must keep its process until the run ends.
+/// A member that must keep its process until the run ends, unless a step or a hook may end that process.
 #[derive(Debug)]
 pub(super) struct TrackedMember {
     pub process: ServingProcess,

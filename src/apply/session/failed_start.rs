@@ -22,7 +22,7 @@ const INTERVAL: Duration = Duration::from_secs(3);
 /// failed.
 const PATIENCE: u32 = 6;
 
-/// The last start that the driver has performed.
+/// A start of a member, with the signs of life and the exits seen since.
 pub(super) struct WatchedStart {
     job: Job,
     /// When to probe the host next, or `None` once the run has continued with its next action.

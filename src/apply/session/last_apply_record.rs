@@ -34,7 +34,8 @@ pub(super) struct RecordState {
     suspended: Option<Intent>,
     /// The last change before this run.
     pub earlier_change: Option<LastChange>,
-    /// The members that this run has begun to start. `stored_started` holds those already written to the record.
+    /// The members that this run has begun to start, or that one of its hooks may have restarted. `stored_started`
+    /// holds those already written to the record.
     pub started: BTreeSet<MemberId>,
     stored_started: BTreeSet<MemberId>,
     /// Whether the operator was told that the record is queued on this machine.
@@ -46,14 +47,14 @@ pub(super) struct RecordState {
 pub(super) enum ApplyRecordStatus {
     #[default]
     Unread,
-    /// The record is about another change, or a finished one.
+    /// There is no record, or it is about another change or a finished one.
     Other,
     /// An earlier run began this change.
     Inherited,
-    /// The record is about an unfinished change of members. Upkeep keeps it, so that the original command can finish
-    /// that change.
+    /// The record is about an unfinished change of members. Upkeep keeps it, as does a plan without steps that leaves
+    /// its work undone, so that the original command can finish that change.
     Kept,
-    /// This run wrote the record, with this intent.
+    /// This run wrote the record with this intent, to the cluster or, during an alarm, on this machine.
     Written(Box<Intent>),
     /// This run could not write the record: it has no lock, or an alarm is active.
     Unwritable,

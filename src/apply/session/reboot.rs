@@ -41,7 +41,7 @@ pub(super) struct RebootState {
     pub stored: Reboots,
     /// The members whose hosts have passed the last check, each with the boot that was checked.
     pub checked: BTreeMap<MemberId, Option<BootId>>,
-    /// The members whose hosts have accepted a reboot request from this run.
+    /// The members whose hosts have accepted a reboot request from this run, or that it asked the operator to reboot.
     accepted: BTreeSet<MemberId>,
 }
 

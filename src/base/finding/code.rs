@@ -487,7 +487,7 @@ impl Code {
         Self::ConflictingDiskData,
     ];
 
-    /// The refusals of the recovery planner, as opposed to those of the host checks.
+    /// The main refusals of the recovery planner, as opposed to those of the host checks.
     pub(crate) const RECOVERY_REFUSALS: &[Self] = &[
         Self::RestartCannotRestoreQuorum,
         Self::MayHaveQuorum,

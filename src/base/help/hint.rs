@@ -20,7 +20,7 @@ pub(crate) enum HintCheckStatus {
     #[default]
     Pending,
     Planned,
-    /// The command could not be checked, because the evidence to plan it is missing.
+    /// The command was not planned, or only under an assumption, so it is shown as unchecked.
     Unchecked,
 }
 

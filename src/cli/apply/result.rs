@@ -26,7 +26,7 @@ pub(in crate::cli) struct ApplyResult {
     /// The version of this format.
     format_version: &'static str,
     outcome: ApplyResultOutcome,
-    /// Why the change is not complete, in one sentence.
+    /// Why the change is not complete, or why the rollout stopped at this cluster, in one sentence.
     reason: Option<Text>,
     /// The exit code of this cluster's apply. If the command never reached this cluster, it is the command's exit code.
     pub(super) exit_code: u8,
@@ -41,7 +41,7 @@ pub(in crate::cli) struct ApplyResult {
     /// The id of this plan's change. For the rest of an interrupted change, it differs from the expected id.
     #[serde(rename = "changeID")]
     change_id: Option<String>,
-    /// The value of `--expect`.
+    /// The value of `--expect`. With several clusters and no `--expect`, it is the id of the change that was shown.
     #[serde(rename = "expectedID")]
     expected_id: Option<String>,
     /// The steps that this run has performed, or has found done.
@@ -71,9 +71,10 @@ enum ApplyResultOutcome {
     Unchanged,
     /// No step is left, but the cluster is not in the planned state. For example, it has a new alarm.
     FellShort,
-    /// The run stopped before its end. This includes a stop requested with `--until`.
+    /// The run stopped before its end, or its final check found a crashed member or got no answer. A stop
+    /// requested with `--until` counts too.
     Stopped,
-    /// A rule forbids the plan. Nothing was changed.
+    /// A rule forbids the plan, or the cluster was not ready for it. Nothing was changed.
     Refused,
     /// The saved plan is stale, or the change is not the expected one. Nothing was changed.
     Stale,
@@ -81,7 +82,7 @@ enum ApplyResultOutcome {
     Failed,
     /// The command was given several clusters, and ended before it reached this one. This cluster was not changed.
     NotReached,
-    /// A signal has ended the command, and nothing was changed.
+    /// A signal, or an answer to the `--pause` prompt, ended the command. Nothing was changed.
     #[default]
     Interrupted,
 }

@@ -107,8 +107,8 @@ impl<'f> Rollout<'f> {
         self.stages.iter().map(|stage| stage.target.clone()).collect()
     }
 
-    /// Advances to the next cluster with an open review, and returns its index. Returns `None` if the rollout has
-    /// finished, has stopped or was cancelled.
+    /// Advances to the next cluster that its verdict does not skip, and returns its index. Returns `None` if the
+    /// rollout has finished, has stopped or was cancelled.
     pub(in crate::cli) fn next_turn(&mut self, recorder: &ResultRecorder) -> Option<usize> {
         let verdicts = self.verdicts().into_iter().skip(self.passed);
         self.passed += verdicts.take_while(|verdict| *verdict == RolloutDecision::Pass).count();
@@ -208,7 +208,7 @@ impl RolloutStage<'_> {
         self.target.live.as_ref().is_some_and(|state| state.need != PlanStatus::Nothing)
     }
 
-    /// Whether the file is valid, but the cluster could not be observed, accepts no writes, or has diverged.
+    /// Whether the file is valid, but the cluster's state is unknown, or it accepts no writes, or has diverged.
     pub(in crate::cli) fn may_be_down(&self) -> bool {
         self.file.contents.is_ok() && self.target.live.as_ref().is_none_or(|state| !state.is_sound)
     }

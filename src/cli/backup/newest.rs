@@ -21,8 +21,10 @@ const CLOCK_SKEW: i64 = 3600;
 pub(super) struct BackupFile {
     pub path: PathBuf,
     pub cluster: Option<NamedCluster>,
-    /// When the backup was taken, in Unix seconds. A time in the name takes precedence over the modification time,
-    /// which changes when the file is copied.
+    /// When the backup was taken, in Unix seconds.
+    ///
+    /// An exact time in the name takes precedence over the modification time, which changes when the file is copied.
+    /// Another program's date is only an upper limit.
     pub taken_at: Option<i64>,
 }
 
