@@ -84,10 +84,18 @@ disable_unit() {
 # is off, and systemd would prolong the outage by its whole timeout. `ExecStop` still gets all the time that it needs.
 stop_unit() {
   systemctl stop --no-block "$UNIT"
+  stop_job=
   while :; do
-    show_unit "$UNIT" Job,SubState
-    [ -n "$(shown Job)" ] || return 0
-    if [ "$(shown SubState)" = stop-sigterm ]; then stop_etcd; fi
+    show_unit "$UNIT" Job,SubState,SendSIGKILL
+    current_job=$(shown Job)
+    [ -n "$current_job" ] || return 0
+
+    # A start replaces the job, and may never finish.
+    stop_job=${stop_job:-$current_job}
+    [ "$current_job" = "$stop_job" ] ||
+      fail "something else started $UNIT while it was stopping" "disable whatever starts it, and run the same command again"
+
+    if [ "$(shown SubState)/$(shown SendSIGKILL)" = stop-sigterm/yes ]; then stop_etcd; fi
     sleep 0.05
   done
 }
