@@ -115,7 +115,8 @@ impl ConnectionFlags {
             && self.settings(Some(wanted)).is_ok_and(|it| needs_credentials(&it))
     }
 
-    /// The connection settings. Each comes from the first source that sets it.
+    /// Returns the connection settings from the flags, the topology file and etcdctl's variables, in that order of
+    /// precedence. Fails if there is no endpoint.
     pub(super) fn settings(&self, wanted: Option<&LoadedTopology>) -> Result<Settings, Finding> {
         let is_from_host = wanted.is_some_and(|wanted| wanted.access.credentials);
         let etcdctl = if is_from_host { Self::etcdctl().only_user() } else { Self::etcdctl() };

@@ -13,11 +13,11 @@ use crate::base::json;
 use crate::cli::apply::ApplyResult;
 use crate::cli::console::{Console, FinalResult};
 
-/// Collects the result while the command runs.
+/// Collects each cluster's result during `apply`, so that the results can be printed even after an error or a signal.
 #[derive(Debug)]
 pub(in crate::cli) struct ResultRecorder(Mutex<RecorderState>);
 
-/// How the results are printed.
+/// How the results of `apply` are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::cli) enum ResultFormat {
     /// One document, for one cluster.
@@ -42,9 +42,9 @@ struct RecorderState {
 /// The phase of the command, which decides how a signal is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RecorderPhase {
-    /// Before the run and after it, a signal ends the program at once.
+    /// No plan is being executed, so a signal ends the program at once.
     Idle,
-    /// The run handles signals itself.
+    /// A plan is being executed, and its run handles signals itself.
     Running,
     /// The command only has its results left to report. A signal does not end it, and the cluster is not observed
     /// again.
@@ -173,8 +173,8 @@ impl ResultRecorder {
         console.report(&printed.err().unwrap_or_default());
     }
 
-    /// Records a signal. In the idle phase, also prints the results and exits, since the signal would end a program
-    /// that has no recorder.
+    /// Handles a signal by cancelling further applies. In the idle phase, also prints the results and exits, because
+    /// the signal must still end the program.
     fn exit_if_idle(&self, console: Console) {
         let mut state = self.state();
         state.is_cancelled = true;

@@ -38,7 +38,8 @@ pub(in crate::cli) struct ApplyResult {
     cluster_id: Option<ClusterId>,
     #[serde(rename = "planID")]
     plan_id: Option<String>,
-    /// The id of this plan's change. For the rest of an interrupted change, it differs from the expected id.
+    /// The id of this plan's change, for `--expect`. It can differ from `expectedID` if the plan continues an
+    /// interrupted change.
     #[serde(rename = "changeID")]
     change_id: Option<String>,
     /// The value of `--expect`. With several clusters and no `--expect`, it is the id of the change that was shown.

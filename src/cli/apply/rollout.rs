@@ -32,7 +32,7 @@ pub(in crate::cli) struct RolloutStage<'f> {
     /// The cluster's initial plan, made before any cluster was changed.
     pub plan: Result<PlanDocument, Vec<Finding>>,
     pub target: RolloutCluster,
-    /// The [`LastChange::stamp`] of the cluster, if its record could be read.
+    /// A token that identifies the cluster's last change ([`LastChange::stamp`]), or `None` if it was not read.
     stamp: Option<String>,
     /// The result of this cluster's apply, once it has run.
     pub turn: Option<ClusterApplyResult>,
@@ -208,7 +208,8 @@ impl RolloutStage<'_> {
         self.target.live.as_ref().is_some_and(|state| state.need != PlanStatus::Nothing)
     }
 
-    /// Whether the file is valid, but the cluster's state is unknown, or it accepts no writes, or has diverged.
+    /// Whether the cluster may have an outage: its state is unknown, it accepts no writes, or its data has diverged.
+    /// Always false if its file is invalid.
     pub(in crate::cli) fn may_be_down(&self) -> bool {
         self.file.contents.is_ok() && self.target.live.as_ref().is_none_or(|state| !state.is_sound)
     }

@@ -23,8 +23,8 @@ pub(super) struct BackupFile {
     pub cluster: Option<NamedCluster>,
     /// When the backup was taken, in Unix seconds.
     ///
-    /// An exact time in the name takes precedence over the modification time, which changes when the file is copied.
-    /// Another program's date is only an upper limit.
+    /// An exact time in the name takes precedence over the modification time, which changes when the file is copied. If
+    /// another program named the file, the date in the name only caps the modification time.
     pub taken_at: Option<i64>,
 }
 

@@ -46,7 +46,7 @@ pub(super) struct VerifiedBackup {
     restored: Option<DrillResult>,
 }
 
-/// The result for one backup, or for an argument in which none could be checked.
+/// The result of verifying one backup, or the error for a `backup verify` argument in which none could be checked.
 struct BackupCheckResult<'a> {
     argument: &'a Path,
     file: Option<BackupFile>,

@@ -24,11 +24,12 @@ const LISTED: usize = 5;
 pub(super) struct MergeForecast {
     /// The pull requests whose stopped rollouts the merge resumes.
     pub resumes: BTreeSet<u64>,
-    /// The other pull requests whose changes the run after the merge will apply.
+    /// The other pull requests whose pending changes the merge will apply to clusters that this one does not touch.
     applies: BTreeSet<u64>,
     /// A sentence for the comment's heading that says what would hold back the run after the merge.
     hold: Option<String>,
-    /// For each listed cluster: whether the comment's plans already show its change, and its line in the list.
+    /// The lines of the "Pending in the rollout" box, one per cluster. The flag is true if the comment's plans already
+    /// show that cluster's change.
     lines: Vec<(bool, String)>,
 }
 

@@ -28,7 +28,7 @@ pub(super) struct CiJob {
     pub account: String,
     /// The digest of the `name` input, which identifies the job's comment.
     pub name: String,
-    /// The digest of the `files` input, which identifies the job's result in that comment.
+    /// The digest of the `files` input, which identifies this job's result within a pull request's comment.
     pub files: String,
     pub run: String,
     run_url: String,
@@ -156,7 +156,8 @@ impl CiJob {
         self.append("annotations", &format!("{level} {}", message.replace('\n', " ")));
     }
 
-    /// Annotates the job with a warning if only their names order the `changing` clusters, and returns its text.
+    /// Adds a warning to the job if the `changing` clusters would be rolled out in name order because no order is
+    /// defined. Returns the warning's text.
     ///
     /// This is not an error, because workflows written for earlier releases may define no order.
     pub(super) fn warn_of_unknown_order(

@@ -16,7 +16,7 @@ use crate::topology::is_yaml;
 struct ListedCluster {
     /// The cluster's topology file, as the comment names it.
     file: String,
-    /// The current path of that file, after any renames.
+    /// The current path of the cluster's topology file, after any renames.
     path: PathBuf,
     review: Review,
 }
@@ -48,7 +48,7 @@ pub(super) fn later_clusters(
     Ok(later)
 }
 
-/// Reads the files of other jobs that may have reverted a pull request's change.
+/// Reads the topology files in which to look for a revert of pull request `number` in other jobs' clusters.
 pub(super) fn fleets_with_earlier_clusters(
     number: u64,
     fleet: &Fleet,

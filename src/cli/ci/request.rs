@@ -83,8 +83,8 @@ pub(super) fn run(
     }
 }
 
-/// Fails if a path in the job's `files` does not exist, unless it names a YAML file. Git drops a directory along with
-/// its last file.
+/// Fails if a path in the job's `files` does not exist, unless it names a YAML file. This catches a pull request that
+/// deletes a directory's last file, because git then drops the directory too.
 fn check_paths_exist(paths: &[PathBuf]) -> Result<(), Finding> {
     let Some(path) = paths.iter().find(|path| !path.exists() && !is_yaml(path)) else {
         return Ok(());

@@ -14,7 +14,7 @@ use crate::rollout::decision::RolloutCluster;
 use crate::rollout::revert::{FileHistory, RevertExtent, TopologyValues};
 use crate::topology::{SharedFiles, merged_values};
 
-/// Compares the newest topologies with those around a merged pull request.
+/// Detects reverts of a merged pull request by comparing the topologies before it, after it and now.
 pub(super) struct RevertFinder<'r, 'j> {
     job: &'j CiJob,
     reviews: &'r mut ReviewFinder<'j>,

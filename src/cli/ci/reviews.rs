@@ -37,11 +37,12 @@ pub(super) struct ReviewFinder<'j> {
 /// A merged pull request.
 pub(super) struct MergedPullRequest {
     merge: MergeInfo,
-    /// How many commits are newer than this pull request's merge.
+    /// How many commits ago this pull request was merged. If it added several commits, this counts from the one that
+    /// was looked up first.
     pub age: usize,
-    /// The comment with the job's `name`, and its id.
+    /// The id and contents of this job's comment on the pull request, which is recognised by the job's `name`.
     pub own: Option<(u64, PullRequestComment)>,
-    /// The comments of jobs with a different `name`, and their ids.
+    /// The ids and contents of the pull request's comments from CI jobs whose `name` differs from this job's.
     pub others: Vec<(u64, PullRequestComment)>,
 }
 
@@ -49,7 +50,7 @@ pub(super) struct MergedPullRequest {
 #[derive(Clone)]
 pub(super) struct ReviewLocation {
     pub number: u64,
-    /// The path of the cluster's file in that pull request.
+    /// The path that the cluster's file had in the reviewed pull request.
     pub path: PathBuf,
 }
 
@@ -161,10 +162,11 @@ impl<'j> ReviewFinder<'j> {
         Ok(all)
     }
 
-    /// Loads the reviews of earlier changes, going back from commit `start` until one is not open.
+    /// Loads the open reviews of earlier changes, so that this run can close them. It goes back from the commit at
+    /// index `start`, and stops at the first review that is not open.
     ///
-    /// The open ones were finished manually, or their result was lost. If they stayed open, a later run would stop at a
-    /// cluster that does not answer.
+    /// Such changes were finished manually, or their result was lost. If their reviews stayed open, a later run would
+    /// stop at a cluster that does not answer.
     pub(super) fn ask_about_earlier_changes(
         &mut self,
         start: usize,

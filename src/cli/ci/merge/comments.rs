@@ -18,7 +18,7 @@ use crate::rollout::stop::{RolloutAttempt, RolloutStop};
 /// A cluster for which a pull request has an open review.
 struct ClusterWithOpenReview<'r> {
     row: &'r RolloutResultRow,
-    /// The path of the cluster's file in that pull request.
+    /// The path that the cluster's file had in the reviewed pull request.
     path: &'r Path,
     /// Whether the cluster has received the reviewed change, and the comment does not record that yet.
     is_newly_used_up: bool,

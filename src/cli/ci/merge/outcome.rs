@@ -153,7 +153,7 @@ impl ApplyJobRun<'_> {
         }
     }
 
-    /// Whether a reverted change may still wait for a cluster, and the job has not stopped for that reason.
+    /// Whether resuming all rollouts might apply a reverted change that the job's stop message does not mention.
     fn has_unreported_revert(&self) -> bool {
         if matches!(self.rollout.stop, Some((_, StopReason::Reverted))) {
             return false;
@@ -162,7 +162,8 @@ impl ApplyJobRun<'_> {
         held.next().is_some() || !self.reverts.is_empty()
     }
 
-    /// Whether the cluster at which the job stopped may be down. A failed apply may have taken it down since the plan.
+    /// Whether the stop message should say what to do if the cluster at which the job stopped is down. A failed apply
+    /// may have taken it down since the plan.
     fn may_be_held_by_outage(&self, stage: &RolloutStage<'_>, cause: StopReason) -> bool {
         match cause {
             StopReason::Outdated | StopReason::Reverted => false,
