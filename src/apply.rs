@@ -42,8 +42,8 @@ const MAX_AGE: Duration = Duration::from_secs(5);
 /// One observation of the cluster, with its time and the number of interrupts so far.
 #[derive(Clone, Debug)]
 pub struct Look {
-    /// When the observation began or, if that is earlier and there is a quorum, when the last confirmed lock renewal
-    /// was sent.
+    /// The time from which the observation's age is measured: when it began. With a quorum, the time at which the last
+    /// confirmed lock renewal was sent is used if that is earlier.
     pub since: Duration,
     /// The cluster and its machines, or why the run cannot use them, such as no answer, no lock or a stale plan.
     pub cluster: Result<ClusterModel, Vec<Finding>>,
@@ -81,7 +81,7 @@ impl From<&Plan> for RunOptions {
     }
 }
 
-/// An event in a run, reported to the operator and the journal.
+/// An event in a run, reported to the operator. Actions, answers, scripts and the run's end also go to the journal.
 #[derive(Clone, Copy, Debug)]
 pub enum Event<'a> {
     /// The result of an observation: the number of steps done, and the standing if the observation is usable.

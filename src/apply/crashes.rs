@@ -61,7 +61,8 @@ impl ServingProcess {
         Self { job, ids, started_at, counters, dead_since: None, has_unexplained_start: false }
     }
 
-    /// Compares the member in the last observation with this process. The host is asked only if the metrics leave a doubt.
+    /// Checks whether the observed `member` still runs as this process. The host is asked only if the metrics leave a
+    /// doubt.
     pub(super) async fn check(
         &mut self,
         member: &LiveMember,

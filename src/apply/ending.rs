@@ -71,8 +71,8 @@ pub enum Shortfall {
 }
 
 impl ApplyEnding {
-    /// Examines the cluster after a complete run, and cleans up after one that has changed nothing. `verifies` is false
-    /// with `--no-verify`.
+    /// Concludes an apply: examines the cluster after a complete run, or deletes the uploaded backup after a failed run
+    /// that changed nothing. `verifies` is false with `--no-verify`.
     pub async fn after(
         plan: &PlanDocument,
         RunEnd { result, has_acted, found, mut aftermath, mut processes }: RunEnd,

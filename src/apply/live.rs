@@ -22,7 +22,7 @@ pub use crate::compat::running::perform;
 pub struct Access {
     /// The cluster. Its endpoints include the client URLs of members that move.
     pub cluster: Arc<Cluster>,
-    /// The machines of its members.
+    /// The machines that host the cluster's members.
     pub machines: Machines,
     /// How long to wait for another apply that has the lock. None: no lock is taken.
     pub lock: Option<Duration>,

@@ -86,7 +86,7 @@ struct CurrentStepState {
     answer: Option<Result<(), Finding>>,
     /// How long the step has waited.
     waited: Duration,
-    /// The most recent condition, and how long it has lasted.
+    /// The condition that the step was last seen in. `lasted` says for how long.
     condition: Option<StepCondition>,
     lasted: Duration,
 }
@@ -98,7 +98,8 @@ enum StepCondition {
     InSync,
     /// The action was sent, and its full effect is not seen yet.
     AwaitsEffect,
-    /// Another finding blocks the step. Its message may vary between observations, but its code stays the same.
+    /// A finding other than a pending effect blocks the step. It is identified by its code, because its message may
+    /// vary between observations.
     Blocked { code: Cow<'static, str> },
 }
 

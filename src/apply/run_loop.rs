@@ -14,15 +14,15 @@ use crate::plan::document::PlanDocument;
 /// How many observations in a row may be outdated when their action is due, before the run gives up.
 const MOST_OUTDATED: usize = 20;
 
-/// Whether an action may be sent.
+/// The outcome of the auxiliary tasks: whether the run may proceed, or must observe the cluster again first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AfterAuxiliaryTasks {
     /// No other work is due before the action.
     Ready,
     /// Something was done or time has passed, so the action must be judged again.
     ObserveAgain,
-    /// Like `ObserveAgain`, but the time was spent watching a canary, and counts towards neither the step's nor the
-    /// run's timeout.
+    /// The run has watched a changed member, and must observe again. That time counts towards neither the step's nor
+    /// the run's timeout.
     Watched,
 }
 

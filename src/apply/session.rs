@@ -181,7 +181,8 @@ struct RunHistory {
     members_at_start: Option<Vec<LiveMember>>,
     /// The disturbances of each cluster when this run first saw it with a leader.
     first_disturbances: BTreeMap<ClusterId, BTreeSet<Disturbance>>,
-    /// The last start that the driver performed, or that of a member which did not come back from a reboot.
+    /// The latest start of a member, kept to diagnose its failure. Set when the driver starts a member, or when a
+    /// member does not come back from a reboot.
     last_start: Option<WatchedStart>,
     /// A warning for each start whose settings could not be read.
     unverified: Vec<Finding>,

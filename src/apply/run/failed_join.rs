@@ -18,7 +18,7 @@ use crate::cluster::op::Op;
 use crate::plan::Plan;
 use crate::safety::{NamedEvidence, judge};
 
-/// How long the removal may wait: for several elections, however short the step's own timeout is.
+/// How long the removal of a failed learner may wait: for several elections, however short the step's own timeout is.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The removal of a learner that did not join.

@@ -16,7 +16,8 @@ use crate::plan::job::Job;
 use crate::plan::outline::restores_backup;
 use crate::plan::progress::stale::disks::plan_again;
 
-/// How often the hosts are checked. In this time, the old members may have been started and stopped unobserved.
+/// How often a restore checks the hosts for old members that have run again. In this time, they may have been started
+/// and stopped unobserved.
 const RECHECK_AFTER: Duration = Duration::from_secs(3);
 
 /// The tolerance, in seconds, for comparing the time of a stop with the age of a database. Both are rounded to seconds.
@@ -90,7 +91,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             .detail("the restore would also discard the writes made since then"))
     }
 
-    /// Whether the plan restores a backup, and the run has neither started a member nor seen the new cluster.
+    /// Whether someone could still back out of a restore by starting the old members. That ends once the run starts a
+    /// member or sees the new cluster.
     fn may_be_backed_out(&self) -> bool {
         restores_backup(self.plan)
             && self.progress.last_observation.cluster_id == self.plan.base.cluster_id

@@ -139,7 +139,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         Some(finding.details(lines).detail("etcd's log shows the cause"))
     }
 
-    /// Whether a member was healthy, is not known to crash or to have failed, and has only upkeep steps.
+    /// Whether a member, as first observed, is expected to stay up throughout the run. Members whose crash or failure
+    /// is already known are left out.
     fn should_keep_running(&self, member: &LiveMember) -> bool {
         let name = self.plan.name(member);
         member.health == Health::Healthy

@@ -50,7 +50,7 @@ enum WatchKind {
 pub(super) struct WatchTimer {
     /// When the current pause began. The next observation clears it.
     pause_began: Option<Duration>,
-    /// The total time spent watching.
+    /// The time spent watching changed members since the last action.
     spent: Duration,
     /// The last watch that the operator was told about.
     announced: Option<(MemberId, WatchKind)>,
@@ -125,7 +125,8 @@ impl<'a> CanaryGate<'a, '_> {
         watches.into_iter().min_by_key(|watch| watch.healthy_for)
     }
 
-    /// Whether an action begins to change or remove another member, and is not a repair.
+    /// Whether an action extends the change to one more member, and so must wait for the canaries. Repairs do not
+    /// count.
     fn spreads_change(&self, action: &Action) -> bool {
         let plan = self.progress.plan;
         let op = action.op();
