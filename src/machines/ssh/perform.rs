@@ -24,7 +24,8 @@ use crate::topology::{DataPolicy, SettingsPolicy};
 /// How many times the host is probed for the effect of a start, at intervals of one second.
 const PROBES_AFTER_START: usize = 20;
 
-/// How long the early check of the next host may delay the end of a restart. After that, its connection is closed.
+/// How long a finished restart waits for the background probe of the next host to restart. After that, the probe's
+/// connection is closed.
 const NEXT_HOST_GRACE: Duration = Duration::from_secs(2);
 
 impl SshDriver {

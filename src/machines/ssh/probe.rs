@@ -222,7 +222,7 @@ impl<'a> ProbedHost<'a> {
             .await
     }
 
-    /// Adds the member's recent crashes.
+    /// Reads the member's recent crashes from its supervisor, and adds them to the facts.
     pub(super) async fn add_crashes(&mut self) -> Result<(), Finding> {
         self.facts.crash_history = self.inventory.session.crash_history(&self.facts).await?;
         Ok(())
@@ -302,7 +302,7 @@ struct FirstProbeRound<'a> {
     /// Whether each host also connects to the client ports of the others.
     tries_clients: bool,
     hosts: MemberSites,
-    /// The file of each pod and compose service, by host and supervisor.
+    /// The pod manifests and compose files that a new member can inherit, by host and supervisor name.
     inheritable: BTreeMap<(String, String), InstallationTemplate>,
 }
 
@@ -382,8 +382,7 @@ impl FirstProbeRound<'_> {
         Ok(facts)
     }
 
-    /// Runs the second round for the location that the file names, for a member that currently runs elsewhere on its
-    /// host.
+    /// Checks the unit and directories that a member must move to on its host to match the topology file.
     async fn relocation(
         &self,
         inventory: &mut HostInventory<'_>,

@@ -43,8 +43,8 @@ const IF_KNOWN: [(&str, &str); 4] = [
 pub(super) struct SshHostConfig(BTreeMap<String, String>);
 
 impl SshHostConfig {
-    /// Runs `ssh -G`, which connects to nothing. A failure is ignored: the login then fails in the same way, and says
-    /// why.
+    /// Reads a host's ssh configuration with `ssh -G`, which connects to nothing. A failure is ignored: the login then
+    /// fails in the same way, and says why.
     pub(super) async fn read(arguments: &[String], host: &str) -> Self {
         let mut ssh = Command::new("ssh");
         ssh.args(arguments).args(["-G", "--", host]).stdin(Stdio::null()).kill_on_drop(true);
@@ -59,7 +59,7 @@ impl SshHostConfig {
         Self(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
     }
 
-    /// The arguments that override the configuration.
+    /// Returns the `-o` arguments that override the user's ssh configuration.
     pub(super) fn overrides(&self) -> Vec<String> {
         let mut options = Vec::from(ALWAYS.map(str::to_owned));
         let known = IF_KNOWN.iter().filter(|(name, _)| self.get(name).is_some());

@@ -27,7 +27,7 @@ pub(in crate::machines::ssh) async fn boot_id(
     id.ok_or_else(|| session.cannot_look().detail("it shows no boot id"))
 }
 
-/// Builds the probe command whose output [`HostInventory::boot_facts`] parses.
+/// Builds the probe command that checks whether etcd would start, and its disks be mounted, after a reboot.
 pub(super) fn next_boot(facts: &HostFacts) -> String {
     let units = match &facts.supervisor {
         Supervisor::Unit(unit) => question("disabled_units", [&unit.name]),

@@ -10,7 +10,8 @@ use crate::evidence::hosts::{
 };
 use crate::machines::ssh::probe::session::{ProbeAnswer, ProbeSession, question};
 
-/// A pod's container that is younger than this many seconds may have started after the processes were listed.
+/// The age in seconds below which a pod's container without a process does not count as crashed. It may have started
+/// after the processes were listed.
 const PROBE_SECONDS: u64 = 10;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]

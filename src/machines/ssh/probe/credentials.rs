@@ -24,7 +24,7 @@ pub(in crate::machines::ssh) struct EtcdOnHost {
 
 /// How to translate the paths in etcd's settings into host paths.
 enum PathResolution {
-    /// Through `/proc` of the process with this id, which also works if it is in a container.
+    /// Paths are resolved through `/proc/PID` of this process, which also works if it is in a container.
     OfProcess(u32),
     OfSupervisor(Box<Supervisor>),
 }

@@ -62,8 +62,10 @@ impl HostInventory<'_> {
         })
     }
 
-    /// Chooses the installation that uses the member's data. If there is no data, chooses the installation that is
-    /// most like that of `peer`.
+    /// Finds the target's data and installation on the host.
+    ///
+    /// Unless the target names an installation, chooses the one that uses the member's data. Without data, guesses from
+    /// names, client URLs and how `peer` runs etcd.
     pub(super) fn find_member(
         &self,
         target: &ProbeTarget,

@@ -237,7 +237,7 @@ impl<'a> HostInventory<'a> {
         Ok(self.engines.volumes.len() > before)
     }
 
-    /// Reads units, manifests and compose files, and fetches the files that the readers ask for until none is missing.
+    /// Finds the host's installations in its units, manifests and compose files, fetching each file that they refer to.
     async fn read_installations(&mut self) -> Result<(), Finding> {
         for _ in 0..MAX_ROUNDS {
             let units = self

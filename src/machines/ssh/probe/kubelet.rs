@@ -8,7 +8,7 @@ use crate::config::FetchedFiles;
 use crate::evidence::hosts::ManifestState;
 use crate::machines::ssh::probe::installation::{Installation, InstallationTemplate};
 
-/// kubeadm's paths. They are assumed if no kubelet runs, because only its command line names others.
+/// kubeadm's directory for static pods. It is assumed if no kubelet's flags or configuration name one.
 const USUAL_FOLDER: &str = "/etc/kubernetes/manifests";
 const USUAL_CONFIGURATION: &str = "/var/lib/kubelet/config.yaml";
 

@@ -70,7 +70,7 @@ fn addresses(member: &LiveMember, sites: &MemberSites) -> BTreeSet<IpAddr> {
     all.filter_map(|address| address.parse().ok()).collect()
 }
 
-/// Returns the time until every peer's streams have been quiet for long enough, or `None` if a stream is missing.
+/// Returns the time until every peer's raft streams count as accepted, or `None` if a stream is missing.
 fn settles_in(
     connections: &[InboundPeerConnection],
     own: &BTreeSet<IpAddr>,

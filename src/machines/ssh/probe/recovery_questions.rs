@@ -51,7 +51,7 @@ impl ProbedHost<'_> {
             && self.found.installation.as_ref().is_some_and(Installation::is_in_use)
     }
 
-    /// Asks the binary of a plain unit for its version.
+    /// Asks the installed etcd binary for its version. Works only if a systemd unit runs it without a container.
     pub(in crate::machines::ssh) async fn installed_version(
         &self,
     ) -> Result<Option<Version>, Finding> {

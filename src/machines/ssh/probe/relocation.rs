@@ -6,14 +6,14 @@ use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::HostInventory;
 use crate::machines::ssh::probe::parse::{DataAndWalDirs, RawDirectory};
 
-/// A member whose location differs from the file's.
+/// A member that runs in a different unit or directory than the topology file specifies.
 pub(super) struct DisplacedMember {
     /// The member at the location where it currently runs.
     pub in_use: ProbeTarget,
-    /// A new member at the file's location.
+    /// The new member that would replace this one, in the unit and directories that the topology file specifies.
     pub successor: ProbeTarget,
     pub differences: Vec<LocationMismatch>,
-    /// The data at the file's location, apart from the member's own.
+    /// Other data that already occupies the directories that the member should move to.
     pub obstacle: Option<DataDirectory>,
 }
 
@@ -37,7 +37,7 @@ impl ProbeTarget {
 }
 
 impl HostInventory<'_> {
-    /// The directories that [`Self::displaced`] needs, besides the target's candidates.
+    /// Returns the extra directories to read, to find a member that is not where the topology file says.
     pub(super) fn other_places(&self, target: &ProbeTarget) -> Vec<DataAndWalDirs> {
         let Some(anywhere) = target.anywhere() else { return Vec::new() };
         self.candidates(&anywhere).into_iter().chain(target.data_without_wal()).collect()

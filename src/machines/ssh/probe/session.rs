@@ -12,7 +12,7 @@ use crate::evidence::debug_log;
 use crate::machines::script::quote;
 use crate::machines::ssh::script_runner::{PROBE_FUNCTIONS, SshClient};
 
-/// How long a host may stay silent. It is short, in case a disk hangs.
+/// How long a host may stay silent before its probe fails. It is short, in case a disk hangs.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone)]

@@ -11,8 +11,8 @@ use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::session::{ProbeAnswer, question};
 
 impl Installation {
-    /// Builds the probe command that has compose or podman validate the files. `edited` holds those that a start would
-    /// write.
+    /// Builds the probe command that validates the member's compose or Quadlet files with the host's own compose or
+    /// podman. `edited` holds the files that a start would write.
     pub(in crate::machines::ssh::probe) fn consumer_question(
         &self,
         edited: &[FileWrite],
