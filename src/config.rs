@@ -55,7 +55,7 @@ pub(crate) use systemd::service::SystemdService;
 /// The maximum number of edits to write one setting. Each edit removes at most one definition of the setting.
 const MAX_STEPS: usize = 16;
 
-/// Settings without their origin. An empty value means that the setting is unset, as it does for etcd.
+/// The value of each setting, without the file that stores it. An empty value means unset, as it does for etcd.
 pub(crate) type SettingValues = BTreeMap<SettingName, String>;
 
 /// The settings that etcd gets at its next start.
@@ -63,8 +63,8 @@ pub(crate) type SettingValues = BTreeMap<SettingName, String>;
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Stored")]
 pub(crate) struct StoredSettings {
-    /// Each setting that takes effect. A setting with an empty value only records where a value must be
-    /// written.
+    /// The settings that take effect, by name. An entry with an empty value is unset, and only shows where a value must
+    /// be written.
     pub settings: BTreeMap<SettingName, StoredSetting>,
     /// Where a new setting of etcd can be written. The first place is the usual one on this host.
     pub for_flags: Vec<SettingLocation>,
@@ -79,7 +79,7 @@ pub(crate) struct StoredSettings {
 pub(crate) struct StoredSetting {
     /// The value, as the process gets it.
     pub value: String,
-    /// The file that defines the setting.
+    /// The file that defines the setting, or `container NAME` if only the container engine stores it.
     pub file: String,
     /// Where a new value is written. If a package owns the defining file, this is a different file.
     pub place: SettingLocation,
@@ -98,9 +98,9 @@ pub(crate) struct SettingWrite {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "NotUnderstood")]
 pub(crate) struct HostConfigError {
-    /// The file that has the problem.
+    /// The file that has the problem, or `container NAME` for a container that no file describes.
     pub file: String,
-    /// The reason: "`/opt/run-etcd` is a wrapper script".
+    /// A description of the problem, such as "`/opt/run-etcd` is a wrapper script".
     pub why: String,
 }
 

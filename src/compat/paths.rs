@@ -49,7 +49,7 @@ pub mod preflight {
     pub use crate::compat::host_check::{Peers, judge};
 }
 
-/// The steps of each change.
+/// The sequence of steps that carries out each member's change.
 pub mod recipe {
     pub use crate::plan::order::steps_of_a_change::{Sequence, sequences};
 }

@@ -27,7 +27,7 @@ use crate::topology::{Topology, TopologyFile};
 pub struct PlanOptions {
     /// The topology file, and its digest.
     pub source: Source,
-    /// Warnings about the file.
+    /// Warnings about the topology file.
     pub warnings: Vec<Finding>,
     /// Restarts and replacements requested on the command line.
     pub requests: Requests,
@@ -78,7 +78,7 @@ fn in_format_2(document: PlanDocument) -> Plan {
     Plan { plan_id: json::digest(&plan), ..plan }
 }
 
-/// Returns the request for a change that a plan of format 1 or 2 can hold.
+/// Builds the request to plan a change. It leaves out steps that disarm an alarm, which formats 1 and 2 cannot hold.
 pub(super) fn change_request(members: Requests, allow_outage: bool) -> PlanRequest {
     let change = ChangeRequest { members, omits_disarm: true, ..ChangeRequest::default() };
     PlanRequest { task: PlanTask::Change(change), allow_outage, ..PlanRequest::default() }
@@ -98,7 +98,7 @@ pub fn between(
     diff::between(topology, live, asked, &BTreeSet::new())
 }
 
-/// Finds the safest order, or reports why no order is safe.
+/// Finds the safest order for the steps in `graph`, or reports why no order is safe.
 pub fn safest(graph: &Graph<'_>, plan: &Plan) -> Result<Order, Vec<Finding>> {
     order::find_safest(graph, plan, &NamedEvidence::default())
 }

@@ -170,14 +170,16 @@ impl<'p> Run<'p> {
 pub struct Known<'p> {
     /// The plan that is performed.
     pub plan: &'p Plan,
-    /// The last successful observation.
+    /// The last successful observation of the cluster. Its members' health is updated when a later one gets no answer.
     pub seen: Observation,
-    /// The actions that this run has completed on hosts, and its backup.
+    /// The host and maintenance actions that count as done, including those that an earlier run is assumed to have
+    /// finished.
     pub done: Vec<Action>,
 }
 
 impl Known<'_> {
-    /// Records an observation. Getting no answer is expected if the plan has left too few voters running.
+    /// Records an observation, and returns the model of the cluster. Getting no answer is not an error if the plan has
+    /// left too few voters running.
     pub fn take(
         &mut self,
         look: Result<Observation, Vec<Finding>>,
@@ -206,7 +208,8 @@ impl Known<'_> {
     }
 }
 
-/// Refuses a plan if a disk has reappeared since it was made, or is ahead of the disk that it starts from.
+/// Refuses a recovery if the disks have changed since it was planned: for example, a disk has reappeared, or is ahead
+/// of the disk that the plan recovers from.
 pub fn check_disks(plan: &Plan, disks: BTreeMap<Name, Option<Disk>>) -> Result<(), Finding> {
     stale::disks::check_disks(&plan.clone().into(), disks)
 }

@@ -47,7 +47,8 @@ impl ConfigFile {
         stored.for_flags = vec![self.place.clone()];
     }
 
-    /// Returns the next edit for `write`. A key that occurs twice takes two edits to remove.
+    /// Returns an edit that sets or removes one setting in this file. A key that occurs twice takes two edits to
+    /// remove.
     pub(super) fn edit(&self, write: &SettingWrite) -> Result<FileEdit, HostConfigError> {
         let key = &write.key;
         let refusal = |why: String| HostConfigError::new(&self.place.file, why);

@@ -10,7 +10,7 @@ pub(super) enum FlagType {
     Duration,
     /// Comma-separated words. The configuration file has them as a list.
     List,
-    /// Comma-separated URLs. The configuration file has them as one string too.
+    /// Comma-separated URLs. The configuration file has them as one string, not as a list.
     Urls,
     Directory,
     Text,

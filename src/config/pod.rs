@@ -46,7 +46,7 @@ impl EtcdPod {
     }
 }
 
-/// Whether a text that cannot be parsed has etcd as an image, or as an item of a command.
+/// Guesses whether a manifest that cannot be parsed runs etcd, from the lines that look like an image or a command.
 fn looks_like_etcd(text: &str) -> bool {
     let is_telling = |line: &&str| {
         let line = line.trim_start();

@@ -65,7 +65,7 @@ const ONCE_EXPERIMENTAL: &str = "bootstrap-defrag-threshold-megabytes compact-ha
      peer-skip-client-san-verification snapshot-catchup-entries warning-apply-duration \
      watch-progress-notify-interval";
 
-/// Values that are newer than their flag, in the form of [`ADDED`]. A feature gate counts as a value.
+/// Values and feature gates that are newer than their flag, as `(first releases that accept the value, flag, value)`.
 const ADDED_VALUES: [(&[Version], &str, &str); 3] = [
     (&[v(5, 32), v(6, 13)], "v2-deprecation", "write-only-skip-check"),
     (&[v(7, 0)], "feature-gates", "FastLeaseKeepAlive"),

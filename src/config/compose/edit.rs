@@ -78,7 +78,8 @@ impl ComposeProject {
     }
 }
 
-/// Fails if an edit changed more than one service's settings, for example through a YAML anchor or a shared file.
+/// Fails if an edit changed anything besides the settings of the service `name`, for example through a YAML anchor or a
+/// shared file.
 fn verify_the_rest(
     name: &str,
     before: &MergedComposeProject,

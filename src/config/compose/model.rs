@@ -12,7 +12,7 @@ use crate::config::disk_overlay::DiskOverlay;
 use crate::config::text::yaml::YamlDocument;
 use crate::config::{FetchedFile, HostConfigError, SettingLocation, SettingSyntax, StoredSetting};
 
-/// The top-level sections of a compose file, which declare the resources that services refer to by name.
+/// The top-level compose sections that declare resources, which services refer to by name.
 pub(super) const SECTIONS: [&str; 4] = ["configs", "networks", "secrets", "volumes"];
 
 pub(super) struct MergedComposeProject<'p> {
@@ -20,7 +20,7 @@ pub(super) struct MergedComposeProject<'p> {
     pub files: Vec<FetchedFile>,
     pub variables: ComposeVariables,
     pub services: BTreeMap<String, ComposeServiceDefinition>,
-    /// The project's name and the [`SECTIONS`].
+    /// The merged top-level fields that all services share: `name`, `configs`, `networks`, `secrets` and `volumes`.
     pub shared: Map<String, Value>,
 }
 
@@ -32,7 +32,7 @@ pub(super) struct ComposeServiceDefinition {
     /// The variables of the container, from `env_file` and `environment`.
     pub environment: BTreeMap<String, StoredSetting>,
     pub env_files: Vec<FetchedFile>,
-    /// The reasons why Compose may read the service differently, such as an unknown variable.
+    /// The reasons why this definition may differ from what Compose would run, such as an unknown variable.
     pub doubts: Vec<HostConfigError>,
     /// The first file that has the service.
     file: String,

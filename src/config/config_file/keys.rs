@@ -6,7 +6,7 @@ use crate::config::SettingName;
 use crate::config::flag_types::{self, FlagType};
 use crate::config::text::yaml;
 
-/// The flags whose key in the file differs from their name, each with its space-separated key path.
+/// The flags whose key in etcd's configuration file differs from their name, each with its space-separated key path.
 pub(super) const PATHS: [(&str, &str); 25] = [
     ("auto-tls", "client-transport-security auto-tls"),
     ("cert-file", "client-transport-security cert-file"),
@@ -64,7 +64,8 @@ pub(super) fn path_of(flag: &str) -> Option<Vec<&str>> {
     has_key.then(|| path.split(' ').collect())
 }
 
-/// Converts a flag's value to the type that the file requires. Returns `None` if it is invalid for the flag too.
+/// Converts a flag's value to the YAML type that etcd's configuration file requires. Returns `None` if the value does
+/// not parse as that type.
 pub(super) fn typed(key: &SettingName, value: &str) -> Option<Value> {
     match key.flag_type().unwrap_or_else(|| FlagType::guessed(value)) {
         FlagType::Boolean => flag_types::boolean(value).map(Value::Bool),

@@ -6,7 +6,8 @@ use serde_yaml::Value;
 
 use crate::base::url::{Url, Urls};
 
-/// Returns the URLs of the probes of etcd's container. A port may be named, and no host means the node's address.
+/// Returns the URLs of the HTTP probes of etcd's container, with named ports resolved. A probe without a host uses the
+/// node's address, which is written as `0.0.0.0`.
 pub(super) fn urls(manifest: &str) -> Urls {
     let pod: Value = serde_yaml::from_str(manifest).unwrap_or_default();
     let containers = pod.get("spec").and_then(|spec| spec.get("containers")?.as_sequence());
