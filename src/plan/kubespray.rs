@@ -59,7 +59,7 @@ pub(super) fn from_record(plan: &PlanDocument, evidence: &Evidence) -> Option<Fi
     Some(finding)
 }
 
-/// Builds the warning without any hint.
+/// Builds the warning that the next run of kubespray may undo the plan. The caller adds the hints.
 pub(super) fn warning(plan: &PlanDocument) -> Finding {
     let stale_version = new_version(plan).map(|version| {
         format!(
@@ -81,8 +81,9 @@ pub(super) fn new_version(plan: &PlanDocument) -> Option<Version> {
     })
 }
 
-/// Returns the hint for the `etcd` group, if the plan adds or drops a host. Before the apply, kubespray would add a new
-/// host as a voter that cannot start.
+/// Returns the hint to update the inventory's `etcd` group, if the plan adds or drops a host.
+///
+/// That update must wait until after the apply, or kubespray would add a new host as a voter that cannot start.
 pub(super) fn group_hint(plan: &PlanDocument) -> Option<Text> {
     let (live, wanted) = (&plan.base.members, &plan.topology.members);
     let has_same_hosts = live.len() == wanted.len()
@@ -118,7 +119,7 @@ fn changes_members_or_version(plan: &PlanDocument) -> bool {
         || group_hint(plan).is_some()
 }
 
-/// Whether the cluster has the file's members after this plan.
+/// Whether the plan has steps and applies the file's member list, as an ordinary change, a bootstrap or a restore does.
 fn applies_members(plan: &PlanDocument) -> bool {
     let is_full_change = plan.purpose() == PlanPurpose::Change && !plan.leaves_file_out();
     !plan.steps.is_empty() && (is_full_change || plan.new_cluster().is_some())

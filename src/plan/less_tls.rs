@@ -134,7 +134,8 @@ fn models<'p>(plan: &'p PlanDocument, job: &Job, of_peers: bool) -> Vec<&'p Live
     if of_peers && !others.is_empty() { others } else { own }
 }
 
-/// Warns of the protections that all settings in `before` have, and `after` lacks.
+/// Warns of the TLS protections that a member lacks when it starts with `after`. `before` has the settings of each
+/// member that it is compared with, and only protections that they all have count.
 fn warning(
     job: &Job,
     of_peers: bool,

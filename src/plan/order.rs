@@ -153,7 +153,7 @@ struct OrderSearch<'g> {
     dead_ends: BTreeSet<BTreeSet<NodeIndex>>,
     /// The number of nodes completed at the deepest point of the search.
     farthest: usize,
-    /// The findings that blocked the remaining nodes at that point.
+    /// The findings that blocked the search at its deepest dead end. They are reported if no order is safe.
     obstacles: Vec<Finding>,
 }
 

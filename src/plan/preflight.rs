@@ -173,7 +173,8 @@ pub(crate) fn review(
     review
 }
 
-/// Returns the hint for a new member whose host cannot be read. A file needs at least one voter.
+/// Returns the hint for a new member whose host cannot be read. It suggests removing the member from the file, unless
+/// that would leave no voter.
 fn without_host_of(member: &Name, topology: &Topology) -> String {
     if topology.members.iter().any(|other| other.role == Role::Voter && other.name != *member) {
         format!("to continue without this member: remove {member} from the file")

@@ -210,8 +210,9 @@ impl Plan {
         (discards && member.health == Health::Healthy).then_some(VerifiedFor::Removals)
     }
 
-    /// The new host of a member, if this action leads up to its streamed move and the member still serves. The copy
-    /// waits until leadership has moved, so a change of leader does not count.
+    /// Returns the host to which a member's data can be copied ahead of `action`, while the member still serves.
+    ///
+    /// The action must lead up to a streamed move. A leadership transfer does not count, because the copy waits for it.
     fn copy_ahead_to(&self, action: &Action, live: &Observation) -> Option<&str> {
         if action.op().is_upkeep() {
             return None;

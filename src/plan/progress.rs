@@ -147,10 +147,10 @@ impl<'p> Progress<'p> {
 }
 
 impl PlanDocument {
-    /// Whether this member's health was unknown to a recovery that only starts and stops members.
+    /// Whether the run should not count on this member for a quorum, because its health was unknown when a recovery
+    /// that only starts and stops members was planned.
     ///
-    /// The run must not wait for a quorum with such a member: the first started member does not answer until the next
-    /// has started.
+    /// Counting on it would stall the run: the first started member does not answer until the next has started.
     fn does_without(&self, name: &Name) -> bool {
         let only_starts =
             self.steps.iter().all(|step| matches!(step.op(), Op::Start { .. } | Op::Stop { .. }));

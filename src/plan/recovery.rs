@@ -49,7 +49,8 @@ pub(super) enum RecoveryMethod<'a> {
     Start { named: &'a BTreeSet<Name>, reverted: &'a BTreeSet<Name> },
 }
 
-/// Proposes a restart of the old cluster if enough of its data is left, and otherwise the restore of a new cluster.
+/// Proposes the steps of a recovery. It restarts the old cluster if enough data is left and no backup was given.
+/// Otherwise it restores a new cluster, if `means` allows that.
 pub(super) fn propose(
     draft: &mut PlanDraft,
     remains: &RecoveryEvidence,

@@ -18,7 +18,7 @@ struct InventoryHost<'a> {
     variables: Option<AnsibleVariables>,
 }
 
-/// Returns the lines of the snippet: the variables that all hosts share, and then those of each host.
+/// Returns the lines of YAML to merge into kubespray's inventory: the shared variables, and then those of each host.
 pub(super) fn snippet(
     plan: &PlanDocument,
     sites: &MemberSites,
@@ -94,7 +94,8 @@ impl<'a> InventoryHost<'a> {
     }
 }
 
-/// Returns the variables in a host's environment file.
+/// Returns the variables in a host's environment file. If kubespray did not write that file, variables that are not
+/// etcd settings are taken from a peer.
 fn current_settings(entry: &MemberSpec, sites: &MemberSites, file: KubesprayFile) -> SettingValues {
     let facts = sites.of_entry(&entry.name).and_then(|site| site.facts().ok());
     let mut settings =

@@ -131,7 +131,7 @@ struct HostVariables {
     remaining: SettingValues,
     /// The variables that kubespray defines for individual settings, such as `etcd_snapshot_count`.
     own: AnsibleVariables,
-    /// The entries of `etcd_extra_vars` that override a fixed line.
+    /// The entries of `etcd_extra_vars` that override a value hard-coded in kubespray's template.
     extra: SettingValues,
 }
 
@@ -195,7 +195,8 @@ impl HostVariables {
         );
     }
 
-    /// Uses kubespray's tracing block only if it fits: the block always sets the instance id to the member's name.
+    /// Assigns the tracing settings to kubespray's tracing variables. Those always set the instance id to the member's
+    /// name, so with any other id the settings are left for `etcd_extra_vars`.
     fn take_tracing(&mut self, entry: &MemberSpec) {
         const ENABLE: &str = "ETCD_EXPERIMENTAL_ENABLE_DISTRIBUTED_TRACING";
         const INSTANCE: &str = "ETCD_EXPERIMENTAL_DISTRIBUTED_TRACING_INSTANCE_ID";

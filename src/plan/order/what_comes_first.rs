@@ -49,7 +49,8 @@ pub fn required(plan: &Plan) -> Result<Graph<'_>, Finding> {
     with_first_restarts(plan, &[])
 }
 
-/// Like [`required`], but the restarts begin with these members, in this order.
+/// Builds the dependency graph of all changes, preferring to restart the members in `first` before the others, in that
+/// order. Refuses a cycle.
 pub(crate) fn with_first_restarts<'p>(
     plan: &'p Plan,
     first: &[Name],
@@ -184,8 +185,9 @@ fn correct_addresses_first(graph: &mut Graph<'_>, plan: &Plan) {
     }
 }
 
-/// Whether a voter that stays on its machine gets new peer URLs, and its current ones may be unreachable. If they work,
-/// the change is postponed, because a restart is less risky in a larger cluster.
+/// Whether a sequence corrects a voter's peer URLs that may be unreachable, and so must run before any join.
+///
+/// A change of URLs that work can wait, because a restart is less risky in a larger cluster.
 fn may_be_listed_wrongly(sequence: &Sequence<'_>, plan: &Plan) -> bool {
     let Some((new, old)) = sequence.wanted.zip(sequence.live) else { return false };
     let stays = sequence.change.kind != ChangeKind::Move && old.role == Role::Voter;

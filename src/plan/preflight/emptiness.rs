@@ -54,7 +54,7 @@ pub(crate) fn of_hosts(plan: &Plan, hosts: &MemberSites) -> Vec<Finding> {
     plan.topology.members.iter().filter_map(problem).collect()
 }
 
-/// Like [`of_hosts`], but based only on the data directories.
+/// Returns the findings that block a bootstrap, based only on inspections of the data directories.
 pub fn of_disks(plan: &Plan, remains: &DiskInspections) -> Vec<Finding> {
     let problem = |entry: &MemberSpec| match remains.inspections.get(&entry.name) {
         None => Some(

@@ -34,7 +34,7 @@ use crate::plan::purpose::PlanPurpose;
 enum ProcessOrigin {
     /// The process is the one that ran when the plan was made, or it still shows that process's settings.
     AsBefore,
-    /// A step of this plan started the process, so it has the settings of the file.
+    /// A step of this plan started the process or rebooted its host, so it has the settings that the plan intends.
     StartedByThisPlan,
     /// A service manager started the process after a crash, or a run did and left no evidence. Its settings are
     /// unknown.

@@ -130,7 +130,8 @@ pub(crate) fn moves_only_voter(plan: &Plan) -> bool {
     })
 }
 
-/// The record that the only voter's new host keeps for the next run: the last observation, and the intent.
+/// Builds the record that lets the next run resume a move of the only voter while etcd is down. It holds the last
+/// observation and the intent, and is kept on the new host.
 pub(crate) fn outage_record(plan: &PlanDocument, observation: &Observation) -> Recording {
     let intent = Some(plan.intent(Restarted::default()));
     let live = Observation { last_apply: None, ..observation.clone() };

@@ -6,7 +6,8 @@ use crate::cluster::model::{ClusterModel, Member};
 use crate::plan::document::PlanDocument;
 use crate::plan::progress::stale::disks::another_recovery;
 
-/// The index of the first step that is not done, if the members match the stage after `done` steps or a later one.
+/// Returns the index of the first step that is not done. Refuses the plan as stale if the member list is not what it
+/// expects after `done` or more steps.
 pub(crate) fn position_from(
     plan: &PlanDocument,
     done: usize,
