@@ -57,7 +57,8 @@ pub struct Limits {
     /// How many voter failures the cluster must tolerate: `policy.minCanLose`. Not set for `auto`, or in a plan that
     /// recovers, rolls back or destroys the cluster.
     pub min_can_lose: Option<i64>,
-    /// Whether steps may cause an outage: `--allow-outage`. Also true in a recovery.
+    /// Whether steps may cause an outage: `--allow-outage`. Also true in a plan that recovers, rolls back or destroys
+    /// the cluster.
     pub allow_outage: bool,
 }
 
@@ -93,7 +94,7 @@ type SafetyRule = fn(&RuleContext<'_>) -> Option<Finding>;
 /// the correct copy.
 const DATA_RULES: &[SafetyRule] = &[divergence::differing_data_does_not_spread];
 
-/// The rules about the model, in reporting order.
+/// The rules that judge an action by the cluster's members, health, versions and alarms, in reporting order.
 const RULES: &[SafetyRule] = &[
     quorum::quorum_is_needed,
     alarms_and_elections::nothing_disturbs,

@@ -91,7 +91,7 @@ impl ClusterStatus {
         Self { databases, ..self }
     }
 
-    /// Adds the certificates. Their warnings leave the cluster healthy.
+    /// Adds the certificates in use and any warnings about them. Those warnings do not mark the cluster as unhealthy.
     pub(crate) fn with_certificates(mut self, certificates: Certificates) -> Self {
         self.warnings.extend(certificates.warnings(&self.live));
         Self { certificates, ..self }

@@ -108,8 +108,9 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
     format!("{what}{by_hand}").into()
 }
 
-/// Whether `host` appears in the URLs of the step's entry, or there is no entry. Otherwise the host comes from
-/// `host.address`, which is easily forgotten when an entry is edited.
+/// Whether a step's title can omit `host`: it is in the member's URLs, or the file has no entry for the member.
+///
+/// Any other host is shown, because it comes from `host.address`, which is easily forgotten when an entry is edited.
 fn is_in_urls(plan: &Plan, step: &Step, host: &str) -> bool {
     let Some(entry) = plan.topology.member(&step.action.member) else { return true };
     entry.peer_urls.iter().chain(&entry.client_urls).any(|url| url.host() == host)
@@ -126,8 +127,8 @@ fn sizes(plan: &Plan, live: Option<&LiveMember>, expected: Option<Size>) -> Opti
     })
 }
 
-/// If the data of a step's member is copied ahead, returns the number of the step that the copy precedes, and the new
-/// host.
+/// If the step's member moves and its data is pre-copied to the new host, returns the number of the step before which
+/// the copy runs, and that host.
 fn copied_ahead(plan: &Plan, step: &Step) -> Option<(usize, String)> {
     plan.streamed_move(&step.action.member)?;
     plan.preparations().into_iter().find_map(|(before, preparation)| match preparation {
@@ -138,7 +139,8 @@ fn copied_ahead(plan: &Plan, step: &Step) -> Option<(usize, String)> {
     })
 }
 
-/// The display name of a step's member. The plan uses the id if another member has the same name.
+/// Returns the name to show for a step's member. A member that the plan calls by its id, because its successor takes
+/// its name, is shown as "the old m1".
 fn member(plan: &Plan, step: &Step, live: Option<&LiveMember>) -> String {
     let name = &step.action.member;
     let own = live.and_then(|live| live.name.as_ref()).filter(|own| *own != name);
@@ -171,7 +173,8 @@ fn reasons(plan: &Plan, step: &Step) -> Vec<Text> {
     [Text::from(&step.reason)].into_iter().chain(order).collect()
 }
 
-/// Like [`title`], but says "rename" if the plan's view of the hosts shows that the step keeps the data.
+/// Returns a step's title, corrected by what was read from the hosts: a wipe that will keep the data says "rename"
+/// instead of "delete".
 pub(crate) fn checked_title(plan: &PlanDocument, step: &Step) -> Text {
     if plan.relocated_by(step).is_none() {
         return title(plan, step);

@@ -13,7 +13,7 @@ use crate::report::{Depth, Report, Section, Sign, explanation, label, without_re
 
 const WIDTH: usize = 80;
 
-/// The margin of the lines that belong to a row of a table.
+/// The indentation of the remarks and reasons that are printed below a table row.
 const BELOW_ROW: &str = "         ";
 
 pub(super) const PLAIN: Ink = Ink::new();

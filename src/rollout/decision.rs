@@ -15,7 +15,8 @@ pub struct RolloutCluster {
     pub reviews: Vec<Review>,
     /// Whether this run is for the cluster's file: its push or pull request changed the file, or `apply` was given it.
     pub is_in_push: bool,
-    /// Whether a commit newer than this run's has changed the cluster's file, or an earlier one in the written order.
+    /// Whether a commit newer than this run's has changed the file of this cluster, or of a cluster before it in the
+    /// configured rollout order.
     pub is_outdated: bool,
     /// Whether this job's apply of the cluster failed.
     pub has_failed: bool,
@@ -64,13 +65,15 @@ pub struct Review {
     pub shown: Option<ReviewedPlan>,
     /// Whether a run has seen the cluster match its file and be healthy.
     pub is_done: bool,
-    /// Whether a run has recorded that the change was applied. The cluster remembers only its last change.
+    /// Whether the comment records the change as applied. It is recorded there because the cluster remembers only its
+    /// last change.
     pub is_used_up: bool,
     /// The number of commits known to be newer than the stop of the pull request's rollout. `None` if no stop applies.
     pub stop_age: Option<usize>,
     /// Whether a person has started or repeated this run to resume the pull request's stopped rollout.
     pub is_resumed: bool,
-    /// The file of an earlier cluster in which the change was reverted, unless a person has released it with this run.
+    /// The file of the earlier cluster whose revert of this change holds it back here. `None` if there is no such
+    /// revert, or a person has overridden the hold with this run.
     pub held_by_revert_in: Option<String>,
     /// The members that were down before the rollout. Only comments of etcdplan 0.3 have this list, because that
     /// release did not record it in the cluster.
@@ -129,7 +132,7 @@ pub enum StopReason {
     Reverted,
     /// The cluster got its change, and lost it again before a run saw it healthy.
     Undone,
-    /// The cluster has not been healthy since its change.
+    /// The cluster has no reviewed change left to apply, but it is unhealthy.
     Unwell,
     /// A newer commit has changed the file of this cluster, or of an earlier one.
     Outdated,
@@ -183,8 +186,8 @@ impl RolloutDecision {
 }
 
 impl RolloutCluster {
-    /// Returns this cluster's own verdict. `is_canary` is true if a later cluster waits for a pull request that also
-    /// changed this one.
+    /// Decides what to do with this cluster, assuming that no earlier cluster blocks it. `is_canary` is true if a later
+    /// cluster waits for a pull request that also changed this one.
     pub(crate) fn verdict(&self, is_canary: bool) -> RolloutDecision {
         let Some(newest) = self.open_reviews().next() else { return RolloutDecision::Pass };
         let is_unproven = is_canary || self.open_reviews().any(Review::is_change);
@@ -321,7 +324,7 @@ impl RolloutCluster {
         self.reviews.iter().take_while(|review| !review.is_done)
     }
 
-    /// The reviews whose change the cluster may lack, whether or not their plan was accepted.
+    /// Returns the open reviews whose change may still have to be applied, including those without a reviewed plan.
     fn pending_reviews(&self) -> impl Iterator<Item = &Review> {
         self.open_reviews().filter(|review| {
             (review.is_change() || review.shown.is_none()) && !self.has_used_up(review)
@@ -370,8 +373,8 @@ impl ReviewedPlan {
         }
     }
 
-    /// Whether the current plan does more than this reviewed one, possibly because the cluster has changed. A reviewer
-    /// could not see that in the diff of the file.
+    /// Whether the current plan goes beyond this reviewed one in a way that edits to the file alone may not explain.
+    /// Reviewers cannot see a change of the live cluster in the file's diff.
     pub fn is_exceeded_by(&self, live: &LiveClusterState) -> bool {
         let is_same_cluster = self.members.as_ref() == Some(&live.members)
             && self.stamp.iter().all(|it| *it == LastChange::stamp(live.last_change.as_ref()));

@@ -9,8 +9,10 @@ use crate::base::text::sha256;
 use crate::cluster::observation::Observation;
 use crate::evidence::reviewed_scope::{CHANGE_ID_LENGTH, ReviewedScope};
 
-/// The length of an effect's digest. It can be short, because the topology's digest is as long as a change id, so an
-/// author cannot choose the effects.
+/// The number of hex digits in the digest of an effect or a member list.
+///
+/// A few are enough: an author cannot edit the file to craft a collision, because the topology's digest must match too,
+/// and that is as long as a change id.
 const EFFECT_LENGTH: usize = 6;
 
 /// The [`ReviewedScope`] of a plan, shortened to digests.
@@ -25,12 +27,13 @@ pub struct Footprint {
 }
 
 impl Footprint {
-    /// Whether `rest` does nothing that this change does not do, and is no less safe, as in [`ReviewedScope::covers`].
+    /// Whether a review of this plan also approves `rest`, which must have the same topology, no additional effects and
+    /// no lower fault tolerance, as in [`ReviewedScope::covers`].
     pub fn covers(&self, rest: &Self) -> bool {
         self.topology == rest.topology && self.covers_effects_of(rest)
     }
 
-    /// Like `covers`, but ignores whether the topologies are the same.
+    /// Whether `other` has no effects beyond this plan's, and no lower fault tolerance. The topologies may differ.
     pub(crate) fn covers_effects_of(&self, other: &Self) -> bool {
         self.effects.is_superset(&other.effects) && self.can_lose <= other.can_lose
     }

@@ -9,9 +9,10 @@ use crate::rollout::decision::{RolloutCluster, RolloutDecision};
 /// The point in the commit history at which a rollout stopped, after a job began to apply it and did not succeed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RolloutStop<Commit> {
-    /// The stop has no commit, as when the job recorded no end or could not fetch the branch. Any commit may be older.
+    /// The rollout stopped at an unknown point, as when the job recorded no end or could not fetch the branch. No
+    /// commit counts as merged after the stop.
     Undated,
-    /// The commits after this one were merged after the stop.
+    /// The rollout stopped with the branch at this commit, so any later commit was merged after the stop.
     At(Commit),
 }
 

@@ -18,7 +18,8 @@ struct ClientChange {
     source: &'static str,
 }
 
-/// The known changes, except those that only affect clients that exceed their permissions, as in nested transactions.
+/// The known changes in etcd that can lock clients out. Omits those that only affect clients that exceed their
+/// permissions, as in nested transactions.
 ///
 /// The change log of 3.5 also drops the path `/v3beta`, but 3.5 and 3.6 still serve it.
 const CLIENT_CHANGES: &[ClientChange] = &[

@@ -33,7 +33,7 @@ pub(crate) struct NamedEvidence {
     /// The state of each member's database. Absent while steps are judged in advance: sizes and snapshot transfers
     /// change from one step to the next.
     pub databases: Option<Databases>,
-    /// The next quota of each member that the plan starts with a known limit.
+    /// The database quota that each member will have once the plan starts it. Unknown and disabled quotas are omitted.
     pub next_quotas: BTreeMap<Name, NextQuota>,
     /// The members on whose host the `install` hook may have left an etcd that has not run there yet.
     pub untried_installs: BTreeSet<Name>,
@@ -58,8 +58,8 @@ impl NamedEvidence {
 
     /// Drops the evidence that an action makes outdated, so that later steps can be judged in advance.
     ///
-    /// A member that starts may use other certificates from then on, and one with other peer URLs may be reached, or
-    /// fit its certificate.
+    /// A start may load different certificates. New peer URLs may repair a broken link, or a mismatch with the names in
+    /// the member's certificate.
     pub(crate) fn forget_after(&mut self, action: &Action) {
         if action.op().starts()
             && let Some(id) = self.member(&action.member).map(|member| member.id)

@@ -31,7 +31,7 @@ pub(crate) struct JobResultUpdate<'a> {
     pub run: &'a str,
     pub state: JobResultState,
     pub applied: BTreeSet<usize>,
-    /// The other clusters that are done, including those whose applied change was reverted.
+    /// The positions of the clusters that are done without a change by this job, or whose applied change was reverted.
     pub unchanged: BTreeSet<usize>,
     pub used_up: BTreeSet<usize>,
     pub stop: Option<RolloutStop<String>>,
@@ -52,7 +52,7 @@ pub(crate) enum JobResultState {
     Failed,
     /// A rollout has applied the pull request's changes. The job succeeded, or failed only for another pull request.
     Applied,
-    /// Like `Applied`, but the pull request's clusters got no change other than a revert.
+    /// The job ended without a failure for this pull request, whose clusters got no change other than a revert.
     Finished,
 }
 
@@ -182,7 +182,8 @@ impl JobResult {
         word(&self.marker, "state") == Some("started")
     }
 
-    /// Returns the job's stop. A job that recorded no end counts as stopped at an unknown time.
+    /// Returns the point at which this job stopped the rollout, if it did. A job that recorded no end counts as stopped
+    /// at an unknown time.
     fn stop(&self) -> Option<RolloutStop<String>> {
         if self.lacks_end() { Some(RolloutStop::Undated) } else { self.recorded_stop() }
     }
