@@ -87,8 +87,8 @@ pub struct Cluster {
     files: PemFiles,
     connector: Connector,
     state: Mutex<ClientState>,
-    /// The unresponsive ports that are polled in the background. The wrapper keeps the released type unwind safe, which
-    /// tokio's channels are not.
+    /// The unresponsive ports that are polled in the background. The wrapper keeps `Cluster`, a public type, unwind
+    /// safe, which tokio's channels are not.
     silent: AssertUnwindSafe<SilentPorts>,
 }
 
@@ -337,7 +337,7 @@ impl Cluster {
         self.state().patience.limit(endpoint)
     }
 
-    /// The member endpoints from the last observation, or the configured endpoints before the first one.
+    /// The member endpoints from the last successful observation, or the configured endpoints before the first one.
     fn endpoints(&self) -> Vec<Url> {
         let observed = self.state().endpoints.clone();
         if observed.is_empty() {

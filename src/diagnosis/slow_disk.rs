@@ -14,7 +14,7 @@ use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
 use crate::evidence::speed::{Latency, SpeedMetrics};
 
-/// The multiple of its limit at which a sync counts as a stall.
+/// A disk sync counts as a stall if it takes this many times the operation's latency limit.
 const STALL: u32 = 5;
 
 /// The sync time at which a single sync can cost the leadership. etcd's mixin calls it critical.
@@ -23,8 +23,8 @@ const CRITICAL: Duration = Duration::from_secs(1);
 /// The minimum number of slow samples that count as recurring. Fewer may be chance.
 const RECURRING: u64 = 5;
 
-/// Thresholds for a slow typical sync, as pairs of a sample count and a multiple of the limit. Slower syncs need fewer
-/// samples.
+/// The number of samples needed to call a disk slow, each with the factor by which the typical sync must exceed its
+/// latency limit. Slower syncs need fewer samples.
 const ENOUGH_SAMPLES: [(u64, u32); 3] = [(10, 1), (5, 2), (3, STALL)];
 
 /// The mean value size, in bytes, from which a commit is slow on any disk.

@@ -20,8 +20,8 @@ use crate::evidence::speed::{Latency, ReadLatencies, SpeedMetrics};
 /// The number of probes that etcd records at a time: one on a connection that stays open, and one on a new connection.
 const PAIR: u64 = 2;
 
-/// How many times slower than the fastest link a link must be to get a warning within its limit. It must also exceed a
-/// quarter of that limit.
+/// The factor by which a link must be slower than the fastest one to be reported as an outlier. Its round trip must
+/// also exceed a quarter of the heartbeat interval.
 const NOTABLE: u32 = 10;
 
 pub(crate) struct MeasuredLink<'e> {
@@ -219,7 +219,8 @@ impl MeasuredLink<'_> {
         self.round_trip() > Some(self.limit())
     }
 
-    /// Whether more than 1 % of the probes were too slow even for a new connection.
+    /// Whether the link was slow at times: over 1 % of the probes in one direction, and at least two, were too slow
+    /// even for a new connection. False if either end stalls.
     fn was_slow(&self) -> bool {
         let limit = self.limit() * self.trips_to_connect();
         let mut histories = self.probes().map(|times| &times.since_start);

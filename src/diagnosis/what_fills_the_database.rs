@@ -14,7 +14,7 @@ const NOTABLE: u64 = 8 << 20;
 /// The number of old revisions that is worth reporting, however small they are.
 const MANY_REVISIONS: u64 = 10_000;
 
-/// The number of keys outside a prefix, such as etcdplan's own, below which the prefix counts as holding all keys.
+/// A prefix counts as holding all keys if fewer than this many lie outside it. This allows for etcdplan's own keys.
 const STRAY_KEYS: u64 = 5;
 
 /// The longest time between two compactions that still counts as regular, in seconds.
@@ -229,7 +229,7 @@ fn dominant(keys: &Keyspace, has_most: impl Fn(&NamedUsage) -> bool) -> Option<&
 
 /// The space that one kind of data may take before it needs action: a quarter of the smallest quota.
 struct QuotaShare {
-    /// The limit, or `None` if the quota is unknown or disabled.
+    /// A quarter of the smallest quota, or `None` if no member reports a quota.
     bytes: Option<u64>,
     described: String,
 }

@@ -11,7 +11,7 @@ use crate::cluster::observation::{Disturbance, Observation};
 /// An active alarm.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MemberAlarm {
-    /// `NoSpace` or `Corrupt`.
+    /// The type of alarm: `NoSpace` or `Corrupt`.
     pub kind: Disturbance,
     /// The member that the alarm names, or `None` if that member is not listed or etcd did not name one.
     pub member: Option<MemberId>,

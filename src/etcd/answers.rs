@@ -30,7 +30,7 @@ pub(super) struct ClusterAnswers {
     pub(super) traffic: PeerTraffic,
 }
 
-/// One member's answer.
+/// What one member has answered to the requests of an observation.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MemberAnswer {
     /// The response header, with the member and cluster ids. The cluster id may be 0 if the status was built from the
@@ -40,7 +40,7 @@ pub(super) struct MemberAnswer {
     /// Whether the member served a linearizable read, or denied permission for it. Either proves that it has a leader
     /// with a quorum.
     pub(super) reads: bool,
-    /// The record of the last apply, from that read or, without a leader, from the member's local data.
+    /// The record of the last apply, as read from this member. Without a leader, it comes from the member's local data.
     pub(super) last_apply: Option<LastApply>,
     /// The member list as this member has it. After a linearizable read, the list is up to date.
     ///

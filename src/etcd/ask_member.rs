@@ -231,7 +231,7 @@ fn has_leader(status: &PbStatusResponse) -> bool {
     !status.errors.iter().any(|error| error.contains(NO_LEADER))
 }
 
-/// Converts a member to etcd's format, for survivors of a lost cluster that cannot return a member list.
+/// Converts an observed member back to an entry of etcd's member list, to fill gaps in later answers.
 pub(super) fn listed(member: &LiveMember) -> PbMember {
     PbMember {
         id: member.id.0,

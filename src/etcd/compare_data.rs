@@ -31,7 +31,8 @@ const SMALL: Size = Size(16 << 20);
 /// How long a hash may take for each GiB or part of one: enough for a slow disk.
 const HASH_LIMIT: Duration = Duration::from_secs(120);
 
-/// The maximum number of sampling rounds. Under write load, the members may never be seen at the same revision.
+/// The maximum number of times that a comparison samples the members' revisions. Under write load, they may never be
+/// seen at the same revision.
 const MOST_SAMPLES: usize = 30;
 const SAMPLING: Duration = Duration::from_millis(500);
 
@@ -40,8 +41,8 @@ const SAMPLING: Duration = Duration::from_millis(500);
 const ATTEMPTS: usize = 3;
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// The maximum number of attempts at a verification. It is higher because a compaction between the hashes of two
-/// members spoils an attempt.
+/// The maximum number of attempts to verify that the voters' hashes match. It exceeds `ATTEMPTS` because a compaction
+/// between the hashes of two members spoils an attempt.
 const ATTEMPTS_TO_VERIFY: usize = 6;
 
 /// When a comparison requests the members' hashes.

@@ -28,7 +28,7 @@ use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::evidence::debug_log::LoggedOperation;
 
-/// The size limit for a page. A large member's page is about 200 KB.
+/// The size limit for an HTTP response, in bytes. A large member's metrics page is about 200 KB.
 const PAGE_LIMIT: usize = 8 << 20;
 
 /// How a member should send a page: HTTP's `Accept-Encoding`.

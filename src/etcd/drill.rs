@@ -62,7 +62,8 @@ const SERVER_FLAGS: [&str; 7] = [
 /// The disk space for the WAL, in bytes. etcd reserves two files of 64 MB.
 const WAL_SIZE: u64 = 128_000_000;
 
-/// How long etcd may take to serve, for each GiB or part of one. It reads the whole database first.
+/// How long the restored etcd may take to start, for each GiB of data or part of one. It reads the whole database
+/// first.
 const START_LIMIT: Duration = Duration::from_secs(300);
 
 /// The result of a successful restore drill.

@@ -32,7 +32,7 @@ use crate::topology::{DriverKind, Topology};
 /// The number of intervals in the window. The metrics are read at the start and end of each.
 const INTERVALS: u32 = 5;
 
-/// The maximum number of reads of each kind that a voter gets, spread over the window.
+/// The maximum number of times that a voter's serializable and linearizable reads are timed, spread over the window.
 const READS: u32 = 20;
 
 /// The time after which a failed read counts as slow, and is included in the latencies. An earlier failure says nothing

@@ -30,7 +30,7 @@ pub(super) const FEWEST_SAMPLES: usize = 3;
 pub(super) struct Replica<'a> {
     pub member: &'a LiveMember,
     pub endpoint: &'a Url,
-    /// One sample for each round of requests.
+    /// The member's revision and raft indexes in each round of sampling, oldest first.
     pub samples: Vec<RevisionSample>,
     pub hash: Option<KeyspaceHash>,
     /// Whether the member denied this user the permission to request a hash.
@@ -154,8 +154,8 @@ fn conflict(one: &[RevisionBounds], other: &[RevisionBounds]) -> bool {
 }
 
 impl RevisionBounds {
-    /// Whether this reading is ahead of the other by more revisions than log entries, which equal data cannot
-    /// be.
+    /// Whether this reading is more revisions ahead of `other` than the log entries between them can explain. That is
+    /// impossible if both members have the same data.
     fn outruns(&self, other: &Self) -> bool {
         self.revision.saturating_sub(other.revision) > self.latest.saturating_sub(other.earliest)
     }

@@ -53,7 +53,8 @@ struct DebugVariables {
 }
 
 impl HttpPort {
-    /// Finds the port that serves a member's metrics. Uses `endpoint`, unless only one of the `others` serves them.
+    /// Finds the port that serves a member's metrics. Tries `endpoint` and then the `others`, and falls back to
+    /// `endpoint`.
     pub(super) async fn find(
         connector: &Connector,
         member: MemberId,
