@@ -129,8 +129,8 @@ pub trait Etcd: Clock + Sized {
     /// Returns the size of a member's database file now, and how much of it is in use.
     fn database_sizes(&self, member: &LiveMember) -> impl Future<Output = Option<(Size, Size)>>;
 
-    /// Watches the source member of a backup, and returns a warning once the backup keeps that member from reusing too
-    /// much of its database space. Never returns otherwise.
+    /// Watches the source member of a backup, which cannot reuse database space meanwhile, and returns a warning once
+    /// it runs low on space. Never returns otherwise.
     fn room_runs_out(&self, live: &Observation) -> impl Future<Output = Finding>;
 
     /// Returns the revision of the member at an endpoint.
@@ -300,7 +300,7 @@ pub enum EtcdCall<'a> {
 /// The lease on a cluster's lock. It is renewed in the background through the members of the last observation. If it is
 /// dropped, the renewals stop and the lock expires.
 pub trait Lease {
-    /// Returns the time since the last renewal that etcd confirmed was sent.
+    /// Returns the age of the last confirmed renewal, counted from when it was sent.
     fn age(&self) -> Duration;
 
     /// Releases the lock.

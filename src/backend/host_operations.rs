@@ -26,7 +26,7 @@ pub type OnCopy<'a> = dyn FnMut(&CopyProgress) + Send + 'a;
 
 /// Operations on the members' hosts, performed by the driver that the topology file names.
 pub trait HostOperations {
-    /// Begins to log in to the hosts of the file, which are about to be read.
+    /// Starts logging in to the topology file's hosts in the background, to speed up the probes that follow.
     fn log_in_ahead(&self) -> impl Future<Output = ()>;
 
     /// Probes the hosts of all live members and all entries, including their `recorded` settings. Returns `None` if
@@ -43,13 +43,14 @@ pub trait HostOperations {
     /// Returns the original setting values that a start will save on its host. Empty if the driver saves none.
     fn originals(&self, start: &Job) -> StartOriginals;
 
-    /// Deletes the originals on a job's host that no revert needs any more.
+    /// Deletes the original setting values saved on a job's host that no revert needs any more.
     fn forget_obsolete_originals(&self, job: &Job) -> impl Future<Output = Result<(), Finding>>;
 
     /// Inspects the data directory of each member in the file.
     fn inspect_disks(&self, topology: &Topology) -> impl Future<Output = DiskInspections>;
 
-    /// Checks every host that a plan touches. `Ok` has warnings. If the plan has settings, only those are written later.
+    /// Checks every host that a plan touches. `Ok` has warnings. If the plan lists the settings to write on the hosts,
+    /// the run writes no others.
     fn check(
         &mut self,
         plan: &PlanDocument,
@@ -111,8 +112,9 @@ pub trait HostOperations {
 
     /// Checks that the process that a job started has the file's settings.
     ///
-    /// If so, the host forgets the originals that the job restored. Fails with a *not yet* error if there is no
-    /// process. The `manual` and `exec` drivers check nothing.
+    /// If so, the host forgets the original values that the job restored. Fails with a *not yet* error while the
+    /// process may still be starting, and with a warning if its settings cannot be read. The `manual` and `exec`
+    /// drivers check nothing.
     fn check_started(&self, start: &Job) -> impl Future<Output = Result<(), Finding>>;
 
     /// The processes that have the data of a job's member open. `None`: the driver cannot see them.

@@ -134,7 +134,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         self.auxiliary.changed.tracked.insert(member.id, tracked);
     }
 
-    /// Updates the tracked members from the observation that `began` at this time.
+    /// Checks the tracked members for crashes, and updates how long each has been healthy. `began` is when the last
+    /// observation began.
     pub(super) async fn check_changed_members(&mut self, began: Duration, was_answered: bool) {
         // A later apply may have restarted members on purpose. The run ends as stale anyway.
         if self.progress.last_observation.apply_since(&self.plan.base, &self.plan.plan_id).is_some()

@@ -54,8 +54,10 @@ impl RunLimits {
         *self.interrupts.borrow() > 1
     }
 
-    /// Waits for an action. If the wait is aborted, programs on this machine are terminated, and a backup leaves no
-    /// partial file. etcd, and a script on another host, may finish their work.
+    /// Waits for `work`, unless `--timeout` or a second Ctrl-C aborts the wait.
+    ///
+    /// On an abort, programs on this machine are terminated, and a backup leaves no partial file. etcd, and a script on
+    /// another host, may finish their work.
     pub(super) async fn unless_aborted(
         mut self,
         awaited: impl Display,

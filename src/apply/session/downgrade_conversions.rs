@@ -9,7 +9,7 @@ use crate::base::version::Version;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 
-/// The members that this run, or one that it continues, has seen with converted data.
+/// The members known to have converted their data for a downgrade, as seen by this run or an unfinished earlier one.
 #[derive(Debug, Default)]
 pub(super) struct ConvertedMembers(pub BTreeSet<MemberId>);
 

@@ -45,8 +45,8 @@ pub(super) struct StartEvidenceRequest {
     upgrade: Option<Version>,
 }
 
-/// Evidence with the time and the healthy members' processes when it was gathered. It expires after a while, or when a
-/// member joins, leaves, restarts or is promoted.
+/// Cached evidence that expires after a while, or as soon as a member restarts, is promoted, or joins or leaves the set
+/// of healthy members.
 #[derive(Debug)]
 struct ExpiringEvidence<T> {
     value: T,

@@ -91,8 +91,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         Ok(())
     }
 
-    /// Reports the members that stay out of service. Returns one that could serve, or for which the plan shows
-    /// `afterStart`.
+    /// Reports the members that stay out of service. Returns one whose `afterStart` hook is overdue, because the member
+    /// is fit to serve or the plan includes that call.
     fn name_out_of_service(&mut self) -> Option<LiveMember> {
         let observation = &self.progress.last_observation;
         let left =

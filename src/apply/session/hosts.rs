@@ -91,7 +91,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         is_kept.then_some("did not answer, so its data is renamed instead of deleted")
     }
 
-    /// Waits until the started process is seen with the file's settings. Only then does the start count as successful.
+    /// Waits for a started member's process, and fails if its settings differ from the file's. Settings that cannot be
+    /// read only cause a warning.
     async fn await_settings(&mut self, start: &Job) -> Result<(), Finding> {
         let began = self.now();
         loop {

@@ -27,13 +27,13 @@ use crate::topology::Hook;
 /// The calls of the `install` hook by this run and by earlier ones.
 #[derive(Debug, Default)]
 pub(super) struct InstallState {
-    /// The records in the cluster, and the calls of this run that could not be recorded.
+    /// The cluster's records of `install` calls, by host, plus this run's calls that could not be recorded.
     pub records: InstallRecords,
-    /// The members that this run has called the hook for.
+    /// The members for which this run has called the `install` hook.
     pub called: BTreeSet<Name>,
 }
 
-/// The step that the hook is called for, with its member and its job.
+/// The step that the `install` hook is called for, with its member and its job.
 struct InstallTarget<'a> {
     step: &'a Step,
     member: &'a LiveMember,
@@ -41,7 +41,7 @@ struct InstallTarget<'a> {
 }
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
-    /// Runs the hook before a step, and checks what it has installed.
+    /// Runs the `install` hook before a step, and checks the etcd that it has installed.
     pub(super) async fn install(
         &mut self,
         step: &Step,

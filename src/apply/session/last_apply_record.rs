@@ -25,7 +25,7 @@ use crate::topology::Hook;
 #[derive(Default)]
 pub(super) struct RecordState {
     pub status: ApplyRecordStatus,
-    /// The observation's `last_apply` when this run last read the record.
+    /// The last apply that the cluster showed when this run last read the record. Used to detect a newer record.
     read: Option<LastApply>,
     /// The interrupted changes that this plan continues.
     continued: Vec<ReviewedScope>,
@@ -51,14 +51,15 @@ pub(super) enum ApplyRecordStatus {
     Other,
     /// An earlier run began this change.
     Inherited,
-    /// The record is about an unfinished change of members. Upkeep keeps it, as does a plan without steps that leaves
-    /// its work undone, so that the original command can finish that change.
+    /// The record belongs to an unfinished change, and is left in place so that the original command can finish that
+    /// change. This run only does upkeep, or has no steps.
     Kept,
     /// This run wrote the record with this intent, to the cluster or, during an alarm, on this machine.
     Written(Box<Intent>),
     /// This run could not write the record: it has no lock, or an alarm is active.
     Unwritable,
-    /// A limit of etcd rejected the record of this run, which has no lock. The run may be about to lift that limit.
+    /// This run has no lock, and could not write the record because of one of etcd's limits. The run may be about to
+    /// raise that limit.
     Rejected,
 }
 

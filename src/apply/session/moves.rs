@@ -49,8 +49,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         Ok(())
     }
 
-    /// Deletes the outage record from the new host once the member was started again, and leads. A leader alone proves
-    /// nothing: it may have been seen before its stop, or that stop may still be under way.
+    /// Deletes the outage record from the only voter's new host, once that voter has been started again and is the
+    /// leader.
+    ///
+    /// A leader alone proves nothing: it may have been seen before its stop, or that stop may still be under way.
     pub(super) async fn end_outage(&mut self, is_complete: bool) {
         let starts_it = |action: &Action| {
             action.op().starts() && self.plan.streamed_move(&action.member).is_some()

@@ -39,7 +39,7 @@ pub(super) struct RebootState {
     pub record: Reboots,
     /// The value of `record` that this run last wrote into the intent.
     pub stored: Reboots,
-    /// The members whose hosts have passed the last check, each with the boot that was checked.
+    /// The members whose hosts have passed the final check before a reboot, each with its host's boot id at that time.
     pub checked: BTreeMap<MemberId, Option<BootId>>,
     /// The members whose hosts have accepted a reboot request from this run, or that it asked the operator to reboot.
     accepted: BTreeSet<MemberId>,

@@ -16,13 +16,13 @@ use crate::base::url::Url;
 use crate::evidence::examination::Contact;
 use crate::plan::job::Job;
 
-/// How long after a start a restart still helps.
+/// How long after its start a stalled learner is still worth restarting.
 ///
-/// A later one could collide with etcd's own retry. The time counts from the beginning of the start's job, because the
-/// restart's job takes as long to reach etcd.
+/// A later restart could collide with etcd's own retry. The time counts from the beginning of the start's job, because
+/// the restart's job takes as long to reach etcd.
 const WORTHWHILE: Duration = Duration::from_secs(5);
 
-/// The pause between two checks for the snapshot.
+/// The pause between two checks of whether a new learner has installed the leader's snapshot.
 const INTERVAL: Duration = Duration::from_millis(50);
 
 /// How soon a learner must serve after installing its snapshot, or else it counts as stalled.

@@ -72,9 +72,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
     }
 
-    /// Waits for a downgrade that etcd does not report to end, and cancels it if it does not.
+    /// Ends a downgrade that etcd does not report: waits for the leader to end it, and cancels it if that times out.
     ///
-    /// The leader ends a downgrade to its own version by itself. A request to 3.5 times out although it takes effect.
+    /// The leader ends a downgrade to its own version by itself. A cancel request to 3.5 times out although it takes
+    /// effect.
     pub(super) async fn end_unseen_downgrade(&mut self, cancel: &Action, version: Version) {
         self.auxiliary.has_awaited_downgrade = true;
         if !self.etcd.wait_for_end_of_downgrade(version).await

@@ -68,7 +68,7 @@ impl<E: Etcd> RunLock<E> {
 }
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
-    /// Whether the cluster has a quorum, so that the lock could be taken, and this run does not hold it yet.
+    /// Whether this run is still waiting for the lock, although the cluster has the quorum to grant it.
     pub(super) fn lacks_lock(&self, cluster: &ClusterModel) -> bool {
         let has_quorum = if self.sees_ending_cluster() {
             self.can_lock()
@@ -126,7 +126,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         no_lock
     }
 
-    /// Whether a sole voter has lost its process while this run waited for the lock. Each start renews all leases.
+    /// Whether a crash loop of the only voter may explain why this run could not take the lock. Each start renews all
+    /// leases, so an abandoned lock would never expire.
     async fn may_be_in_crash_loop(&self, no_lock: &Finding) -> bool {
         let [voter] = self.plan.base.voters().collect::<Vec<_>>()[..] else { return false };
         if !no_lock.is_any_of(&[Code::LockIsHeld, Code::CannotAcquireLock])
