@@ -66,8 +66,9 @@ pub(crate) fn is_in_use(data_dir: &Path) -> bool {
     is_locked(&data_dir.join("member/snap/db")).unwrap_or(false)
 }
 
-/// Adds the owner and the first request of the WAL to a data directory, from the first bytes of that WAL. `marker` has
-/// the content of the restore marker, if there is one.
+/// Completes the facts about a data directory with its owner, its first write, and whether it is an unstarted restore.
+///
+/// `head` has the first bytes of the WAL, and `marker` the content of the restore marker, if there is one.
 pub(crate) fn with_log(directory: DataDirectory, head: &[u8], marker: &[u8]) -> DataDirectory {
     let wal = Wal::read_head(head);
     let owner = wal.owner.map(|(member, cluster)| WalOwner { member, cluster });

@@ -39,7 +39,7 @@ pub(super) enum UnpackError {
 #[derive(Debug, Default)]
 pub(super) struct ArchiveListing {
     names: Vec<String>,
-    /// The number of files that are databases, not counting v2 copies.
+    /// The number of databases found in the archive, not counting those of v2 backups, which have no v3 keys.
     databases: usize,
     has_v2_copy: bool,
 }
@@ -48,7 +48,7 @@ pub(super) struct ArchiveListing {
 /// v3 keys.
 pub(crate) const KUBESPRAY_SNAPSHOT: &str = "snapshot.db";
 
-/// The number of bytes that are read to recognize a v2 copy, which uses only a few pages.
+/// How many bytes of an archived file are read to recognize the database of a v2 backup, which has only a few pages.
 const V2_COPY_SIZE: u64 = 1 << 20;
 
 /// How many bytes are needed to detect a format: one tar header.

@@ -53,7 +53,8 @@ impl UnpackedBackup {
         })
     }
 
-    /// Like [`read`](Self::read), but requires the digest that etcd appends to every snapshot that it sends.
+    /// Reads and verifies this backup, and fails unless it ends with the digest that etcd appends to every snapshot
+    /// that it sends.
     pub(crate) fn verify_snapshot(&self) -> Result<Backup, Finding> {
         let path = self.source();
         let bad = |code: Code, what| code.error(format!("`{}` {what}", path.display()));

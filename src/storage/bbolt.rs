@@ -24,7 +24,7 @@ pub(super) struct BoltDatabase {
     pages: u64,
     /// The page where the tree of buckets begins.
     root: u64,
-    /// The page that lists the free pages. bbolt's own tools write one.
+    /// The page that lists the free pages, if there is one. etcd writes none on Linux, but bbolt's own tools do.
     free_list: Option<u64>,
     /// The transaction id. The meta page with the higher id is the current one.
     transaction: u64,

@@ -39,7 +39,8 @@ pub(crate) enum ExcerptQuery<'a> {
     Write(&'a WriteFingerprint),
 }
 
-/// One write of a key. It is only ever compared, so that no key or value gets into any output.
+/// The revision and digest of one write, for checking whether two databases share it. It holds no key or value, so
+/// neither can leak into the output.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct WriteFingerprint {
     /// The write's key in bbolt, which begins with the revision.
@@ -72,7 +73,7 @@ impl DatabaseExcerpt {
         self.file.write_all_at(bytes, offset)
     }
 
-    /// Whether both headers are damaged, or the file is shorter than they say.
+    /// Whether the database cannot be opened, because both meta pages are damaged or the file is truncated.
     pub(crate) fn is_damaged(&self) -> bool {
         BoltDatabase::from_file(&self.file)
             .is_err_and(|why| why.kind() == io::ErrorKind::InvalidData)

@@ -48,9 +48,10 @@ impl WalReplay<'_> {
 }
 
 impl SnapAndWalDirs {
-    /// Marks the whole log as committed, and promotes this member or removes other learners.
-    /// `--force-new-cluster` cannot do that: it never promotes its own member, and in some versions overlooks
-    /// the learners of a snapshot.
+    /// Marks the whole log as committed, promotes this member if it is a learner, and removes all other learners.
+    ///
+    /// `--force-new-cluster` cannot do that: it never promotes its own member, and in some versions overlooks the
+    /// learners of a snapshot.
     fn commit_log(&self, disk: &Disk) -> io::Result<()> {
         // If a supervisor starts etcd meanwhile, that etcd waits for this lock before it writes to the log.
         let database = self.snapshots.join("db");

@@ -218,7 +218,7 @@ impl KeyCount {
     }
 }
 
-/// The keys with the highest score, in descending order.
+/// The top keys by one measure, such as size or number of old revisions, in descending order.
 #[derive(Default)]
 struct Ranking(Vec<Ranked>);
 
@@ -229,7 +229,8 @@ struct Ranked {
 }
 
 impl Ranking {
-    /// Adds or updates a key. Its score never falls from one call to the next.
+    /// Adds a key to the ranking, or updates it, if its score is high enough. A key's score must never fall between
+    /// calls.
     fn offer(&mut self, score: u64, key: &[u8], usage: SpaceUsage) {
         let lowest = self.0.get(LISTED_KEYS - 1).map_or(1, |last| last.score);
         if score < lowest {

@@ -90,7 +90,7 @@ pub(super) fn in_database(json: &[u8]) -> Option<ListedMember> {
 }
 
 impl ConfChange {
-    /// The kind of entries that change the list (`raftpb.EntryConfChange`).
+    /// The type of the log entries that hold a membership change (`raftpb.EntryConfChange`).
     pub(super) const KIND: u64 = 1;
 
     /// Returns the change that a log entry makes to the member list, if any.

@@ -44,7 +44,8 @@ pub(super) fn is_whole(mut message: &[u8]) -> bool {
     true
 }
 
-/// Skips a field whose tag has one byte, and whose number or length has up to three.
+/// A fast path that skips a message's first field, and returns the rest. It only handles a one-byte tag followed by a
+/// value or length of up to three bytes.
 fn after_short_field(message: &[u8]) -> Option<&[u8]> {
     let [tag @ 0x08..0x80, rest @ ..] = message else { return None };
     let ([low, middle, high], rest) = match *rest {

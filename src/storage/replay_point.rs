@@ -50,7 +50,8 @@ impl SnapAndWalDirs {
 }
 
 impl ReplayPoint {
-    /// Fills an empty data directory, on which etcd applies the rest of the log to the database.
+    /// Prepares the empty data directory `copy` for a replay, with this database, a matching raft snapshot, and the log
+    /// entries that the database lacks.
     pub(super) fn copy_to(&self, copy: &SnapAndWalDirs, wal: &Wal) -> io::Result<()> {
         fs::copy(&self.path, copy.snapshots.join("db"))?;
         let snapshot = snapshot_of(&self.database, self.applied);

@@ -276,8 +276,8 @@ impl SnapAndWalDirs {
         Ok(copy)
     }
 
-    /// Copies the database and the snapshot files. If the replay begins at a shared point, also writes the log from
-    /// there on, and returns that point.
+    /// Copies the usable database and snapshot files to `copy` for a replay. If damage makes the replay start from a
+    /// `ReplayPoint`, also writes the log from there on, and returns that point.
     fn copy_to(&self, copy: &Self, flaw: Option<Flaw>) -> io::Result<Option<ReplayPoint>> {
         if matches!(flaw, Some(Flaw::LostDatabase | Flaw::BrokenLog)) {
             let wal = self.read_log()?;

@@ -15,8 +15,8 @@ use tempfile::TempDir;
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
 
-/// The upper limit of the space that must stay free beside a copy. etcd may use the same disk, and stops when that is
-/// full.
+/// The disk space to leave free beside a copy of a database. A smaller copy needs only its own size to spare. etcd may
+/// use the same disk, and stops when that is full.
 const SPARE: u64 = 512 << 20;
 
 /// A shell script that waits for the end of its input, kills its process group, and deletes the directory.

@@ -7,11 +7,11 @@ use serde_json::Value;
 use super::field_numbers::v2_request::{DIR, METHOD, PATH, PREV_INDEX, PREV_VALUE, RECURSIVE};
 use super::protobuf::{number, part};
 
-/// The names at the top level of the clients' keys. Those of directories end in a slash.
+/// The top-level keys and directories that clients have stored through the v2 API. Directory names end in a slash.
 pub(super) type V2TopLevelNames = BTreeSet<String>;
 
-/// How a log entry changes the top level. If the outcome is uncertain, a write is assumed to have succeeded and
-/// a deletion to have failed.
+/// A log entry's change to the top-level keys of the v2 store. If the outcome is uncertain, a write is assumed to have
+/// succeeded and a deletion to have failed.
 #[derive(Debug)]
 pub(super) enum V2Write {
     Set(String),

@@ -36,7 +36,7 @@ pub(super) struct Wal {
     /// power failure. False if reading stopped at a damaged record.
     pub(super) has_remainder: bool,
     segments: Vec<PathBuf>,
-    /// The term of the vote, which may be later than the term of the last entry.
+    /// The raft term in the log's latest hard state, which may be later than the term of the last entry.
     term: u64,
     vote: u64,
     /// The length of the intact records in the last segment.

@@ -33,7 +33,7 @@ enum PrefixTreeMode {
     /// Every prefix that was seen is in the tree.
     #[default]
     Complete,
-    /// Light prefixes were dropped.
+    /// The prefixes that take the least space were dropped to save memory, so the remaining sums may be too low.
     Pruned,
     /// The prefixes were chosen by an earlier pass, and no other is added.
     Fixed,
@@ -94,7 +94,8 @@ impl PrefixTree {
         all.iter().map(|(prefix, usage)| NamedUsage::new(prefix, *usage)).collect()
     }
 
-    /// Keeps at most this many prefixes. No prefix is lighter than one that extends it, so the tree stays connected.
+    /// Keeps up to `count` prefixes, those that take the most space. A prefix takes at least as much as any that
+    /// extends it, so the tree stays connected.
     fn keep_heaviest(&mut self, count: usize) {
         let mut weights = Vec::new();
         self.root.weigh(&mut weights);
