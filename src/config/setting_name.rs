@@ -14,7 +14,8 @@ use crate::config::flag_types::{self, FlagType};
 const WITHOUT_FLAG: [&str; 4] =
     ["ETCD_CLIENT_DEBUG", "ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY", "ETCD_VERSION"];
 
-/// The name of a setting, in the form of its variable: `ETCD_DATA_DIR`.
+/// The name of a setting: an environment variable such as `ETCD_DATA_DIR`, which also stands for its flag, or a field
+/// of the container such as `image`.
 #[derive(
     Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
@@ -30,9 +31,9 @@ impl SettingName {
     pub(crate) const PEER_URLS: Self = Self::named("ETCD_INITIAL_ADVERTISE_PEER_URLS");
     pub(crate) const LISTEN_PEER_URLS: Self = Self::named("ETCD_LISTEN_PEER_URLS");
     pub(crate) const LISTEN_CLIENT_URLS: Self = Self::named("ETCD_LISTEN_CLIENT_URLS");
-    /// The image of a static pod or a container.
+    /// The name under which the image of a static pod or a container is tracked as a setting.
     pub(crate) const IMAGE: Self = Self::named("image");
-    /// How often the startup probe of a static pod may fail.
+    /// The setting for the number of failed startup probes after which the kubelet restarts a static pod's container.
     pub(crate) const STARTUP_FAILURES: Self = Self::named("startupProbe.failureThreshold");
 
     pub(crate) const fn named(variable: &'static str) -> Self {
@@ -61,7 +62,8 @@ impl SettingName {
         has_flag.then(|| name.to_lowercase().replace('_', "-"))
     }
 
-    /// Whether etcd behaves the same with both values. `None` stands for an absent setting.
+    /// Whether two values of this setting are equivalent, such as `60s` and `1m`. `None` stands for an absent setting,
+    /// which matches an empty value but not an explicit default.
     pub(crate) fn is_same(&self, one: Option<&str>, other: Option<&str>) -> bool {
         let (one, other) = (one.unwrap_or_default(), other.unwrap_or_default());
         if one == other || one.is_empty() || other.is_empty() {

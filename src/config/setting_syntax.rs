@@ -13,9 +13,10 @@ use crate::config::text::yaml;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Place")]
 pub(crate) struct SettingLocation {
-    /// The file on the host, which may not exist yet.
+    /// The file on the host, which may not exist yet, or `container NAME` if only the container engine stores the
+    /// setting.
     pub file: String,
-    /// The form that the setting has in that file.
+    /// The syntax in which the setting is written.
     pub syntax: SettingSyntax,
 }
 
@@ -34,7 +35,7 @@ pub(crate) enum SettingSyntax {
     Assignment,
     /// `--name=m1` in a script that runs a container.
     Script,
-    /// `ETCD_NAME=m1` in a file that `--env-file` names, which has no quotes.
+    /// `ETCD_NAME=m1` in a file that `--env-file` names. Values in such a file cannot be quoted.
     EnvFile,
     /// `--env ETCD_NAME=m1` in `ExecStart=`.
     EnvOption,
@@ -46,7 +47,7 @@ pub(crate) enum SettingSyntax {
     Image,
     /// `Image=` in a quadlet.
     QuadletImage,
-    /// `TAG=v3.6.0`, where the image is `etcd:${TAG}`.
+    /// A variable that holds the image's tag: `TAG=v3.6.0`, where the image is `etcd:${TAG}`.
     ImageTag {
         /// The name of the variable that holds the tag.
         name: String,
@@ -55,14 +56,14 @@ pub(crate) enum SettingSyntax {
         /// The syntax in which the variable itself is defined.
         syntax: Box<Self>,
     },
-    /// `NAME=m1`, where `ExecStart=` has `--name=${NAME}`.
+    /// A variable that holds the setting's value: `NAME=m1`, where `ExecStart=` has `--name=${NAME}`.
     Variable {
         /// The name of the variable that holds the value.
         name: String,
         /// The syntax in which the variable itself is defined.
         syntax: Box<Self>,
     },
-    /// `DAEMON_ARGS=--name=m1`, where `ExecStart=` has `$DAEMON_ARGS`.
+    /// A flag inside a variable: `DAEMON_ARGS=--name=m1`, where `ExecStart=` has `$DAEMON_ARGS`.
     FlagInVariable {
         /// The name of the variable that holds the flags.
         name: String,

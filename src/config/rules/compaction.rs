@@ -8,8 +8,7 @@ use crate::config::flag_types;
 const MODE: &str = "ETCD_AUTO_COMPACTION_MODE";
 const RETENTION: &str = "ETCD_AUTO_COMPACTION_RETENTION";
 
-/// The longest plausible retention. A retention beyond this bound, or beyond the revision bounds below, probably has
-/// the wrong mode or unit.
+/// The longest plausible auto-compaction retention. A longer one probably has the wrong mode or unit.
 const MOST_SECONDS: u64 = 31 * 24 * 60 * 60;
 const MOST_REVISIONS: u64 = 100_000_000;
 const FEWEST_REVISIONS: u64 = 100;
@@ -48,7 +47,8 @@ pub(super) fn problems(settings: &MemberSettings) -> Vec<SettingProblem> {
     rules.iter().find_map(|rule| rule(settings)).into_iter().collect()
 }
 
-/// Finds a retention without a mode. Before 3.6, only the flag has a default mode, and the configuration file has none.
+/// Finds an auto-compaction retention in a configuration file that sets no mode. Before 3.6, etcd has a default mode
+/// only when it is configured by flags or variables.
 fn missing_mode(settings: &MemberSettings) -> Option<SettingProblem> {
     let has_default = !settings.uses_config_file() || !settings.is_older_than(6, 0);
     if has_default || settings.get(MODE).is_some() {

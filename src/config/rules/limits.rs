@@ -15,7 +15,7 @@ const LARGEST_LIMIT: u64 = i64::MAX.unsigned_abs();
 /// The bytes that etcd adds to the request limit before converting it to a signed integer (`grpcOverheadBytes`).
 const GRPC_OVERHEAD_BYTES: u64 = 512 << 10;
 
-/// The size below which a value was probably meant in KiB, MiB or GiB.
+/// The size below which a quota or a request limit was probably meant in KiB, MiB or GiB.
 const SMALL_BYTES: u64 = 128 << 10;
 
 /// The smallest reasonable limit on operations or streams. Ordinary clients can exceed a lower one.

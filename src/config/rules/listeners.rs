@@ -11,7 +11,7 @@ pub(super) const REUSE_PORT: &str = "ETCD_SOCKET_REUSE_PORT";
 const METRICS: &str = "ETCD_LISTEN_METRICS_URLS";
 const CERTIFICATE: &str = "ETCD_CERT_FILE";
 
-/// A TCP address that etcd binds, with the setting that lists it.
+/// A URL that etcd listens on, with the setting that lists it.
 struct ListenUrl {
     setting: &'static str,
     url: Url,
@@ -90,8 +90,8 @@ fn shared_port(first: &Url, second: &Url) -> Option<u16> {
     first.port().filter(|port| *port != 0 && second.port() == Some(*port))
 }
 
-/// Checks that an extra https listener has a certificate. It uses the certificate for client connections, which exists
-/// if the member serves clients over https.
+/// Checks that an HTTP or metrics listener with an https URL has a certificate. It shares the certificate for client
+/// connections, which exists if the member serves clients over https.
 fn missing_certificate(settings: &MemberSettings, name: &str) -> Option<SettingProblem> {
     let has_certificate = settings.get(CERTIFICATE).is_some()
         || settings.is_on("ETCD_AUTO_TLS")

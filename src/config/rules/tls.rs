@@ -81,8 +81,8 @@ fn unknown_suite(settings: &MemberSettings) -> Option<SettingProblem> {
     Some(SettingProblem::new(Exits, problem, remedy))
 }
 
-/// Checks that the list has a suite that Go's `http2.ConfigureServer` requires. If there are separate HTTP listeners,
-/// only those use that server.
+/// Checks that `ETCD_CIPHER_SUITES` includes a suite that Go's `http2.ConfigureServer` requires. If there are separate
+/// HTTP listeners, only those use that server.
 fn missing_http2_suite(settings: &MemberSettings) -> Option<SettingProblem> {
     let suites = settings.list(CIPHERS);
     let http_listeners = if settings.get(HTTP).is_some() { HTTP } else { CLIENTS };

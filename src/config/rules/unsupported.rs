@@ -5,7 +5,8 @@ use super::{MemberSettings, SettingProblem};
 use crate::base::version::Version;
 use crate::config::{SettingName, UnsupportedSetting};
 
-/// The settings that restrict certificate names. Their keys are strings in 3.5.14, and lists in later releases.
+/// The settings that restrict certificate names. In a configuration file, each takes a string in 3.5.14, and a list in
+/// later releases.
 const ALLOWED_NAMES: &[&str] = &[
     "ETCD_CLIENT_CERT_ALLOWED_HOSTNAME",
     "ETCD_PEER_CERT_ALLOWED_CN",

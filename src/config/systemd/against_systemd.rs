@@ -22,7 +22,7 @@ const STAND_IN: &str = r#"fn main() {
     print!("{}\x1f{}", read("cmdline"), read("environ"));
 }"#;
 
-/// A drop-in of all services, which saves the output of the stand-in.
+/// The path and text of a drop-in that saves every service's output in `/out`.
 const FOR_ALL: (&str, &str) =
     ("/etc/systemd/system/service.d/0.conf", "[Service]\nStandardOutput=truncate:/out/%n\n");
 
@@ -61,7 +61,8 @@ impl Bed {
         }
     }
 
-    /// Writes the files of all units and starts them. Returns what each stand-in has printed.
+    /// Writes the files of all units and starts them. Returns the arguments and environment that each fake etcd
+    /// printed.
     fn start(hosts: &[Host]) -> Vec<String> {
         let mut script = "rm -rf /out; mkdir /out; cd /out\n".to_owned();
         let files: BTreeMap<_, _> = hosts.iter().flat_map(|host| &host.texts).collect();

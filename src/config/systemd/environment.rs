@@ -37,8 +37,8 @@ pub(super) struct UnitEnvironment {
     pub unset: BTreeSet<String>,
     /// The environment files in their order, including those that are missing.
     pub files: Vec<ReferencedEnvFile>,
-    /// The errors from environment files that could not be read. The other files' variables are still useful for a
-    /// search.
+    /// The errors from environment files that could not be read. The other files are still read, to find the paths that
+    /// the unit may use.
     pub errors: Vec<HostConfigError>,
 }
 

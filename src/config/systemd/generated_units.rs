@@ -5,7 +5,7 @@ use fastrand::Rng;
 use crate::config::fixture::{BINARY, Host, writes};
 use crate::config::{SettingName, SettingWrite, StoredSettings};
 
-/// The settings that are generated and written. Variables that only carry flags have other names.
+/// The etcd flags that the generated units and edits set. Variables that only carry flags have other names.
 pub(crate) const FLAGS: [&str; 5] = ["name", "cors", "data-dir", "auth-token", "log-level"];
 pub(crate) const VARIABLES: [&str; 2] = ["GOGC", "NOTE"];
 pub(crate) const PROGRAM: &str = "/usr/local/bin/etcd";

@@ -30,7 +30,7 @@ const HOMES: [&str; 3] = ["/home", "/root", "/run/user"];
 #[serde(rename_all = "camelCase", default)]
 #[schemars(rename = "Sandbox")]
 pub(crate) struct UnitHardening {
-    /// With `DynamicUser=`, the name of the user that systemd allocates, unless that user already exists.
+    /// The name of the unit's user if `DynamicUser=` is on. systemd allocates this user unless it already exists.
     #[serde(skip_serializing_if = "is_default")]
     pub dynamic_user: Option<String>,
     /// The unit's write access below each directory. The longest matching path applies.

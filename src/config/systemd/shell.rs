@@ -192,8 +192,8 @@ impl SimpleCommand {
         Ok((script.derive(Quoting::ShellWord, start..at, chars), at))
     }
 
-    /// Whether a character comes from a variable that an earlier assignment of this command sets. An assignment
-    /// sees the earlier ones, but the first pass used the value from the environment.
+    /// Whether a character comes from a variable that an earlier assignment of this command sets. In a later assignment
+    /// the shell uses the new value, whereas `expand` substituted the old one.
     fn is_assigned(&self, c: &TracedChar) -> bool {
         let mut names = self.assignments.iter().filter_map(TracedText::assignment);
         c.reference

@@ -193,7 +193,8 @@ fn drop_in_folders(name: UnitName) -> Vec<String> {
     folders
 }
 
-/// Returns the files that match `FOLDER/NAME` + `pattern`, sorted by the search path first and by `names` second.
+/// Searches systemd's unit directories for each of `names`, followed by the glob `pattern`. The files are sorted by
+/// directory precedence, and then in the order of `names`.
 fn search(names: &[String], pattern: &str, disk: &DiskOverlay) -> Vec<FetchedFile> {
     let mut ranked = Vec::new();
     for name in names {

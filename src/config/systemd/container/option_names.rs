@@ -49,8 +49,8 @@ pub(super) fn of_letter(letter: char) -> Option<&'static str> {
     })
 }
 
-/// Describes an option's effect if it is unsupported, because the unit's files then do not fully describe
-/// etcd's container.
+/// Returns why a `run` option is unsupported, or `None` if it is supported. With an unsupported option, the unit's
+/// files do not fully describe etcd's container.
 pub(super) fn unknown_effect(name: &str, value: &str) -> Option<&'static str> {
     Some(match name {
         "volumes-from" => "takes the mounts of another container",

@@ -174,7 +174,7 @@ impl EditStep<'_> {
         edit.map(Ok)
     }
 
-    /// Copies `ExecStart=` to the drop-in, where the next step changes it.
+    /// Overrides `ExecStart=` with a copy in the target drop-in, so that the next edit can change the command there.
     fn override_command(&self) -> Option<FileEdit> {
         let directive = &self.parsed.start.command.exec_start.directive;
         let written = self.parsed.unit.file(&directive.file)?.written(directive);
@@ -364,7 +364,8 @@ impl EditStep<'_> {
         EnvironmentFile::read(path, text.unwrap_or_default()).ok()
     }
 
-    /// Returns a predicate for the variable whose value this write may change.
+    /// Returns a predicate that accepts only the variable that holds the setting, so that an edit changes no other
+    /// variable's value.
     fn follows(&self) -> impl Fn(&str) -> bool {
         |name| self.write.place.syntax.variable() == Some(name)
     }

@@ -77,7 +77,8 @@ impl EditStep<'_> {
         Some(self.splice(last.last.add_words(&words, &|_| false))?.like(&before, true).into_edit())
     }
 
-    /// Removes a line that has only this variable, because an empty `Environment=` would reset the earlier ones.
+    /// Removes a quadlet's `Environment=` line if it holds only the setting being removed. Left empty, the line would
+    /// reset the earlier ones.
     fn remove_quadlet_line(&self) -> Option<FileEdit> {
         let section = self.quadlet_section()?;
         let start = format!("{}=", self.write.key);
@@ -93,7 +94,7 @@ impl EditStep<'_> {
         sections.iter().find(|section| section.path == self.write.place.file)
     }
 
-    /// Returns the variable that etcd gets, if the file of this write defines it.
+    /// Returns the container's variable for the setting being written, if the target file defines it.
     fn inner_variable(&self) -> Option<&UnitVariable> {
         let variables = &self.parsed.start.command.exec_start.environment.variables;
         variables
