@@ -26,9 +26,11 @@ pub enum DriftMode {
     Report,
     /// The hosts are read, and drift is corrected where possible: `policy.refresh`, or `--refresh`.
     Refresh,
-    /// Like `Refresh`, but the plan is refused if a running member cannot be compared: `--sync-settings`.
+    /// The hosts are read and drift is corrected, and the plan is refused if a running member's settings cannot be
+    /// compared: `--sync-settings`.
     Sync {
-        /// Whether the mode would be `Refresh` without the flag. Suggested commands are planned without it.
+        /// Whether the mode would be `Refresh` without `--sync-settings`. Suggested commands are planned without that
+        /// flag.
         otherwise_refreshes: bool,
     },
 }

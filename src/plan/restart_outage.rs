@@ -23,7 +23,8 @@ pub(super) fn is_allowed(
         && begun.chain([&recording.live]).all(|cluster| cluster.voters().count() < 3)
 }
 
-/// Whether a restart in the plan suspends the quorum. Only then do the plan and its id include the permission.
+/// Whether a restart in the plan suspends the quorum. Only then do the plan and its id include the permission from
+/// `policy.allowOutage`.
 pub(super) fn is_needed(plan: &Plan) -> bool {
     plan.steps.iter().zip(plan.stages.iter().zip(plan.stages.iter().skip(1))).any(
         |(step, (before, after))| {

@@ -20,7 +20,8 @@ pub(super) struct Survivor<'r> {
     pub from: Origin,
 }
 
-/// Chooses the first member. `restored` is the one whose host already has the restored data.
+/// Chooses the first member of the recovered cluster. If an unfinished restore is continued, `restored` names the
+/// member that already has the restored data.
 pub(super) fn choose<'r>(
     roster: &'r Roster<'_>,
     restored: Option<&Name>,

@@ -44,7 +44,8 @@ pub(super) fn continued<'a>(
     is_same_request.then_some(ContinuedRestore { member, marker })
 }
 
-/// The warning for steps that start the restored data, although they restore no backup themselves.
+/// Warns if the steps would start a member on the data of an unfinished restore, instead of bringing back the old
+/// cluster.
 pub(super) fn start_warning(remains: &RecoveryEvidence, steps: &[Step]) -> Option<Finding> {
     let restore = remains.half_done_restore.as_ref()?;
     let HalfDoneRestore { member, data, .. } = restore;

@@ -64,7 +64,8 @@ pub(super) fn propose(
     Ok(ProposedSteps { purpose: PlanPurpose::Recovery, steps: one_by_one(steps), warnings })
 }
 
-/// Drops the members whose etcd cannot open their data from a quorum. Refuses if the others cannot safely elect a leader.
+/// Returns `members` without those whose installed etcd cannot open their data. Refuses if the rest cannot safely elect
+/// a leader.
 pub(super) fn without_unfit_binaries<'r>(
     roster: &'r Roster<'_>,
     members: Vec<&'r RosterEntry<'r>>,

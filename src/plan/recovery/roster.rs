@@ -15,8 +15,10 @@ use crate::plan::diff::pair::{Pairing, fits, pair};
 use crate::plan::start_obstacles::cannot_open;
 use crate::topology::{MemberSpec, Topology};
 
-/// The entries of the file, and the members that the disks or the running members list. If neither has a member list,
-/// the backup's is used.
+/// Every member that a recovery must account for, with the evidence about it.
+///
+/// The members come from the file, and from the member lists of the disks and the running members. If there is no such
+/// list, the backup's is used.
 #[derive(Debug)]
 pub(super) struct Roster<'a> {
     pub topology: &'a Topology,
@@ -51,9 +53,9 @@ pub(super) struct RosterEntry<'a> {
 
 /// Which member list contains a member.
 enum RosterMembership {
-    /// The member list of the lost cluster.
+    /// The member is in the lost cluster's member list.
     Listed(LiveMember),
-    /// Only a member list on an older disk.
+    /// The member was removed, but an older disk still lists it.
     Former(LiveMember),
     /// No current member matches this entry of the file.
     None,

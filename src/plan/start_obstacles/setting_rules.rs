@@ -21,7 +21,7 @@ pub(super) fn refusals(start: &StartContext<'_>) -> Vec<Finding> {
     findings.collect()
 }
 
-/// The problems of a start that get only a warning.
+/// Returns the problems in a starting member's settings that get a warning instead of a refusal.
 pub(crate) fn tolerated_problems(start: &StartContext<'_>) -> Vec<SettingProblem> {
     let next = next_settings(start);
     let mut problems = next.problems();
@@ -38,7 +38,7 @@ pub(crate) fn tolerated_problems(start: &StartContext<'_>) -> Vec<SettingProblem
     problems
 }
 
-/// The problems that a member has now. Returns `None` if its settings are unknown.
+/// Returns the problems in a member's current settings, or `None` if those settings are unknown.
 pub(crate) fn current_problems(
     facts: &HostFacts,
     entry: Option<&MemberSpec>,
@@ -49,7 +49,8 @@ pub(crate) fn current_problems(
     Some(host_settings(facts, entry, values, version).problems())
 }
 
-/// The settings of the running etcd, if the same version starts next.
+/// Returns the settings that etcd is known to accept because it runs with them now. Returns `None` if a different
+/// version may start next.
 pub(super) fn proven<'a>(start: &StartContext<'a>) -> Option<&'a SettingValues> {
     let runs = start.job.live.as_ref()?.version?;
     let is_same = start.facts.readiness.version == Some(runs)

@@ -9,7 +9,7 @@ use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::intent::Intent;
 
-/// A recorded step, with its member.
+/// A step of an unfinished apply, with the state of its member at planning time and now.
 #[derive(Clone, Copy)]
 pub(crate) struct RemainingStep<'a> {
     pub action: &'a Action,
