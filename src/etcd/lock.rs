@@ -26,7 +26,7 @@ use crate::cluster::member::ClusterId;
 /// The lock's key. The etcd user that applies a plan needs read and write permission on it.
 const KEY: &str = "etcdplan/lock";
 
-/// The separator between the holder and the cluster id in the value. Earlier releases write only the holder.
+/// The separator between the holder and the cluster id in the lock key's value. Earlier releases write only the holder.
 const IN_CLUSTER: &str = ", in cluster ";
 
 /// How long a lock outlives its holder.
@@ -230,7 +230,7 @@ pub(crate) fn lost_lock() -> Finding {
         .help("if this change is still wanted, run the same command again")
 }
 
-/// Fails if a lock that was last confirmed `age` ago is older than `most`.
+/// Fails if `age`, the time since the lock was last renewed, exceeds `most`: another run may hold the lock by now.
 pub(crate) fn check_lock_age(age: Duration, most: Duration) -> Result<(), Finding> {
     if age <= most {
         return Ok(());
@@ -241,7 +241,7 @@ pub(crate) fn check_lock_age(age: Duration, most: Duration) -> Result<(), Findin
         .help("check that this machine reaches the members and that no other apply is running; then run the same command again"))
 }
 
-/// Renews the lease, and confirms that the key is still there and ours.
+/// Keeps renewing the lock's lease until the task is aborted. A renewal counts only if the lock key is still ours.
 async fn keep_alive(cluster: Arc<Cluster>, lease: i64, renew: watch::Sender<RenewalTime>) {
     loop {
         // The lock's age counts from when a renewal was sent, so a slow answer must not delay the next one.

@@ -24,7 +24,7 @@ pub(super) struct EtcdLogin {
     user: String,
     password: Password,
     session: watch::Sender<LoginSession>,
-    /// When the last attempt ended, and its error if the password was wrong. Locked during an attempt.
+    /// When the last login attempt ended, and its error, such as a wrong password. Locked during an attempt.
     last: Mutex<Option<(Instant, Result<(), Status>)>>,
 }
 

@@ -27,8 +27,8 @@ impl Cluster {
         self.state().databases.clone()
     }
 
-    /// Whether any member is defragmenting. Such a member answers few other requests, so this reads the
-    /// metrics.
+    /// Whether a member at any configured URL is defragmenting. Such a member answers few other requests, so this reads
+    /// the metrics.
     pub(crate) async fn is_defragmenting(&self) -> bool {
         self.forget_pages();
         let urls: BTreeSet<_> =
@@ -38,9 +38,11 @@ impl Cluster {
         pages.iter().flatten().any(Metrics::is_defragmenting)
     }
 
-    /// Compacts, and waits until every healthy voter has deleted the history, because a defragmentation would
-    /// copy whatever is left. The call waits only for the member that serves it, but also does so when it is
-    /// repeated. It is therefore sent to each voter.
+    /// Compacts, and waits until every healthy voter has deleted the history, because a defragmentation would copy
+    /// whatever is left.
+    ///
+    /// The call is sent to each of them: etcd waits only for the member that serves it, and does so even if the
+    /// revision is already compacted.
     pub(crate) async fn compact(
         &self,
         live: &Observation,

@@ -58,7 +58,7 @@ const OF_PROCESS: [&str; 9] = [
 pub(super) const STARTED_CALLS: &str = "grpc_server_started_total{";
 pub(super) const SUCCESSFUL_CALLS: &str = "grpc_server_handled_total{grpc_code=\"OK\",";
 
-/// The label that selects the series about backups from those of all gRPC calls. These series are kept too.
+/// The label of the gRPC series that count backup calls. The parser keeps every series with this label.
 const BACKUP_CALLS: &str = "grpc_method=\"Snapshot\"";
 
 pub(super) const WAL_FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
@@ -75,8 +75,8 @@ const STALL: Duration = Duration::from_millis(500);
 /// The error that `Status` lists when the member has no leader.
 pub(super) const NO_LEADER: &str = "etcdserver: no leader";
 
-/// How long a page is cached while all members are healthy. Serving it costs a member more than all other
-/// requests.
+/// How long a follower's metrics page is cached while all members are healthy. Serving it costs a member more than all
+/// other requests.
 const MAX_AGE: Duration = Duration::from_millis(250);
 
 /// How long the leader's page is cached. The two observations before a promotion are this far apart, so each
@@ -121,7 +121,7 @@ impl Cluster {
         Some(page.active_peers())
     }
 
-    /// Empties the cache. Call this when the connections between members may have changed.
+    /// Discards the cached metrics pages. Call this when the connections between members may have changed.
     pub(super) fn forget_pages(&self) {
         self.state().pages.clear();
     }
@@ -175,7 +175,7 @@ impl Metrics {
         format!("{}.0", self.labels("cluster_version").next()?).parse().ok()
     }
 
-    /// When the process started, in milliseconds since 1970. The page has hundredths of a second.
+    /// When the process started, in milliseconds since 1970. etcd reports this with a resolution of 10 ms.
     pub(super) fn started_at(&self) -> Option<u64> {
         let seconds = *self.0.get("process_start_time_seconds")?;
         let since = Duration::try_from_secs_f64((seconds * 100.0).round()).ok()?;

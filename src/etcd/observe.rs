@@ -146,7 +146,7 @@ impl Cluster {
         join_all(attempts).await.into_iter().flatten().collect()
     }
 
-    /// The members that need more evidence, except removed ones, which a lagging member may still list.
+    /// Returns the members whose health needs more evidence. Skips removed ones, which a lagging member may still list.
     fn undecided(&self, answers: &ClusterAnswers) -> Vec<PbMember> {
         let state = self.state();
         let mut members = interpret::undecided(answers);

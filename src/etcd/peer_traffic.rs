@@ -22,7 +22,7 @@ use super::metrics::Metrics;
 use crate::cluster::member::MemberId;
 use crate::evidence::silence::{Received, Silence};
 
-/// How long a counter must stay unchanged to count as silent. This is etcd's own read timeout between peers: three
+/// How long a peer must send nothing to count as silent. This is etcd's own read timeout between peers: three
 /// heartbeats of a link.
 pub(super) const SILENCE: Duration = Duration::from_secs(5);
 
@@ -31,7 +31,8 @@ pub(super) const SILENCE: Duration = Duration::from_secs(5);
 pub(super) struct PeerTraffic {
     /// The counters of each member whose metrics were read.
     members: BTreeMap<MemberId, TrafficCounters>,
-    /// The counter values from an earlier command that already waited for them to stay unchanged.
+    /// The totals of received bytes at which an earlier command found the peers silent. While they stay the same, there
+    /// is no need to wait again.
     pub(super) earlier: Silence,
 }
 
@@ -57,8 +58,10 @@ struct TrafficCounters {
     by_sender: BTreeMap<MemberId, TrafficCounter>,
 }
 
-/// Identifies a process and its period under one leader. Readings are compared only within such a period: a new process
-/// counts from zero, and only a leader gets answers.
+/// Identifies an etcd process and its period under one leader.
+///
+/// Traffic counters are compared only within such a period: a new process counts from zero, and only a leader receives
+/// replies to raft's heartbeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct CounterEpoch {
     started_at: u64,
@@ -74,7 +77,8 @@ struct TrafficCounter {
 }
 
 impl Cluster {
-    /// Reads the counters at all configured endpoints early, so that the wait for silence overlaps with other work.
+    /// Takes an early reading of the peer traffic counters at all configured endpoints, so that the wait to confirm a
+    /// silent member overlaps with other work.
     pub(crate) async fn count_traffic(&self) {
         let named = self.settings.endpoints.iter().chain(&self.settings.members);
         let pages = named.filter(|url| !url.is_socket());

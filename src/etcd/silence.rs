@@ -11,7 +11,8 @@ use super::network::{Network, PortState};
 use super::timeouts::CONNECT;
 use crate::base::url::Url;
 
-/// How long an unanswered attempt stays valid, counted from its start. By then the next attempt should have ended.
+/// How long a port counts as silent after the start of an unanswered connection attempt. By then the next attempt
+/// should have ended.
 const RECENT: Duration = CONNECT.saturating_mul(2).saturating_add(Duration::from_millis(250));
 
 /// The ports that are polled, each with its last attempt. A poll ends with its first answer, or when this is dropped.
@@ -43,7 +44,8 @@ impl SilentPorts {
         self.start(url, began.map(|began| ConnectionAttempt { began, port: PortState::Silent }));
     }
 
-    /// Whether a recent attempt has timed out, and none has had an answer since. A port that is not polled is not tried.
+    /// Whether the background poll of this port still gets no answer. Returns false, without connecting, if the port is
+    /// not polled.
     pub(super) async fn is_silent(&self, url: &Url) -> bool {
         self.latest(url).await == Some(PortState::Silent)
     }

@@ -36,8 +36,8 @@ pub(super) const CHANGE: Duration = Duration::from_secs(5);
 /// it may only be far away.
 const NEW_CHANCE: u32 = 8;
 
-/// How long an observation waits for each endpoint. A member that hangs seldom gets the full [`ANSWER`], or it would hold
-/// up every observation of a run.
+/// How long an observation waits for each endpoint. A hung member gets the full [`ANSWER`] timeout only now and then,
+/// or it would hold up every observation of a run.
 #[derive(Debug, Default)]
 pub(super) struct AdaptiveTimeouts {
     /// The shortest response time of each endpoint, which is at least one round trip.

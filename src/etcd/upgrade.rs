@@ -22,10 +22,11 @@ const KEPT_ENTRIES: usize = 5000;
 /// The largest default of `--snapshot-count`, that of 3.4 and 3.5.
 const DEFAULT_SNAPSHOT_COUNT: usize = 100_000;
 
-/// How many entries are appended concurrently. They share their disk writes, and leave capacity for clients.
+/// How many no-op raft entries are appended concurrently to force a snapshot. They share their disk writes, and leave
+/// capacity for clients.
 const AT_ONCE: usize = 100;
 
-/// How many entries are appended between two reads of the metrics.
+/// How many no-op raft entries are appended between two checks of the metrics for a new snapshot.
 const BETWEEN_READS: usize = 1000;
 
 const LIMIT: Duration = Duration::from_secs(10);
@@ -105,7 +106,7 @@ impl Cluster {
         Ok(appended)
     }
 
-    /// Appends at least `count` entries, and returns their number.
+    /// Appends at least `count` no-op entries to the raft log, and returns their number.
     async fn append_entries(&self, count: usize) -> Result<usize, Finding> {
         let mut appended = 0;
         while appended < count {

@@ -117,8 +117,11 @@ pub(crate) struct CertificateValidity {
 }
 
 impl Certificates {
-    /// Adds the first certificate of a chain, and its CAs. They come from the chain, or from `named`, which has each CA
-    /// with its file. Other CAs in a bundle are ignored. If a CA was renewed, only its newest certificate is added.
+    /// Adds the first certificate of a chain, and its CAs. Skips a certificate from `--peer-auto-tls`, which no member
+    /// verifies.
+    ///
+    /// The CAs come from the chain, or from `named`, which has each CA with its file. Other CAs in a bundle are
+    /// ignored. If a CA was renewed, only its newest certificate is added.
     pub(crate) fn add(
         &mut self,
         kind: CertificateRole,

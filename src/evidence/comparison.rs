@@ -51,8 +51,8 @@ pub(crate) struct Divergence {
 pub struct Verification {
     /// The differences that were found, and the checks that could not be made.
     pub comparison: Comparison,
-    /// The agreement, if no difference was found, and all compared voters (at least two) gave the same hash of the same
-    /// revisions.
+    /// The voters that are proven to hold the same data, and at which revision. `None` if any difference was found, a
+    /// voter's hash is missing or not comparable, or fewer than two were compared.
     pub agreement: Option<Agreement>,
     /// The voters whose hash equals that of another voter.
     pub matched: BTreeSet<MemberId>,

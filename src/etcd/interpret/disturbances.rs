@@ -145,7 +145,8 @@ impl ClusterView<'_> {
 struct MemberList {
     text: String,
     holders: BTreeSet<u64>,
-    /// The leaders reported by the holders that serve reads. 0: we lack permission to see the leader.
+    /// The leader ids reported by the members that hold this list and serve reads. An id is 0 if we lack permission to
+    /// see the leader.
     leaders: BTreeSet<u64>,
 }
 

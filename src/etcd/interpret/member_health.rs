@@ -95,8 +95,8 @@ impl ClusterView<'_> {
         !self.is_heard_of(member) && peers.any(|peer| peer.reads || is_refused)
     }
 
-    /// Whether a process listens at the address of a member that did not answer, or a peer has a connection to it that
-    /// is not known to be silent.
+    /// Whether a member that did not answer shows signs of life: one of its ports is open, or a peer's connection to it
+    /// has not gone silent.
     pub(super) fn is_heard_of(&self, member: &PbMember) -> bool {
         self.listens(member)
             || (self.is_active_peer(member) && self.flow(member) != TrafficFlow::Silent)
