@@ -52,7 +52,7 @@ pub enum Severity {
     NotYet,
     /// A rule forbids the operation.
     Refusal,
-    /// Something could not be read, reached or done.
+    /// Something could not be read, reached or done, or `doctor` found a problem that needs action.
     Error,
 }
 

@@ -329,8 +329,10 @@ impl Urls {
             .any(|mine| other.iter().any(|theirs| mine.canonical_host() == theirs.canonical_host()))
     }
 
-    /// Whether these are all loopback URLs, while `others` are on another machine. Members that share a
-    /// machine may each have their own loopback address, and a host name for it.
+    /// Whether these are all loopback URLs, which a member at `others` cannot reach because it is on another machine.
+    ///
+    /// A host name in `others` counts as remote only if these URLs are all localhost: members that share a machine may
+    /// each have their own loopback address, and a host name for it.
     pub fn is_hidden_from(&self, others: &Self) -> bool {
         let address = |url: &Url| url.canonical_host().parse::<IpAddr>().ok();
         let is_near =

@@ -18,7 +18,7 @@ use crate::evidence::intent::LAST_APPLY_KEY;
 /// the next record that this machine writes.
 pub(super) const STARTS: &str = "etcdplan/starts";
 
-/// The key for the original values of the settings in `STARTS`.
+/// The key for the original setting values of members that were started without a leader. It stays on this machine.
 pub(super) const START_ORIGINALS: &str = "etcdplan/start-originals";
 
 /// The deferred writes of one cluster, by key.

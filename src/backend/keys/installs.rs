@@ -5,7 +5,7 @@ use crate::base::finding::{Code, Finding};
 use crate::cluster::observation::Observation;
 use crate::evidence::installs::{InstallRecord, InstallRecords};
 
-/// The prefix of these keys. The host's address follows it.
+/// The prefix of the keys that record calls of the `install` hook. The host's address follows it.
 const PREFIX: &str = "etcdplan/install/";
 
 /// Reads the record of the `install` hook for each host. Records are included even if the member already runs the
@@ -47,7 +47,8 @@ pub(crate) async fn write(
     etcd.write_key(&format!("{PREFIX}{host}"), &value).await
 }
 
-/// Deletes a host's record. A failure is ignored, because the record counts as proven for as long as its member runs.
+/// Deletes the record of the `install` hook for a host. A failure is ignored, because a leftover record is harmless
+/// while its member runs the installed version.
 pub(crate) async fn delete(etcd: &impl Etcd, host: &str) {
     let _ = etcd.delete_key(&format!("{PREFIX}{host}")).await;
 }

@@ -136,7 +136,8 @@ pub(crate) async fn write(
     Err(failure)
 }
 
-/// Puts this machine's deferred record into an observation, unless the cluster is known to have a newer record.
+/// Sets an observation's last apply to the one deferred on this machine, unless the cluster is known to have a newer
+/// record.
 pub(crate) async fn with_deferred(etcd: &impl Etcd, mut observation: Observation) -> Observation {
     let deferred = DeferredWrites::load(etcd, &observation);
     let Some(waiting) = deferred.last_value(LAST_APPLY_KEY) else { return observation };
@@ -152,7 +153,8 @@ pub(crate) async fn with_deferred(etcd: &impl Etcd, mut observation: Observation
     observation
 }
 
-/// Reads the newest record, from the cluster or from this machine's deferred writes. The error is etcd's message.
+/// Reads the newest record of the last apply, from the cluster or from this machine's deferred writes. The error is
+/// etcd's message.
 async fn read(etcd: &impl Etcd, observation: &Observation) -> Result<Option<Vec<u8>>, String> {
     let present = in_cluster(etcd, observation).await?;
     Ok(DeferredWrites::load(etcd, observation)
@@ -161,7 +163,7 @@ async fn read(etcd: &impl Etcd, observation: &Observation) -> Result<Option<Vec<
         .or(present))
 }
 
-/// Reads the record from the cluster, ignoring deferred writes.
+/// Reads the record of the last apply from the cluster, ignoring deferred writes.
 async fn in_cluster(
     etcd: &impl Etcd,
     observation: &Observation,
@@ -353,7 +355,8 @@ fn add_unrecorded_starts(record: &mut SettingsRecord, starts: &SettingsRecord) {
     record.originals.retain(|id, key| record.given.contains(id, key));
 }
 
-/// Notes on this machine that a member may get the settings of its entry, although no record can be written.
+/// Saves on this machine the settings that a member is about to start with, and their original values. Used while the
+/// cluster has no leader, and so cannot record them.
 pub(crate) fn note_start(
     etcd: &impl Etcd,
     observation: &Observation,

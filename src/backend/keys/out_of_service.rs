@@ -10,7 +10,8 @@ use crate::base::finding::Finding;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::Observation;
 
-/// The prefix of these keys. Each key ends with a member's id, and its value names the run that wrote it.
+/// The prefix of the keys that mark members as out of service. Each key ends with a member's id, and its value names
+/// the run that wrote it.
 const PREFIX: &str = "etcdplan/out-of-service/";
 
 /// Returns the members that are out of service, including deferred records.
@@ -38,8 +39,8 @@ pub(crate) fn defer(
     deferred::add(etcd, observation, &format!("{PREFIX}{member}"), etcd.holder(), None)
 }
 
-/// Deletes a member's record, both here and in the cluster. If this fails, the next apply runs the hook once more,
-/// which hooks must allow.
+/// Deletes a member's out-of-service record, on this machine and in the cluster. If this fails, the next apply runs
+/// `afterStart` once more, which hooks must allow.
 pub(crate) async fn delete(etcd: &impl Etcd, observation: &Observation, member: MemberId) {
     let key = format!("{PREFIX}{member}");
     deferred::remove(etcd, observation, &key);

@@ -91,8 +91,8 @@ impl HintCommand {
         self
     }
 
-    /// Returns the subcommand that previews this command: its own, with `plan` for `apply`, or else the one that its
-    /// flags require.
+    /// Returns the subcommand that previews this command, such as `plan` for `apply`. For bare flags, it is inferred
+    /// from the flags.
     pub(crate) fn planner(&self) -> Option<HintSubcommand> {
         self.verb
             .map(HintSubcommand::read_only)
@@ -143,7 +143,8 @@ impl HintFlag {
         HintCommand::from(self).with(other)
     }
 
-    /// Returns `plan` or `recover` if the flag is specific to that subcommand.
+    /// Returns the subcommand that plans what this flag asks for: `plan` or `recover`. `None` if the flag implies
+    /// neither.
     const fn planner(&self) -> Option<HintSubcommand> {
         use HintFlag::{
             Bootstrap, Defragment, Downgrade, FreeSpace, Refresh, Replace, Restart, Trust,
@@ -190,8 +191,8 @@ impl From<HintFlag> for HintCommand {
     }
 }
 
-/// Prints the placeholder `FILE`, which the output formats fill in, so that no plan id depends on how a
-/// command was typed.
+/// Formats the command for a hint. The file appears as the placeholder `FILE`, which the output formats fill in, so
+/// that no plan id depends on how a command was typed.
 impl fmt::Display for HintCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.after(self.verb.map(|verb| format!("etcdplan {verb} -f FILE"))))

@@ -40,7 +40,7 @@ pub(crate) enum HintStep {
     #[default]
     Manual,
     Run(HintCommand),
-    /// Run the failed command again, with the flags that the words describe.
+    /// Run the failed command again, with the flags that the hint's text describes.
     ChangeFlags,
     /// Edit the topology file.
     Edit,

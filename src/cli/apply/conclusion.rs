@@ -61,7 +61,7 @@ pub(super) fn conclude(
     Ok(())
 }
 
-/// Reports a run that stopped before its end: why, and how to continue or back out.
+/// Reports a run that stopped early or failed after its last step: why, and how to continue or back out.
 fn report_stop(
     plan: &PlanDocument,
     ending: &ApplyEnding,
