@@ -34,7 +34,7 @@ pub(super) fn run(
     console.print(&lines.collect::<String>())
 }
 
-/// The page of `E0310`, which may also be written `e310`, `310` or `[E0310]`.
+/// Returns the explanation of an error or warning code. Case, brackets, leading zeros and the `E` prefix are optional.
 fn find(asked: &str) -> Result<&'static str, Finding> {
     let asked = asked.to_uppercase();
     let bare = asked.trim_matches(|c: char| !c.is_alphanumeric());

@@ -32,8 +32,10 @@ const LARGEST: u64 = 64 << 20;
 pub(super) struct LoadedTopology {
     /// The parsed topology file, with values that look secret withheld.
     pub(super) file: TopologyFile,
-    /// The digest of the file's text, or for a saved plan the digest that it stores. Plans of earlier releases store
-    /// the text's digest even if the file holds secrets.
+    /// The digest of the file's text, to detect changes since a plan of an earlier release, which stores this digest
+    /// even if the file holds secrets.
+    ///
+    /// If the topology comes from a saved plan, this is the digest in that plan.
     text_digest: String,
     /// The driver as written in the topology file. The driver in `file` may have been overridden by the ssh flags.
     pub(super) own_driver: Driver,
@@ -130,7 +132,7 @@ pub(super) struct ParsedJournal {
 /// Reads the files that one topology file extends.
 #[derive(Default)]
 pub(super) struct ExtendedFiles {
-    /// The files that were asked for, even if they could not be read.
+    /// The paths of the files named by `extends`, including any that could not be read.
     pub(super) paths: Vec<PathBuf>,
 }
 

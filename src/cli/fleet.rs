@@ -40,7 +40,7 @@ pub(super) struct Fleet {
 pub(super) struct FleetFile {
     pub(super) path: PathBuf,
     pub(super) contents: Result<TopologyContents<LoadedTopology>, Vec<Finding>>,
-    /// The [`resolved`] path.
+    /// The canonical path of the topology file, from [`resolved`].
     pub(super) real_path: PathBuf,
     /// The resolved paths of the files that this one extends, including any that could not be read.
     extended: Vec<PathBuf>,

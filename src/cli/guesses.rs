@@ -90,7 +90,7 @@ fn flag(word: &str) -> Option<GuessEntry> {
     row(|guess| guess.starts_with('-') && (word == guess || word.split('=').next() == Some(guess)))
 }
 
-/// Builds the usage error for a guess, with its hints or the corrected command line.
+/// Builds the usage error for a command or flag listed in `guesses.txt`, with its hints or the corrected command line.
 fn answer((guess, hints): GuessEntry, words: &[&str]) -> Finding {
     let kind = if guess.starts_with('-') { "flag" } else { "command" };
     let error = Code::Usage.error(format!("unknown {kind} `{guess}`"));

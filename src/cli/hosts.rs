@@ -176,8 +176,8 @@ fn adopted(
     file::parse_topology("-", text.as_bytes()).ok()
 }
 
-/// Calls `check` with the file that hints are planned with: the operator's file, or else
-/// the file that `adopt` would write as the hint's first step.
+/// Calls `check` with the topology file against which suggested commands are checked: the operator's file, or else the
+/// one that `adopt` would write, if that is valid.
 pub(super) fn with_file_for_advice(
     file: Option<&LoadedTopology>,
     live: &Observation,
@@ -191,7 +191,8 @@ pub(super) fn with_file_for_advice(
     }
 }
 
-/// Returns the file without `policy.syncSettings`, because hints are planned without the record of the settings.
+/// Copies a topology file for checking suggested commands. It turns off `policy.syncSettings`, because those checks do
+/// not have the cluster's record of its settings.
 fn file_for_advice(wanted: &LoadedTopology) -> TopologyFile {
     let mut file = wanted.file.clone();
     file.extra_policy.syncs_settings = false;

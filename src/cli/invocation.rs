@@ -86,8 +86,8 @@ impl CliInvocation {
         }
     }
 
-    /// Adapts hints so that they offer no flag that this command line would reject, and marks remedies that were never
-    /// planned as unchecked.
+    /// Adapts hints so that they offer no flag that this command line would reject. A suggested command that the
+    /// planner has not tried is marked as unchecked.
     ///
     /// Warnings are not marked, because their hints are for the time after the plan.
     pub(super) fn fit(&self, findings: &mut [Finding]) {

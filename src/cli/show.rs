@@ -29,7 +29,7 @@ pub(super) fn run(args: &ShowArgs, console: Console) -> Result<Exit, Vec<Finding
     }
 }
 
-/// Lists the runs, the newest last. A damaged journal does not hide the others.
+/// Lists the runs in the user's journals on this machine, newest last. A damaged journal does not hide the others.
 fn list(args: &ShowArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     if !matches!(args.output.format, PlanOutputFormat::Text | PlanOutputFormat::Json)
         || !args.output.write.is_empty()

@@ -71,8 +71,10 @@ pub(super) fn work(
     }
 }
 
-/// Adds the matching run from this machine's journals: one that is still running, else the one that is recorded as
-/// unfinished, else the latest if it replaces the cluster.
+/// Pairs the evidence of an unfinished apply with its run from this machine's journals, if there is one.
+///
+/// It prefers the latest run if that is still active, then the run recorded as unfinished. Without such a record, the
+/// latest run counts only if its plan replaces the cluster.
 pub(super) fn with_history(work: UnfinishedWork) -> UnfinishedApply {
     let in_file = work.file.iter().flat_map(|it| &it.members).flat_map(|it| &it.peer_urls);
     let listed = work.live.iter().flat_map(|it| &it.members).flat_map(|it| &it.peer_urls);

@@ -118,7 +118,8 @@ pub enum HostTask {
     Restore {
         /// The host and data directory of the restored member.
         at: DataLocation,
-        /// The new cluster's id, which etcd derives from the token and the peer URLs.
+        /// The new cluster's id, which etcd derives from the token and the peer URLs. An in-place recovery keeps the
+        /// old id.
         #[serde(rename = "clusterID")]
         cluster: ClusterId,
         /// The member's id in the new cluster.
@@ -145,7 +146,7 @@ pub enum Origin {
     Log,
     /// A backup file.
     Backup {
-        /// The path on the machine that runs etcdplan.
+        /// The path of the backup file on the machine that runs etcdplan.
         path: String,
         /// The SHA-256 digest of the backup when the plan was made.
         sha256: String,

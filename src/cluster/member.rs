@@ -137,8 +137,10 @@ impl ClusterId {
         recorded.unwrap_or(Self::UNRECORDED)
     }
 
-    /// The id that the model gives to this cluster after `--force-new-cluster`. etcd keeps the real id, and the
-    /// members come back with the same names and URLs, so the end of that recovery would look like its beginning.
+    /// Returns a made-up id that marks the model of this cluster as recovered with `--force-new-cluster`.
+    ///
+    /// etcd keeps the real id, and the members come back with the same names and URLs, so the model could not otherwise
+    /// tell the end of that recovery from its start.
     pub(crate) const fn after_force_new_cluster(self) -> Self {
         Self(!self.0)
     }
@@ -228,10 +230,10 @@ impl Health {
     }
 }
 
-/// The ids that etcd generates when a single member bootstraps a cluster with this token.
+/// Returns the member id and cluster id that etcd generates when a single member bootstraps a cluster with this token.
 ///
-/// They are the first eight bytes of SHA-1 over the sorted peer URLs and the token, and over the members'
-/// ids (`computeMemberID` and `genID` in etcd's `membership` package).
+/// Each is the first eight bytes of a SHA-1 hash. The member id hashes the sorted peer URLs and the token, and the
+/// cluster id hashes the member id (`computeMemberID` and `genID` in etcd's `membership` package).
 pub fn first_member(peer_urls: &Urls, token: &str) -> (MemberId, ClusterId) {
     let mut urls = peer_urls.to_strings();
     urls.sort();

@@ -21,7 +21,7 @@ pub(in crate::cli) struct SshFlags {
 }
 
 impl SshFlags {
-    /// The host of `--from-host`, which may be written as `USER@HOST`.
+    /// Returns the host that `--from-host` names, without any `USER@` prefix.
     pub(in crate::cli) fn host(&self) -> Option<&str> {
         self.from_host.as_ref()?.rsplit('@').next()
     }

@@ -8,14 +8,16 @@ use crate::cli::fleet::{Fleet, FleetFile, in_resolved_folder, resolved};
 /// Maps each topology file to the paths of its plan and its recording. The names are derived from all files, so
 /// `--changed` does not alter them.
 pub(in crate::cli) struct FileNames<'f> {
-    /// For each file, its absolute path without the extension.
+    /// The absolute path of each topology file without its extension. All extensions are kept if two files differ only
+    /// in theirs.
     stems: BTreeMap<&'f Path, PathBuf>,
-    /// The directory that the names are relative to. If `None`, they are plain file names.
+    /// The directory whose layout the plan and recording paths mirror. If `None`, they use only the file name.
     root: Option<PathBuf>,
 }
 
 impl<'f> FileNames<'f> {
-    /// Chooses a distinct name for each cluster. `paths` are the arguments that the fleet was read from.
+    /// Chooses a distinct file name for each cluster's plan and recording. `paths` are the arguments that the fleet was
+    /// read from.
     pub(in crate::cli) fn new(fleet: &'f Fleet, paths: &[PathBuf]) -> Self {
         let clusters = fleet.clusters();
         let whole: Vec<_> = clusters.iter().map(|file| in_resolved_folder(&file.path)).collect();
