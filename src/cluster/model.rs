@@ -28,7 +28,8 @@ use crate::cluster::quorum::Standing;
 /// A cluster and its machines. It holds no index, time or float, so it can be compared, hashed and explored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ClusterModel {
-    /// etcd's cluster id. A restored cluster gets a new one, in the model even if it is restored in place.
+    /// etcd's cluster id, which a restore changes. After an in-place recovery etcd keeps its id, so the model uses a
+    /// made-up one.
     pub id: ClusterId,
     /// etcd's member list.
     pub members: BTreeMap<Name, Member>,
@@ -57,8 +58,10 @@ pub struct Member {
     pub peer_urls: Urls,
     /// The member's etcd version, if known.
     pub version: Option<Version>,
-    /// Whether the member's process counts as predating the plan, so that a `start` or `restart` is not done yet. If a
-    /// restart is planned, a newer process that the plan did not start counts too.
+    /// Whether the member's process counts as older than the plan, which means that a `start` or `restart` step for it
+    /// is not done yet.
+    ///
+    /// If the plan restarts the member, a process that someone else started meanwhile also counts as older.
     pub settled: bool,
     /// Whether the member's data was moved to another host after the plan was made.
     pub data_moved: bool,

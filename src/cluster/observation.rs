@@ -51,7 +51,7 @@ pub struct Observation {
     pub disturbances: BTreeMap<Disturbance, Text>,
     /// The leader's raft index or, if no leader answered, the highest index that a member reported.
     pub raft_index: Option<u64>,
-    /// The DNS addresses of the members' hosts, including those in the topology file.
+    /// The IP addresses that each member's host name resolves to, including the hosts in the topology file.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub addresses: BTreeMap<String, BTreeSet<String>>,
     /// URLs where a process other than the expected member answers, with its cluster id (0 if unknown).
@@ -154,8 +154,8 @@ pub enum Disturbance {
     #[serde(rename = "NOSPACE")]
     #[strum(serialize = "NOSPACE")]
     NoSpace,
-    /// The CORRUPT alarm is active: members hold different data. The affected member has `Health::Corrupt`,
-    /// unless it was removed.
+    /// The CORRUPT alarm is active: members hold different data. The affected member has the health `corrupt`, unless
+    /// it does not answer or was removed.
     #[serde(rename = "CORRUPT")]
     #[strum(serialize = "CORRUPT")]
     Corrupt,
@@ -168,7 +168,7 @@ pub enum Disturbance {
     Election,
     /// Members disagree on the member list.
     ListsDiffer,
-    /// Other processes form a separate cluster with the same id.
+    /// Other processes form a separate cluster with the same id, or two processes answer as the same member.
     SecondCluster,
 }
 

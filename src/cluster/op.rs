@@ -66,8 +66,8 @@ pub(crate) enum Op<'a> {
         cluster: ClusterId,
         survivor: MemberId,
         peer_urls: &'a Urls,
-        /// One of the dropped members. It is the same in all plans for one loss of quorum, and differs for a later
-        /// loss.
+        /// The id of one dropped member, which identifies this recovery: it is the same in all plans for one loss of
+        /// quorum, and differs for a later loss.
         dropped: MemberId,
     },
 

@@ -71,12 +71,12 @@ pub enum DiskState {
 pub enum Flaw {
     /// The log is damaged. The entries before the damage can be restored.
     BrokenLog,
-    /// The log is missing, or does not continue the database, which can be restored alone.
+    /// The log is missing, or does not continue from where the database ends. Only the database can be restored.
     LostLog,
     /// The database or its raft snapshot is missing, damaged or too old. The log has every entry that is needed to
     /// rebuild the database.
     LostDatabase,
-    /// Nothing can be restored. What is left of the log still proves what was committed.
+    /// Neither the database nor the log can be restored. What is left of the log still proves what was committed.
     LostData,
 }
 
@@ -102,7 +102,7 @@ pub struct ListedMember {
 /// A database file that can be restored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Backup {
-    /// The path on the machine that runs etcdplan.
+    /// The path of the backup file on the machine that runs etcdplan.
     pub path: String,
     /// The SHA-256 digest of the whole database file, after unpacking if the backup is compressed or archived.
     pub sha256: String,

@@ -57,8 +57,8 @@ impl Job {
         self.task.place()
     }
 
-    /// Whether the member has never run. Only a new member may start without data: an existing one would have
-    /// forgotten its votes.
+    /// Whether the job treats its member as new: it has never started, or `live` is `None`. Only a new member may start
+    /// without data, because an existing one would have forgotten its votes.
     pub fn is_new(&self) -> bool {
         self.for_engine().is_new()
     }

@@ -27,10 +27,10 @@ use crate::cluster::op::{AlarmKind, Op};
 
 const FORCE_NEW_CLUSTER: &str = "in-place-without-";
 
-/// The first of the prefixes that encode a step in a backup's `dir`.
+/// The prefix that encodes a compaction step in a backup's `dir`.
 ///
-/// In each, the second byte is `!` if the step interrupts its member, because a `const fn` can test a byte but cannot
-/// parse the text.
+/// In all such prefixes, the second byte is `!` if the step interrupts its member, because a `const fn` can test a byte
+/// but cannot parse the text.
 const COMPACT: &str = "\0.compact";
 const DEFRAGMENT: &str = "\0!defragment";
 const DISARM: &str = "\0.disarm";
@@ -240,7 +240,7 @@ impl Op<'_> {
     }
 }
 
-/// The token that stands for a `ForceNewCluster`, in a plan and on its host.
+/// Builds the token that marks a restore step as a `ForceNewCluster`, both in the plan and on the member's host.
 pub(crate) fn force_new_cluster_token(dropped: MemberId) -> String {
     format!("{FORCE_NEW_CLUSTER}{dropped}")
 }
@@ -269,7 +269,7 @@ enum Maintenance<Text> {
     },
     /// Rewrites the database file without its free pages.
     Defragment {
-        /// An estimate of the size afterwards.
+        /// The estimated size of the database file after defragmentation.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         expected_size: Option<Size>,
     },
@@ -280,7 +280,7 @@ enum Maintenance<Text> {
     },
     /// Lowers the cluster version, and has every member convert its data to that version.
     EnableDowngrade {
-        /// The version that the members are restarted with afterwards.
+        /// The etcd version to downgrade to, which the members are then restarted with.
         to: Version,
     },
     /// Cancels a downgrade.

@@ -167,7 +167,7 @@ pub(super) struct Format1Dependency {
     pub(super) why: String,
 }
 
-/// How many voters the cluster can lose besides a whole zone: before, during and after the steps.
+/// How many more voters the cluster could lose if this whole zone failed: before, during and after the plan's steps.
 #[derive(Debug, Deserialize)]
 pub(super) struct Format1Zone {
     #[serde(rename = "zone")]
@@ -255,8 +255,10 @@ impl Format1Plan {
         Self::unchecked(text)
     }
 
-    /// Reads the plan in a journal. A recovery has a second journal in the new cluster, with only the steps
-    /// that were left, but with the id of the whole plan.
+    /// Parses the format 1 plan in a journal, and checks its id where possible.
+    ///
+    /// The check is skipped for a recovery's second journal, in the new cluster, which has the id of the whole plan but
+    /// only the steps that were left.
     pub(crate) fn from_journal(text: &str) -> Result<Self, Finding> {
         let plan = Self::unchecked(text)?;
         if plan.is_rest_of_recovery() { Ok(plan) } else { Self::from_json(text) }

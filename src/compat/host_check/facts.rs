@@ -34,7 +34,8 @@ pub(crate) enum HostCheckKind {
 }
 
 impl Facts {
-    /// Parses lines of the form `name value`, of which the last is `end`. `None`: the output is incomplete.
+    /// Parses the output of a host check: `name value` lines, followed by `end`. Returns `None` if it is incomplete or
+    /// malformed.
     pub fn parse(host: &str, output: &str) -> Option<Self> {
         let mut facts = Self::default();
         let lines = output.strip_suffix("end\n")?.lines();
