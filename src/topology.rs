@@ -89,7 +89,7 @@ pub struct Cluster {
     pub version: Option<Version>,
 }
 
-/// How the cluster is reached. Secrets are references, never values.
+/// How the cluster is reached. Private keys and passwords are never written here, only the paths of their files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(transform = access::add_to_schema)]
@@ -100,7 +100,7 @@ pub struct Connect {
     pub ca_file: Option<String>,
     /// The file that holds the client certificate.
     pub cert_file: Option<String>,
-    /// The private key of the client certificate.
+    /// The file that holds the private key of the client certificate.
     pub key_file: Option<String>,
     /// The user to log in as; the password comes from `ETCDPLAN_PASSWORD` or `passwordFile`.
     pub user: Option<String>,

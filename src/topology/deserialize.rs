@@ -14,11 +14,14 @@ use crate::cluster::member::MemberId;
 use crate::topology::findings::TopologyFindings;
 use crate::topology::yaml_positions::escaped;
 
-/// The maximum number of attempts, each of which finds one error.
+/// The maximum number of attempts to deserialize a file. serde stops at the first error, so each error takes one
+/// attempt.
 const MAX_ATTEMPTS: usize = 100;
 
-/// Deserializes the values and reports every error. Also returns whether no repair was needed. Returns `None` if there
-/// are too many errors, or one cannot be repaired.
+/// Deserializes a file's values, reporting each invalid one and patching it to continue. The flag is true if none had
+/// to be patched.
+///
+/// Returns `None` if there are too many errors, or one cannot be patched.
 pub(super) fn read<T: Serialize + DeserializeOwned>(
     mut file: Value,
     findings: &mut TopologyFindings,
@@ -127,7 +130,7 @@ fn report_and_repair(
     leave_out(file.pointer_mut(parent)?, parent, name)
 }
 
-/// Removes a value from its list or mapping.
+/// Removes an invalid value from its mapping, or replaces it with a placeholder in a list.
 fn leave_out(from: &mut Value, parent: &str, name: &str) -> Option<()> {
     if let Value::Object(fields) = from {
         return fields.remove(name).map(drop);

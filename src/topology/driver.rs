@@ -87,7 +87,7 @@ pub struct Exec {
     pub put_aside: Option<Vec<String>>,
     /// Restores a member's data directory from `ETCDPLAN_BACKUP`.
     pub restore: Option<Vec<String>>,
-    /// How long an action may take.
+    /// How long a program may run, except for `moveData`, `restore` and `reboot`.
     #[serde(default = "TimeSpan::minutes::<2>")]
     pub timeout: TimeSpan,
     /// How long `moveData` and `restore` may take.

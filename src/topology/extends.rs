@@ -25,7 +25,8 @@ pub(super) struct ExtendsChain<'f> {
     pub(super) files: &'f mut dyn SharedFiles,
     /// The topology files that were read so far.
     pub(super) sources: Vec<SourceText>,
-    /// Whether the files are parsed without their [paste errors](super::paste_errors).
+    /// Whether code fences and unusual spaces ([paste errors](super::paste_errors)) are cleaned out of each file before
+    /// it is parsed.
     pub(super) ignores_paste_errors: bool,
 }
 

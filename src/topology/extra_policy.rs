@@ -34,7 +34,8 @@ pub struct ExtraPolicy {
     pub min_healthy_time: Option<TimeSpan>,
     /// The value of `backupDir`, even if `backup: none` prevents plans from using it.
     pub backup_dir: Option<String>,
-    /// The member and variable of each list of listen URLs that the file sets explicitly.
+    /// The listen URL settings that the file sets explicitly, each as a member's name and a variable such as
+    /// `ETCD_LISTEN_PEER_URLS`.
     #[serde(skip)]
     pub listed_listeners: BTreeSet<(Name, String)>,
     /// The program that reboots a host (`driver.exec.reboot`).

@@ -15,7 +15,7 @@ use crate::topology::{ExtraPolicy, Hooks, SshAccess, Topology};
 pub struct TopologyFile {
     /// The file's name and digest.
     pub source: Source,
-    /// The keys that plans store in their `topology`.
+    /// The desired state of the cluster, which plans store in their `topology`.
     pub topology: Topology,
     /// The policies that `Policy` has no field for.
     pub extra_policy: ExtraPolicy,
@@ -50,7 +50,7 @@ impl TopologyFile {
     }
 }
 
-/// A file that sets no key beyond those of `Topology`.
+/// Wraps a topology, with defaults for the hooks, ssh access and extra policies.
 impl From<Topology> for TopologyFile {
     fn from(topology: Topology) -> Self {
         Self { topology, ..Self::default() }

@@ -12,8 +12,8 @@ use crate::base::spelling::nearest;
 use crate::topology::findings::TopologyFindings;
 use crate::topology::{deserialize, extra_keys};
 
-/// Programs that run where etcdplan runs. Each is an argument list, run without a shell. Plans store them
-/// in `requires`.
+/// Your own programs to run before and after a member's steps, on the machine that runs etcdplan. Each is an argument
+/// list, run without a shell. Plans store them in `requires`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Hooks {

@@ -12,7 +12,8 @@ use crate::topology::yaml_positions::escaped;
 /// Programs of `driver.exec` that no step calls.
 const UNUSED_PROGRAMS: [&str; 3] = ["relay", "endRelay", "forceNew"];
 
-/// The variables that `host.env` could never set. The first release accepted all others.
+/// The reserved variables that are an error in `host.env`. The other reserved ones only get a warning, because the
+/// first release accepted them.
 const ALWAYS_RESERVED: [&str; 11] = [
     "ETCD_NAME",
     "ETCD_DATA_DIR",

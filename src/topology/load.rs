@@ -108,7 +108,8 @@ pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
     Ok(Loaded { topology, warnings })
 }
 
-/// Like [`load`], but follows `extends`, and also returns the keys that [`Topology`] has no field for.
+/// Loads and validates a topology file, following `extends` through `files`. Violations of the voter policy in a
+/// cluster's file are returned among its warnings.
 pub(crate) fn load_file(
     file: &str,
     bytes: &[u8],

@@ -34,7 +34,7 @@ pub struct HostDefaults {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum SettingsPolicy {
-    /// etcdplan writes the settings that membership needs.
+    /// etcdplan writes each member's settings, such as its name, its URLs and `host.env`.
     #[default]
     Write,
     /// Another tool, such as Ansible or Puppet, writes the settings; etcdplan reports those that are missing.
@@ -102,7 +102,7 @@ pub struct Host {
 #[serde(rename_all = "camelCase")]
 #[schemars(transform = legacy_keys::data_schema)]
 pub enum DataPolicy {
-    /// Like `replace`, with a warning if the database is larger than policy.copyDataAbove.
+    /// A new, empty member replaces the old one, with a warning if the database is larger than `policy.copyDataAbove`.
     #[default]
     Auto,
     /// The driver copies the data; the member keeps its id.

@@ -21,7 +21,8 @@ const API_VERSION: &str = "apiversion:etcdplan/v";
 pub(super) struct ParsedFile {
     pub(super) values: Value,
     pub(super) findings: TopologyFindings,
-    /// A syntax error that counts only if the file has another error. Such a file has no positions.
+    /// A YAML syntax error that libyaml tolerates, reported only if the file is invalid for another reason. The values
+    /// of such a file have no positions.
     pub(super) tolerated_error: Option<Finding>,
 }
 

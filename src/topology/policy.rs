@@ -15,7 +15,7 @@ use crate::topology::extra_policy;
 pub struct Policy {
     /// How many voter failures the cluster must tolerate at every moment.
     pub min_can_lose: MinCanLose,
-    /// Above this database size, a plan that replaces a member suggests `data: copy`.
+    /// Above this database size, a plan suggests `data: copy` when it replaces a running member that has `data: auto`.
     pub copy_data_above: Size,
     /// How many raft entries a learner may lag when it is promoted.
     pub max_learner_lag: u64,
@@ -27,7 +27,7 @@ pub struct Policy {
     pub allow_even_voters: bool,
     /// Whether voters must be spread over zones.
     pub zone_spread: ZoneSpread,
-    /// How long one step may take.
+    /// How long one step may wait for the cluster, a hook or a reboot.
     pub step_timeout: TimeSpan,
 }
 
@@ -48,7 +48,7 @@ pub enum MinCanLose {
 pub enum ZoneSpread {
     /// Zones are not checked.
     Off,
-    /// Warn if losing one zone would lose quorum.
+    /// Warn if the voters are in two or more zones, and losing one zone would lose quorum.
     #[default]
     Warn,
     /// Fail if losing one zone would lose quorum, or if a voter has no zone.

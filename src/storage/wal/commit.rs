@@ -45,7 +45,8 @@ impl Wal {
         copy.flush()
     }
 
-    /// Like `commit_all`, but the new log begins with a snapshot at `point`.
+    /// Writes a new log with a snapshot at `point` and this log's later entries, all marked as committed. `learner`, if
+    /// given, is promoted to a voter.
     ///
     /// Changes of members become empty entries. A restore replaces the member list anyway, and etcd may panic on a
     /// change that does not fit the list in the database.
