@@ -21,7 +21,7 @@ use crate::cluster::member::MemberId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::config::SettingName;
 
-/// From this share of the quota on, in percent, a database is nearly full.
+/// The percentage of its quota at which a database counts as nearly full.
 pub(crate) const NEARLY_FULL: u64 = 80;
 
 /// etcd's default `--max-request-bytes`.
@@ -161,7 +161,8 @@ pub(crate) fn leaves_room(Size(size): Size, Size(quota): Size) -> bool {
     size < quota - LARGEST_WRITE.min(quota / 10)
 }
 
-/// Warns of databases that were full `before` and have hardly shrunk, if no quota shows how much room they have.
+/// Warns that the NOSPACE alarm may return, because little space was freed. Covers only members that report no quota:
+/// the largest database size in `before` stands in for it.
 pub(crate) fn may_be_full(before: &Observation, live: &Observation) -> Option<Finding> {
     if live.disturbances.contains_key(&Disturbance::NoSpace) {
         return None;

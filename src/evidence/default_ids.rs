@@ -30,7 +30,8 @@ pub(crate) fn has_default_identity(member: &LiveMember) -> bool {
     member.id == DEFAULT_IDS.member && member.peer_urls.first_host() == "localhost"
 }
 
-/// Whether an entry describes a member by more than the defaults that all unconfigured members share.
+/// Whether a topology entry matches a member by name or URL. The defaults that every unconfigured etcd shares do not
+/// count, except the name `default` if no client URLs can be compared.
 pub(crate) fn is_described_by(member: &LiveMember, entry: &MemberSpec) -> bool {
     let shares_real_url =
         |own: &Urls, other: &Urls| own.iter().any(|url| !url.is_localhost() && other.contains(url));

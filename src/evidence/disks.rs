@@ -28,7 +28,7 @@ pub struct DiskInspections {
 pub(crate) struct HostStates {
     /// The members whose hosts do not answer, or could not be probed for another reason.
     pub unreachable: BTreeSet<Name>,
-    /// The members whose etcd a unit or a kubelet may start at any moment.
+    /// The members whose etcd a unit, a kubelet or a container engine may start at any moment.
     pub supervised: BTreeSet<Name>,
     /// The members whose etcd runs, but cannot work with its listed peers, as when its host can connect to none of
     /// them.
@@ -37,9 +37,11 @@ pub(crate) struct HostStates {
     pub crashing: BTreeSet<Name>,
     /// The quota in the settings of each host that has data.
     pub quotas: BTreeMap<Name, Size>,
-    /// The settings on each host, with their originals. The `process` driver has these too.
+    /// The settings on each member's host, and the values that they had before the topology file set them. The
+    /// `process` driver reports these too.
     pub settings: BTreeMap<Name, HostSettings>,
-    /// For each host with the default ids: the commands that clear it for a different member.
+    /// The commands that clear a host for a different member, for each host whose data has the ids of an unconfigured
+    /// etcd.
     pub rename_hints: BTreeMap<Name, Vec<Text>>,
     /// The version of the binary that the unit of each stopped or crashing member would start.
     pub installed: BTreeMap<Name, Version>,

@@ -12,7 +12,8 @@ use crate::evidence::secret_values;
 
 pub(crate) use callers::RejectedCallers;
 
-/// How many messages are kept. A member that lacks its peers repeats a handful of them.
+/// The maximum number of messages in each list of an `EtcdLog`. A member that lacks its peers repeats a handful of
+/// them.
 const KEPT: usize = 8;
 
 /// The number of final log lines that are searched for complaints about peers.
@@ -92,7 +93,8 @@ pub(crate) struct EtcdLog {
     pub was_asked_to_stop: bool,
     /// Whether `messages` are fatal errors, after which etcd exits.
     pub is_fatal: bool,
-    /// The last distinct errors before fatal ones, or those that a process no longer repeats. The newest is first.
+    /// The last distinct errors that `messages` omits, because a fatal error outranks them or etcd no longer repeats
+    /// them. The newest is first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Text>,
     /// Recent warnings and errors about peers and clients, newest first.
@@ -106,7 +108,7 @@ pub(crate) struct LogComplaint {
     pub text: Text,
     /// The member ids, addresses and host names that the message mentions.
     pub about: BTreeSet<String>,
-    /// How often the message was logged.
+    /// How often the message appears in the recent log lines.
     pub times: usize,
 }
 

@@ -19,7 +19,7 @@ use crate::evidence::speed::{Latency, ProcessMetrics, ReadLatencies, SpeedMetric
 pub struct Examination {
     /// For how long the members were watched. Absent for a backup.
     pub(crate) window_seconds: Option<u64>,
-    /// The measurements of each member, sorted by name.
+    /// The measurements of each member, sorted by name with shorter names first, so that m2 precedes m10.
     pub(crate) members: Vec<ExaminedMember>,
     pub(crate) keyspace: Option<Keyspace>,
     pub(crate) leases: Option<LeaseCount>,
@@ -160,7 +160,8 @@ impl Examination {
         self.members.iter().filter_map(|member| Some((member, member.database?)))
     }
 
-    /// The retention of the leader's auto-compaction. No other member compacts.
+    /// Returns the leader's auto-compaction retention, because no other member compacts. Without a leader, returns that
+    /// of the first member.
     pub(crate) fn auto_compaction(&self) -> Option<&Text> {
         self.leader().or(self.members.first())?.settings.auto_compaction_retention.as_ref()
     }

@@ -41,8 +41,8 @@ pub(crate) fn crosses(from: Version, to: Version, first: Version) -> bool {
     from < first && first <= to
 }
 
-/// Like `crosses`, for a change that was made in several minor versions. `since` lists the first release of each that
-/// has the change, oldest first.
+/// Whether an upgrade from `from` to `to` brings in a change that was made in several minor versions. `since` lists the
+/// first release of each that has the change, oldest first.
 pub(crate) fn arrives(from: Version, to: Version, since: &[Version]) -> bool {
     let has_it = |version: Version| {
         let first = since.iter().rfind(|first| first.without_patch() <= version);

@@ -12,11 +12,12 @@ use crate::evidence::hosts::{covers, listeners_of, variables};
 use crate::evidence::secret_values;
 use crate::topology::{MemberSpec, identity};
 
-/// The settings by member id. A value is `null` if it is unknown, because a start that changes it was not seen to succeed.
+/// The settings that each member was last given, by member id. A value is `null` if it is unknown, as when a start that
+/// changes it was not seen to succeed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct GivenSettings(pub BTreeMap<MemberId, BTreeMap<SettingName, Option<String>>>);
 
-/// A setting that differs between the record and the file.
+/// A setting whose value in the topology file is not known to match the one that the member was last given.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ChangedSetting {
     pub key: SettingName,
@@ -86,7 +87,8 @@ impl GivenSettings {
         changes.collect()
     }
 
-    /// Gives an entry an empty value for each setting that its member has, and the file has dropped.
+    /// Adds an empty value to the entry's `host.env` for each recorded setting that the file has dropped, so that the
+    /// next start removes it.
     pub(crate) fn add_removals(&self, id: MemberId, entry: &mut MemberSpec) {
         for removed in
             self.changes(Some(id), entry).into_iter().filter(|change| change.to.is_empty())

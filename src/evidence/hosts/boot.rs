@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::json::is_default;
 use crate::evidence::hosts::disks::ListedMount;
 
-/// The facts about a host that matter only for a reboot.
+/// The facts about a host that show what a reboot would do.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct BootFacts {
@@ -28,7 +28,7 @@ pub(crate) struct BootFacts {
     /// Whether the etcdplan that probed the host runs on it.
     #[serde(skip_serializing_if = "is_default")]
     pub runs_etcdplan: bool,
-    /// The address that the login came from, which is that of the jump host if there is one.
+    /// The address that etcdplan's ssh login came from, which is that of the jump host if there is one.
     #[serde(skip_serializing_if = "is_default")]
     pub login_from: Option<String>,
 }

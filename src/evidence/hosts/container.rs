@@ -69,8 +69,8 @@ pub(crate) struct ComposeServiceRef {
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Recreation")]
 pub(crate) struct ContainerRecreation {
-    /// Whether any start recreates the container, because its file or image has changed. Some versions of compose also
-    /// report this for an unchanged service with an `env_file`.
+    /// Whether the next start recreates the container, because its compose file or image has changed. Some versions of
+    /// compose also report this for an unchanged service with an `env_file`.
     pub is_due: bool,
     /// Whether recreating the container would fail. Compose 1 fails on an image of Docker 26 or later, after it has
     /// stopped the old container.

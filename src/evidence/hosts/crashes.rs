@@ -50,7 +50,7 @@ pub(crate) enum ExitReason {
     Unknown,
 }
 
-/// Repeated, recent crashes that the current process has not outlasted.
+/// A series of recent crashes, after which etcd has not yet stayed up long enough to count as stable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CrashLoop {
     pub count: usize,
@@ -66,7 +66,8 @@ impl CrashHistory {
         self.uptime_seconds <= Some(enough_uptime) || self.crash_loop().is_some()
     }
 
-    /// Detects two or more recent crashes that the current process has not outlasted.
+    /// Detects a crash loop: two or more recent crashes, after which etcd has not yet stayed up long enough to count as
+    /// stable.
     pub(super) fn crash_loop(&self) -> Option<CrashLoop> {
         let mut recent = self.crashes.clone();
         recent.retain(|crash| crash.seconds_ago <= CRASH_WINDOW);

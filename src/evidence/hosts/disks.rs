@@ -52,9 +52,9 @@ pub(crate) enum MountAtBoot {
     Mounts,
     /// The next boot mounts another disk than the one that is there now.
     Other,
-    /// The host has no such disk.
+    /// The disk to mount does not exist on the host.
     Missing,
-    /// The line has `noauto`, or the unit is not enabled.
+    /// The next boot skips the mount: its line in `/etc/fstab` has `noauto`, or its mount unit is not enabled.
     Manual,
     /// The mount expects a different file system type than the one that is mounted now.
     WrongType,
