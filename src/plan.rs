@@ -133,7 +133,7 @@ pub struct Summary {
     pub steps: usize,
     /// The number of steps that a person performs.
     pub manual_steps: usize,
-    /// How many voters can be lost at the worst moment.
+    /// The lowest fault tolerance during the plan: how many more voters could fail without losing the quorum.
     pub min_can_lose: i64,
 }
 
@@ -182,7 +182,7 @@ pub enum Performer {
     Api,
     /// `apply` performs the step on the member's host, through the driver.
     Driver,
-    /// A person, with the script that `apply` prints.
+    /// A person performs the step, with the script that `apply` prints.
     Hand,
 }
 

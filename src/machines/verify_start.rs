@@ -14,8 +14,8 @@ pub(super) fn is_needed(start: &Job) -> bool {
     })
 }
 
-/// Compares a started member's settings with the file. `Err` is an error if they differ, or else a warning if the
-/// process's settings cannot be read.
+/// Checks that a started member has the topology file's settings. Fails with an error if they differ, or else with a
+/// warning if the process's settings cannot be read.
 pub(super) fn compare(start: &Job, mut facts: HostFacts) -> Result<(), Finding> {
     let Some(entry) = &start.entry else { return Ok(()) };
     let unread = facts.process.take_if(|process| process.settings.is_none());

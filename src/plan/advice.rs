@@ -39,8 +39,8 @@ pub(crate) struct HintChecker<'a> {
     pub recording: &'a Recording,
     /// The command line whose output has the hints.
     pub request: &'a PlanRequest,
-    /// Whether the hints belong to a refusal of `request`, or come through `offer`. If so, a hint with only flags adds
-    /// them to that request, if it accepts them.
+    /// Whether the hints are treated as ways to get a refused `request` accepted. If so, a hint that only names flags
+    /// adds them to that command line, where they are valid.
     pub is_refused: bool,
 }
 

@@ -24,7 +24,7 @@ pub(crate) struct PausedApiServer<'p> {
     pub member: &'p Name,
     pub host: &'p str,
     pub server: &'p ApiServer,
-    /// The number of the step after which it starts.
+    /// The number of the step after which the API server starts.
     pub starts_after: usize,
 }
 

@@ -18,8 +18,8 @@ use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
 use crate::topology::{DataPolicy, Topology};
 
-/// Returns the observation with each dead member that the file moves marked as stopped, if its data was seen on its
-/// host.
+/// Returns the observation to plan moves from: a dead member that the file moves counts as stopped if its data was
+/// found intact on its host.
 ///
 /// Without that evidence the move is refused, because the data of a dead member may be gone.
 pub(super) fn stopped_if_data_was_seen(recording: &Recording, topology: &Topology) -> Observation {
@@ -106,7 +106,8 @@ pub(super) fn stopped_if_removed(id: MemberId, now: &Observation) -> Health {
     now.member(id).map_or(Health::Stopped, |member| member.health)
 }
 
-/// Where the plan changes only one end of a broken link, marks that end as isolated and the other as healthy.
+/// Blames a broken link on the member that the plan changes, where possible, so that the unchanged member at the other
+/// end counts toward the quorum.
 pub(super) fn count_the_ends_that_stay(plan: &mut Plan, links: &[BrokenLink]) {
     let changed = plan.changes.iter().filter(|change| change.kind != ChangeKind::Keep);
     let changed: BTreeSet<_> = changed.filter_map(|change| change.member_id).collect();

@@ -21,8 +21,7 @@ use crate::plan::request::ChangeRequest;
 use crate::plan::{Step, assumed_health, diff, divergence, install_hook, reboots};
 use crate::safety::NamedEvidence;
 
-/// The restarts that the evidence calls for, besides those that the file or a flag requests, and which restarts come
-/// first.
+/// The restarts that settings drift or an earlier `install` hook makes necessary, and which members restart first.
 #[derive(Clone, Copy)]
 pub(super) struct ImplicitRestarts<'a> {
     /// The members whose settings differ from the file.

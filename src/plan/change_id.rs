@@ -68,7 +68,8 @@ impl PlanDocument {
         scope
     }
 
-    /// Returns the scope with only the recorded old values. The change ids of etcdplan 0.3 cover no more than this.
+    /// Returns what the change id covers, taking old settings only from the cluster's record. The change ids of
+    /// etcdplan 0.3 cover no more than this.
     pub(crate) fn scope_by_record(&self) -> ReviewedScope {
         let steps = self.steps.iter().filter_map(effect);
         ReviewedScope {
@@ -82,8 +83,8 @@ impl PlanDocument {
 
     /// Builds the record of the last change, which the cluster stores when this plan begins or finishes.
     ///
-    /// A member that one attempt has taken down must not count as down before the next. `started_now` has the members
-    /// that this run has begun to start.
+    /// A retry keeps the first attempt's list of members that were already down, so that it never includes one that the
+    /// change itself took down. `started_now` has the members that this run has begun to start.
     pub(crate) fn last_change(
         &self,
         earlier: Option<&LastChange>,

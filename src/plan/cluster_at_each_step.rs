@@ -62,7 +62,8 @@ impl Plan {
         Ok(())
     }
 
-    /// Appends a step with its number, its standings and the stage after it.
+    /// Appends a step without judging its safety. Fills in its number and voter counts, and records the resulting
+    /// cluster as the next stage.
     pub(super) fn append(&mut self, step: Step) -> Result<(), Finding> {
         let (id, cluster) = (self.steps.len() + 1, self.goal());
         let next = cluster.after(&step.action)?;

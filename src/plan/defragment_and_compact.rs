@@ -23,7 +23,7 @@ use crate::plan::request::UpkeepRequest;
 use crate::plan::{Dependency, Plan, Step};
 use crate::safety::NamedEvidence;
 
-/// Proposes the steps of `--defragment` or `--free-space`, for the members that have space to free.
+/// Proposes the steps of `--defragment` or `--free-space`.
 pub(super) fn propose(
     draft: &mut PlanDraft,
     evidence: &Evidence,

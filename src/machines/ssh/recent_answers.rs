@@ -20,8 +20,8 @@ pub(super) struct RecentAnswers(Mutex<BTreeMap<String, HostAnswerCache>>);
 struct HostAnswerCache {
     /// The answer to each question, with the time at which it arrived.
     answers: BTreeMap<String, (Instant, String)>,
-    /// The questions of earlier inventories. The first inventory learns each from an earlier answer, but the next can
-    /// ask them all in one round trip.
+    /// The questions asked in earlier inventories of the host. The first inventory discovers them over several round
+    /// trips, so remembering them lets the next ask them all at once.
     inventory_questions: BTreeSet<String>,
 }
 

@@ -90,7 +90,7 @@ impl RootShell {
         Ok(Self { ssh, input, output: BufReader::new(output), errors, stderr: Vec::new(), mark })
     }
 
-    /// Skips the output of login scripts, until the shell runs or sudo asks.
+    /// Waits until the root shell is ready or sudo asks for a password, skipping the output of login scripts.
     pub(super) async fn greeting(
         &mut self,
         limit: Duration,

@@ -37,11 +37,11 @@ use progress::CopyMeter;
 
 pub use progress::CopyProgress;
 
-/// The number of bytes sent above which another pass follows before the stop, because much will have changed during
-/// such a long pass.
+/// A pass over a running member's data is repeated if it sent more than this many bytes, because much will have changed
+/// in the meantime.
 const LONG_PASS: u64 = 64 << 20;
 
-/// Limits the passes before the stop, because clients may write faster than the network can copy.
+/// The maximum number of copy passes while the member still runs. Clients may write faster than the network can copy.
 const MAX_PASSES: usize = 3;
 
 /// How long a stream may stall. ssh itself notices a host that is gone, so this limit is for a disk that hangs.

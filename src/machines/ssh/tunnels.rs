@@ -22,7 +22,8 @@ use crate::machines::ssh::login::{ForwardingError, SshLogin, SshMaster, lost_con
 
 use logins::MasterPool;
 
-/// How long to wait before retrying a detour that timed out. sshd keeps each such attempt open for two minutes.
+/// How long to wait before retrying a tunnel through another member's host after it timed out. sshd keeps each such
+/// attempt open for two minutes.
 const DETOUR_PAUSE: Duration = Duration::from_secs(30);
 
 /// How long a host may take to resolve a name.

@@ -53,7 +53,8 @@ pub(crate) fn assumed_remains(
     remains
 }
 
-/// Builds a disk from a host probe. Returns `None` if there is no data, or its owner is unknown.
+/// Predicts from a host probe what `recover` would find on its disk. Returns `None` if there is no data, or its owner
+/// is unknown.
 fn as_probed(facts: &HostFacts, member: Option<&LiveMember>, live: &Observation) -> Option<Disk> {
     let data = &facts.data;
     let flaw = match data.state {
@@ -80,7 +81,7 @@ fn as_probed(facts: &HostFacts, member: Option<&LiveMember>, live: &Observation)
     Some(disk)
 }
 
-/// Builds an undamaged, up-to-date disk for a member.
+/// Returns what `recover` would find on a member's disk if its data were intact and up to date.
 fn whole(member: &LiveMember, live: &Observation) -> Disk {
     let list: Vec<_> = live.members.iter().map(ListedMember::from).collect();
     Disk {

@@ -10,8 +10,9 @@ use crate::machines::ssh::transfer::STALL;
 use crate::plan::job::Job;
 use crate::topology::{DataPolicy, MemberSpec};
 
-/// The directory of the record. It is fixed, because finding the data directory would need a probe of the old host,
-/// which only the record names.
+/// The directory on the new host that holds the record of the only voter's move.
+///
+/// It is fixed, because finding the data directory would need a probe of the old host, which only the record names.
 const FOLDER: &str = "/var/lib/etcdplan";
 
 const WRITE: &str = r#"set -eu
@@ -63,7 +64,7 @@ impl SshDriver {
         voters.next().filter(|first| first.data == DataPolicy::Copy && voters.next().is_none())
     }
 
-    /// Runs a script on the only voter's new host, with the record's path in `FILE`, and returns its output.
+    /// Runs a script on the only voter's new host, and returns its output. `FILE` is the path of the move's record.
     async fn run_on_record(&self, script: &str, input: &str) -> Result<String, Finding> {
         let Some(entry) = self.only_voter() else {
             return Ok(String::new());

@@ -30,7 +30,7 @@ pub(super) enum CopyStage {
     Verifying,
 }
 
-/// Counts the bytes of a stage, to which both hosts may add.
+/// Tracks and reports the progress of a data copy. Work on both hosts can update it concurrently.
 pub(super) struct CopyMeter<'a>(Mutex<CopyMeterState<'a>>);
 
 struct CopyMeterState<'a> {
