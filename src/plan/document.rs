@@ -38,7 +38,8 @@ pub struct PlanDocument {
     /// applies the plan may ignore this field.
     #[serde(rename = "restartsStalledLearners", default, skip_serializing_if = "json::is_default")]
     pub(super) restarts_stalled_learners: bool,
-    /// `policy.minHealthyTime`, if the file sets it. The `changeID` does not cover it.
+    /// How long the first member to get a change must stay healthy before others follow: `policy.minHealthyTime`, if
+    /// the file sets it. The `changeID` does not cover it.
     #[serde(rename = "minHealthyTime", default, skip_serializing_if = "Option::is_none")]
     pub(super) min_healthy_time: Option<TimeSpan>,
     /// What `apply` must do besides the steps. A plan that has this section has `formatVersion` 3.
@@ -48,7 +49,7 @@ pub struct PlanDocument {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) hosts: Option<HostSection>,
     /// For a recovery: the peer traffic that the survivors had received. If no more has arrived since, `apply` need not
-    /// wait for silence again.
+    /// wait again to confirm that the lost members are silent.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(super) silence: Silence,
     /// The kind of plan, such as a change or a recovery. It is not saved, but derived from the requirements and steps
@@ -85,7 +86,7 @@ pub(crate) struct Requirements {
     /// `policy.allowOutage`: a restart stops all writes, because the cluster has fewer than three voters.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) restart_outage: bool,
-    /// The plan has steps that compact, defragment or disarm an alarm.
+    /// The plan has a step that compacts, defragments, disarms an alarm, or enables or cancels a downgrade.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) maintenance: bool,
     /// `topology` has `(withheld)` for values that look secret. They are read from the topology file.
@@ -107,7 +108,8 @@ pub(crate) struct Requirements {
     /// their hosts.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) reinstall: BTreeSet<Name>,
-    /// `policy.syncSettings`: record what each start gives its member, and revert the settings that the file has dropped.
+    /// `policy.syncSettings`: record the settings that each member is started with, and revert those that the file no
+    /// longer sets.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) sync_settings: Option<SettingsBase>,
     /// `--reboot`: each step of the kind `restart` reboots the host of its member, and writes no settings.
@@ -155,7 +157,7 @@ impl PlanDocument {
         self.purpose
     }
 
-    /// Whether the plan begins without a quorum, or deliberately ends the quorum.
+    /// Whether the plan recovers a cluster that has lost its quorum, or rolls a running cluster back to a backup.
     pub(crate) const fn is_recovery(&self) -> bool {
         matches!(self.purpose, PlanPurpose::Recovery | PlanPurpose::RollBack)
     }
@@ -183,7 +185,7 @@ impl PlanDocument {
         self.findings.iter().any(|finding| finding.is(Code::PlanOmitsUnfinishedWork))
     }
 
-    /// Whether the plan starts the data of a half-done restore.
+    /// Whether the plan starts a member on the data that an unfinished restore left behind.
     pub(crate) fn starts_restored_data(&self) -> bool {
         self.findings.iter().any(|finding| finding.is(Code::StartsRestoredData))
     }
@@ -225,8 +227,8 @@ impl PlanDocument {
         self.limits.allow_outage || self.requires.restart_outage
     }
 
-    /// Returns the peer traffic that `recover` saw at the survivors. If it is unchanged, `apply` need not wait for
-    /// silence again.
+    /// Returns the peer traffic that `recover` saw at the survivors. If it is unchanged, `apply` need not wait again to
+    /// confirm that the lost members are silent.
     pub(crate) const fn silence(&self) -> &Silence {
         &self.silence
     }

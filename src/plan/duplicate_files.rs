@@ -8,7 +8,7 @@ use crate::cluster::member::ClusterId;
 use crate::cluster::observation::Observation;
 use crate::topology::Topology;
 
-/// How many of the other files a finding names.
+/// The maximum number of duplicate topology files that one finding lists.
 const NAMED: usize = 3;
 
 /// The id and the addresses by which the cluster of a topology file is recognized.

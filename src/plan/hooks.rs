@@ -82,7 +82,7 @@ impl PlanDocument {
         self.steps.iter().zip(&self.stages).filter(has_hook).map(|(step, _)| step)
     }
 
-    /// Whether the member takes clients after this step, and may not have taken them during it.
+    /// Whether the step's member begins or resumes serving clients after it, so that the `afterStart` hook is due.
     pub(crate) fn puts_into_service(&self, step: &Step) -> bool {
         let (op, member) = (step.op(), &step.action.member);
         let role = self.stages.get(step.id).and_then(|after| Some(after.members.get(member)?.role));

@@ -60,7 +60,8 @@ pub(super) fn listens_everywhere(member: &Name) -> Finding {
         .help("set the addresses to listen on: `host.listenPeerURLs`, `host.listenClientURLs`")
 }
 
-/// Warns if a step gives `0.0.0.0` to a driver that does not read the host's listeners.
+/// Warns that a member with a host name will listen on `0.0.0.0`, because the driver cannot read its listen addresses
+/// from the host.
 pub(super) fn listens_wider(plan: &Plan, change: &Change) -> Option<Finding> {
     let entry = plan.wanted(change).filter(|entry| entry.guessed_listeners().next().is_some())?;
     plan.steps_of(&entry.name).find(|step| step.op().starts())?;

@@ -15,7 +15,7 @@ use crate::plan::draft::PlanDraft;
 use crate::plan::job::Job;
 use crate::topology::Hook;
 
-/// Adds a restart for each unchanged member on whose host the hook may have installed an etcd that has never run.
+/// Adds a restart for each unchanged member on whose host the `install` hook may have left an etcd that has never run.
 ///
 /// A plan that removes a member is left as it is, so that no hook can block that removal.
 pub(super) fn restart_where_untried(draft: &mut PlanDraft, untried: &InstallRecords) {

@@ -15,7 +15,7 @@ use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 use crate::topology::{MemberSpec, Topology};
 
-/// Problems with the names of the members that have them, so that each problem is reported once.
+/// Each problem found in the settings, and the members that it affects, so that it is reported only once.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ProblemsByMember(BTreeMap<SettingProblem, BTreeSet<String>>);
 

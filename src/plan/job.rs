@@ -268,7 +268,7 @@ impl Job {
         member.to_string()
     }
 
-    /// Whether the job's member is listed, and known to be down.
+    /// Whether the job's member was observed to be dead. It may have been removed from the cluster since.
     pub(crate) fn targets_dead_member(&self) -> bool {
         self.live.as_ref().is_some_and(|live| live.health == Health::Dead)
     }

@@ -103,7 +103,7 @@ struct ListenerSetting<'a> {
 }
 
 impl ListenerSetting<'_> {
-    /// The default listen URLs, with addresses in the place of the `0.0.0.0` that stands for a host name.
+    /// Returns the default listen URLs, narrowed from `0.0.0.0` to specific addresses of the host where possible.
     fn narrowed(&self, present: &Urls, facts: &HostFacts) -> Urls {
         let narrow = |url: &Url| {
             let addresses = self.addresses_for(url, present, facts);

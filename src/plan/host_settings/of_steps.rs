@@ -70,7 +70,8 @@ impl PlanDocument {
         self.sites()?.of_member(step.member_id?)?.facts().ok()
     }
 
-    /// The entry of a step's member, with the originals that the step restores, and an empty value for each removal.
+    /// Returns the topology entry of a step's member. For a start, it includes the settings that the file has dropped:
+    /// each with its original value, or an empty one to remove it.
     pub(crate) fn entry_for(&self, step: &Step) -> Option<MemberSpec> {
         let mut entry = self.topology.member(&step.action.member)?.clone();
         if !step.op().starts() {
@@ -131,8 +132,9 @@ impl PlanDocument {
         }
     }
 
-    /// The originals that a member takes from another host. They may have that host's name or address, so they go
-    /// through `inheritance.rs`, and not through the entry.
+    /// Returns the reverted settings whose original values a new or moved member inherits from another host.
+    ///
+    /// They may contain that host's name or address, so `inheritance.rs` rewrites them, and they stay out of the entry.
     fn inherited_originals(&self, step: &Step) -> SettingValues {
         let Some(entry) = self.topology.member(&step.action.member) else {
             return SettingValues::new();
@@ -152,8 +154,8 @@ impl PlanDocument {
         originals
     }
 
-    /// Returns the plan's restarts if `step` is a learner's first start, and the driver probes hosts. The learner may
-    /// inherit the settings that a peer had before its restart.
+    /// Returns the restarts of the peers whose old settings a new learner may inherit. Empty unless `step` is the
+    /// learner's first start, and the driver probes hosts.
     fn peers_to_copy(&self, step: &Step) -> impl Iterator<Item = &Step> {
         let copies = self.topology.driver.capabilities().probes_hosts
             && self.is_first_start_of_learner(step);
@@ -201,7 +203,7 @@ impl PlanDocument {
         new.peer_urls.shares_host(&old.peer_urls).then_some(old.id)
     }
 
-    /// Adds to a record what the plan has learned from the hosts.
+    /// Updates the cluster's record of settings with what the plan found on the hosts.
     pub(crate) fn update_record(&self, record: &mut SettingsRecord) {
         if let Some(base) = self.settings_base() {
             record.update_from(base);

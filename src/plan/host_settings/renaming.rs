@@ -5,13 +5,14 @@ use std::net::IpAddr;
 /// Words that occur in the settings of every etcd. They are never replaced, even if a member has such a name.
 const COMMON: [&str; 4] = ["etcd", "default", "localhost", "127.0.0.1"];
 
-/// Pairs of an old and a new word, the longest old word first.
+/// A mapping from a peer's names and addresses to a new member's, for adapting inherited settings. The longest name is
+/// tried first.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HostRenaming(Vec<(String, String)>);
 
 impl HostRenaming {
-    /// Adds a pair, unless the new word is empty, or the old word already has a replacement, is in `COMMON` or is
-    /// shorter than two characters.
+    /// Maps a name or address to its replacement. The first mapping wins. An empty replacement is ignored, and so is a
+    /// name that is too short or too common to identify a host.
     pub(super) fn add(&mut self, old: &str, new: &str) {
         let is_known = self.0.iter().any(|(known, _)| known == old);
         if !is_known && old.len() > 1 && !new.is_empty() && !COMMON.contains(&old) {
@@ -27,7 +28,7 @@ impl HostRenaming {
         self
     }
 
-    /// Replaces each old word in `text` with its new word.
+    /// Replaces the peer's names and addresses in `text` with the new member's, matching only whole words.
     pub(crate) fn apply(&self, text: &str) -> String {
         let mut renamed = String::new();
         let mut rest = text;

@@ -29,7 +29,8 @@ pub(crate) fn keeps_originals(topology: &Topology) -> bool {
     driver.runs_locally || (driver.probes_hosts && topology.host.settings == SettingsPolicy::Write)
 }
 
-/// Decides the reverts of the live members. Hosts correct the record only if the plan is made from them.
+/// Decides how to revert each live member's settings that the file has dropped. The hosts' values correct the cluster's
+/// record only if the plan is made from the hosts.
 pub(super) fn decide(
     base: &mut SettingsBase,
     file: &TopologyFile,
@@ -52,7 +53,8 @@ pub(super) fn decide(
     }
 }
 
-/// Decides the reverts of a recovery from the hosts alone, because the record is stored in the cluster that is down.
+/// Decides how a recovery reverts the settings that the file has dropped. It relies on the hosts, because the record of
+/// settings is stored in the cluster that is down.
 pub(in crate::plan) fn decide_in_outage(
     draft: &mut PlanDraft,
     recording: &Recording,
@@ -114,7 +116,7 @@ pub(in crate::plan) fn decide_in_outage(
     }
 }
 
-/// Adds the originals of a member whose host already has the file's settings.
+/// Records in `base` the values that a later revert restores, for a member whose host already has the file's settings.
 pub(super) fn add_found_originals(
     base: &mut SettingsBase,
     id: MemberId,
