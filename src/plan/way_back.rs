@@ -177,7 +177,7 @@ impl PlanDocument {
         self.steps.iter().filter(|step| step.op().applies_settings() && !self.arrives(step))
     }
 
-    /// Whether the plan adds or removes a member, or changes its name or URLs.
+    /// Whether the plan adds, promotes or removes a member, or changes its name or URLs.
     fn changes_entries(&self) -> bool {
         self.has_step(Op::changes_members)
             || self.changes.iter().any(|change| {

@@ -13,7 +13,7 @@ use crate::plan::purpose::PlanPurpose;
 pub(super) enum StepFallback {
     /// Moves leadership first, if the member has become the leader. See `safety/next_leader.rs`.
     MoveLeader,
-    /// Like `MoveLeader`, but also if the leader's data has diverged.
+    /// Moves leadership first, if the member has become the leader or the leader's data has diverged.
     MoveLeaderToTrusted,
     /// Starts the member on its old host if copying its data fails. See `Run::action_for`.
     UndoMove,

@@ -5,7 +5,8 @@ use crate::cluster::op::Op;
 use crate::plan::Plan;
 
 impl Plan {
-    /// The client URLs that the plan adds, and those that it removes.
+    /// Returns the client URLs that only the file has, and those that only the cluster has. Applying the file adds the
+    /// former and removes the latter.
     pub fn endpoints(&self) -> (Urls, Urls) {
         let now = self.base.members.iter().flat_map(|live| &live.client_urls);
         // A disk may list a member without its client URLs. That does not make them new.

@@ -31,8 +31,8 @@ use crate::topology::TopologyFile;
 /// The height of a small terminal, in lines. Longer output repeats its headline at the end.
 const SCREEN: usize = 40;
 
-/// The length, in lines, above which an outage report omits unrelated notes. The line that names the certificate brings
-/// the total to 15.
+/// The length, in lines, above which an outage report omits unrelated notes. It leaves one of 15 lines for the notice
+/// about which client certificate is used.
 const OUTAGE_LINES: usize = 14;
 
 /// The result of `doctor`: measurements and findings. Every output format and the exit code are derived from it.

@@ -7,7 +7,7 @@ use crate::base::text::Text;
 
 #[derive(Default)]
 pub(crate) struct Gauges {
-    /// The labels of every sample.
+    /// The labels that are added to each new sample, such as those of the cluster being written.
     pub(crate) common: Vec<String>,
     /// The gauge that samples are added to.
     current: &'static str,

@@ -158,7 +158,7 @@ fn value(text: &str) -> String {
     text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A")
 }
 
-/// Like `value`, but also escapes the characters that end a property. File names are untrusted.
+/// Escapes text for a property of a GitHub workflow command, such as `file=`. File names are untrusted.
 fn property(text: &str) -> String {
     value(Text::from(text).as_str()).replace(':', "%3A").replace(',', "%2C")
 }

@@ -56,8 +56,8 @@ pub(super) fn members(plan: &PlanDocument) -> Section {
     Section { depth, ..Section::table(TITLE, &["member", "peer URL", "state"], &[], rows) }
 }
 
-/// The state to show for a member. A recovery models some members as having no data although they may have it, and some
-/// as learners although they are not members.
+/// Returns the cell with a member's state in a plan. Lost and former members are labeled as such, because a recovery's
+/// model would misleadingly show them as wiped, or as learners.
 fn state_in(plan: &Plan, member: &LiveMember) -> Cell {
     let text = if plan.is_former(member) {
         "a former member's data".to_owned()

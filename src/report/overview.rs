@@ -51,9 +51,9 @@ pub(super) struct OverviewCluster {
 enum PlanningOutcome {
     Failed,
     Refused,
-    /// Nothing is planned for a cluster that has no quorum.
+    /// The plan has no steps, and the cluster has no quorum.
     Down,
-    /// Nothing is planned for a cluster that has another problem.
+    /// The plan has no steps, and the cluster has a problem other than an outage.
     NeedsAttention,
     Changes,
     UnchangedWithWarnings,

@@ -102,7 +102,7 @@ pub(crate) fn is_shown_as_it_is(words: &str) -> bool {
 }
 
 impl Report {
-    /// Calls [`complete`] on the report's findings, with the report's own file.
+    /// Inserts the report's topology file and the `connection` flags into the commands that its findings suggest.
     pub(crate) fn complete_commands(&mut self, connection: &[String]) {
         if let Some(file) = self.fact(FILE).map(str::to_owned) {
             complete(&mut self.findings, &file, connection);

@@ -66,8 +66,9 @@ pub(super) const CHANGE: &str = "change";
 /// The name of the fact that reports an [`outage`]. It is a fact because Markdown and HTML end with the facts.
 pub(super) const STATE: &str = "state";
 
-/// Returns the closing line for an applyable plan without steps whose cluster has no quorum and is not seen to serve.
-/// Returns `None` for any other plan.
+/// Returns a closing line that says the cluster is down or too slow, so that `No changes.` does not read as good news.
+///
+/// Returns `None` if the cluster has a quorum or serves, or if the plan has steps or is refused.
 pub(crate) fn outage(plan: &Plan) -> Option<&'static str> {
     let standing = plan.base.standing();
     if !plan.applyable || !plan.steps.is_empty() || standing.has_quorum() || plan.base.serves() {

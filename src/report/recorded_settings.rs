@@ -56,8 +56,8 @@ fn lacks_record(plan: &PlanDocument, step: &Step) -> bool {
     started.is_some_and(|(live, base)| !base.given.0.contains_key(&live.id))
 }
 
-/// Returns notes on the comparison: which settings are recorded, reverted or left alone, and which secrets cannot be
-/// compared.
+/// Returns the notes for `policy.syncSettings`: which settings are recorded, reverted or left alone, and which secrets
+/// cannot be compared.
 pub(super) fn notes(plan: &PlanDocument) -> Vec<Text> {
     if !plan.applyable {
         return Vec::new();

@@ -86,7 +86,7 @@ fn latencies(timings: &[LatencyRow]) -> Markup {
     } }
 }
 
-/// Formats a group's limit: `10 ms`, or `150 ms to 330 ms` if it depends on the member.
+/// Formats the latency limit of a group of rows: `10 ms`, or `150 ms to 330 ms` if it depends on the member.
 fn limits(group: &[LatencyRow]) -> String {
     let all = || group.iter().map(|timing| timing.limit);
     let mut ends: Vec<_> = all().min().into_iter().chain(all().max()).map(latency).collect();

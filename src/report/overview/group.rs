@@ -23,7 +23,7 @@ struct SharedFinding<'c> {
 }
 
 impl ClusterGroup {
-    /// Groups the clusters, in the order of each group's first cluster.
+    /// Groups the clusters whose plans differ only in names and addresses, in the order of each group's first cluster.
     pub(super) fn all(clusters: Vec<OverviewCluster>) -> Vec<Self> {
         let mut groups = Vec::<Self>::new();
         let mut known = BTreeMap::new();

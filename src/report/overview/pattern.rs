@@ -34,7 +34,8 @@ pub(super) struct ReportPattern(Vec<PatternPiece>);
 enum PatternPiece {
     Words(String),
     File,
-    /// The indexes of one name, or of a list of names. Lists are alphabetical, so their order is ignored.
+    /// A placeholder for one name or a list of names, as indexes into the cluster's own names. Lists are alphabetical,
+    /// so their order is ignored.
     Gaps(BTreeSet<usize>),
 }
 
