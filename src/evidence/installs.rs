@@ -31,7 +31,7 @@ pub(crate) struct InstallRecord {
     pub member: MemberId,
     /// The start time of the member's process when the hook was called, if the member reported one.
     pub started_at: Option<u64>,
-    /// Whether the member was running when the hook was called.
+    /// Whether the member may have been running when the `install` hook was called.
     pub was_running: bool,
 }
 
@@ -51,14 +51,15 @@ impl InstallRecord {
 }
 
 impl InstallRecords {
-    /// Returns the calls whose member has not yet started with the installed version.
+    /// Returns the `install` hook calls whose member is not yet known to have started with the installed version.
     pub(crate) fn unproven(&self, live: &Observation) -> Self {
         let mut unproven = self.clone();
         unproven.0.retain(|_, install| !install.is_proven(live));
         unproven
     }
 
-    /// Finds the call for a member, by its id or its host. After a restore, the member on that host has a different id.
+    /// Finds the `install` hook call for a member, by its id or its host. After a restore, the member on that host has
+    /// a different id.
     pub(crate) fn of(&self, member: &LiveMember) -> Option<InstallRecord> {
         let is_its = |(host, install): &(&String, &InstallRecord)| {
             install.member == member.id || member.peer_urls.iter().any(|url| url.host() == *host)
@@ -66,7 +67,8 @@ impl InstallRecords {
         self.0.iter().find(is_its).map(|(_, install)| *install)
     }
 
-    /// Returns a warning for each of these members that may be unable to start again.
+    /// Warns about each of `members` that has a recorded `install` hook call, since it is unknown which etcd its next
+    /// start will use.
     pub(crate) fn warnings<'a>(
         &self,
         members: impl IntoIterator<Item = &'a LiveMember>,

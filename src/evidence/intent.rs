@@ -58,7 +58,8 @@ pub struct Intent {
     /// The values that `settings` had before the topology file named them.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) originals: RecordedOriginals,
-    /// The listeners that the plan writes. The record has none of them until a start has succeeded.
+    /// The listen URLs that the plan writes. They are added to the cluster's record of settings only after a start has
+    /// succeeded.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) listeners: GivenSettings,
     /// The members whose recorded settings the plan changes.
@@ -68,7 +69,8 @@ pub struct Intent {
     /// settings.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) writes_unrecorded_settings: bool,
-    /// The members that the steps call by a name that they do not have yet.
+    /// The ids of the members that do not have their name from the topology file yet, by that name. The steps already
+    /// use it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) new_names: BTreeMap<Name, MemberId>,
     /// The changes that this apply finishes: its own, and those of the interrupted applies that it continues.
@@ -77,7 +79,8 @@ pub struct Intent {
     /// With `--reboot`: the state of each host's reboot.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) reboots: Reboots,
-    /// The names given to `--replace`. The steps do not show a name that had no old member.
+    /// The names given to `--replace`. They cannot be derived from the steps, since a name may have had no member to
+    /// replace.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) replace: BTreeSet<Name>,
     /// The hosts whose API server this apply has seen ready.
@@ -85,7 +88,8 @@ pub struct Intent {
     pub(crate) ready_api_servers: BTreeSet<String>,
 }
 
-/// Whether there are steps, and these change neither a member nor the cluster version.
+/// Whether the steps are pure maintenance, which changes neither a member nor the cluster version. False if there are
+/// no steps.
 pub(crate) fn is_upkeep<'a>(steps: impl IntoIterator<Item = &'a Action>) -> bool {
     let mut steps = steps.into_iter().peekable();
     steps.peek().is_some()
@@ -110,7 +114,8 @@ impl Intent {
             || self.reboots.has_begun(member)
     }
 
-    /// Returns the changes of this apply that cover `rest`, so that `rest` only continues them.
+    /// Returns the reviewed changes of this unfinished apply that a new plan merely continues. `rest` is the new plan's
+    /// scope.
     pub(crate) fn continued_by(
         &self,
         rest: &ReviewedScope,

@@ -23,9 +23,10 @@ pub(crate) struct MemberDrift {
 /// Why a member is not known to run with one of the file's settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SettingDrift {
-    /// The host has a different value. The text names both values.
+    /// The setting's value on the host differs from the one in the topology file. The text names both values.
     Differs(String),
-    /// The configuration file has the value, but it is newer than the process, which may have read a different one.
+    /// etcd's configuration file agrees with the topology file, but changed after the process started, so the process
+    /// may run with another value.
     Unverified,
 }
 
@@ -85,7 +86,8 @@ impl MemberDrift {
         Self { from_file, pending }
     }
 
-    /// Returns one line for each difference from the file.
+    /// Returns one line for each setting that differs from the topology file, and a single line for all unverified
+    /// ones.
     pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
         let mut lines = Vec::new();
         for (key, drift) in &self.from_file {
@@ -111,8 +113,8 @@ impl MemberDrift {
     }
 }
 
-/// Describes the value for which `differs` holds: the running one, or else the stored one. Returns `None` if neither
-/// differs.
+/// Describes a setting's unwanted value on the host, as judged by `differs`. The running value is checked before the
+/// stored one. Returns `None` if neither differs.
 fn where_it_differs(
     key: &SettingName,
     facts: &HostFacts,

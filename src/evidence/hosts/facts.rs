@@ -226,7 +226,8 @@ impl DataDirectory {
     }
 }
 
-/// The index and checksum of the first request in a WAL. It is serialized as a pair, as in the released `Log`.
+/// The index and checksum of the first request in a WAL. It is serialized as a pair, to stay compatible with released
+/// versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "(u64, u32)", into = "(u64, u32)")]
 pub(crate) struct FirstEntry {
@@ -255,7 +256,7 @@ pub(crate) struct DatabaseHistory {
     /// The current revision. Absent if the database changed while it was read. A database without writes has revision
     /// 1.
     pub revision: Option<u64>,
-    /// The number of keys. Only a small database of an unconfigured etcd is counted.
+    /// The number of keys in the database. They are counted only if it is small and belongs to an unconfigured etcd.
     #[serde(skip_serializing_if = "is_default")]
     pub keys: Option<u64>,
     /// The revision of the authentication data. It begins at 1, and grows with each change of a user or role, which
@@ -292,7 +293,7 @@ pub(crate) enum DataState {
     #[default]
     #[strum(to_string = "no data")]
     Empty,
-    /// A log with entries, and its database unless etcd can rebuild that from the log.
+    /// The data is complete: the WAL has entries, and the database exists or can be rebuilt from the WAL.
     #[strum(to_string = "data")]
     Whole,
     /// A log that has no entry yet.
@@ -420,7 +421,8 @@ impl HostFacts {
         self.crash_history.as_ref()?.crash_loop()
     }
 
-    /// Whether the supervisor restarts etcd after a crash, and no process has stayed up since. One crash is enough.
+    /// Whether etcd may be in a crash loop: it has crashed at least once, its supervisor restarts it, and no process
+    /// has stayed up since.
     pub(crate) fn may_crash_again(&self) -> bool {
         self.crash_history.as_ref().is_some_and(|history| history.may_crash_again())
     }
@@ -441,7 +443,8 @@ impl HostFacts {
         unit.owns_data.then_some(&unit.name)
     }
 
-    /// Whether a socket is that of the member. The engine holds the ports that a container publishes.
+    /// Whether a listening socket belongs to this member. That includes the ports that Docker or podman publishes for
+    /// its container.
     pub(crate) fn is_own(&self, listener: &ListeningSocket) -> bool {
         // In a crash loop, the next process may start between the listing of processes and that of sockets.
         let is_restarting = self.may_crash_again();

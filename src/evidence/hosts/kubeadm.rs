@@ -112,7 +112,7 @@ fn renewal(hosts: &str, due: &BTreeSet<&str>, manifest: &str) -> Vec<Text> {
     steps.into_iter().map(Text::from).collect()
 }
 
-/// Points a hint to inspect etcd at its static pod. Other hints are unchanged.
+/// Rewrites a hint for inspecting etcd so that its command works for a static pod. Other hints are unchanged.
 fn for_static_pod(help: &Text, manifest: &str) -> Text {
     let mut hint = help.hint();
     if let HintStep::Inspect { manifest: pod, .. } = &mut hint.step {

@@ -24,7 +24,8 @@ pub(crate) struct LastStart {
     pub state: EtcdProcessState,
     /// How long the process has been in `state`.
     pub seconds: Option<u64>,
-    /// How long ago etcd last wrote to its database. systemd forgets the times of a disabled unit.
+    /// How long ago etcd last wrote to its database. This is known even for a disabled unit, whose timestamps systemd
+    /// forgets.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub idle_seconds: Option<u64>,
     /// Whether the supervisor will start etcd again by itself.
@@ -49,7 +50,8 @@ pub(crate) struct LastStart {
     pub exceeded_timeout: Option<String>,
 }
 
-/// A second directory with the ids of a member that serves, whose last write was not found in the member's database.
+/// An unused copy of a serving member's data that may hold lost writes: its last write was not found in the database in
+/// use.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct UnusedData {

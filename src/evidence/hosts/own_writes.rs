@@ -27,8 +27,8 @@ impl MemberSite {
         self.data()?.owner
     }
 
-    /// Whether this site's entry shares a peer host with the member that owns the data, as its database lists that
-    /// member.
+    /// Whether the data at this site belongs here, rather than being a copy from another member's host. This is judged
+    /// by the hosts in the peer URLs.
     pub(crate) fn is_home_of_its_data(&self, topology: &Topology) -> bool {
         let entry = self.entry.as_ref().and_then(|name| topology.member(name));
         self.history().iter().flat_map(|history| &history.members).any(|listed| {
@@ -84,8 +84,8 @@ impl MemberSite {
         self.history().is_some_and(DatabaseHistory::has_no_write)
     }
 
-    /// Whether no other host is known to have this data's last write, although they were compared or
-    /// `force-new-cluster` is set.
+    /// Whether this data may hold writes that no other host has. If it could not be compared with any, that is assumed
+    /// only with `force-new-cluster`.
     pub(crate) fn may_be_ahead_of_all(&self) -> bool {
         let is_forced = self.facts().is_ok_and(HostFacts::is_forced);
         self.history().is_some_and(|DatabaseHistory { last_write_on, .. }| {

@@ -31,7 +31,7 @@ pub(crate) struct HostReadiness {
     /// The error with which the etcd binary rejects its flags.
     #[serde(skip_serializing_if = "is_default")]
     pub rejection: Option<String>,
-    /// The settings that the etcd binary does not accept together.
+    /// The settings that were tried with the etcd binary, and its error, if it rejected them.
     #[serde(skip_serializing_if = "is_default")]
     pub rejected_settings: Option<RejectedSettings>,
     /// The images of etcd that the container runtime has.
@@ -53,7 +53,7 @@ pub(crate) struct HostReadiness {
     /// Whether systemd allocates a dynamic user for the unit at each start.
     #[serde(skip_serializing_if = "is_default")]
     pub has_made_up_user: bool,
-    /// The real paths of the WAL directory and of the folders of the unit's sandbox, where a link makes them differ.
+    /// The real path of each WAL directory or unit sandbox directory that is reached through a symbolic link.
     #[serde(skip_serializing_if = "is_default")]
     pub links: BTreeMap<String, String>,
     /// The disk space that the member's data uses, in KiB.
@@ -88,7 +88,7 @@ pub(crate) struct HostReadiness {
     pub selinux: Selinux,
     /// The files that etcd reads, by their paths on the host.
     pub files: BTreeMap<String, FileState>,
-    /// Each certificate that could be compared with its key.
+    /// Whether each certificate matches its private key. Pairs that could not be checked are left out.
     #[serde(skip_serializing_if = "is_default")]
     pub key_pairs: Vec<CheckedKeyPair>,
     /// The sockets on the ports that etcd listens on.
@@ -100,7 +100,7 @@ pub(crate) struct HostReadiness {
 /// Settings with which etcd's own validation has failed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct RejectedSettings {
-    /// The settings that etcd validated. The result does not apply to a start with different settings.
+    /// The settings that etcd was asked to validate. The rejection does not apply to a start with different settings.
     pub tried: SettingValues,
     /// The error message with which etcd rejected the settings.
     pub reason: Text,
@@ -166,7 +166,7 @@ pub(crate) enum FileState {
 pub(crate) struct CheckedKeyPair {
     pub certificate: String,
     pub key: String,
-    /// Whether the certificate was issued for that key.
+    /// Whether the certificate matches the private key.
     pub matches: bool,
 }
 

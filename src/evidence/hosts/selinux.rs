@@ -19,7 +19,7 @@ pub(crate) struct Selinux {
 pub(crate) struct SelinuxDenial {
     /// The kind of access that would be denied.
     pub access: FileAccess,
-    /// The file or folder, which may not exist yet.
+    /// The file or folder that SELinux would deny access to. It may not exist yet.
     pub path: String,
     /// The SELinux type that the path has, or would get.
     pub label: String,

@@ -49,8 +49,8 @@ pub(crate) struct SupervisingUnit {
     /// The container in which the unit runs etcd. `program` is then the container engine.
     #[serde(skip_serializing_if = "is_default")]
     pub container: Option<Box<Container>>,
-    /// Whether podman generates the unit from a Quadlet file. Such a unit is stopped by a mask, so it never counts as
-    /// masked.
+    /// Whether podman generates the unit from a Quadlet file. etcdplan masks such a unit to keep it stopped, so it does
+    /// not report that mask.
     #[serde(skip_serializing_if = "is_default")]
     pub is_quadlet: bool,
     /// Whether the unit runs etcd on this data, or is taken to be set up for that. Only then is it stopped for this
@@ -85,18 +85,18 @@ pub(crate) enum ManifestState {
     Active,
     /// The member was stopped: its manifest has a name that the kubelet ignores.
     Parked,
-    /// The host has no manifest yet, and gets a copy of a peer's.
+    /// The host has no etcd manifest yet. One is written when the member starts.
     Absent,
 }
 
 impl ManifestState {
-    /// Returns the name of a manifest while it is parked, as in `stop/static_pod.sh`.
+    /// Returns the hidden path that `stop/static_pod.sh` renames a manifest to, so that the kubelet ignores it.
     pub(crate) fn parked(manifest: &str) -> String {
         let (folder, name) = manifest.rsplit_once('/').unwrap_or(("", manifest));
         format!("{folder}/.{name}.stopped")
     }
 
-    /// Returns the state of a file, and the path at which the kubelet would read it.
+    /// Tells from a manifest's file name whether the kubelet reads it, and returns the path that it has when active.
     pub(crate) fn of_file(path: &str) -> (Self, String) {
         let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
         match name.strip_prefix('.').and_then(|name| name.strip_suffix(".stopped")) {
@@ -160,7 +160,7 @@ impl Supervisor {
         }
     }
 
-    /// Returns the paths that are written to at each start.
+    /// Returns the paths outside etcd's data that must be writable for a start under this supervisor.
     pub(crate) fn work_folders(&self) -> Vec<&str> {
         let own: &[&str] = match self {
             Self::Unit(_) => &["/run/systemd/system"],
@@ -182,7 +182,8 @@ impl Supervisor {
         }
     }
 
-    /// Whether the supervisor runs etcd on the member's data. Only then is it stopped for that member.
+    /// Whether the supervisor runs etcd on the member's data, or is taken to be set up for that. Only then is it
+    /// stopped for that member.
     pub(crate) const fn owns_data(&self) -> bool {
         match self {
             Self::Unit(SupervisingUnit { owns_data, .. })

@@ -6,7 +6,7 @@ use crate::cluster::observation::LiveMember;
 use crate::config::{SettingName, SettingValues};
 use crate::evidence::hosts::advertised_client_urls;
 
-/// A member whose entry cannot be written from the member list alone.
+/// Infers the name and client URLs of a member for the topology file, in case the member list has no usable ones.
 #[derive(Clone, Copy)]
 pub(crate) struct UnpublishedMember<'a> {
     pub member: &'a LiveMember,
