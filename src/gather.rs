@@ -196,7 +196,8 @@ pub(crate) async fn host_facts(
     hosts.facts(&interrupted_move::members_on_hosts(now), &now.evidence.recorded_settings()).await
 }
 
-/// The URLs of the file at which something accepts connections, although no live member has them.
+/// Returns the URLs of new members at which something already accepts connections. URLs of live members and shared
+/// services are skipped.
 async fn listening(topology: &Topology, live: &Observation, cluster: &impl Etcd) -> Vec<Url> {
     let services = topology.services();
     let live_urls = || {

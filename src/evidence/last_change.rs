@@ -22,7 +22,8 @@ pub struct LastChange {
     /// The members that were down before the first attempt to apply this topology. A change that follows an unfinished
     /// one, or needs no run, keeps the earlier list.
     pub down_before: BTreeSet<MemberId>,
-    /// The members that were started since the previous change finished. Each is recorded before its start.
+    /// The member starts attempted since the previous change finished. Each is recorded in advance, so it may not have
+    /// happened.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub started: BTreeMap<MemberId, RecordedStart>,
 }
@@ -31,9 +32,10 @@ pub struct LastChange {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RecordedStart {
-    /// The digest of the topology that the member was last started with.
+    /// The digest of the topology with which the member's last start was attempted.
     pub(crate) topology: String,
-    /// The start time of the process from before the change. A member that still has it is unchanged.
+    /// When the member's process from before the change started. If the member still reports this time, it has not
+    /// restarted.
     pub(crate) old_process: Option<u64>,
 }
 
@@ -45,8 +47,8 @@ impl LastChange {
         (!self.finished && !is_unchanged).then_some(start)
     }
 
-    /// Returns a short token that changes when a new change begins or finishes: a prefix of the plan id, and `f` or
-    /// `u`.
+    /// Returns a short token that changes when a change begins or finishes: a prefix of the plan id plus `f` (finished)
+    /// or `u` (unfinished), or `none` if no change is recorded.
     pub fn stamp(last: Option<&Self>) -> String {
         let Some(Self { plan_id, finished, .. }) = last else { return "none".to_owned() };
         plan_id.chars().take(7).chain([if *finished { 'f' } else { 'u' }]).collect()

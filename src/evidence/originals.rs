@@ -45,25 +45,27 @@ pub struct HostSettings {
 /// Which of a start's settings come from the topology file, and which go back to their originals.
 #[derive(Clone, Debug, Default)]
 pub struct ManagedSettings {
-    /// The settings that the file names, without the values of secrets.
+    /// The settings that the topology file sets, without the values of secrets.
     pub(crate) named: SettingValues,
-    /// The settings that the file has dropped.
+    /// The settings that were deleted from the topology file, and that the start reverts.
     pub(crate) dropped: BTreeSet<SettingName>,
     /// The value that each setting had before the topology file named it, as recorded in the cluster.
     pub(crate) recorded: SettingValues,
 }
 
-/// The original of each setting that the file names for a start, without secrets.
+/// The values that a start saves for a later revert: what each setting was before the topology file named it. Secrets
+/// are redacted.
 #[derive(Clone, Debug, Default)]
 pub struct StartOriginals(pub(crate) SettingValues);
 
 impl OriginalsFile {
-    /// Parses the file. A damaged one has no originals, so the settings that it covered are left alone.
+    /// Parses a host's file of original settings. A damaged file counts as empty, so the settings that it covered are
+    /// left alone.
     pub(crate) fn parse(bytes: &[u8]) -> Self {
         serde_json::from_slice(bytes).unwrap_or_default()
     }
 
-    /// The text of the file. Returns `None` if there is nothing to store.
+    /// Serializes the original settings for saving on the host. Returns `None` if there is nothing to store.
     pub(crate) fn text(&self) -> Option<String> {
         (!self.0.is_empty()).then(|| json::write(self))
     }
@@ -108,7 +110,8 @@ impl OriginalsFile {
         }
     }
 
-    /// Returns the file as it must be on disk before a start replaces the `current` settings with the `next` ones.
+    /// Returns the originals to save on the host before a start replaces the `current` settings with `next`. They stay
+    /// valid if that write is interrupted.
     pub(crate) fn before_write(
         &self,
         managed: &ManagedSettings,
@@ -142,7 +145,8 @@ impl OriginalsFile {
         file
     }
 
-    /// Returns the file as it must be after the `next` settings are written, without the values that they replaced.
+    /// Returns the originals to save on the host once the `next` settings are written. The replaced values no longer
+    /// count as written by etcdplan.
     pub(crate) fn after_write(mut self, managed: &ManagedSettings, next: &SettingValues) -> Self {
         for (key, entry) in self.0.iter_mut().filter(|(key, _)| managed.named.contains_key(*key)) {
             entry.written.retain(|value| has_value(next, key, value));
@@ -165,8 +169,10 @@ impl OriginalsFile {
         self
     }
 
-    /// Forgets the originals that need no start: those restored by hand, and those of dropped settings that someone else
-    /// has overwritten. Otherwise a later edit to etcdplan's old value would look like a change to revert.
+    /// Forgets the originals that no longer need restoring: those restored by hand, and those of dropped settings that
+    /// someone else has overwritten.
+    ///
+    /// Otherwise a later edit to etcdplan's old value would look like a change to revert.
     #[must_use]
     pub fn without_obsolete(mut self, managed: &ManagedSettings, host: &HostSettings) -> Self {
         self.0.retain(|key, _| {

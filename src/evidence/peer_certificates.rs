@@ -37,8 +37,10 @@ pub(crate) enum PeerCertificateDefect {
 }
 
 impl PeerCertificateDefect {
-    /// Returns everything that a member's peer certificates lack. `shown` is the certificate at its peer URLs, and
-    /// `as_client` the one that it connects with, if known.
+    /// Returns everything that a member's peer certificates lack. Those from `--peer-auto-tls` are exempt, since no
+    /// member verifies them.
+    ///
+    /// `shown` is the certificate at the member's peer URLs, and `as_client` the one that it connects with, if known.
     pub(crate) fn all(
         urls: &Urls,
         shown: &Certificate,

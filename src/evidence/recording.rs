@@ -39,7 +39,7 @@ pub struct Recording {
     pub evidence: Evidence,
 }
 
-/// The sections of a recording beside the observation.
+/// What a plan knows about a cluster beyond its members and their health, such as its data, certificates and hosts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Evidence {
@@ -94,7 +94,7 @@ pub struct Evidence {
     /// For an upgrade: a member whose data directory has keys of the v2 API.
     #[serde(skip)]
     pub(crate) disk_with_v2_keys: Option<Name>,
-    /// The quota that each start will run with, by the check of its host.
+    /// The database quota that each member will start with, as found by checking its host.
     #[serde(skip)]
     pub(crate) quotas_on_hosts: BTreeMap<Name, Size>,
     /// The evidence from the disks and surviving members, for a recovery, or for a start or `--destroy` in an outage.
@@ -109,7 +109,7 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    /// Returns the recorded settings, before any host has corrected them.
+    /// Returns the settings as the cluster records them, without corrections from reading the hosts.
     pub(crate) fn recorded_settings(&self) -> SettingsBase {
         let (given, originals) = (self.settings.clone(), self.originals.clone());
         SettingsBase { given, originals, ..SettingsBase::default() }

@@ -13,7 +13,8 @@ use crate::evidence::restored_data::UnstartedRestore;
 use crate::evidence::silence::Silence;
 use crate::evidence::v2::{StoredState, V2KeysReport};
 
-/// The evidence for a recovery: the released [`Survey`] of members and disks, and the facts that it has no field for.
+/// The evidence that a recovery is planned from: the [`Survey`] of members and disks, and further facts about the
+/// hosts, databases and backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecoveryEvidence {
     /// The members that answer, the disks, the backup, and the members that the operator calls lost.
@@ -24,7 +25,8 @@ pub struct RecoveryEvidence {
     pub(crate) silence: Silence,
     /// Whether each inspected disk and answering member has keys of the v2 API.
     pub(crate) v2_keys: Vec<V2KeysReport>,
-    /// The highest revision that a member or a disk shows. Members are asked only if there is a backup.
+    /// The highest revision that a member or a disk shows, ignoring restored data that was never started. Members are
+    /// asked only if there is a backup.
     pub(crate) revision: Option<u64>,
     /// The cluster state in each member's database.
     pub(crate) databases: BTreeMap<Name, StoredState>,
@@ -43,7 +45,7 @@ pub(crate) struct HalfDoneRestore {
     pub data: UnstartedRestore,
     /// The revision of the restored data, which the restore may have raised.
     pub revision: Option<u64>,
-    /// The old data on the same host.
+    /// The old data that the restore renamed to make way for the restored data.
     pub replaced: Option<Disk>,
 }
 
@@ -67,7 +69,8 @@ pub struct BackupFacts {
 }
 
 impl RecoveryEvidence {
-    /// Whether a downgrade is enabled in the data that a recovery would use.
+    /// Whether a recovery may inherit an enabled downgrade: from the backup if there is one, or else from any disk or
+    /// surviving member.
     pub(crate) fn is_downgrading(&self) -> bool {
         if let Some(backup) = self.backup {
             return backup.is_downgrading;

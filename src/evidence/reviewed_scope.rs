@@ -27,7 +27,7 @@ pub(crate) struct ReviewedScope {
     pub(crate) effects: BTreeSet<String>,
     /// How many voter failures the cluster tolerates at the worst moment of the change.
     pub(crate) min_can_lose: i64,
-    /// The recorded values that the change replaces, except those of secrets.
+    /// The recorded values of the settings that the change overwrites, except those of secrets.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) old_values: GivenSettings,
 }
@@ -42,7 +42,7 @@ impl ReviewedScope {
         Self { old_values: GivenSettings::default(), ..self.clone() }.id()
     }
 
-    /// Whether `rest` does nothing that this change does not do, and is no less safe.
+    /// Whether approving this change also approves `rest`, because `rest` does nothing more and is at least as safe.
     pub(crate) fn covers(&self, rest: &Self) -> bool {
         (self.cluster.is_none() || self.cluster == rest.cluster)
             && self.file == rest.file

@@ -20,7 +20,7 @@ use crate::topology::{MemberSpec, Topology};
 /// The placeholder for a secret whose value is in the topology file.
 pub(crate) const WITHHELD: &str = "(withheld)";
 
-/// The placeholder for any other secret that is found on a host.
+/// The placeholder for a secret on a host that is not known to match the topology file.
 pub(crate) const OTHER: &str = "(secret)";
 
 /// Whether a variable's name or value looks secret. `ETCD_AUTH_TOKEN` only names a kind of token.
@@ -66,7 +66,7 @@ pub(crate) fn redacted(key: &SettingName, value: &str, of_the_file: &SettingValu
     .to_owned()
 }
 
-/// Redacts a variable that neither etcd nor the topology file names. More of these count as secrets, such as the
+/// Redacts a variable that neither etcd nor the topology file names. It hides more than `is_secret` would, such as the
 /// headers of a trace exporter.
 pub(crate) fn redacted_foreign(key: &SettingName, value: &str) -> String {
     let name = key.as_str().to_uppercase();

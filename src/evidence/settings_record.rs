@@ -41,7 +41,7 @@ pub struct SettingsBase {
     /// The values that a revert restores. A setting without one is removed.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) originals: RecordedOriginals,
-    /// The members whose hosts have contradicted the recorded originals.
+    /// The members whose original setting values, as recorded in the cluster, were corrected after reading their hosts.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) corrected: BTreeSet<MemberId>,
     /// The settings that the file has dropped, and that stay as they are. `apply` takes them out of the record.
@@ -93,8 +93,10 @@ impl SettingsRecord {
         }
     }
 
-    /// Records the originals of a start, which must not be in `given` yet. A setting that a release before 0.6 has
-    /// recorded gets none, because the host no longer has its own value.
+    /// Records the original values of the settings that a start writes. Call this before adding those settings to
+    /// `given`.
+    ///
+    /// A setting that a release before 0.6 has recorded gets no original, because the host no longer has its own value.
     pub(crate) fn add_originals(&mut self, id: MemberId, originals: &SettingValues) {
         for (key, value) in originals {
             if !self.given.may_be_set(id, key) || self.originals.get(id, key).is_some() {
@@ -144,7 +146,8 @@ impl SettingsBase {
         !self.found.is_empty() || !self.corrected.is_empty() || !self.left_alone.is_empty()
     }
 
-    /// Returns the settings that a member was given, and that its entry no longer names.
+    /// Returns the settings to revert: those that a member was given and its entry no longer names, except any that
+    /// must stay, such as a kept quota.
     pub(crate) fn dropped(&self, id: MemberId, entry: &MemberSpec) -> BTreeSet<SettingName> {
         let is_dropped = |key: &&SettingName| {
             let is_kept = key.as_str() == QUOTA && self.kept_quotas.contains_key(&id);
@@ -258,8 +261,8 @@ impl SettingsBase {
     }
 }
 
-/// Removes the `dropped` settings and their originals from the record. A removal stays on record, because a host to
-/// which the member moves may still have the setting.
+/// Removes the `dropped` settings and their originals from the cluster's record. A setting recorded as unset stays,
+/// because a host that the member moves to may still have it.
 fn forget_reverted(
     given: &mut GivenSettings,
     originals: &mut RecordedOriginals,

@@ -16,7 +16,8 @@ pub(crate) struct SpeedMetrics {
     pub uptime_seconds: Option<u64>,
     /// Whether the member was the leader at any reading.
     pub has_led: bool,
-    /// Whether the member knew a leader at every reading, and was not transferring a raft snapshot.
+    /// Whether the member should have been receiving raft entries: at every reading it knew a leader and was not
+    /// transferring a snapshot.
     #[serde(default)]
     pub expects_entries: bool,
     pub wal_fsync: Latency,
@@ -67,7 +68,8 @@ pub(crate) struct ProcessMetrics {
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct ClientLoad {
     pub reads: u64,
-    /// The committed raft entries. They count the writes of the whole cluster, since every member applies them.
+    /// The raft entries committed per second. This is the write rate of the whole cluster, since every member applies
+    /// them.
     pub writes: u64,
     pub logins: u64,
     pub watch_events: u64,
@@ -93,7 +95,7 @@ pub(crate) struct Counter {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Gauge(pub Vec<u64>);
 
-/// The times of reads that etcdplan has sent to a member during the window.
+/// The latencies of the reads that etcdplan sent to a member during the measurement window.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ReadLatencies {
     /// The times of serializable reads. They need no peer, so they measure the network path from this machine.

@@ -80,7 +80,7 @@ pub struct StoredState {
 }
 
 impl Inspection {
-    /// Parses the output of `etcdplan inspect`, like [`Disk::from_json`]. The other fields are optional, because
+    /// Parses the output of `etcdplan inspect`. Only the fields that [`Disk::from_json`] needs are required, because
     /// earlier releases print fewer.
     pub(crate) fn from_json(member: &Name, text: &str) -> Result<Option<Self>, Finding> {
         #[derive(Default, Deserialize)]
@@ -121,7 +121,8 @@ pub struct V2KeysReport {
     pub(crate) keys: V2Keys,
 }
 
-/// Warns that `product` lacks the v2 keys, unless the cluster was seen to have none.
+/// Warns that `product`, such as a backup, will lack the keys of the v2 API. Returns `None` if the cluster appears not
+/// to use that API.
 pub(crate) fn warning(
     product: &str,
     witnesses: &[V2KeysReport],

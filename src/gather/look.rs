@@ -120,7 +120,8 @@ fn is_counting(cluster: &impl Etcd, began: Duration) -> bool {
     cluster.awaits_silence() && cluster.now().saturating_sub(began) < LONGEST_ELECTION
 }
 
-/// Replaces the hints for an outage if most members have an open peer port and a closed client port.
+/// Explains that etcd runs although no member answers, if most members have an open peer port and a closed client port.
+/// The outage hints in `why` are then replaced.
 pub(crate) async fn explain_silence(
     mut why: Vec<Finding>,
     file: Option<&Topology>,
