@@ -122,7 +122,7 @@ impl Machines {
         })
     }
 
-    /// Sets the values that plans withhold, so that each job gets them back.
+    /// Sets the secret values that plans leave out, so that they can be filled back into each job.
     pub(crate) fn with_secrets(mut self, secrets: &Secrets) -> Self {
         let topology = match &mut self.driver {
             HostDriver::Ssh(ssh) => &mut ssh.topology,
@@ -219,8 +219,10 @@ impl Machines {
         })
     }
 
-    /// Checks that the process that a job has started runs with the file's settings. Fails with a "not yet" finding if
-    /// there is no process yet, and with a warning if its settings cannot be read.
+    /// Checks that a newly started etcd runs with the topology file's settings. The `manual` and `exec` drivers cannot
+    /// tell, and always pass.
+    ///
+    /// Fails with a "not yet" finding if there is no process yet, and with a warning if its settings cannot be read.
     pub(crate) async fn check_started(&self, start: &HostJob) -> Result<(), Finding> {
         let start = &self.revealed(start);
         match &self.driver {
@@ -244,8 +246,8 @@ impl Machines {
 
     /// Whether a job's member has installed the leader's snapshot.
     ///
-    /// Returns `None` if that is unknown, or if the member is in a container or a pod, where a restart takes as long as
-    /// the stall that it would end.
+    /// Returns `None` if that is unknown. Also returns `None` in a container or a pod, where restarting a stalled
+    /// member takes as long as waiting for it.
     pub(crate) async fn has_installed_snapshot(&self, start: &HostJob) -> Option<bool> {
         let script = Script::has_installed_snapshot(start, self.data_directory(start)?);
         let output = match &self.driver {
@@ -288,7 +290,7 @@ impl Machines {
     }
 
     /// Renames a removed member's leftover data, if this job starts a new member in the same directory. `live` must be
-    /// a fresh observation.
+    /// a fresh observation. Does nothing with the `manual` and `exec` drivers.
     pub(crate) async fn put_aside_removed(
         &self,
         job: &HostJob,
@@ -338,7 +340,7 @@ impl Machines {
         ssh.recorded_outage().await
     }
 
-    /// Removes the record of the outage, once the cluster answers again.
+    /// Deletes the cluster state that was saved on a host for a move of the only voter, once the cluster answers again.
     pub(crate) async fn end_outage(&self) -> Result<(), Finding> {
         let HostDriver::Ssh(ssh) = &self.driver else { return Ok(()) };
         ssh.end_outage().await

@@ -174,7 +174,8 @@ impl Machines {
         findings
     }
 
-    /// Refuses a job that would stop another member or remove its data. Only warns if the data cannot be inspected.
+    /// Refuses a job that would stop the wrong member or remove the wrong member's data. Only warns if the data cannot
+    /// be inspected.
     async fn check_owner(&self, job: &Job) -> Result<(), Finding> {
         match Box::pin(self.inspect(job, &mut HostStates::default())).await {
             Err(unread) => {

@@ -10,7 +10,8 @@ use crate::evidence::disks::{DiskInspections, HostStates};
 use crate::evidence::v2::Inspection;
 use crate::plan::job::Job;
 
-/// Space in bytes for four WAL segments: the replay and the restored member each have one and preallocate the next.
+/// The bytes that a restore from the log needs for four WAL segments: the etcd that replays the log and the restored
+/// member each have one and preallocate the next.
 pub(super) const WAL_SPACE: u64 = 4 * 64_000_000;
 
 /// The result of a driver's inspection of a data directory.

@@ -20,7 +20,8 @@ pub(super) async fn check(job: &Job, host: &ScriptInputs) -> Result<(), Finding>
     first_problem(&script.host, lines).map_or(Ok(()), Err)
 }
 
-/// Reads the first line `problem CHECK MESSAGE` of `start/report_problems.sh`, and the lines `help TEXT` after it.
+/// Turns the first problem that `start/report_problems.sh` printed into a refusal. A problem is a `problem CHECK
+/// MESSAGE` line, followed by any `help TEXT` lines.
 fn first_problem(host: &str, output: &str) -> Option<Finding> {
     let mut lines = output.lines();
     let (check, message) = lines.find_map(|line| line.strip_prefix("problem "))?.split_once(' ')?;

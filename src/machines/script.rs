@@ -23,7 +23,7 @@ use parts::{ScriptRecipe, ShellFile};
 pub(super) use host::{FileWrite, MoveSource, OriginalsWrite, ScriptInputs, ScriptSupervisor};
 pub(super) use run::{UNLIMITED, with_stderr};
 
-/// A shell script that runs on a host, as root.
+/// A shell script for a member's host. It is meant to run as root, except with the `process` driver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Script {
     /// A short description of the script, such as `start m4`.

@@ -113,7 +113,7 @@ impl Machines {
         Box::pin(probe::peers_have_connected(&ssh.client, start, live, ssh.last_facts())).await
     }
 
-    /// Returns a notice for each upload to a host since the last call.
+    /// Returns a notice for each upload of the etcdplan binary to a host since the last call.
     pub(crate) fn drain_notices(&self) -> Vec<Text> {
         let HostDriver::Ssh(ssh) = &self.driver else { return Vec::new() };
         ssh.uploads.drain_notices()

@@ -16,7 +16,8 @@ use crate::plan::job::Job;
 const FILE_NAME: &str = "originals.json";
 
 impl ProcessDriver {
-    /// The settings of a job's member: those of its process, or else those of its last start.
+    /// Returns the settings of a job's member, with their originals. If they cannot be read from its process, only the
+    /// values that etcdplan recorded writing are known.
     pub(in crate::machines) fn settings(&self, job: &Job) -> LocalSettings {
         let mut folders = self.former_folder(job).into_iter().chain([self.folder_of(job.name())]);
         let bytes = folders.find_map(|folder| fs::read(folder.join(FILE_NAME)).ok());

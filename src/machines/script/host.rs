@@ -36,8 +36,8 @@ pub(in crate::machines) struct ScriptInputs {
     pub is_disabled: bool,
     /// Another unit or manifest that starts etcd on this data.
     pub other_starter: Option<EtcdStarter>,
-    /// The path of etcd on the host. If this or one of the next two paths is `None`, the script searches for the
-    /// program.
+    /// The path of the etcd binary on the host. If it is `None`, the script searches for the program, as it does for
+    /// `etcdplan` and `etcdutl`.
     pub etcd: Option<String>,
     pub etcdplan: Option<String>,
     pub etcdutl: Option<String>,
@@ -73,7 +73,8 @@ pub(in crate::machines) enum ContainerMaker {
 }
 
 impl ScriptSupervisor {
-    /// Chooses the runner for a probed supervisor. One that does not own the member's data is used only for a start.
+    /// Chooses how a script controls etcd, given the supervisor that a probe found. A supervisor that does not own the
+    /// member's data is used only for a start.
     pub(super) fn of(supervisor: &Supervisor, starts: bool) -> Self {
         let inside =
             |container: &Container, maker| Self::Container(container.clone().into(), maker);

@@ -17,7 +17,7 @@ use crate::topology::MemberSpec;
 
 type ScriptVariables = Vec<(&'static str, String)>;
 
-/// Returns all variables that a job's script can use. A value is empty if it is unknown or does not apply.
+/// Returns the shell variables that a job's script can use. Most are empty if their value is unknown.
 pub(super) fn all(job: &Job, host: &ScriptInputs) -> ScriptVariables {
     let ids: Vec<_> = job.ids().iter().map(|byte| format!("{byte:02x}")).collect();
     let settings = host.settings.iter().map(|(name, value)| format!("{name}={value}"));

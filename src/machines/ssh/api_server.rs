@@ -7,7 +7,7 @@ use crate::evidence::hosts::ApiServer;
 use crate::machines::script::for_api_server;
 use crate::machines::{HostDriver, Machines};
 
-/// The script's timeout, which is longer than any wait inside it.
+/// The timeout for querying, stopping or starting the API server. It is longer than any wait in `api_server.sh`.
 const LIMIT: Duration = Duration::from_secs(60);
 
 impl Machines {

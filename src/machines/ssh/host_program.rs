@@ -16,7 +16,7 @@ use crate::machines::ssh::upload::{Upload, private_folder};
 /// The output of `etcdplan --version` for this build.
 const VERSION: &str = concat!("etcdplan ", env!("CARGO_PKG_VERSION"));
 
-/// The program to upload, and the notices about its uploads.
+/// The etcdplan binary to upload to hosts, and the notices that tell the operator of those uploads.
 #[derive(Debug, Default)]
 pub(super) struct HostProgramUploads {
     /// The binary to upload. If `None`, only an installed etcdplan is used.

@@ -66,7 +66,8 @@ struct SshDestination {
     /// The ssh arguments shown in hints, so that the operator can try the same login.
     shown: Vec<String>,
     config: SshHostConfig,
-    /// The temporary directory that holds a symlink to the configuration file, if its path needs one.
+    /// The temporary directory with a symlink to the ssh configuration file, if the real path has characters that
+    /// `ProxyJump` cannot handle.
     _folder: Option<TempDir>,
 }
 

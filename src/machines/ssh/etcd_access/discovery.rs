@@ -157,7 +157,8 @@ impl SshGateway {
         }
     }
 
-    /// Creates a client for the peers. It prefers a peer's certificate, because the first host's may be the problem.
+    /// Creates an etcd client for the peers of the `--from-host` member. It prefers a peer's certificate, because that
+    /// member's own may be the problem.
     async fn client_for_peers(
         &self,
         settings: &Settings,

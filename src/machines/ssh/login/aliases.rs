@@ -8,8 +8,8 @@ use crate::base::finding::Finding;
 use crate::machines::ssh::login::{SshDestination, SshHostConfig, SshLogin};
 
 impl SshLogin {
-    /// Decides how to reach a host. One without its own jump host or `HostName` uses the sibling's jump host, if
-    /// possible.
+    /// Decides how ssh reaches a host. If it has no jump host or `HostName` of its own, it borrows the jump host of
+    /// `sibling`, a known host of the cluster, where possible.
     pub(super) async fn destination(&self, host: &str) -> Result<SshDestination, Finding> {
         let own = self.configured(host, host, &[]).await?;
         let Some(sibling) = &self.sibling else { return Ok(own) };
@@ -41,13 +41,13 @@ impl SshLogin {
         Ok(if like_sibling.config.jumps_to_any_host() { like_sibling } else { own })
     }
 
-    /// Whether a host is behind a jump host that would lead to its siblings too.
+    /// Whether a host is behind a jump host that can also be used for the cluster's other hosts.
     pub(in crate::machines::ssh) async fn has_jump_host(&self, host: &str) -> bool {
         self.configured(host, host, &[]).await.is_ok_and(|to| to.config.jumps_to_any_host())
     }
 
-    /// Guesses the ssh alias of a member's host from the sibling host's alias, whose member is called `siblings_name`.
-    /// A guess counts only if the ssh configuration confirms it.
+    /// Guesses the ssh alias of a member's host by analogy with `sibling`, the known alias for the member
+    /// `siblings_name`. A guess counts only if the ssh configuration confirms it.
     pub(in crate::machines::ssh) async fn alias(
         &self,
         name: &str,
