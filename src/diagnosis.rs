@@ -38,7 +38,8 @@ pub(crate) use process::unserved_connections;
 pub(crate) use slow_disk::DiskOperation;
 pub(crate) use slow_links::links;
 
-/// A detail for findings about settings that were checked without reading the hosts: where the values come from.
+/// The caveat on findings about settings that were checked without reading the hosts. It says where the values come
+/// from.
 const SETTING_SOURCES: &str =
     "these values are flags, `host.env` or defaults; etcd's environment is not visible";
 
@@ -47,7 +48,8 @@ fn log_hint() -> Hint {
         .inspect(InspectionSubject::Log { pattern: "took too long" })
 }
 
-/// Runs the checks on an examination, and returns the findings, most severe first. A cause comes before its symptoms.
+/// Runs the checks on an examination, and returns the findings, most severe first. Within one severity, a cause comes
+/// before its symptoms.
 pub fn diagnose(examination: &Examination) -> Vec<Finding> {
     let mut findings = cpu::findings(examination);
     findings.extend(slow_disk::findings(examination));

@@ -19,10 +19,12 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// The delay that counts as a brief pause, as caused by a milder CPU limit.
 const BRIEF_PAUSE: Duration = Duration::from_millis(20);
 
-/// The round trip below which the network is too fast to delay every fifth answer by a [`PAUSE`].
+/// The round-trip time below which the network is ruled out as the cause of late pings. So fast a network does not
+/// delay every fifth answer by a [`PAUSE`].
 const LOW_ROUND_TRIP: Duration = Duration::from_millis(2);
 
-/// The delay that counts as a long pause. Such a pause delays only one ping, so two are enough evidence.
+/// The ping delay that counts as a long pause. Each such pause delays only one ping, so two of them are enough to count
+/// a member's answers as uneven.
 const LONG_PAUSE: Duration = Duration::from_millis(500);
 
 /// The minimum number of samples needed to show that a member, or this machine, is prompt.
@@ -37,7 +39,8 @@ const IDLE: u64 = 15;
 /// The most CPU that one login per second takes with etcd's default `--bcrypt-cost`, in percent of a core.
 const LOGIN_COST: u64 = 10;
 
-/// The percentage of a core that logins may take before they are a problem, if the process answers evenly.
+/// The percentage of a core at which logins become a problem. A process that often answers pings late has a lower
+/// limit.
 const LOGIN_LIMIT: u64 = 25;
 
 /// The minimum number of late heartbeats since a member's start that get their own warning. Fewer may come from a
@@ -100,8 +103,8 @@ fn unsaturated(
         .filter(|(it, own)| !uses_all_cores(own) && !is_saturated(examination, it))
 }
 
-/// Whether the member's process is being paused, judging by late heartbeats or by late pings with a second piece of
-/// evidence.
+/// Whether the member's process is being paused, judging by late heartbeats, or by late pings that cannot be blamed on
+/// the network or this machine.
 pub(super) fn is_stalled(examination: &Examination, member: &ExaminedMember) -> bool {
     let (Some(process), Some(speed)) = (&member.process, &member.speed) else { return false };
     if !is_uneven(process) {

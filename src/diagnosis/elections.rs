@@ -13,9 +13,10 @@ const CHANGES: u64 = 4;
 /// A threshold for the leader changes that a member has seen. Reaching either field is enough.
 #[derive(Clone, Copy)]
 struct LeaderChangeThreshold {
-    /// The period in which [`CHANGES`] changes must occur, averaged over the member's uptime.
+    /// The threshold for the average rate over a member's uptime: [`CHANGES`] leader changes per this many seconds.
     period_seconds: u64,
-    /// The number of changes in the measurement window. On a long-running member, the average hides recent changes.
+    /// The threshold for leader changes within the measurement window. On a long-running member, the average rate hides
+    /// recent changes.
     in_window: u64,
 }
 

@@ -10,7 +10,8 @@ use crate::base::finding::{Code, Finding, Severity};
 use crate::evidence::examination::{Examination, ExaminedMember};
 use crate::evidence::speed::{Counter, ReadLatencies};
 
-/// How long a linearizable read may wait on one LAN. etcd's mixin alerts at this time for any request.
+/// The longest acceptable wait for a linearizable read, before allowing for network latency. etcd's monitoring mixin
+/// uses this limit for all requests.
 const READ_LIMIT: Duration = Duration::from_millis(150);
 
 /// The number of unapplied entries above which etcd refuses writes (`maxGapBetweenApplyAndCommitIndex` in
@@ -23,8 +24,8 @@ const FAILURES: u64 = 5;
 /// etcd's default `--warning-apply-duration`.
 const SLOW_APPLY: Duration = Duration::from_millis(100);
 
-/// The minimum number of slow requests since a member's start for the warning about occasional ones. Fewer may come
-/// from a single stall.
+/// The fewest slow requests since a member's start that are worth a warning if the measurement window shows no lasting
+/// problem. Fewer may come from a single stall.
 const MANY_SLOW_APPLIES: u64 = 20;
 
 pub(super) fn findings(examination: &Examination) -> Vec<Finding> {

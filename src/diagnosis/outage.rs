@@ -48,11 +48,13 @@ pub struct HostEvidence {
 #[derive(Debug, Default)]
 pub(crate) struct HostVerdict {
     pub incidents: Vec<Incident>,
-    /// Whether a crash loop or a definite fault was found. A running member whose only evidence is an inconclusive log
-    /// does not count.
+    /// Whether a crash loop or a member's fault was found. The fault of a running member counts only if its cause is
+    /// established.
     pub has_a_cause: bool,
-    /// The listed members that need no other finding: those with a fault, except running members whose cause is
-    /// unknown, and those that only wait for the others.
+    /// The members whose poor health this verdict accounts for, so that they need no other finding: those with a fault,
+    /// and those that only wait for the others.
+    ///
+    /// A running member whose fault has an unknown cause is left out, unless it only waits.
     pub explained: Vec<MemberId>,
     /// Findings other than incidents, such as future failures and unread hosts. Those that are certain are errors.
     pub risks: Vec<Finding>,
@@ -65,7 +67,7 @@ pub(crate) struct RemedyPlanInput<'a> {
     /// Whether a topology file exists. If not, `topology` is what `adopt` would write, possibly with entries for other
     /// hosts that were read.
     pub exists: bool,
-    /// Further evidence from the members that answer.
+    /// The evidence that the planner needs besides the observation, as collected from the members that answer.
     pub evidence: &'a Evidence,
 }
 

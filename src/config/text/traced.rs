@@ -297,7 +297,8 @@ impl TracedText {
         parent.replace(self.0.raw.end..self.0.raw.end, &format!(" {}", words.join(" ")), follows)
     }
 
-    /// Returns the variable from which all of `range` comes, and the corresponding range in its value.
+    /// Returns the variable from which all of `range` was expanded, and the corresponding range in its value, if
+    /// `follows` allows editing that variable.
     fn followed(
         &self,
         range: &Range<usize>,
@@ -360,8 +361,8 @@ impl TracedText {
     }
 }
 
-/// Keeps [`NOTHING`] only where it may be a whole value. Elsewhere it would separate `\` or `$` from the next
-/// character.
+/// Drops the empty-value marker [`NOTHING`] wherever it cannot be a whole value. There it would separate `\` or `$`
+/// from the next character.
 fn without_needless_marks(chars: Vec<TracedChar>) -> Vec<TracedChar> {
     let values: Vec<char> = chars.iter().map(|c| c.value).collect();
     let is_needed = |at: usize| {

@@ -90,7 +90,7 @@ impl OutageContext<'_> {
             .into()
     }
 
-    /// Returns each host with this cluster's data, and the callers that were seen there.
+    /// Returns each host with this cluster's data, together with the peers and clients that its etcd has rejected.
     fn callers(&self) -> impl Iterator<Item = (&DiagnosedHost<'_>, &RejectedCallers)> {
         let own =
             self.places.iter().filter(|it| it.site.owner().map(|it| it.cluster) == self.cluster);

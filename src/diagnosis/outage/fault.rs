@@ -10,11 +10,11 @@ use crate::plan::start_obstacles::{FailureCause, StartObstacle};
 #[derive(Clone, Debug)]
 pub(crate) struct MemberFault {
     pub cause: FailureCause,
-    /// Whether the member's process is running, and the remedy keeps it. Always false for a stray process, and if the
-    /// member list, the settings and the data disagree.
+    /// Whether the remedy treats the member as running. A process that must be stopped or set up again does not count,
+    /// such as a stray one, or one whose data or address contradicts the member list.
     pub runs: bool,
-    /// Whether the cause counts as established. False if the member's log is the only evidence and is not conclusive,
-    /// as for most errors of a running process.
+    /// Whether the diagnosis counts as established. Usually false if a running process's log is the only evidence. The
+    /// way in which a process ended counts as a fact, even if the cause is unknown.
     ///
     /// Also false for a name that does not resolve while a member's host is unread: the name may be that of a lost
     /// host.

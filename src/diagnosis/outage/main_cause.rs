@@ -241,8 +241,8 @@ impl MemberOnHost<'_> {
         }
     }
 
-    /// Clears a data fault's repairs, and adds a hint to correct the data or WAL path if another path is likely. A
-    /// wrong path looks like lost data.
+    /// Checks whether missing or damaged data is really a wrong data or WAL path, which looks the same. If that is
+    /// likely, correcting the path becomes the fault's only repair. Otherwise it has none.
     fn with_other_data(&self, mut fault: MemberFault) -> MemberFault {
         let data = &self.facts.data;
         fault.repairs.clear();
@@ -458,7 +458,7 @@ impl MemberOnHost<'_> {
         }
     }
 
-    /// Refines a fault of the etcd binary if its minor version differs from the peers'.
+    /// Attributes a fault of the etcd binary to its version, if its minor version differs from the peers'.
     ///
     /// Two minor versions may run side by side, so only a failed start shows that the cluster or the data no longer
     /// allows that.

@@ -371,7 +371,8 @@ const VIRTUAL_INTERFACES: &[&str] = &[
     "vxlan",
 ];
 
-/// Returns the address at which ssh reached the host, or else the host's address that is most like the old one.
+/// Guesses the address that has replaced `old` on a host: the one at which ssh reached it, or else the one that is most
+/// like `old`.
 fn likely_new_address<'a>(
     host: &'a HostIdentity,
     old: &str,

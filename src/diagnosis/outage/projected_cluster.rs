@@ -27,7 +27,7 @@ pub(super) struct ProjectedCluster {
     pub live: Observation,
     hosts: MemberSites,
     evidence: Evidence,
-    /// The entries whose data keeps etcd from starting.
+    /// The names of the topology entries whose data is too damaged for etcd to start.
     damaged: Vec<Name>,
     /// The obstacles that the manual repairs remove.
     settled: Vec<Finding>,

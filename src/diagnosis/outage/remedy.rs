@@ -121,7 +121,8 @@ impl<'a> RemedyPlanner<'a> {
         all
     }
 
-    /// Warns that a restore or a destroy may have stopped the members. Without a quorum, no lock shows that.
+    /// Warns that a restore or a destroy that is still running may have stopped the members. Without a quorum, the
+    /// cluster's lock cannot reveal such a run.
     fn add_caveats(&self, finding: &mut Finding) {
         finding.details.insert(
             0,

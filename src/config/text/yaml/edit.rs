@@ -240,7 +240,8 @@ impl YamlDocument<'_> {
         styled(value, if needs_quotes { Some(YamlScalarStyle::DoubleQuoted) } else { like })
     }
 
-    /// Returns the style of the last string in a mapping, or else in the document.
+    /// Returns the quoting style for a new value: that of the last string in `mapping`, or else of the last string at
+    /// the document's top level.
     fn usual_style(&self, mapping: &YamlNode) -> Option<YamlScalarStyle> {
         let fields = self.root.fields().iter().chain(mapping.fields());
         fields.map(|field| &field.value).rfind(|value| value.string().is_some())?.style()

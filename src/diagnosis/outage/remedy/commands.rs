@@ -187,7 +187,7 @@ impl RemedyPlanner<'_> {
         }
     }
 
-    /// Adds a hint to start enough members in one command. Too few members would wait for a quorum forever.
+    /// Adds a hint with one command that starts enough members to restore the quorum. Fewer would wait for it forever.
     fn add_starts(&self, finding: &mut Finding, first: &MemberFault) {
         let help = |members: &[_]| {
             Hint::new(format!("start {}", self.them(members)))
@@ -296,8 +296,8 @@ impl RemedyPlanner<'_> {
         );
     }
 
-    /// Adds the hints that remove a group's members, with `lead` introducing the first. A host that waits to be added
-    /// instead joins in the same plan.
+    /// Adds the hints that remove a group's members, with `lead` introducing the first hint. Any host that has tried to
+    /// join without being added joins in the same plan.
     fn add_removal(&self, finding: &mut Finding, group: &HostFaultSlice<'_>, lead: Hint) {
         let (mut later, mut steps) =
             (self.with_quorum(true), Finding { help: Vec::new(), ..finding.clone() });
