@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::member::MemberId;
 
-/// The reboots of an apply and of the interrupted applies that it continues, by the member on each host.
+/// The state of each host's reboot, keyed by its member. Covers an apply, and the interrupted ones that it continues.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Reboots(pub BTreeMap<MemberId, HostRebootState>);
 

@@ -252,7 +252,7 @@ impl ApplyResult {
     }
 
     /// Sets the exit code, and derives the outcome from it if none was recorded. An incomplete change without a reason
-    /// gets that of its first error or refusal.
+    /// gets the message of its first error or refusal as the reason.
     pub(super) fn set_exit(&mut self, exit: Exit) {
         self.exit_code = exit.code();
         self.outcome = match (self.outcome, exit) {

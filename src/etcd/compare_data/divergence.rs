@@ -231,8 +231,8 @@ impl<'a> Replica<'a> {
         samples.map(reading).collect()
     }
 
-    /// Returns index ranges for the sampled revisions that hold even if the member was paused in the middle of an
-    /// answer.
+    /// Returns the sampled revisions, each with a range of log indexes in which the member had it. The ranges are wide
+    /// enough to be correct even if the member was paused while answering.
     fn certain(&self, all: &[Replica<'_>]) -> Vec<RevisionBounds> {
         let committed_in = |round: usize| {
             all.iter().filter_map(|replica| Some(replica.samples.get(round)?.committed)).max()

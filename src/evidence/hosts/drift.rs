@@ -188,7 +188,7 @@ pub(crate) fn covers(present: &Url, wanted: &Url) -> bool {
             && (present.scheme(), present.port()) == (wanted.scheme(), wanted.port()))
 }
 
-/// Whether the topology file names the address of a listener, but with another scheme. One client port can
+/// Whether `wanted` lists the address of `present` only with another scheme. It may list both: one client port can
 /// serve both http and https.
 pub(crate) fn has_other_scheme(present: &Url, wanted: &Urls) -> bool {
     !wanted.contains(present) && wanted.iter().any(|url| url.is_at(present))

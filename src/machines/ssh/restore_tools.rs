@@ -30,7 +30,7 @@ struct BackupUpload<'a> {
 }
 
 impl SshDriver {
-    /// Prepares the host of a restore, and reports each upload to `say`.
+    /// Finds or uploads the programs and the backup that a restore needs on its host, and reports each upload to `say`.
     pub(in crate::machines) async fn prepare_restore(
         &self,
         job: &Job,

@@ -126,7 +126,7 @@ impl RootShell {
         }
     }
 
-    /// Sends a script, and waits until it runs. The shell has read all of it by then, so what follows is its input.
+    /// Sends a script, and waits until it starts. The shell has read all of it by then, so later bytes go to its stdin.
     pub(super) async fn begin(
         &mut self,
         script: &str,

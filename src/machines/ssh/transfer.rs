@@ -37,7 +37,7 @@ use progress::CopyMeter;
 
 pub use progress::CopyProgress;
 
-/// A pass over a running member's data is repeated if it sent more than this many bytes, because much will have changed
+/// The size in bytes above which a copy pass over a running member's data is repeated, because much will have changed
 /// in the meantime.
 const LONG_PASS: u64 = 64 << 20;
 
