@@ -43,7 +43,7 @@ use crate::plan::document::PlanDocument;
 use crate::plan::request::{PlanRequest, PlanTask};
 use crate::topology::check_policy;
 
-use conclusion::{conclude, print_new_cluster_id, reservation};
+use conclusion::{conclude, final_check_failure, print_new_cluster_id};
 use confirmation::{agrees_to_drop, check_can_ask, check_was_confirmed, confirm};
 use recorder::{ResultFormat, ResultRecorder};
 pub(super) use result::ApplyResult;
@@ -275,10 +275,13 @@ impl ClusterApply<'_> {
 
         let say = &mut |line| console.note(line);
         activity::begin("Verifying the cluster");
+        let has_run_all_steps = end.result.is_ok();
         let ending = ApplyEnding::after(plan, end, !args.no_verify, &access, say).await;
+
+        // The journal already says that the run is complete, so add what the final checks have found.
         if ending.has_acted
-            && let Ok(outcome) = &ending.result
-            && let Some(why) = reservation(outcome)
+            && has_run_all_steps
+            && let Some(why) = final_check_failure(&ending.result)
         {
             let written = access.journal.shortfall(&format!("But {why}."));
             console.report(written.err().as_slice());

@@ -269,3 +269,25 @@ pub(super) fn print_new_cluster_id(plan: &PlanDocument, args: &ApplyArgs, consol
     };
     console.note(format!("Write the id of the new cluster into the file: `cluster.id: \"{id}\"`"));
 }
+
+/// Returns the problem that the checks after a complete run have found, for the journal.
+pub(super) fn final_check_failure(
+    result: &Result<ClusterAfterApply, Vec<Finding>>,
+) -> Option<&str> {
+    match result {
+        Ok(outcome) => reservation(outcome),
+        Err(errors) => errors.first().map(|error| error.message.as_str()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_crash_after_the_last_step_fails_the_final_check() {
+        let crash = Code::CrashedAfterChange.error("m1 has crashed");
+        assert_eq!(final_check_failure(&Err(crash.into())), Some("m1 has crashed"));
+        assert_eq!(final_check_failure(&Ok(ClusterAfterApply::default())), None);
+    }
+}
