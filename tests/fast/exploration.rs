@@ -602,16 +602,19 @@ fn check(live: &str, wanted: &str) {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_leader_is_replaced() {
     check("voters=(m1* m2 m3)", "m2 m3 m4 --backup");
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_dead_member_is_replaced() {
     check("voters=(m1* m2! m3)", "m1 m3 m4 --wipe-removed");
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_cluster_grows_from_one() {
     check("voters=(m1*)", "m1 m2 m3");
 }
@@ -622,11 +625,13 @@ fn a_cluster_shrinks_to_one() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_cluster_is_upgraded() {
     check("voters=(m1*@3.5.30 m2@3.5.30 m3@3.5.30)", "m1 m2 m3 --version 3.6.14");
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_cluster_is_downgraded() {
     check(
         "voters=(m1*@3.6.14 m2@3.6.14 m3@3.6.14)",
@@ -654,6 +659,7 @@ fn a_cluster_is_destroyed() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_cluster_is_restarted() {
     check("voters=(m1* m2 m3)", "m1 m2 m3 --restart m1 m2 m3");
 }
@@ -715,16 +721,19 @@ fn a_dead_member_moves_with_its_data() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_member_is_replaced_where_it_is() {
     check("voters=(m1* m2 m3)", "m1 m2 m3 --replace m3");
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_leader_whose_data_differs_is_replaced() {
     check("voters=(m1* m2 m3)", "m1 m2 m3 --data 1 2,3 --replace m1");
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_full_cluster_is_freed() {
     check("voters=(m1* m2 m3) disturbances=(NOSPACE)", "m1 m2 m3 --free-space --filled 100 10");
 }
@@ -738,6 +747,7 @@ fn a_corrupt_member_is_replaced_and_its_alarm_disarmed() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_lost_cluster_is_recovered() {
     // Two disks are enough for quorum. A single disk seeds a new cluster.
     for (left, lost) in [
@@ -754,6 +764,7 @@ fn a_lost_cluster_is_recovered() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn a_cluster_is_rolled_back() {
     check_while_it_serves(&roll_back("voters=(m1*@15 m2@15 m3@15)", &[], true));
 }

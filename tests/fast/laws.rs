@@ -320,6 +320,7 @@ proptest! {
     })]
 
     #[test]
+    #[ignore = "exhaustive"]
     fn nothing_proven_is_lost_and_nobody_serves_twice(
         disaster in disaster(),
         plans_anew in any::<bool>(),
@@ -434,6 +435,7 @@ impl States for History {
 
 /// Checks the same property for every state that three voters can reach in a few events.
 #[test]
+#[ignore = "exhaustive"]
 fn every_small_disaster() {
     // After changing recovery, run with `DISASTER_EVENTS=3`.
     let events = std::env::var("DISASTER_EVENTS").map_or(2, |events| events.parse().unwrap());

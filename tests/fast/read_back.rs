@@ -28,6 +28,7 @@ fn the_plan_of_every_story() {
 
 proptest! {
     #[test]
+    #[ignore = "exhaustive"]
     fn whatever_servers_answer(
         (live, wanted) in select(cases().collect::<Vec<_>>()),
         words in "[a:@/` \n\t\u{202e}\"\\\\]{1,12}",

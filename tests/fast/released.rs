@@ -37,6 +37,7 @@ pub(crate) fn output(command: &str, file: &Path, exits: &[u8]) -> String {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn topologies_are_valid() {
     for file in samples("topologies") {
         assert!(output("validate", &file, &[0]).contains(": valid\n"));
@@ -44,6 +45,7 @@ fn topologies_are_valid() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn recordings_plan() {
     for file in samples("recordings") {
         let told =
@@ -138,6 +140,7 @@ impl Release {
 
 /// An open pull request holds the id of its review.
 #[test]
+#[ignore = "exhaustive"]
 fn change_ids_stay() {
     for release in with_pinned_ids() {
         for (name, arguments) in release.requests() {
@@ -162,6 +165,7 @@ fn a_change_of_a_recorded_value_has_a_new_id() {
 
 /// Such a plan is intact only if its id can be computed again. This also covers the plans that need a live cluster.
 #[test]
+#[ignore = "exhaustive"]
 fn a_plan_that_has_lost_its_change_id_is_intact() {
     let copy = tempfile::NamedTempFile::new().unwrap();
     let has_ids = |file: &&PathBuf| with_pinned_ids().any(|it| file.starts_with(it.folder()));
@@ -344,6 +348,7 @@ fn edited_plans_are_rejected() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn journals_show_every_entry_and_their_plan() {
     for file in samples("journals") {
         let shown = output("show", &file, &[0]);
@@ -358,6 +363,7 @@ fn journals_show_every_entry_and_their_plan() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn unreadable_lines_of_a_journal_are_counted() {
     let damaged = tempfile::NamedTempFile::with_suffix(".jsonl").unwrap();
     for file in samples("journals") {

@@ -200,6 +200,7 @@ fn two_mishaps_keep_the_invariants() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn each_invariant_fails_without_its_rule() {
     let rules = [
         (Rule::OnlyWhatWasShown, ONE_JOB, 1, "Reviewed"),

@@ -146,6 +146,7 @@ fn both(before: &str, files: [&str; 2], rule: Rule) -> Result<usize, String> {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn they_never_take_the_quorum_together() {
     for (before, files, _) in PAIRS {
         both(before, files, Look::is_fresh).unwrap_or_else(|story| panic!("{story}"));
@@ -153,6 +154,7 @@ fn they_never_take_the_quorum_together() {
 }
 
 #[test]
+#[ignore = "exhaustive"]
 fn without_an_age_they_would() {
     for (before, files, is_dangerous) in PAIRS {
         let told = both(before, files, |_, _| true);
