@@ -8,6 +8,7 @@ mod scripts;
 mod selinux;
 mod supervisor;
 mod text;
+mod unit_stop;
 
 use std::fs;
 use std::path::{Path, PathBuf};
