@@ -93,6 +93,25 @@ const STORIES: &[Story] = &[
         by_name: &[KUBESPRAY_DOCKER, PODMAN_UNIT],
     },
     Story {
+        name: "convergence",
+        run: convergence::run,
+        by_default: &[DEBIAN],
+        by_name: &[KUBESPRAY, CONFIG_FILE, STATIC_PODS, COMPOSE],
+    },
+    Story {
+        name: "recovery",
+        run: recovery::at_once,
+        by_default: &[DEBIAN],
+        by_name: &[CONFIG_FILE, STATIC_PODS, KUBESPRAY, HARD_WAY, RPM, AUTOBASE],
+    },
+    Story {
+        name: "lifecycle",
+        run: lifecycle::run,
+        by_default: &[STATIC_PODS],
+        by_name: &[CONFIG_FILE, KUBESPRAY, DEBIAN, HARD_WAY, RPM, AUTOBASE],
+    },
+    Story { name: "reverts", run: reverts::run, by_default: &[DEBIAN], by_name: &[] },
+    Story {
         name: "kubernetes-restore",
         run: kubernetes::restore,
         by_default: &[KUBEADM_SINGLE],
@@ -108,18 +127,18 @@ const STORIES: &[Story] = &[
         by_default: &[],
         by_name: &[DEBIAN],
     },
-    Story {
-        name: "recovery",
-        run: recovery::at_once,
-        by_default: &[DEBIAN],
-        by_name: &[CONFIG_FILE, STATIC_PODS, KUBESPRAY, HARD_WAY, RPM, AUTOBASE],
-    },
     Story { name: "power-cuts", run: power_cuts::story, by_default: &[], by_name: &[DEBIAN] },
     Story {
         name: "durability",
         run: durability::story,
         by_default: &[DEBIAN],
         by_name: &[STATIC_PODS, COMPOSE],
+    },
+    Story {
+        name: "crashing-canary",
+        run: canaries::a_crash_stops_the_run,
+        by_default: &[COMPOSE],
+        by_name: &[DEBIAN, STATIC_PODS],
     },
     Story {
         name: "jump-host",
@@ -164,12 +183,6 @@ const STORIES: &[Story] = &[
         run: recovery::interrupted,
         by_default: &[],
         by_name: &[DEBIAN, CONFIG_FILE, STATIC_PODS],
-    },
-    Story {
-        name: "lifecycle",
-        run: lifecycle::run,
-        by_default: &[STATIC_PODS],
-        by_name: &[CONFIG_FILE, KUBESPRAY, DEBIAN, HARD_WAY, RPM, AUTOBASE],
     },
     Story {
         name: "certificates",
@@ -237,12 +250,6 @@ const STORIES: &[Story] = &[
         by_name: &[],
     },
     Story {
-        name: "crashing-canary",
-        run: canaries::a_crash_stops_the_run,
-        by_default: &[COMPOSE],
-        by_name: &[DEBIAN, STATIC_PODS],
-    },
-    Story {
         name: "good-changes",
         run: canaries::good_changes_raise_no_alarm,
         by_default: &[],
@@ -306,13 +313,6 @@ const STORIES: &[Story] = &[
         by_default: &[],
         by_name: &[RPM, HARD_WAY, CONFIG_FILE, STATIC_PODS],
     },
-    Story {
-        name: "convergence",
-        run: convergence::run,
-        by_default: &[DEBIAN],
-        by_name: &[KUBESPRAY, CONFIG_FILE, STATIC_PODS, COMPOSE],
-    },
-    Story { name: "reverts", run: reverts::run, by_default: &[DEBIAN], by_name: &[] },
     Story {
         name: "settings",
         run: settings::run,
