@@ -45,6 +45,11 @@ pub(super) fn read<T: Serialize + DeserializeOwned>(
     None
 }
 
+/// Returns `driver.kind` of a file that is not deserialized yet, in lower case, because any case is accepted.
+pub(super) fn driver_kind(file: &Value) -> Option<String> {
+    Some(file.pointer("/driver/kind")?.as_str()?.to_ascii_lowercase())
+}
+
 /// Corrects the case of an enum value, such as `SSH` for `ssh`. No two values of a field differ only in case.
 fn correct_case(at: &str, error: &str, file: &mut Value) -> Option<()> {
     let (_, expected) = error.strip_prefix("unknown variant")?.rsplit_once(", expected ")?;

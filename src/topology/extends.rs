@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use crate::base::finding::{Code, Finding};
 use crate::base::spelling::nearest;
+use crate::topology::deserialize::driver_kind;
 use crate::topology::findings::TopologyFindings;
 use crate::topology::parse::{self, ParsedFile};
 use crate::topology::paths::{self, SharedFiles};
@@ -184,10 +185,6 @@ fn drop_what_is_not_inherited(shared: &mut Value, own: &Value) {
     if kinds.is_some_and(|(shared, own)| shared != own) {
         fields.remove("driver");
     }
-}
-
-fn driver_kind(values: &Value) -> Option<String> {
-    Some(values.pointer("/driver/kind")?.as_str()?.to_ascii_lowercase())
 }
 
 /// Merges `shared` into `own` as a JSON Merge Patch (RFC 7396) does, with `own` as the patch.

@@ -10,6 +10,7 @@ use crate::base::amount::TimeSpan;
 use crate::base::finding::Code;
 use crate::base::json::is_default;
 use crate::cluster::member::Name;
+use crate::topology::deserialize::driver_kind;
 use crate::topology::extra_keys::{add_property, remove, report_misspelt, take_word};
 use crate::topology::findings::TopologyFindings;
 
@@ -112,7 +113,7 @@ fn min_healthy_time(file: &mut Value, out: &mut TopologyFindings) -> Option<Time
 }
 
 fn check_refresh(file: &Value, sync_settings: Option<bool>, out: &mut TopologyFindings) {
-    if file.pointer("/driver/kind").is_none_or(|kind| kind != "ssh") {
+    if driver_kind(file).is_none_or(|kind| kind != "ssh") {
         let help = "write `driver: { kind: ssh }`, or use `syncSettings: true` instead, which reads no host";
         out.report(
             Code::InconsistentDriverConfig,

@@ -253,3 +253,10 @@ fn a_word_is_meant_that_is_near() {
     // Of two that are as near, always the same.
     assert_eq!(nearest("b", ["c", "a"]), Some("a"));
 }
+
+#[test]
+fn refresh_accepts_the_ssh_driver_in_upper_case() {
+    let without_driver = include_str!("bad/E0124-refresh-without-ssh.yaml");
+    let file = format!("{without_driver}driver: {{ kind: SSH }}\n");
+    assert!(load("t.yaml", file.as_bytes()).is_ok());
+}
