@@ -417,6 +417,11 @@ impl DiagnosedHost<'_> {
         }
 
         let new = likely_new_address(&facts.machine, old, &self.site.host)?;
+        // The host still has its member's address, so the settings are wrong, for example copied from a peer.
+        if self.member.as_ref().is_some_and(|member| member.peer_urls.first_host() == new) {
+            return None;
+        }
+
         let moved = |urls: &Urls| {
             urls.iter()
                 .map(|url| if url.host() == old { url.on_host(new) } else { url.clone() })
