@@ -97,6 +97,32 @@ fn a_host_with_another_address_is_not_told_to_listen_there() {
 }
 
 #[test]
+fn a_new_subnet_is_guessed_from_the_hosts_own_interfaces() {
+    let mut evidence = recorded("debian.all-stopped");
+    for n in 1..=3 {
+        evidence["evidence"]["reports"][n - 1]["facts"]["machine"]["addresses"] =
+            json!({ "eth0": [format!("10.88.0.1{n}")], "kube-ipvs0": ["10.77.0.100"] });
+    }
+    let told = problems(&evidence);
+    assert!(told.contains("`10.77.0.12`; its new address seems to be `10.88.0.12`"), "{told}");
+}
+
+/// ssh reaches these hosts over a management network, whose addresses could pass for new ones.
+#[test]
+fn settings_copied_from_a_peer_are_not_a_new_subnet() {
+    let mut evidence = recorded("debian.all-stopped");
+    let reports = &mut evidence["evidence"]["reports"];
+    for host in [1, 2] {
+        let management = format!("192.168.0.{host}");
+        reports[host]["facts"]["stored"] = reports[0]["facts"]["stored"].clone();
+        reports[host]["facts"]["machine"]["addresses"]["eth1"] = json!([management]);
+        reports[host]["host"] = management.into();
+    }
+    let told = problems(&evidence);
+    assert!(told.contains("the host's own address") && !told.contains("new address"), "{told}");
+}
+
+#[test]
 fn a_running_member_without_its_data_is_not_told_to_free_its_ports() {
     let mut evidence = recorded("debian.stopped");
     let facts = &mut evidence["evidence"]["reports"][0]["facts"];

@@ -416,12 +416,14 @@ impl DiagnosedHost<'_> {
             return None;
         }
 
-        let new = likely_new_address(&facts.machine, old, &self.site.host)?;
-        // The host still has its member's address, so the settings are wrong, for example copied from a peer.
-        if self.member.as_ref().is_some_and(|member| member.peer_urls.first_host() == new) {
+        // If the host still has its member's address, the settings are wrong, for example copied from a peer.
+        if let Some(member) = &self.member
+            && facts.machine.has_address(member.peer_urls.first_host())
+        {
             return None;
         }
 
+        let new = likely_new_address(&facts.machine, old, &self.site.host)?;
         let moved = |urls: &Urls| {
             urls.iter()
                 .map(|url| if url.host() == old { url.on_host(new) } else { url.clone() })
