@@ -5,6 +5,7 @@ use std::fs;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::{Path, PathBuf};
 
+use etcdplan::internal::{OriginalsFile, RestoreMarker};
 use etcdplan::machines::{CopyProgress, Job, Machines, Script};
 use etcdplan::observation::LastApply;
 use etcdplan::plan::Plan;
@@ -78,13 +79,14 @@ fn unfinished_applies_are_continued() {
         assert!(!notice["message"].as_str().unwrap().contains(": 0 of"), "{notice}");
 
         let saved = json(file("plans"));
-        let steps = |plan: &Value| -> Vec<_> {
-            let steps = plan["steps"].as_array().unwrap().iter();
-            steps.map(|step| (step["kind"].clone(), step["member"].clone())).collect()
-        };
-        assert_eq!(steps(&plan), steps(&saved), "{name}");
+        assert_eq!(kinds_and_members(&plan), kinds_and_members(&saved), "{name}");
         assert_eq!(plan["requires"], saved["requires"], "{name}");
     }
+}
+
+fn kinds_and_members(plan: &Value) -> Vec<(&Value, &Value)> {
+    let steps = plan["steps"].as_array().unwrap().iter();
+    steps.map(|step| (&step["kind"], &step["member"])).collect()
 }
 
 #[test]
@@ -242,6 +244,29 @@ fn recorded_hosts_give_the_same_edits() {
         let (today, saved) = (release.plan_today(&arguments), release.saved_plan(&name));
         assert_eq!(today["hosts"]["settings"], saved["hosts"]["settings"], "{name}");
     }
+}
+
+/// A revert restores the same values, and an unfinished change is continued or reverted with the same steps.
+#[test]
+fn recorded_originals_give_the_same_plans() {
+    let release = Release("43f365d7");
+    for (name, arguments) in release.requests() {
+        let (today, saved) = (release.plan_today(&arguments), release.saved_plan(&name));
+        for part in ["/hosts/settings", "/requires/syncSettings", "/minHealthyTime"] {
+            assert_eq!(today.pointer(part), saved.pointer(part), "{name}: {part}");
+        }
+        assert_eq!(kinds_and_members(&today), kinds_and_members(&saved), "{name}");
+    }
+}
+
+/// The program treats such a file as absent if it cannot parse it, so nothing else would report a change of format.
+#[test]
+fn the_originals_and_the_restore_marker_on_a_host_are_read() {
+    let sample = |name| json(Release("43f365d7").folder().join("hosts").join(name));
+    let originals: OriginalsFile = serde_json::from_value(sample("originals.json")).unwrap();
+    assert_eq!(serde_json::to_value(originals).unwrap(), sample("originals.json"));
+    let marker: RestoreMarker = serde_json::from_value(sample("restored.json")).unwrap();
+    assert_eq!(serde_json::to_value(marker).unwrap(), sample("restored.json"));
 }
 
 /// A pull request may be planned, merged and re-run under three different releases.

@@ -403,3 +403,28 @@ fn has_new_log(observation: &Observation) -> bool {
         observation.leader.and(observation.raft_index).zip(observation.last_apply.as_ref());
     indexes.is_some_and(|(now, last)| now < last.raft_index)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_originals_in_a_released_record_are_read() {
+        let sample = |name: &str| {
+            std::fs::read_to_string(format!("tests/released/43f365d7/keys/{name}.json")).unwrap()
+        };
+        let finished: SettingsPart = json::read(&sample("originals")).unwrap();
+        let unfinished: IntentPart = json::read(&sample("unfinished")).unwrap();
+        let expected =
+            serde_json::json!({ "ETCD_MAX_WALS": "", "ETCD_QUOTA_BACKEND_BYTES": "4294967296" });
+        for originals in
+            [finished.settings.unwrap().originals, unfinished.intent.unwrap().originals]
+        {
+            let members: Vec<_> = originals.0.values().collect();
+            assert_eq!(
+                serde_json::json!(members),
+                serde_json::json!([expected, expected, expected])
+            );
+        }
+    }
+}
