@@ -29,13 +29,15 @@ pub(crate) fn run(_: &Layout) {
     operator::set_variable("ETCD_NOTE", TEXT);
     operator::edit(|topology| topology["policy"]["wipeRemoved"] = true.into());
     operator::replace(3, 4);
-    let before = process(1);
-    apply("--restart h1", 0).mentions(&["verified: 3 of 3"]);
+    let before = [1, 2].map(process);
+    apply("", 0).mentions(&["verified: 3 of 3"]);
 
     assert_eq!(voters(4), [1, 2, 4]);
-    assert_ne!(process(1), before);
-    let variables = bed::run(4, &format!("cat /proc/{}/environ", process(4)));
-    assert!(variables.split('\0').any(|it| it == format!("ETCD_NOTE={TEXT}")), "{variables}");
+    assert!(process(1) != before[0] && process(2) != before[1]);
+    for host in [1, 2, 4] {
+        let variables = bed::run(host, &format!("cat /proc/{}/environ", process(host)));
+        assert!(variables.split('\0').any(|it| it == format!("ETCD_NOTE={TEXT}")), "{variables}");
+    }
     assert_eq!(bed::run(3, "systemctl is-enabled etcd; ls /var/lib/etcd"), "disabled\n");
     writers.verify(&[1, 2, 4]);
 }
@@ -49,6 +51,7 @@ fn follow_the_page() {
     let (_, section) = page.split_once("\n## Ansible\n").unwrap();
     let yaml = section.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap();
     let sections: Value = serde_yaml::from_str(yaml).unwrap();
+    operator::remove_ssh_driver();
     operator::edit(|topology| {
         for section in ["driver", "host"] {
             topology[section] = sections[section].clone();
@@ -63,7 +66,7 @@ fn follow_the_page() {
     );
     fs::write(desk().join("ansible.cfg"), configuration).unwrap();
     // Ansible needs Python on the hosts. They have this machine's Debian, so they can have its Python.
-    for host in [1, 3, 4] {
+    for host in 1..=4 {
         let copy = r#"cd / && tar -ch --exclude='config-*' usr/bin/python3 usr/lib/python3.* usr/lib/*/libexpat.so.1 |
             ssh -F "$0" "$1" sudo tar -xC /"#;
         succeed(Command::new("sh").args(["-c", copy]).arg(&ssh).arg(address(host)));

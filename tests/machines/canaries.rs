@@ -12,7 +12,7 @@ use crate::upgrades::{assert_all_run, install, pin};
 use crate::writers::Writers;
 
 pub(crate) fn a_crash_stops_the_run(_: &Layout) {
-    operator::adopt_with_policies(&folder().join("ssh/config"));
+    operator::adopt();
     let good_file = fs::read(desk().join(TOPOLOGY)).unwrap();
     make_leader(3, &[1, 2, 3]);
     let others = [2, 3].map(process);
@@ -39,7 +39,7 @@ pub(crate) fn a_crash_stops_the_run(_: &Layout) {
 /// 31 rolling changes with the default policy, from etcd 3.4 to 3.7, while clients write.
 pub(crate) fn good_changes_raise_no_alarm(_: &Layout) {
     let writers = Writers::start();
-    operator::adopt_with_policies(&folder().join("ssh/config"));
+    operator::adopt();
     let config = folder().join("ssh/config").display().to_string();
     let package = r#"ssh -F "$0" "$ETCDPLAN_HOST" sudo systemctl restart etcd"#;
     operator::edit(|file| {

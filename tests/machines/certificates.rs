@@ -23,7 +23,7 @@ pub(crate) fn etcd() -> PathBuf {
 pub(crate) fn run(layout: &Layout) {
     begin_with_http(layout);
     let writers = Writers::start();
-    operator::adopt_with_policies(&folder().join("ssh/config"));
+    operator::adopt();
     operator::edit(|topology| {
         let connect = topology["connect"].as_mapping_mut().unwrap();
         connect.retain(|key, _| key == "endpoints");

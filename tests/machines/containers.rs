@@ -118,7 +118,7 @@ fn a_setting_is_changed(layout: &Layout) {
     let (file, raised) = (layout.settings(1), RAISED_QUOTA.to_string());
     let text = file.text.replace(&QUOTA.to_string(), &raised);
     operator::edit_member(1, |h1| h1["host"]["env"]["ETCD_QUOTA_BACKEND_BYTES"] = raised.into());
-    apply("--sync-settings", 0);
+    apply("", 0);
     assert_eq!((quota(1), layout.settings(1)), (RAISED_QUOTA, HostFile { text, ..file }));
 }
 

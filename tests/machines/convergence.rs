@@ -74,9 +74,9 @@ const STATELESS: &[(&str, &str)] = &[
 ];
 
 pub(crate) fn run(layout: &Layout) {
-    let adopted = operator::adopt_with_policies(&bed::folder().join("ssh/config"));
+    operator::adopt();
     every_field_has_a_row();
-    the_settings_that_adopt_offers_change_nothing(&adopted);
+    the_settings_that_adopt_offers_change_nothing();
     let writers = Writers::start();
     chosen(SETTING_ROWS).for_each(|row| run_and_revert(layout, row));
     // The other rows edit units and manifests.
@@ -138,11 +138,9 @@ fn fields(root: &serde_json::Value, schema: &serde_json::Value, path: &str) -> B
     all
 }
 
-fn the_settings_that_adopt_offers_change_nothing(adopted: &str) {
-    assert!(
-        adopted.contains("refresh: true") && adopted.contains("ETCD_PEER_CERT_FILE"),
-        "{adopted}"
-    );
+fn the_settings_that_adopt_offers_change_nothing() {
+    let adopted = fs::read_to_string(desk().join(TOPOLOGY)).unwrap();
+    assert!(adopted.contains("ETCD_PEER_CERT_FILE"), "{adopted}");
     assert_converged();
     let uncommented = adopted.replace("# host:", "host:").replace("\n#   ", "\n  ");
     fs::write(desk().join(TOPOLOGY), uncommented).unwrap();

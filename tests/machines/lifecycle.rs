@@ -111,8 +111,8 @@ fn the_quota_is_raised(layout: &Layout, members: &[usize]) {
     let before: Vec<_> =
         members.iter().map(|&host| (started(host), layout.settings(host))).collect();
     operator::set_variable("ETCD_QUOTA_BACKEND_BYTES", &new);
-    plan("--detailed-exitcode", 0).mentions(&["Warning", "quota", "--refresh"]);
-    plan("--check-hosts", 0).mentions(&["ETCD_QUOTA_BACKEND_BYTES", &old, &new]);
+    let setting = layout.syntax.spell("quota-backend-bytes");
+    plan("--detailed-exitcode", 2).mentions(&[&setting, &old, &new]);
 
     let leader = plan_restarts(layout, members);
     let restarts = operator::restarts("quota.json");
@@ -132,7 +132,7 @@ fn plan_restarts(layout: &Layout, members: &[usize]) -> usize {
     bed::wait_for("a plan without an election", || {
         let leader = leader(members);
         let before = cluster::status(leader);
-        plan("--sync-settings -o quota.json", 0).mentions(&[
+        plan("-o quota.json", 0).mentions(&[
             layout.file,
             &QUOTA.to_string(),
             &RAISED_QUOTA.to_string(),

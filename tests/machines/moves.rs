@@ -33,7 +33,10 @@ pub(crate) fn run(layout: &Layout) {
     let id = status(dead).id;
     stop(layout, dead);
     send(dead, 5);
-    wait_for("the others to miss it", || plan_json("").filter(|plan| plan["hosts"].is_object()));
+    // Without a refresh, this plan reads the hosts only once the member counts as dead.
+    wait_for("the others to miss it", || {
+        plan_json("--no-refresh").filter(|plan| plan["hosts"].is_object())
+    });
     apply("", 0);
     assert_has_moved(layout, id, [dead, 5], Some(&log));
 
@@ -90,7 +93,7 @@ pub(crate) fn by_hand(layout: &Layout) {
     let writers = Writers::start();
     give_the_log_a_directory(layout, 3);
     operator::adopt();
-    operator::edit(|topology| drop(topology.as_mapping_mut().unwrap().remove("driver")));
+    operator::remove_ssh_driver();
     let (id, key) = (status(3).id, fs::read_to_string(bed::folder().join("ssh/key")).unwrap());
     let known = fs::read_to_string(bed::folder().join("ssh/known_hosts")).unwrap();
     // Root on the new host logs in to the old one.

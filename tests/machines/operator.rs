@@ -16,6 +16,9 @@ use crate::cluster::{endpoint, with_certificates};
 /// The topology file, in the operator's folder.
 pub(crate) const TOPOLOGY: &str = "bed.yaml";
 
+/// How long a canary is watched. The default would add about 20 s to each rolling change.
+pub(crate) const MIN_HEALTHY_TIME: &str = "1s";
+
 /// The variables of the operator's shell.
 static ENVIRONMENT: Mutex<BTreeMap<&str, String>> = Mutex::new(BTreeMap::new());
 
@@ -35,33 +38,31 @@ pub(crate) fn desk() -> PathBuf {
     folder().join("operator")
 }
 
-/// Writes the topology file from the cluster and its hosts.
+/// Writes the topology file from the cluster and its hosts. It keeps the policies that `adopt` turns on.
 pub(crate) fn adopt() {
     adopt_with(&folder().join("ssh/config"));
 }
 
 /// The same with another configuration of ssh.
 pub(crate) fn adopt_with(ssh_config: &Path) {
-    // The files of earlier releases lack the policies. `convergence` and the stories through a jump host have them.
-    let mut file = adopt_with_policies(ssh_config);
-    assert!(file.contains("syncSettings: true"), "{file}");
-    for policy in ["syncSettings", "refresh"] {
-        file = file.replace(&format!("{policy}: true"), &format!("{policy}: false"));
-    }
-    fs::write(desk().join(TOPOLOGY), file).unwrap();
-}
-
-/// Returns the file, as `adopt` has written it, but without the wait for canaries.
-pub(crate) fn adopt_with_policies(ssh_config: &Path) -> String {
     install();
     let line = format!("adopt --hosts --name bed -o {TOPOLOGY} --endpoints {}", endpoint(1));
     let mut command = command(&line);
     with_certificates(command.arg("--ssh-config").arg(ssh_config));
     Run::spawn(&line, command).finish().expect(0);
+
     let file = fs::read_to_string(desk().join(TOPOLOGY)).unwrap();
-    let file = file.replace("policy:\n", "policy:\n  minHealthyTime: 0s\n");
-    fs::write(desk().join(TOPOLOGY), &file).unwrap();
-    file
+    assert!(file.contains("syncSettings: true") && file.contains("refresh: true"), "{file}");
+    let policy = format!("policy:\n  minHealthyTime: {MIN_HEALTHY_TIME}\n");
+    fs::write(desk().join(TOPOLOGY), file.replace("policy:\n", &policy)).unwrap();
+}
+
+/// Changes to the `manual` driver, and deletes `policy.refresh`, which needs the `ssh` driver.
+pub(crate) fn remove_ssh_driver() {
+    edit(|topology| {
+        topology.as_mapping_mut().unwrap().remove("driver");
+        topology["policy"].as_mapping_mut().unwrap().remove("refresh");
+    });
 }
 
 /// Puts the operator on a network that reaches only h5, without a topology file.

@@ -72,7 +72,7 @@ pub(crate) fn separate_clusters(_: &Layout) {
     etcdplan(&format!("adopt {from_host} --name bed -o {TOPOLOGY}"), 0);
     let urls = |host, port| vec![format!("https://{}:{port}", address(host))];
     edit(|file| {
-        file["policy"]["minHealthyTime"] = "0s".into();
+        file["policy"]["minHealthyTime"] = operator::MIN_HEALTHY_TIME.into();
         file["members"][0]["peerURLs"] = urls(1, 2380).into();
         file["members"][0]["data"] = "inPlace".into();
     });
@@ -124,7 +124,7 @@ pub(crate) fn older_binary(_: &Layout) {
         "cd /usr/bin && mv etcd etcd.good && cat >etcd && chmod 755 etcd",
         &Program::release("3.4.").path("etcd"),
     );
-    plan("--refresh", 0).mentions(&["W0520", "etcd 3.4."]);
+    plan("", 0).mentions(&["W0520", "etcd 3.4."]);
     bed::run(2, "echo ETCD_MAX_TXN_OPS=64 >>/etc/default/etcd && systemctl restart etcd");
     await_health(2);
     let doctor = etcdplan(&format!("doctor -f {TOPOLOGY} --hosts --window 1s"), 3);

@@ -38,9 +38,9 @@ pub(crate) fn with_kills(_: &Layout) {
             run.finish().expect(0);
             break;
         }
-        // After a kill that has come too late, the same command would begin anew.
+        // After a kill that has come too late, the same command would begin anew. A host may still be booting.
         drop(run);
-        if boots() == [1, 1, 1] && !plan("", 0).all.contains("W0420") {
+        if boots() == [1, 1, 1] && !plan("--no-refresh", 0).all.contains("W0420") {
             break;
         }
     }
@@ -127,7 +127,7 @@ fn an_inhibitor_only_delays() {
 
 fn a_person_runs_the_script(unit: &str) {
     let with_ssh = operator::topology();
-    operator::edit(|topology| drop(topology.as_mapping_mut().unwrap().remove("driver")));
+    operator::remove_ssh_driver();
     let run = run_until("--reboot h3", "counts as the reboot");
     let told = progress();
     let script = &told[told.find("(\n").unwrap()..told.rfind(") </dev/null").unwrap()];

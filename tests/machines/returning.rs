@@ -32,8 +32,8 @@ pub(crate) fn a_removed_host_joins_again(layout: &Layout, returns: usize, leaves
     let in_data = |command: &str| bed::run(returns, &format!("cd {}; {command}", layout.data_dir));
     let digest = in_data("sha256sum <member/snap/db");
     operator::replace(leaves, returns);
-    plan("", 0).mentions(&["any data left by a removed member to `member.removed-ID`"]);
-    let warned = plan("--check-hosts", 0).all;
+    plan("--no-refresh", 0).mentions(&["any data left by a removed member to `member.removed-ID`"]);
+    let warned = plan("", 0).all;
     let (_, id) = warned.split_once("still has the data of the removed member ").unwrap();
     let name = format!("member.removed-{}", &id[..16]);
 

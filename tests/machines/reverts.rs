@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::bed::{self, folder};
+use crate::bed;
 use crate::cluster::{endpoint, process};
 use crate::convergence::running;
 use crate::layouts::{Layout, QUOTA, RAISED_QUOTA};
@@ -11,7 +11,7 @@ use crate::operator::{
 };
 
 pub(crate) fn run(layout: &Layout) {
-    operator::adopt_with_policies(&folder().join("ssh/config"));
+    operator::adopt();
     a_secret_comes_back_and_is_never_shown(layout);
     a_value_that_someone_else_wrote_stays(layout);
     listed_listeners_come_back();

@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use crate::bed::{self, wait_for};
-use crate::cluster::{await_health, process, quota};
+use crate::cluster::{await_health, etcdctl, process, quota};
 use crate::layouts::{Layout, QUOTA, RAISED_QUOTA, Syntax};
 use crate::operator::{self, TOPOLOGY, assert_no_changes, desk, etcdplan, plan};
 use crate::writers::Writers;
@@ -68,14 +68,16 @@ fn the_log_lacks_a_key_that_is_read_from_a_host() {
     assert!(!key.lines().any(|line| line.len() > 20 && output.all.contains(line)));
 }
 
-/// With `policy.syncSettings`, the plan needs no ssh once `--sync-settings` has found the settings on the hosts.
+/// With only `policy.syncSettings`, the plan needs no ssh once `--sync-settings` has found the settings on the hosts.
 fn a_dropped_setting_is_removed() {
     let read = |name: &str| -> serde_json::Value {
         serde_yaml::from_slice(&fs::read(desk().join(name)).unwrap()).unwrap()
     };
     let mut file = read(TOPOLOGY);
-    file["policy"]["syncSettings"] = true.into();
+    file["policy"].as_object_mut().unwrap().remove("refresh").unwrap();
     fs::write(desk().join("synced.yaml"), file.to_string()).unwrap();
+    // As in a cluster whose settings another tool has written, there is no record.
+    etcdctl(1, &["del", "etcdplan/last-apply"]).unwrap();
     etcdplan("plan -f synced.yaml --detailed-exitcode", 2);
     etcdplan("apply -f synced.yaml --sync-settings --yes", 0).mentions(&["No changes."]);
     etcdplan("plan -f synced.yaml --detailed-exitcode", 0);

@@ -3,7 +3,7 @@
 use crate::bed::{self, wait_for, write};
 use crate::cluster::{make_leader, process, quota, voters};
 use crate::layouts::{Layout, RAISED_QUOTA};
-use crate::operator::{self, Run, TOPOLOGY, apply};
+use crate::operator::{self, MIN_HEALTHY_TIME, Run, TOPOLOGY, apply};
 
 /// The script of a killed run still waits for the host's lock when the next run sends its own.
 pub(crate) fn two_scripts_start_a_member_once(_: &Layout) {
@@ -34,7 +34,7 @@ pub(crate) fn a_slow_stop_is_waited_for(_: &Layout) {
     operator::edit_member(2, |member| {
         member["host"]["env"]["ETCD_QUOTA_BACKEND_BYTES"] = RAISED_QUOTA.to_string().into();
     });
-    apply("--sync-settings", 0);
+    apply("", 0);
     assert_eq!(quota(2), RAISED_QUOTA);
 }
 
@@ -51,7 +51,7 @@ pub(crate) fn a_rolling_restart_stops_in_time(_: &Layout) {
     add_to_unit("Restart=no\nRuntimeMaxSec=2");
     apply("--restart all --step-timeout 10s", 5).mentions(&["h1"]);
     assert_eq!([2, 3].map(process), others);
-    operator::edit(|file| file["policy"]["minHealthyTime"] = "0s".into());
+    operator::edit(|file| file["policy"]["minHealthyTime"] = MIN_HEALTHY_TIME.into());
     add_to_unit("");
     bed::run(1, "systemctl daemon-reload; systemctl restart etcd");
 
@@ -60,7 +60,7 @@ pub(crate) fn a_rolling_restart_stops_in_time(_: &Layout) {
         "ExecStartPost=+/bin/sh -c 'touch /run/held; while [ -e /run/held ]; do sleep 0.05; done'",
     );
     operator::set_variable("ETCD_SNAPSHOT_COUNT", "12344");
-    let run = Run::start(&format!("apply -f {TOPOLOGY} --yes --sync-settings --step-timeout 30s"));
+    let run = Run::start(&format!("apply -f {TOPOLOGY} --yes --step-timeout 30s"));
     wait_for("the start of h1", || bed::run(1, "ls /run").contains("held").then_some(()));
     bed::run(2, "mv /etc/etcd/ca.crt /etc/etcd/gone");
     bed::run(1, "rm /run/held");
@@ -71,6 +71,6 @@ pub(crate) fn a_rolling_restart_stops_in_time(_: &Layout) {
     // It still serves, over the connections that it opens itself.
     add_to_unit("ExecStartPre=+/bin/sh -c 'ip rule add sport 2380 blackhole'");
     operator::set_variable("ETCD_SNAPSHOT_COUNT", "12345");
-    apply("--sync-settings --step-timeout 10s", 5).mentions(&["h1", "cannot connect"]);
+    apply("--step-timeout 10s", 5).mentions(&["h1", "cannot connect"]);
     assert_eq!([2, 3].map(process), others);
 }

@@ -60,7 +60,7 @@ fn a_member_moves(layout: &Layout, log: &str) {
 
 fn a_setting_changes() {
     operator::set_variable("ETCD_QUOTA_BACKEND_BYTES", &RAISED_QUOTA.to_string());
-    apply("--sync-settings", 0);
+    apply("", 0);
     assert_eq!(HOSTS.map(quota), [RAISED_QUOTA; 3]);
 }
 
