@@ -73,23 +73,34 @@ const STATELESS: &[(&str, &str)] = &[
     ),
 ];
 
+/// The rows of the default trial: a setting and its revert, the record, drift, and a new data directory.
+const BASIC_FIELDS: &str = "host.env policy.syncSettings policy.refresh members[].host.dataDir";
+
 pub(crate) fn run(layout: &Layout) {
+    run_rows(layout, env::var("FIELDS").ok().as_deref());
+}
+
+pub(crate) fn basics(layout: &Layout) {
+    run_rows(layout, Some(BASIC_FIELDS));
+}
+
+/// Runs the rows of these fields, or else all rows.
+fn run_rows(layout: &Layout, fields: Option<&str>) {
     operator::adopt();
     every_field_has_a_row();
     the_settings_that_adopt_offers_change_nothing();
     let writers = Writers::start();
-    chosen(SETTING_ROWS).for_each(|row| run_and_revert(layout, row));
+    chosen(SETTING_ROWS, fields).for_each(|row| run_and_revert(layout, row));
     // The other rows edit units and manifests.
     if layout.container.is_none() && layout.syntax != Syntax::Yaml {
-        chosen(DRIFT_ROWS).for_each(|row| run_and_revert(layout, row));
-        chosen(OTHER_ROWS).for_each(|row| row(layout));
+        chosen(DRIFT_ROWS, fields).for_each(|row| run_and_revert(layout, row));
+        chosen(OTHER_ROWS, fields).for_each(|row| row(layout));
         a_deleted_database_is_replaced(layout);
     }
     writers.verify(&[1, 2, 3]);
 }
 
-fn chosen(rows: &[Row]) -> impl Iterator<Item = fn(&Layout)> {
-    let fields = env::var("FIELDS").ok();
+fn chosen(rows: &[Row], fields: Option<&str>) -> impl Iterator<Item = fn(&Layout)> {
     let rows = rows
         .iter()
         .filter(move |(field, _)| fields.iter().all(|all| all.split(' ').any(|it| it == *field)));

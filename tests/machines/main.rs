@@ -89,14 +89,20 @@ const STORIES: &[Story] = &[
     Story {
         name: "containers",
         run: containers::life,
-        by_default: &[COMPOSE],
-        by_name: &[KUBESPRAY_DOCKER, PODMAN_UNIT],
+        by_default: &[],
+        by_name: &[COMPOSE, KUBESPRAY_DOCKER, PODMAN_UNIT],
     },
     Story {
         name: "convergence",
         run: convergence::run,
+        by_default: &[],
+        by_name: &[DEBIAN, KUBESPRAY, CONFIG_FILE, STATIC_PODS, COMPOSE],
+    },
+    Story {
+        name: "convergence-basics",
+        run: convergence::basics,
         by_default: &[DEBIAN],
-        by_name: &[KUBESPRAY, CONFIG_FILE, STATIC_PODS, COMPOSE],
+        by_name: &[],
     },
     Story {
         name: "recovery",
