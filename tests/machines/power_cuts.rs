@@ -29,7 +29,7 @@ fn hidden_hosts_are_not_lost() {
     route(3, "add", OPERATOR);
     operator::replace(3, 4);
     assert_ne!(Run::start(&format!("apply -f {TOPOLOGY} --yes")).finish().code, Some(0));
-    plan("", 0).mentions(&["voter, not answering"]);
+    plan("--no-refresh", 0).mentions(&["voter, not answering"]);
     assert_eq!(voters(1), all);
     operator::replace(4, 3);
 
