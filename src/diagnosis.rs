@@ -26,6 +26,7 @@ use std::time::Duration;
 use crate::base::amount::latency;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, InspectionSubject};
+use crate::base::text::listed;
 use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
 
@@ -123,14 +124,5 @@ fn figures(times: &Histogram) -> String {
         0 => "no sample".to_owned(),
         1 => format!("{mean}, in one sample"),
         count => format!("median {median},{p99} mean {mean}, from {count} samples"),
-    }
-}
-
-/// Joins names into an English list: `m1`, `m1 and m2`, or `m1, m2 and m3`.
-pub(crate) fn listed(names: impl IntoIterator<Item = impl ToString>) -> String {
-    let names: Vec<_> = names.into_iter().map(|name| name.to_string()).collect();
-    match names.split_last() {
-        Some((last, others @ [_, ..])) => format!("{} and {last}", others.join(", ")),
-        _ => names.concat(),
     }
 }

@@ -213,3 +213,12 @@ macro_rules! written_as_text {
 }
 
 pub(crate) use written_as_text;
+
+/// Joins names into an English list: `m1`, `m1 and m2`, or `m1, m2 and m3`.
+pub(crate) fn listed(names: impl IntoIterator<Item = impl ToString>) -> String {
+    let names: Vec<_> = names.into_iter().map(|name| name.to_string()).collect();
+    match names.split_last() {
+        Some((last, others @ [_, ..])) => format!("{} and {last}", others.join(", ")),
+        _ => names.concat(),
+    }
+}

@@ -6,10 +6,11 @@
 
 use std::time::Duration;
 
-use super::{FlaggedMembers, finding, listed, log_hint};
+use super::{FlaggedMembers, finding, log_hint};
 use crate::base::amount::{Size, age, latency};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, InspectionSubject};
+use crate::base::text::listed;
 use crate::evidence::examination::{Examination, ExaminedMember};
 use crate::evidence::speed::{ProcessMetrics, SpeedMetrics};
 

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{SETTING_SOURCES, listed, retention};
+use super::{SETTING_SOURCES, retention};
 use crate::base::amount::{Size, age};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::base::text::listed;
 use crate::config::SettingName;
 use crate::evidence::examination::Examination;
 

@@ -1,9 +1,10 @@
 //! Checks for frequent leader changes, other than the transfers that maintenance needs.
 
-use super::{finding, listed};
+use super::finding;
 use crate::base::amount::age;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, InspectionSubject};
+use crate::base::text::listed;
 use crate::evidence::examination::{Examination, LastApplyStatus};
 use crate::evidence::speed::{Counter, SpeedMetrics};
 

@@ -4,11 +4,12 @@
 //! whatever their size (`purgeFile` and `shouldSnapshotToDisk` in `server.go`). With large values, the disk fills
 //! first.
 
+use super::finding;
 use super::outage::HostEvidence;
-use super::{finding, listed};
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::base::text::listed;
 use crate::base::version::Version;
 use crate::config::SettingName;
 use crate::evidence::examination::Examination;

@@ -2,10 +2,11 @@
 
 use std::fmt::Display;
 
-use super::{FlaggedMembers, cpu, listed};
+use super::{FlaggedMembers, cpu};
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
+use crate::base::text::listed;
 use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::speed::ProcessMetrics;
 

@@ -6,10 +6,11 @@
 
 use std::time::Duration;
 
-use super::{FlaggedMembers, cpu, figures, finding, listed};
+use super::{FlaggedMembers, cpu, figures, finding};
 use crate::base::amount::{Size, latency};
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintSubcommand};
+use crate::base::text::listed;
 use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
 use crate::evidence::speed::{Latency, SpeedMetrics};

@@ -9,10 +9,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::differing_settings::DEFAULT_HEARTBEAT_MILLISECONDS;
-use super::{cpu, finding, listed, slow_disk};
+use super::{cpu, finding, slow_disk};
 use crate::base::amount::latency;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::base::text::listed;
 use crate::evidence::examination::{Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
 use crate::evidence::speed::{Latency, ReadLatencies, SpeedMetrics};

@@ -2,9 +2,8 @@
 
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{HintCheckStatus, HintStep};
-use crate::base::text::Text;
+use crate::base::text::{Text, listed};
 use crate::cluster::member::Name;
-use crate::diagnosis::listed;
 use crate::diagnosis::outage::{HostVerdict, IncidentRemedy};
 use crate::plan::start_obstacles::FailureCause;
 use crate::plan::unfinished::{RestoreStage, UnfinishedWork};

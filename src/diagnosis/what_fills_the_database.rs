@@ -1,10 +1,11 @@
 //! Finds what fills the database: history, one prefix, leases, or free pages.
 
+use super::finding;
 use super::retention::{self, COMPACT_HELP};
-use super::{finding, listed};
 use crate::base::amount::{Size, age};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::base::text::listed;
 use crate::evidence::examination::{DatabaseState, Examination};
 use crate::evidence::keyspace::{Keyspace, NamedUsage};
 

@@ -2,9 +2,8 @@
 
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding};
-use crate::base::text::Text;
+use crate::base::text::{Text, listed};
 use crate::cluster::op::Op;
-use crate::diagnosis::listed;
 use crate::plan::Summary;
 use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;

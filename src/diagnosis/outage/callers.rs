@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use super::{DiagnosedHost, OutageContext};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
+use crate::base::text::listed;
 use crate::base::url::{Url, is_localhost};
 use crate::cluster::member::{ClusterId, MemberId};
-use crate::diagnosis::listed;
 use crate::evidence::etcd_log::RejectedCallers;
 use crate::evidence::hosts::EtcdStarter;
 

@@ -1,9 +1,8 @@
 //! The reason why a member does not serve, and its wording.
 
 use crate::base::finding::Finding;
-use crate::base::text::Text;
+use crate::base::text::{Text, listed};
 use crate::cluster::member::Name;
-use crate::diagnosis::listed;
 use crate::plan::start_obstacles::{FailureCause, StartObstacle};
 
 /// The reason why one member does not serve, with the evidence and the manual repairs.

@@ -5,8 +5,7 @@ use super::{DiagnosedHost, MemberOnHost, OutageContext};
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::Hint;
-use crate::base::text::Text;
-use crate::diagnosis::listed;
+use crate::base::text::{Text, listed};
 use crate::evidence::hosts::{PeerReachability, unchecked};
 use crate::plan::start_obstacles::{
     FailureCause, StartObstacle, StartTrigger, WAL_KIB, check_next_version,

@@ -9,10 +9,9 @@ use super::projected_cluster::ProjectedCluster;
 use super::{DiagnosedHost, MemberFault, OutageContext};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HOW_TO_REPORT, Hint, HintFlag};
-use crate::base::text::Text;
+use crate::base::text::{Text, listed};
 use crate::cluster::member::{Name, Role};
 use crate::cluster::quorum::Standing;
-use crate::diagnosis::listed;
 use crate::evidence::hosts::{DataState, HostFacts};
 use crate::plan::start_obstacles::FailureCause;
 

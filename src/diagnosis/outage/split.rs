@@ -6,8 +6,8 @@ use super::remedy::{HostFaultSlice, IncidentRemedy, RemedyPlanner};
 use super::{DiagnosedHost, Incident, MemberFault, OutageContext};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintOrder};
+use crate::base::text::listed;
 use crate::cluster::member::Name;
-use crate::diagnosis::listed;
 use crate::evidence::hosts::MemberSite;
 use crate::plan::start_obstacles::FailureCause;
 

@@ -8,7 +8,7 @@ use super::{Incident, OutageContext};
 use crate::base::amount::age;
 use crate::base::finding::Code;
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
-use crate::diagnosis::listed;
+use crate::base::text::listed;
 use crate::plan::start_obstacles::FailureCause;
 
 const COPY: &str = "unused.db";

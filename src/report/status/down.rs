@@ -2,9 +2,9 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintMembers, HintSubcommand, NEW_HOST};
+use crate::base::text::listed;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::diagnosis::listed;
 use crate::report::code;
 use crate::report::members::condition;
 
