@@ -76,7 +76,10 @@ impl MemberDrift {
             if let Some(value) = own_field(entry, key).filter(|it| !key.is_same(Some(it), next)) {
                 let how = format!("its next start will use {}", shown(next));
                 from_file.insert(key.clone(), and_the_file(&how, &value));
-            } else if !wanted.contains_key(key) && !from_file.contains_key(key) {
+            } else if !wanted.contains_key(key)
+                && !from_file.contains_key(key)
+                && !is_only_for_joining(key)
+            {
                 let (now, next) = (shown(now), shown(next));
                 pending
                     .push(format!("{key}: it runs with {now}, and its next start will use {next}"));
@@ -211,6 +214,11 @@ fn edits<'a>(
         let [next, now] = [stored, running].map(|values| values.get(key).map(String::as_str));
         (!key.is_same(now, next)).then_some(PendingSettingEdit { key, now, next })
     })
+}
+
+/// Whether etcd ignores a setting once its member has data. Installers rewrite these whenever their inventory changes.
+fn is_only_for_joining(key: &SettingName) -> bool {
+    key.as_str().starts_with("ETCD_INITIAL_CLUSTER")
 }
 
 fn shown(value: Option<&str>) -> String {

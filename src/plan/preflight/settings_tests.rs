@@ -175,3 +175,15 @@ fn a_restart_puts_the_startup_probe_back() {
     bed.requests.restart.clear();
     assert!(bed.written().is_empty() && bed.findings().is_empty());
 }
+
+#[test]
+fn an_edit_of_the_settings_for_joining_is_not_pending() {
+    let codes_after_edit = |key: &str| {
+        let mut bed = Bed::restart();
+        bed.store(1, key, "1");
+        bed.stored(1).get_mut(key).unwrap().value = "2".to_owned();
+        codes(&bed.review().findings)
+    };
+    assert_eq!(codes_after_edit("ETCD_MAX_WALS"), "W0516");
+    assert_eq!(codes_after_edit("ETCD_INITIAL_CLUSTER_TOKEN"), "");
+}
