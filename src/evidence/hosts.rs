@@ -11,6 +11,7 @@ mod crashes;
 mod disks;
 mod drift;
 mod facts;
+mod generated_files;
 mod kubeadm;
 mod kubespray;
 mod last_start;
@@ -43,6 +44,7 @@ pub(crate) use facts::{
     DataDirectory, DataState, DatabaseHistory, HostFacts, HostIdentity, LackingTools,
     LocationField, LocationMismatch, Relocation, RunningEtcd, WalOwner,
 };
+pub(crate) use generated_files::GeneratedFile;
 pub(crate) use kubespray::{KubesprayFile, MemberCertificate};
 pub use last_start::HostReport;
 pub(crate) use last_start::{EtcdProcessState, LastStart, OpenFiles, UnusedData};

@@ -7,6 +7,7 @@
 mod bystanders;
 mod control_plane;
 pub(crate) mod emptiness;
+mod generated_files;
 pub(crate) mod installers;
 mod moves;
 mod peers;
@@ -162,6 +163,7 @@ pub(crate) fn review(
 
     review.findings.extend(review.setting_problems.findings(invalid_settings::warning));
     review.findings.extend(reviewer.of_installer(&review.settings));
+    review.findings.extend(reviewer.of_generated_files(&review.settings));
 
     // An unreachable host is reported only once, with the highest severity that applies.
     review.findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));

@@ -418,6 +418,7 @@ codes! {
         "W0581" ContainerLosesChanges: Other,
         "W0582" KubesprayMayUndoChange: Other,
         "W0583" KubeadmMayUndoChange: Other,
+        "W0584" EditsGeneratedFile: Other,
         "W0590" SettingDependsOnAnother: Other,
         "W0601" IncompleteAdoptedEntry: Other,
         "W0602" MemberListFromHosts: Other,

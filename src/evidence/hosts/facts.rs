@@ -15,8 +15,8 @@ use crate::cluster::op::Op;
 use crate::cluster::survey::ListedMember;
 use crate::config::{HostConfigError, SettingName, SettingValues, StoredSettings};
 use crate::evidence::hosts::{
-    ApiServer, BootFacts, ContainerRecreation, CrashHistory, CrashLoop, EtcdStarter, HostReadiness,
-    ListeningSocket, Supervisor, UnsupportedContainer,
+    ApiServer, BootFacts, ContainerRecreation, CrashHistory, CrashLoop, EtcdStarter, GeneratedFile,
+    HostReadiness, ListeningSocket, Supervisor, UnsupportedContainer,
 };
 use crate::evidence::originals::{HostOriginal, HostSettings};
 use crate::evidence::restored_data::UnstartedRestore;
@@ -36,6 +36,9 @@ pub(crate) struct HostFacts {
     /// The settings of the next start, if they can be read.
     #[serde(skip_serializing_if = "is_default")]
     pub stored: Option<StoredSettings>,
+    /// The files that settings would be written to, and that a configuration tool manages.
+    #[serde(skip_serializing_if = "is_default")]
+    pub generated_files: Vec<GeneratedFile>,
     /// The variables in kubespray's environment file that `stored` omits, such as `GOGC`.
     #[serde(skip_serializing_if = "is_default")]
     pub other_variables: SettingValues,

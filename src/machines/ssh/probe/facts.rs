@@ -1,8 +1,10 @@
 //! Turns the raw evidence about a member into facts, which hold no secret.
 
+use std::collections::BTreeSet;
+
 use crate::config::{self, SettingName, SettingSyntax, SettingValues, StoredSettings};
 use crate::evidence::hosts::{
-    HostFacts, ManifestState, RunningEtcd, Supervisor, UnsupportedContainer,
+    GeneratedFile, HostFacts, ManifestState, RunningEtcd, Supervisor, UnsupportedContainer,
 };
 use crate::evidence::{debug_log, secret_values};
 use crate::machines::ssh::probe::find_supervisor_and_data::FoundMember;
@@ -83,8 +85,20 @@ impl HostInventory<'_> {
             facts.originals = file.pending(&originals::stored_values(own), facts.running());
         }
 
+        facts.generated_files =
+            facts.stored.iter().flat_map(|it| self.generated_files(it)).collect();
         redact(&mut facts, &wanted);
         facts
+    }
+
+    /// Finds the files that a setting could be written to, and that a configuration tool manages.
+    fn generated_files(&self, stored: &StoredSettings) -> Vec<GeneratedFile> {
+        let places = stored.settings.values().map(|setting| &setting.place);
+        let places = places.chain(&stored.for_flags).chain([&stored.for_variables]);
+        let paths: BTreeSet<_> = places.map(|place| &place.file).collect();
+        let detect =
+            |path: &String| GeneratedFile::detect(path, self.files.fetched(path)?.text.as_ref()?);
+        paths.into_iter().filter_map(detect).collect()
     }
 
     /// Adds the facts about the member's unit, pod or container: its stored settings, and whether it owns the data.
