@@ -36,6 +36,7 @@ use crate::evidence::databases::Databases;
 use crate::evidence::examination::Contact;
 use crate::evidence::features::Features;
 use crate::evidence::links::BrokenLink;
+use crate::evidence::peer_certificates::PeerIssuers;
 use crate::evidence::process::ProcessCounters;
 use crate::evidence::silence::Silence;
 use crate::evidence::v2::V2KeysReport;
@@ -59,6 +60,9 @@ pub trait Backend {
 
     /// Returns the interface to the members' hosts.
     fn hosts(&self) -> &Self::Hosts;
+
+    /// Returns the interface to the members' hosts, to check them again.
+    fn hosts_mut(&mut self) -> &mut Self::Hosts;
 
     /// Returns a channel with the number of times that Ctrl-C was pressed.
     fn interrupts(&self) -> &watch::Receiver<u32>;
@@ -106,6 +110,12 @@ pub trait Etcd: Clock + Sized {
     /// Returns a client that also tries the URLs in `more`, and already knows the members of `lost`. A lost cluster may
     /// be unable to list its members.
     fn for_lost_cluster(&self, lost: &Observation, more: &Urls) -> Result<Self, Finding>;
+
+    /// Returns a client that shares no connection with this one, and has read its certificates again.
+    fn with_new_connections(&self) -> impl Future<Output = Result<Self, Finding>>;
+
+    /// Closes this client's connections, and continues with the certificates of `other`.
+    fn take_connections(&self, other: Self);
 
     /// Queries all members once, and returns the observation.
     fn ask_members(&self) -> impl Future<Output = Result<Observation, Vec<Finding>>>;
@@ -160,6 +170,9 @@ pub trait Etcd: Clock + Sized {
         live: &Observation,
         topology: &Topology,
     ) -> impl Future<Output = Certificates>;
+
+    /// Returns the CA of each healthy member's peer certificate, from new handshakes.
+    fn peer_issuers(&self, live: &Observation) -> impl Future<Output = PeerIssuers>;
 
     /// Checks which etcd features the cluster uses, as far as they affect an upgrade to `to`.
     fn features(&self, live: &Observation, to: Version) -> impl Future<Output = Features>;

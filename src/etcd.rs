@@ -28,6 +28,7 @@ mod metrics;
 mod network;
 mod observe;
 mod peer_traffic;
+mod reconnect;
 mod silence;
 mod snapshot_room;
 mod timeouts;
@@ -77,6 +78,7 @@ pub use lock::{Lock, lock_holder, lock_machine};
 pub(crate) use lock::{check_lock_age, key_unavailable};
 pub(crate) use login::is_auth_error;
 pub(crate) use network::{ByteStream, TunnelError, Tunnels, no_tunnel};
+pub(crate) use reconnect::CredentialSource;
 pub(crate) use snapshot_room::with_warning;
 pub(crate) use tls::PemFiles;
 
@@ -85,7 +87,10 @@ pub(crate) use tls::PemFiles;
 pub struct Cluster {
     settings: Settings,
     files: PemFiles,
-    connector: Connector,
+    /// Replaced when the client reconnects with other certificates.
+    connector: Mutex<Arc<Connector>>,
+    /// Where the certificates come from, if they are read from a host.
+    credentials: Option<AssertUnwindSafe<Arc<dyn CredentialSource>>>,
     state: Mutex<ClientState>,
     /// The unresponsive ports that are polled in the background. The wrapper keeps `Cluster`, a public type, unwind
     /// safe, which tokio's channels are not.
@@ -147,13 +152,15 @@ impl Cluster {
     /// Creates a client with other settings and its own connections. It shares this client's tunnels and in-memory
     /// certificates.
     fn with_settings(&self, settings: Settings) -> Result<Self, Finding> {
-        Self::on(self.connector.network.clone(), settings, self.files.clone())
+        let other = Self::on(self.connector().network.clone(), settings, self.files.clone())?;
+        Ok(other.with_credentials_from(self.credential_source()))
     }
 
     fn on(network: Network, settings: Settings, files: PemFiles) -> Result<Self, Finding> {
         EtcdLogin::new(&settings)?;
         Ok(Self {
-            connector: Connector::new(network.clone(), &settings, &files)?,
+            connector: Mutex::new(Connector::new(network.clone(), &settings, &files)?.into()),
+            credentials: None,
             state: Mutex::default(),
             silent: AssertUnwindSafe(SilentPorts::new(network)),
             settings,
@@ -213,7 +220,7 @@ impl Cluster {
         }
 
         if endpoint.is_https()
-            && let Some(certificate) = self.connector.tls.own.first()
+            && let Some(certificate) = self.connector().tls.own.first()
             && let Some(name) = certificate.subject.common_name()
         {
             return format!("the user `{name}`, the CN of the client certificate");
@@ -232,7 +239,7 @@ impl Cluster {
     where
         F: Future<Output = Result<T, Error>>,
     {
-        self.connector.network.prepare(endpoint).await;
+        self.connector().network.prepare(endpoint).await;
         let (client, login) = self.client(endpoint).await?;
         let Some(login) = login else { return with_timeout(limit, call(client)).await };
 
@@ -328,7 +335,7 @@ impl Cluster {
         }
 
         let login = EtcdLogin::new(&self.settings).ok().flatten().map(Arc::new);
-        let client = self.connector.client(endpoint, login.clone()).await?;
+        let client = self.connector().client(endpoint, login.clone()).await?;
         Ok(self.state().clients.entry(endpoint.clone()).or_insert((client, login)).clone())
     }
 
@@ -345,6 +352,10 @@ impl Cluster {
         } else {
             observed
         }
+    }
+
+    fn connector(&self) -> Arc<Connector> {
+        Arc::clone(&self.connector.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn state(&self) -> MutexGuard<'_, ClientState> {

@@ -55,7 +55,7 @@ pub use crate::evidence::intent::LAST_APPLY_KEY;
 pub use crate::gather::look::look;
 pub use crate::gather::planning::{EvidenceFlags, plan_live, wait_for_defragmentation};
 pub use crate::gather::remains::survey;
-pub use crate::plan::hooks::HookCall;
+pub use crate::plan::hooks::{HookCall, PrepareInputs};
 pub use crate::plan::job::{Job, JobKind};
 pub use crate::topology::hooks::{Hook, Hooks as HookPrograms};
 
@@ -72,6 +72,7 @@ pub use crate::evidence::hosts::{
 pub use crate::evidence::originals::{
     HostSettings, ManagedSettings, OriginalsFile, StartOriginals,
 };
+pub use crate::evidence::peer_certificates::PeerIssuers;
 pub use crate::evidence::process::{ProcessCounters, ProcessIds};
 pub use crate::evidence::reboots::BootId;
 pub use crate::evidence::remains::BackupFacts;
@@ -82,7 +83,7 @@ pub use crate::gather::status::status_findings;
 pub use crate::machines::data_owner::{InspectedData, check_before_start, check_owner};
 pub use crate::machines::local_settings::LocalSettings;
 pub use crate::plan::preflight::emptiness::of_disks as check_disks_are_empty;
-pub use crate::plan::preflight::review_findings;
+pub use crate::plan::preflight::{review_as_over_ssh, review_findings};
 
 /// A callback that receives each line that a script or a program prints.
 pub type Say<'a> = crate::base::text::Say<'a>;

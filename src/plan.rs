@@ -38,6 +38,7 @@ pub mod order;
 pub(crate) mod outline;
 pub(crate) mod preflight;
 pub(crate) mod preparation;
+pub(crate) mod prepare_hook;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 pub(crate) mod progress;
 pub(crate) mod purpose;

@@ -26,6 +26,7 @@ mod html;
 mod integrations;
 mod markdown;
 mod members;
+mod new_hosts;
 mod notes;
 mod overview;
 pub(crate) mod pasteable_commands;

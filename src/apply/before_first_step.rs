@@ -53,6 +53,24 @@ pub struct DisksAtStart {
     pub has_no_alarm: bool,
 }
 
+/// Whether the backup and the programs of a restore are provided on its host.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum RestoreFiles {
+    Provide,
+    /// The `prepare` hook may have to install etcd there first.
+    Defer,
+}
+
+impl RestoreFiles {
+    /// Defers the files while the host of the restore `is_unprepared`.
+    pub(super) fn when(plan: &PlanDocument, is_unprepared: impl Fn(&Name) -> bool) -> Self {
+        let waits = plan
+            .starts_to_prepare()
+            .any(|start| !plan.is_join(start) && is_unprepared(&start.action.member));
+        if waits { Self::Defer } else { Self::Provide }
+    }
+}
+
 /// Returns the etcd client for a plan's run.
 ///
 /// To recover or destroy a cluster, the client takes the member list from the plan, because the survivors may be unable
@@ -122,20 +140,26 @@ pub async fn prepare_recovery(
         return Ok(DisksAtStart::default());
     }
 
+    let checked = hosts.checked();
+    let files = RestoreFiles::when(plan, |member| {
+        checked.as_ref().is_none_or(|hosts| hosts.unprepared.iter().any(|it| it.member == *member))
+    });
+
     let deadline = Deadline::after(options.timeout, cluster);
     let disks = tokio::select! {
         biased;
-        disks = check_disks_and_upload(plan, cluster, hosts, notices) => disks?,
+        disks = check_disks_and_upload(plan, cluster, hosts, files, notices) => disks?,
         () = deadline.passed(cluster) => return Err(out_of_time().into()),
     };
     options.timeout = deadline.time_left(cluster);
     Ok(disks)
 }
 
-async fn check_disks_and_upload(
+pub(super) async fn check_disks_and_upload(
     plan: &PlanDocument,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
+    files: RestoreFiles,
     notices: &mut impl Notices,
 ) -> Result<DisksAtStart, Vec<Finding>> {
     let remains = hosts.inspect_disks(&plan.topology).await;
@@ -175,7 +199,8 @@ async fn check_disks_and_upload(
     notices.warn(&permit(plan.judge_remaining_steps(&recording))?);
 
     // Where disks cannot be read, only the restored cluster shows that the backup is no longer needed.
-    if let Err(lacking) = hosts.prepare_restore(plan, &mut |line| notices.say(line)).await
+    if files == RestoreFiles::Provide
+        && let Err(lacking) = hosts.prepare_restore(plan, &mut |line| notices.say(line)).await
         && !cluster.look().await.is_ok_and(|live| Some(live.cluster_id) == plan.new_cluster())
     {
         return Err(lacking.into());
@@ -280,7 +305,7 @@ fn only_root_moves_leader(version: Version) -> bool {
 
 /// Judges the steps that are left, now that the hosts' quotas are known. Since a plan was saved, its certificates may have
 /// expired, and its database may have grown. A recovery is judged once its disks are read again.
-async fn judge_starts(
+pub(super) async fn judge_starts(
     plan: &PlanDocument,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,

@@ -44,6 +44,10 @@ impl Backend for Access {
         &self.machines
     }
 
+    fn hosts_mut(&mut self) -> &mut Machines {
+        &mut self.machines
+    }
+
     fn interrupts(&self) -> &watch::Receiver<u32> {
         &self.interrupts
     }

@@ -19,6 +19,7 @@ mod last_apply_record;
 mod moves;
 mod observe;
 mod preparations;
+mod prepare_hook;
 mod reboot;
 mod settings;
 mod stalled_learner;
@@ -131,13 +132,19 @@ pub async fn run_session<B: Backend>(
 
     session.history.stopped.since = session.backend.earlier_stops();
     session.auxiliary.api_servers.known = session.backend.hosts().control_plane();
+    session.auxiliary.prepare.note_check(checked.as_ref());
     let shown = plan.as_checked(Vec::new(), checked);
     session.auxiliary.changed.canaries = shown.canaries().into_iter().cloned().collect();
 
     let result = Box::pin(session.run(options)).await;
+    let has_only_prepared = session.auxiliary.prepare.has_run() && !session.history.has_acted;
+    session.history.has_acted |= has_only_prepared;
 
     let mut aftermath = Box::pin(session.aftermath(result.is_err())).await;
-    aftermath.reach = session.change_reach(result.is_ok() || aftermath.standing.is_some());
+    // No member has the change then, but the hook may have changed any host.
+    if !has_only_prepared {
+        aftermath.reach = session.change_reach(result.is_ok() || aftermath.standing.is_some());
+    }
     aftermath.warnings.append(&mut session.history.unverified);
     aftermath.warnings.extend(session.auxiliary.api_servers.left_to_do());
 
@@ -250,6 +257,7 @@ impl<B: Backend, O: Operator + Send> RunEnvironment for ApplySession<'_, B, O> {
 
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {
         self.auxiliary.evidence.forget_start();
+        self.auxiliary.prepare.just_prepared.clear();
         self.stop_watching_start();
         self.begin_start(action)?;
         self.expect_effect_on_process(action);
@@ -347,6 +355,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         let mut failure = end.as_mut().err().and_then(|findings| findings.first_mut());
         if let Some(failure) = &mut failure {
+            self.auxiliary.prepare.add_to(failure);
             Box::pin(self.add_state_of_host(failure)).await;
             Box::pin(self.add_cause_on_host(failure)).await;
         }

@@ -60,14 +60,7 @@ impl ConnectionFlags {
         };
 
         let folder = wanted.folder();
-        Box::pin(SshGateway::connect(
-            &wanted.topology,
-            &folder,
-            &wanted.access,
-            settings,
-            Arc::new(console),
-        ))
-        .await
+        Box::pin(SshGateway::connect(&wanted.file, &folder, settings, Arc::new(console))).await
     }
 
     /// Creates a client like [`cluster`](Self::cluster), but also supports `--from-host`.

@@ -200,7 +200,7 @@ impl Cluster {
         let mut status = metrics?.status()?;
         // `{"health":"false","reason":"ALARM NOSPACE"}`
         let health = self
-            .connector
+            .connector()
             .page(endpoint, "/health", PageEncoding::Identity)
             .await
             .unwrap_or_default();

@@ -18,13 +18,14 @@ use super::tls::{HandshakeResult, PemFiles, parsed};
 use super::{Cluster, timeouts};
 use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
+use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::SettingName;
 use crate::evidence::certificates::{
     CertificateRole, CertificateValidity, Certificates, NextStartCertificate,
 };
 use crate::evidence::hosts::{Certificate, variables};
-use crate::evidence::peer_certificates::PeerCertificateDefect;
+use crate::evidence::peer_certificates::{PeerCertificateDefect, PeerIssuers};
 use crate::topology::{MemberSpec, Topology};
 
 /// The minimum and maximum time to wait for a port to accept a connection. A firewall often hides the peer
@@ -44,7 +45,7 @@ impl Cluster {
         topology: Option<&Topology>,
         took: Duration,
     ) -> Certificates {
-        let (tls, wait) = (&self.connector.tls, (took / 3).clamp(WAIT.0, WAIT.1));
+        let (tls, wait) = (&self.connector().tls, (took / 3).clamp(WAIT.0, WAIT.1));
         tls.handshakes.keep_younger_than(MAX_AGE);
         // Members that did not answer are skipped, to avoid waiting for them a second time.
         let answering = live.members.iter().filter(|member| member.endpoint.is_some());
@@ -106,16 +107,32 @@ impl Cluster {
         topology: &Topology,
     ) -> Certificates {
         let peers = live.members.iter().flat_map(|member| &member.peer_urls);
-        peers.for_each(|url| self.connector.tls.handshakes.remove(url));
+        peers.for_each(|url| self.connector().tls.handshakes.remove(url));
         self.certificates(live, Some(topology), Duration::MAX).await
+    }
+
+    /// Returns the CA of the certificate that each healthy member shows to its peers, from new handshakes. A member that
+    /// shows none is left out.
+    pub(crate) async fn peer_issuers(&self, live: &Observation) -> PeerIssuers {
+        let healthy = live.members.iter().filter(|member| member.health == Health::Healthy);
+        let issuers = healthy.map(async |member| {
+            let url = member.peer_urls.iter().find(|url| url.is_https())?;
+            let handshakes = &self.connector().tls.handshakes;
+            handshakes.remove(url);
+            self.fetch(url, WAIT.1).await;
+            let HandshakeResult::Chain(chain) = handshakes.get(url)? else { return None };
+            let shown = parsed(&chain).into_iter().next().filter(|it| !it.is_automatic())?;
+            Some((member.id, shown.issuer))
+        });
+        PeerIssuers(join_all(issuers).await.into_iter().flatten().collect())
     }
 
     /// Starts a handshake to record the server's certificate, or its internal error alert. The result only serves to
     /// return early.
     async fn fetch(&self, url: &Url, wait: Duration) -> Option<()> {
-        let tls = &self.connector.tls;
+        let tls = &self.connector().tls;
         let name = ServerName::try_from(url.host().to_owned()).ok()?;
-        let stream = self.connector.network.open(url, wait).await.ok()?;
+        let stream = self.connector().network.open(url, wait).await.ok()?;
         let handshake = TlsConnector::from(Arc::new(tls.for_fetching(url))).connect(name, stream);
         let end: io::Error = timeout(timeouts::ANSWER, handshake).await.ok()?.err()?;
         if let rustls::Error::AlertReceived(AlertDescription::InternalError) =

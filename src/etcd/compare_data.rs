@@ -154,7 +154,7 @@ impl Cluster {
             Ok(status) => (status, false),
             Err(error) if is_auth_error(&error_message(&error)) => {
                 let page =
-                    self.connector.page(replica.endpoint, "/metrics", PageEncoding::Gzip).await;
+                    self.connector().page(replica.endpoint, "/metrics", PageEncoding::Gzip).await;
                 let status = page.ok().and_then(|page| Metrics::read(&page)?.status());
                 (status.ok_or_else(|| error_message(&error))?, true)
             }

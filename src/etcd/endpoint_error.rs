@@ -64,7 +64,7 @@ impl Cluster {
             return no_connection(endpoint);
         }
 
-        match self.connector.page(endpoint, "/version", PageEncoding::Identity).await {
+        match self.connector().page(endpoint, "/version", PageEncoding::Identity).await {
             // The member has started between the two requests.
             Ok(_) if message.contains(CONNECT_ERROR) => unreachable(endpoint, &message),
             Ok(page) if page.contains("etcdserver") => rejected(
@@ -85,7 +85,7 @@ impl Cluster {
                 )
             }
             Err(error) if self.hangs_up(endpoint, &*error).await => {
-                rejected(self.connector.tls.explain_hang_up(endpoint))
+                rejected(self.connector().tls.explain_hang_up(endpoint))
             }
             Err(error) => self.explain_connection(endpoint, &*error),
         }
@@ -94,7 +94,7 @@ impl Cluster {
     /// Replaces an error with that of the endpoint's tunnel, if the tunnel is broken. A request fails in many ways when
     /// its tunnel breaks. A new connection shows whether that is the cause.
     pub(super) async fn blame_tunnel(&self, endpoint: &Url, error: EndpointError) -> EndpointError {
-        let network = &self.connector.network;
+        let network = &self.connector().network;
         if !network.is_tunnelled() || error.presence == EndpointPresence::Refused {
             return error;
         }
@@ -175,11 +175,11 @@ impl Cluster {
     /// Whether the server closes connections right after their handshake. A member that is stopping does that too, but
     /// only once.
     async fn hangs_up(&self, endpoint: &Url, first: &(dyn Error + Send + Sync + 'static)) -> bool {
-        let has_certificate = endpoint.is_https() && !self.connector.tls.own.is_empty();
+        let has_certificate = endpoint.is_https() && !self.connector().tls.own.is_empty();
         if !has_certificate || !is_hang_up(first) {
             return false;
         }
-        let second = self.connector.page(endpoint, "/version", PageEncoding::Identity).await;
+        let second = self.connector().page(endpoint, "/version", PageEncoding::Identity).await;
         second.is_err_and(|error| is_hang_up(&*error))
     }
 
@@ -187,7 +187,7 @@ impl Cluster {
     /// to its TLS port.
     async fn speaks_tls(&self, endpoint: &Url) -> bool {
         let https = endpoint.with_scheme(Scheme::Https);
-        match self.connector.page(&https, "/version", PageEncoding::Identity).await {
+        match self.connector().page(&https, "/version", PageEncoding::Identity).await {
             Ok(_) => true,
             Err(error) => tls_error(&*error)
                 .is_some_and(|cause| !matches!(cause, rustls::Error::InvalidMessage(_))),
@@ -209,7 +209,7 @@ impl Cluster {
         };
         rejected(match error {
             rustls::Error::InvalidMessage(_) => without_tls(endpoint),
-            _ => self.connector.tls.explain(endpoint, error),
+            _ => self.connector().tls.explain(endpoint, error),
         })
     }
 }

@@ -147,16 +147,17 @@ impl Cluster {
 
     /// Checks whether a URL answers within `limit`, plus the round trips of a new connection.
     pub(crate) async fn contact_soon(&self, url: &Url, limit: Duration) -> Contact {
-        self.connector.network.prepare(url).await;
+        self.connector().network.prepare(url).await;
         let limit = limit + self.state().patience.new_connection();
         self.ping(url, limit).await
     }
 
     async fn ping(&self, url: &Url, limit: Duration) -> Contact {
-        if self.connector.network.try_port(url).await != PortState::Open {
+        if self.connector().network.try_port(url).await != PortState::Open {
             return Contact::Fails;
         }
-        match timeout(limit, self.connector.read_page(url, PING_PATH, PageEncoding::Identity)).await
+        match timeout(limit, self.connector().read_page(url, PING_PATH, PageEncoding::Identity))
+            .await
         {
             Ok(_) => Contact::Answers,
             Err(_) => Contact::Hangs,
@@ -186,7 +187,7 @@ impl Cluster {
         };
         if let Some(url) = client_url(member) {
             let others = settings::metrics_urls(url, &target.variables);
-            target.http = Some(HttpPort::find(&self.connector, member.id, url, others).await);
+            target.http = Some(HttpPort::find(&self.connector(), member.id, url, others).await);
         }
         target
     }

@@ -48,12 +48,12 @@ impl Cluster {
     }
 
     pub(crate) async fn accepts_connections(&self, url: &Url) -> bool {
-        self.connector.network.try_port(url).await == PortState::Open
+        self.connector().network.try_port(url).await == PortState::Open
     }
 
     /// Resolves a host name to its IP addresses. Returns `None` if the lookup fails.
     pub(crate) async fn resolve(&self, name: &str) -> Option<BTreeSet<String>> {
-        let found = self.connector.network.resolve(name).await?;
+        let found = self.connector().network.resolve(name).await?;
         Some(found.iter().map(|address| address.to_canonical().to_string()).collect())
     }
 }

@@ -107,7 +107,7 @@ impl Cluster {
         encoding: PageEncoding,
     ) -> Option<Metrics> {
         let read_at = Instant::now();
-        let page = self.connector.read_page(endpoint, "/metrics", encoding).await.ok()?;
+        let page = self.connector().read_page(endpoint, "/metrics", encoding).await.ok()?;
         let metrics = Metrics::read(&page)?;
         self.state().traffic.record(&metrics, read_at, Instant::now());
         self.state().pages.insert(endpoint.clone(), (read_at, metrics.clone()));

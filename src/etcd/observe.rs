@@ -48,7 +48,7 @@ impl Cluster {
         let earlier = self.state().members.clone();
         let mut answers =
             ClusterAnswers { cluster, endpoints, clients, earlier, ..ClusterAnswers::default() };
-        answers.is_tunnelled = self.connector.network.is_tunnelled();
+        answers.is_tunnelled = self.connector().network.is_tunnelled();
 
         let nameless = interpret::nameless(&answers);
         self.ask_undecided(&mut answers).await;
@@ -118,9 +118,10 @@ impl Cluster {
     /// Returns the cluster id of the process at a peer URL. Returns `None` if no id arrives in time, as when nothing
     /// answers or a peer certificate is required.
     pub(crate) async fn cluster_at_peer_url(&self, url: &Url) -> Option<ClusterId> {
-        self.connector.network.prepare(url).await;
+        let connector = self.connector();
+        connector.network.prepare(url).await;
         let limit = self.state().patience.short_limit();
-        let header = self.connector.header(url, "/members", "x-etcd-cluster-id");
+        let header = connector.header(url, "/members", "x-etcd-cluster-id");
         timeout(limit, header).await.ok()??.parse().ok()
     }
 
@@ -196,7 +197,7 @@ impl Cluster {
     ) -> BTreeMap<Url, Result<MemberAnswer, EndpointError>> {
         let questions =
             endpoints.into_iter().filter(|url| !url.is_socket()).map(async |endpoint| {
-                self.connector.network.prepare(&endpoint).await;
+                self.connector().network.prepare(&endpoint).await;
                 let answer = match self.ask_member(&endpoint).await {
                     Err(error) => Err(self.blame_tunnel(&endpoint, error).await),
                     answer => answer,

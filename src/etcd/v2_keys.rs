@@ -16,7 +16,8 @@ impl Cluster {
             let keys = if member.version >= Some(WITHOUT_V2) {
                 V2Keys::Absent
             } else {
-                let page = self.connector.page(endpoint, "/v2/keys/", PageEncoding::Identity).await;
+                let page =
+                    self.connector().page(endpoint, "/v2/keys/", PageEncoding::Identity).await;
                 page.map_or(V2Keys::Unknown, |page| in_listing(&page))
             };
             Some(V2KeysReport { name: format!("`{member}`"), keys })

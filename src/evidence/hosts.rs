@@ -28,11 +28,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::finding::{Code, Finding, Severity};
+use crate::base::text::Text;
 use crate::cluster::member::{MemberId, Name};
 
 pub use api_server::{ApiReadiness, ApiServer, ControlPlane};
 pub(crate) use boot::BootFacts;
-pub(crate) use certificate::Certificate;
+pub(crate) use certificate::{Certificate, CertificateParty};
 pub(crate) use changes::{MemberChanges, SettingChange};
 pub(crate) use container::{
     ComposeServiceRef, Container, ContainerRecreation, StandaloneContainer, UnsupportedContainer,
@@ -108,6 +109,20 @@ pub struct HostSection {
     pub(crate) sites: MemberSites,
     /// The settings that `apply` writes, before it starts or restarts each of these members.
     pub(crate) settings: Vec<MemberChanges>,
+    /// The hosts that need the `prepare` hook. If there is one, the settings of all new members are final only once the
+    /// hook has run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unprepared: Vec<UnpreparedHost>,
+}
+
+/// A host that needs the `prepare` hook before its member can start.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct UnpreparedHost {
+    /// The member's name in the plan.
+    pub member: Name,
+    pub host: String,
+    /// What the host lacks, in words.
+    pub lacks: Vec<Text>,
 }
 
 impl MemberSites {

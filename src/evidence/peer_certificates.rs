@@ -1,12 +1,17 @@
-//! Whether a peer certificate has the name and the usages that a new connection needs.
+//! Whether a peer certificate has the name, the usages and the CA that a new connection needs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::url::Urls;
-use crate::evidence::hosts::Certificate;
+use crate::cluster::member::MemberId;
+use crate::evidence::hosts::{Certificate, CertificateParty};
+
+/// The CA that issued each member's peer certificate.
+#[derive(Debug, Default)]
+pub struct PeerIssuers(pub(crate) BTreeMap<MemberId, CertificateParty>);
 
 /// A name or key usage that a peer certificate lacks.
 #[derive(

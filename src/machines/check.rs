@@ -59,7 +59,8 @@ impl Machines {
     /// Returns the host facts and the approved settings changes of the last check. Only the `ssh` driver has them.
     pub(crate) fn checked_hosts(&self) -> Option<HostSection> {
         let HostDriver::Ssh(ssh) = &self.driver else { return None };
-        Some(HostSection { sites: ssh.last_facts().clone(), settings: ssh.approved()?.to_vec() })
+        let (sites, settings) = (ssh.last_facts().clone(), ssh.approved()?.to_vec());
+        Some(HostSection { sites, settings, unprepared: ssh.unprepared.clone() })
     }
 
     /// Finds data that the plan would keep, but that must be deleted to make room for a new member. Records those
@@ -110,20 +111,24 @@ impl Machines {
             findings.extend(emptiness::of_disks(plan, &self.inspect_disks(&plan.topology).await));
         }
 
+        // The other starts are checked once the `prepare` hook has run for them.
+        let ready: Vec<_> =
+            jobs.iter().filter(|job| !plan.prepares(&job.member)).cloned().collect();
+
         // Check only dead members: a running member evidently has its data.
         let dead = jobs.iter().filter(|job| job.targets_dead_member() && !plan.moves_data_of(job));
         let data = join_all(dead.map(|job| self.check_data(job))).await;
         // `check_start` also checks the installed version, so skip jobs that wait for the `install` hook.
-        let installed = jobs.iter().filter(|job| !plan.awaits_install(job));
+        let installed = ready.iter().filter(|job| !plan.awaits_install(job));
         let starts = join_all(installed.map(|job| self.check_start(job))).await;
         findings.extend(data.into_iter().chain(starts).filter_map(Result::err));
 
         if let HostDriver::Process(process) = &self.driver
-            && jobs.iter().any(Job::starts)
+            && ready.iter().any(Job::starts)
         {
             findings.extend(process.check_etcd().err());
         }
-        findings.extend(check_key_pairs(plan, &jobs));
+        findings.extend(check_key_pairs(plan, &ready));
         if let HostDriver::Process(process) = &self.driver {
             let sites = process.examine(&plan.base).await.into_iter().map(|report| report.site);
             findings.extend(set_aside::warnings(plan, &jobs, &MemberSites(sites.collect())));
@@ -234,10 +239,11 @@ async fn review_probed_hosts(
     approved: Option<&[MemberChanges]>,
 ) -> PreflightResult {
     let (topology, live) = within_reach(plan);
-    let hosts = ssh.probe_before_run(&secrets.reveal_all(&topology), &live, plan.sites()).await;
+    let hosts = ssh.probe_before_run(&secrets.reveal_all(&topology), &live, plan).await;
     let review = review(plan, hosts, approved);
 
-    ssh.approve(approved.unwrap_or(&review.settings).to_vec());
+    ssh.approve(review.settings_to_write(plan, approved));
+    ssh.unprepared.clone_from(&review.unprepared);
     ssh.originals.clone_from(&review.originals);
 
     let restarts = Job::all(plan)

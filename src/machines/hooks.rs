@@ -1,5 +1,6 @@
 //! Runs a hook, and checks what the hooks need. `plan/hooks.rs` says when each runs.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::base::awaited::AwaitedGuard;
@@ -8,7 +9,7 @@ use crate::base::text::Say;
 use crate::machines::run_hook_or_exec::{ProgramInvocation, variables};
 use crate::machines::{HostDriver, Machines, local};
 use crate::plan::document::PlanDocument;
-use crate::plan::hooks::HookCall;
+use crate::plan::hooks::{HookCall, PrepareInputs};
 use crate::plan::job::Job;
 use crate::topology::Hook;
 
@@ -17,13 +18,22 @@ impl Machines {
     pub(crate) async fn run_hook(
         &self,
         plan: &PlanDocument,
-        HookCall { hook, version, start }: &HookCall,
+        HookCall { hook, version, start, prepare }: &HookCall,
         limit: Duration,
         say: &mut Say<'_>,
     ) -> Result<(), Finding> {
         let (hook, job) = (*hook, &self.revealed(start));
         let topology = &self.secrets.reveal_all(&plan.topology);
         let mut variables = variables(topology, hook.into(), job);
+        if let Some(inputs) = prepare {
+            // The job's own settings have their secrets.
+            let own = job.settings();
+            variables.retain(|name, _| !own.contains_key(name));
+            variables.insert("ETCDPLAN_VERSION".to_owned(), String::new());
+            variables.extend(prepare_variables(inputs));
+        }
+        let ssh_options = shell_words::join(self.ssh_options(&job.place().host).await);
+        variables.insert("ETCDPLAN_SSH_OPTIONS".to_owned(), ssh_options);
         if let Some(version) = version {
             variables.insert("ETCDPLAN_VERSION".to_owned(), version.to_string());
         }
@@ -47,7 +57,7 @@ impl Machines {
         let mut refusals = Vec::new();
         for (hook, program) in plan.hooks().programs() {
             // The other hooks may also run for a member whose state has changed since the plan was made.
-            let may_run = !matches!(hook, Hook::Install | Hook::BeforeReboot)
+            let may_run = !matches!(hook, Hook::Prepare | Hook::Install | Hook::BeforeReboot)
                 || plan.steps_with(hook).next().is_some();
             let Some(name) = program.first() else { continue };
             if may_run && !self.is_runnable(name) {
@@ -73,4 +83,21 @@ impl Machines {
         }
         self.check_start(restart).await
     }
+}
+
+/// Returns the variables that only the `prepare` hook gets.
+fn prepare_variables(inputs: &PrepareInputs) -> BTreeMap<String, String> {
+    let PrepareInputs { hosts, departing_hosts, peer_host, unit, settings } = inputs;
+    let departing: Vec<_> = departing_hosts.iter().map(String::as_str).collect();
+    let own = [
+        ("ETCDPLAN_HOSTS", hosts.join(",")),
+        ("ETCDPLAN_DEPARTING_HOSTS", departing.join(",")),
+        ("ETCDPLAN_PEER_HOST", peer_host.clone().unwrap_or_default()),
+        ("ETCDPLAN_UNIT", unit.clone().unwrap_or_default()),
+    ];
+
+    // A container's image is a setting too, but has no variable. `PATH` or `LD_PRELOAD` would change the hook itself.
+    let of_etcd = settings.iter().filter(|(key, _)| key.as_str().starts_with("ETCD_"));
+    let of_etcd = of_etcd.map(|(key, value)| (key.as_str(), value.clone()));
+    of_etcd.chain(own).map(|(name, value)| (name.to_owned(), value)).collect()
 }

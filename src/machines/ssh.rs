@@ -30,10 +30,11 @@ use crate::base::url::Url;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{HostReport, MemberChanges, MemberSites};
+use crate::evidence::hosts::{HostReport, MemberChanges, MemberSites, UnpreparedHost};
 use crate::evidence::originals::StartOriginals;
 use crate::evidence::settings_record::SettingsBase;
 use crate::machines::{HostDriver, LoginTerminal, Machines};
+use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::recorded::with_reverts;
 use crate::plan::job::Job;
 use crate::topology::{MemberSpec, SshAccess, Topology};
@@ -60,6 +61,8 @@ pub(super) struct SshDriver {
     /// The only settings changes that a start may write. The host check sets them, before the prompt; `None` until
     /// then.
     approved: Option<Vec<MemberChanges>>,
+    /// The hosts that need the `prepare` hook, according to the check of the hosts.
+    pub unprepared: Vec<UnpreparedHost>,
     /// The original settings that each member's start saves, according to the check of the hosts.
     pub originals: BTreeMap<Name, StartOriginals>,
     /// The plan's restart jobs, in order. Empty in a recovery.
@@ -104,7 +107,14 @@ impl Machines {
     pub(super) fn forget_answers(&self) {
         if let HostDriver::Ssh(ssh) = &self.driver {
             ssh.client.recent.forget();
+            ssh.planned.lock().unwrap_or_else(PoisonError::into_inner).take();
         }
+    }
+
+    /// Returns the options with which another program's ssh logs in to `host` as the driver does.
+    pub(super) async fn ssh_options(&self, host: &str) -> Vec<String> {
+        let HostDriver::Ssh(ssh) = &self.driver else { return Vec::new() };
+        Box::pin(ssh.client.login.options_for_hooks(host)).await
     }
 
     /// Whether the host shows that every running peer has connected to the member that a job has started.
@@ -129,6 +139,7 @@ impl SshDriver {
             gathered: ProbeResults::default(),
             planned: Mutex::default(),
             approved: None,
+            unprepared: Vec::new(),
             originals: BTreeMap::new(),
             rolling_restarts: Vec::new(),
             uploads: AssertUnwindSafe::default(),
@@ -148,17 +159,20 @@ impl SshDriver {
     }
 
     /// Probes the hosts of a plan, and keeps the facts: later probes of this run start from them. A plan that was
-    /// just made from these `sites` needs no second probe, which would wait for a dead host again.
+    /// just made from these facts needs no second probe, which would wait for a dead host again.
     pub(super) async fn probe_before_run(
         &mut self,
         topology: &Topology,
         live: &Observation,
-        sites: Option<&MemberSites>,
+        plan: &PlanDocument,
     ) -> &MemberSites {
+        // The checks are repeated around each `prepare` hook, and a dead host must not delay each of them.
+        let depth =
+            if plan.unprepared_hosts().is_empty() { ProbeDepth::Run } else { ProbeDepth::Plan };
         let planned = self.planned.get_mut().unwrap_or_else(PoisonError::into_inner).take();
-        self.gathered = match planned.filter(|planned| Some(&planned.hosts) == sites) {
+        self.gathered = match planned.filter(|planned| Some(&planned.hosts) == plan.sites()) {
             Some(planned) => planned,
-            None => probe::gather(&self.client, topology, live, ProbeDepth::Run).await,
+            None => probe::gather(&self.client, topology, live, depth).await,
         };
         &self.gathered.hosts
     }

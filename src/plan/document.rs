@@ -104,6 +104,9 @@ pub(crate) struct Requirements {
     /// The operator's programs that run around the steps.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) hooks: Hooks,
+    /// The `prepare` hook runs for the hosts of these members. With the `ssh` driver, it skips a host that is ready.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) prepare: BTreeSet<Name>,
     /// The hook `install` also runs before these members start, because an earlier call may have left another etcd on
     /// their hosts.
     #[serde(skip_serializing_if = "json::is_default")]

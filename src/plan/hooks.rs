@@ -4,8 +4,10 @@
 //! install -> check the host -> beforeStop -> beforeReboot -> observe, judge -> the step -> afterStart
 //! ```
 //!
-//! `install_hook.rs` decides when `install` is due. The plan shows the hooks for the cluster as it was planned. A run
+//! `install_hook.rs` decides when `install` is due, and `prepare_hook.rs` when `prepare` is. The plan shows the hooks for the cluster as it was planned. A run
 //! calls the same functions with the current state of the cluster.
+
+use std::collections::BTreeSet;
 
 use crate::base::finding::Code;
 use crate::base::version::Version;
@@ -13,6 +15,7 @@ use crate::cluster::member::{Health, Role};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
+use crate::config::SettingValues;
 use crate::evidence::recording::Evidence;
 use crate::plan::Step;
 use crate::plan::document::PlanDocument;
@@ -26,17 +29,49 @@ use crate::topology::{Hook, Hooks};
 pub struct HookCall {
     /// The hook to run.
     pub hook: Hook,
-    /// The version that `install` is to provide.
+    /// The version that `install` or `prepare` is to provide.
     pub version: Option<Version>,
     /// The job that would start the hook's member. The hook gets its variables.
     pub start: Job,
+    /// The further inputs of `prepare`. `None` for the other hooks.
+    pub prepare: Option<PrepareInputs>,
 }
 
-/// Records the hooks as a requirement for `apply`. A plan that can run none is left unchanged, and so is one that
-/// recovers or destroys a cluster: a hook may depend on that very cluster.
+/// What the `prepare` hook is told, besides the variables that every hook gets.
+#[derive(Clone, Debug, Default)]
+pub struct PrepareInputs {
+    /// The hosts of all members once the plan is done.
+    pub hosts: Vec<String>,
+    /// The hosts that have a member now, and none once the plan is done.
+    pub departing_hosts: BTreeSet<String>,
+    /// The host of a healthy member. In an outage, a host that is configured for a member.
+    pub peer_host: Option<String>,
+    /// The systemd unit that is to run the member.
+    pub unit: Option<String>,
+    /// The member's settings, including the inherited ones, without secrets.
+    pub(crate) settings: SettingValues,
+}
+
+/// Records the hooks as a requirement for `apply`. A plan that can run none is left unchanged.
+///
+/// A recovery runs only `prepare`, and `--destroy` runs no hook: the others may depend on that very cluster.
 pub(super) fn require(draft: &mut PlanDraft, hooks: &Hooks, evidence: &Evidence) {
+    if hooks.program(Hook::Prepare).is_some() {
+        let starts = draft.steps.iter().filter(|step| draft.starts_without_data(step));
+        draft.requires.prepare = starts.map(|step| step.action.member.clone()).collect();
+    }
+    let prepares = !draft.requires.prepare.is_empty();
+    if prepares {
+        draft.requires.hooks = hooks.only_prepare();
+    }
+
     if draft.is_recovery() && !draft.steps.is_empty() && hooks.program(Hook::AfterStart).is_some() {
-        draft.add([Code::RecoverySkipsHooks.warning("this plan runs no hooks, because they may need the cluster")
+        let message = if prepares {
+            "this plan runs no hook but `prepare`, because the others may need the cluster"
+        } else {
+            "this plan runs no hooks, because they may need the cluster"
+        };
+        draft.add([Code::RecoverySkipsHooks.warning(message)
             .help("if an earlier apply has left a member out of service, run `afterStart` for it manually afterwards")]);
     }
     if draft.is_recovery() || draft.purpose() == PlanPurpose::Destroy {
@@ -74,6 +109,7 @@ impl PlanDocument {
     /// The steps at which a hook runs if the cluster stays as planned.
     pub fn steps_with(&self, hook: Hook) -> impl Iterator<Item = &Step> {
         let has_hook = move |(step, before): &(&Step, &ClusterModel)| match hook {
+            Hook::Prepare => self.prepared_before(step).next().is_some(),
             Hook::Install => self.version_to_install(step).is_some(),
             Hook::BeforeStop => takes_out_of_service(step, before),
             Hook::BeforeReboot => matches!(step.op(), Op::Reboot { .. }),

@@ -83,7 +83,8 @@ pub(super) fn new_version(plan: &PlanDocument) -> Option<Version> {
 
 /// Returns the hint to update the inventory's `etcd` group, if the plan adds or drops a host.
 ///
-/// That update must wait until after the apply, or kubespray would add a new host as a voter that cannot start.
+/// That update must wait until after the apply, or kubespray would add a new host as a voter that cannot start. But
+/// a `prepare` hook needs the new host in the inventory.
 pub(super) fn group_hint(plan: &PlanDocument) -> Option<Text> {
     let (live, wanted) = (&plan.base.members, &plan.topology.members);
     let has_same_hosts = live.len() == wanted.len()
@@ -95,9 +96,14 @@ pub(super) fn group_hint(plan: &PlanDocument) -> Option<Text> {
     }
 
     let hosts = wanted.iter().map(MemberSpec::address).collect::<Vec<_>>().join("`, `");
-    let help = format!(
-        "only after the apply, give the `etcd` group exactly these hosts, each with its `etcd_member_name`: `{hosts}`"
+    let group = format!(
+        "give the `etcd` group exactly these hosts, each with its `etcd_member_name`: `{hosts}`"
     );
+    let help = if plan.starts_to_prepare().next().is_some() {
+        format!("before the apply, {group}; run the playbook yourself only afterwards")
+    } else {
+        format!("only after the apply, {group}")
+    };
     Some(help.into())
 }
 

@@ -10,6 +10,7 @@ pub(crate) mod emptiness;
 mod generated_files;
 pub(crate) mod installers;
 mod moves;
+mod new_hosts;
 mod peers;
 pub(crate) mod reboots;
 mod removed_data;
@@ -22,13 +23,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::NEW_HOST;
-use crate::cluster::member::{Health, Name, Role};
+use crate::cluster::member::{Name, Role};
 use crate::cluster::op::Op;
 use crate::cluster::survey::same_beginning;
+use crate::config::SettingValues;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::hosts::{
-    ControlPlane, DataState, HostFacts, HostSection, MemberChanges, MemberSite, MemberSites,
-    SettingChange, unchecked,
+    ControlPlane, DataState, HostFacts, HostReadiness, HostSection, MemberChanges, MemberSite,
+    MemberSites, SettingChange, UnpreparedHost, unchecked,
 };
 use crate::evidence::originals::StartOriginals;
 use crate::plan::document::PlanDocument;
@@ -42,7 +44,9 @@ use crate::plan::progress::stale::disks::another_recovery;
 use crate::plan::progress::stale::settings::still_to_write;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::request::DriftMode;
-use crate::plan::start_obstacles::{self, StartContext, StartTrigger, as_warning, obstacles};
+use crate::plan::start_obstacles::{
+    self, NewHostObstacles, StartContext, StartTrigger, as_warning, obstacles,
+};
 use crate::topology::{SettingsPolicy, Topology};
 
 /// The result of checking a plan against the facts of its hosts.
@@ -59,6 +63,25 @@ pub(crate) struct PreflightResult {
     pub control_plane: ControlPlane,
     /// The bad settings that do not refuse the plan. `findings` has one warning for each.
     pub setting_problems: ProblemsByMember,
+    /// The hosts that need the `prepare` hook.
+    pub unprepared: Vec<UnpreparedHost>,
+}
+
+impl PreflightResult {
+    fn is_unprepared(&self, member: &Name) -> bool {
+        self.unprepared.iter().any(|host| host.member == *member)
+    }
+
+    /// Returns the settings that a run may write: the `approved` ones, except where the `prepare` hook leaves them open.
+    pub(crate) fn settings_to_write(
+        &self,
+        plan: &PlanDocument,
+        approved: Option<&[MemberChanges]>,
+    ) -> Vec<MemberChanges> {
+        let is_open = |own: &&MemberChanges| plan.leaves_settings_open(&own.member);
+        let fixed = approved.unwrap_or(&self.settings).iter().filter(|own| !is_open(own));
+        fixed.chain(self.settings.iter().filter(is_open)).cloned().collect()
+    }
 }
 
 /// Adds what was seen on the hosts to a plan, with the settings that it writes and the findings about both.
@@ -68,7 +91,7 @@ pub(super) fn add_to(
     review: PreflightResult,
     sync: &HostComparison,
 ) {
-    let PreflightResult { mut findings, settings, .. } = review;
+    let PreflightResult { mut findings, settings, unprepared, .. } = review;
     let is_handled = |id| {
         draft.steps.iter().any(|step| {
             step.member_id == Some(id) && (step.op().applies_settings() || step.op() == Op::Remove)
@@ -82,8 +105,9 @@ pub(super) fn add_to(
 
     draft.add(findings.into_iter().chain(new));
     sites.adapt_help(&mut draft.plan.findings);
-    draft.requires.exact_settings = sync.mode != DriftMode::Report && !settings.is_empty();
-    draft.hosts = Some(HostSection { sites, settings });
+    let writes = !settings.is_empty() || !unprepared.is_empty();
+    draft.requires.exact_settings = sync.mode != DriftMode::Report && writes;
+    draft.hosts = Some(HostSection { sites, settings, unprepared });
 }
 
 /// Checks the steps of a plan against the facts of its hosts, and computes the settings to write. If `approved` is set,
@@ -95,12 +119,13 @@ pub(crate) fn review(
 ) -> PreflightResult {
     let reviewer = PreflightChecker { plan, hosts, jobs: moves::jobs(plan) };
 
-    // Any other advice about these hosts would be misleading.
+    // Except for what a new host lacks, any other advice about these hosts would be misleading.
     let mut findings = reviewer.of_unconfigured_data();
     if findings.is_empty() {
         findings = reviewer.of_new_cluster();
     }
     if !findings.is_empty() {
+        findings.extend(reviewer.of_unprepared_hosts());
         return PreflightResult { findings, ..PreflightResult::default() };
     }
 
@@ -111,7 +136,6 @@ pub(crate) fn review(
     };
     review.findings.extend(reverts::check_hosts(plan, hosts));
     review.findings.extend(reviewer.of_stops());
-    review.findings.extend(reviewer.of_moves());
     review.findings.extend(reviewer.of_side_effects());
     review.findings.extend(reviewer.of_logs().err());
     review.findings.extend(set_aside::warnings(plan, &reviewer.jobs, hosts));
@@ -145,7 +169,8 @@ pub(crate) fn review(
             }
         };
 
-        if !changes.is_empty() && plan.topology.host.settings == SettingsPolicy::Write {
+        let is_known = !review.is_unprepared(&job.member);
+        if is_known && !changes.is_empty() && plan.topology.host.settings == SettingsPolicy::Write {
             let data_dir = match reviewer.facts(job) {
                 Ok(facts) if job.is_new() && facts.supervisor.mounts().is_some() => {
                     Some(facts.data.path.clone())
@@ -161,6 +186,7 @@ pub(crate) fn review(
         }
     }
 
+    review.findings.extend(reviewer.of_moves(&review));
     review.findings.extend(review.setting_problems.findings(invalid_settings::warning));
     review.findings.extend(reviewer.of_installer(&review.settings));
     review.findings.extend(reviewer.of_generated_files(&review.settings));
@@ -173,6 +199,13 @@ pub(crate) fn review(
         .retain(|finding| reported.insert((finding.message.clone(), finding.details.clone())));
     hosts.adapt_help(&mut review.findings);
     review
+}
+
+/// Whether a dead member's host has neither its process nor its data, so that there is nothing to keep down.
+fn is_reinstalled(job: &Job, facts: &HostFacts) -> bool {
+    let is_empty = facts.process.is_none() && facts.data.state == DataState::Empty;
+    job.targets_dead_member()
+        && (facts.has_no_trace_of_etcd() || (is_empty && !facts.data.is_guess))
 }
 
 /// Returns the hint for a new member whose host cannot be read. It suggests removing the member from the file, unless
@@ -188,6 +221,13 @@ fn without_host_of(member: &Name, topology: &Topology) -> String {
 /// Checks a plan against the facts of its hosts, and returns only the findings. Used by the simulation.
 pub fn review_findings(plan: &PlanDocument, hosts: &MemberSites) -> Vec<Finding> {
     review(plan, hosts, None).findings
+}
+
+/// The same, and also returns what the `ssh` driver keeps of that check.
+pub fn review_as_over_ssh(plan: &PlanDocument, sites: MemberSites) -> (Vec<Finding>, HostSection) {
+    let review = review(plan, &sites, plan.settings());
+    let settings = review.settings_to_write(plan, plan.settings());
+    (review.findings, HostSection { sites, settings, unprepared: review.unprepared })
 }
 
 impl HostSection {
@@ -303,6 +343,8 @@ impl PreflightChecker<'_> {
 
             match self.of_broken_disk(job, facts, comes_back(job)) {
                 Some(broken_disk) => findings.push(broken_disk),
+                // The checks of the new member's start cover such a host.
+                None if comes_back(job) && is_reinstalled(job, facts) => {}
                 None => {
                     findings.extend(start_obstacles::stays_down(job, facts, self.plan.purpose()));
                 }
@@ -352,15 +394,12 @@ impl PreflightChecker<'_> {
         job: &Job,
         facts: &HostFacts,
         approved: Option<&[MemberChanges]>,
-        PreflightResult { findings, quotas, originals, setting_problems, .. }: &mut PreflightResult,
+        review: &mut PreflightResult,
     ) -> Vec<SettingChange> {
         let Self { plan, hosts, .. } = self;
-        let model = match &job.entry {
-            Some(entry) if job.arrives() => {
-                SettingsSource::choose(entry, &plan.topology, &plan.base, hosts)
-            }
-            _ => None,
-        };
+        let PreflightResult { findings, quotas, originals, setting_problems, unprepared, .. } =
+            review;
+        let model = self.model_for(job);
         let mut wanted = StartSettings::new(job, facts, model.as_ref());
         wanted.restore_startup_probe(job, facts, hosts);
         if reverts::keeps_originals(&plan.topology) {
@@ -373,6 +412,7 @@ impl PreflightChecker<'_> {
             (values, changes) = (facts.settings().unwrap_or_default(), Vec::new());
             findings.extend(self.of_reboot(job, facts));
         } else if plan.topology.host.settings == SettingsPolicy::Write
+            && !plan.leaves_settings_open(&job.member)
             && let Some(approved) = approved
         {
             let own = approved.iter().find(|settings| settings.member == job.member);
@@ -391,41 +431,29 @@ impl PreflightChecker<'_> {
             quotas.insert(job.member.clone(), quota);
         }
 
-        // A member that is down or cut off may be the very reason for this start.
-        let is_well = |site: &&MemberSite| match plan.purpose() {
-            PlanPurpose::Change | PlanPurpose::Upkeep => site
-                .member_id
-                .and_then(|id| plan.base.member(id))
-                .is_some_and(|live| matches!(live.health, Health::Healthy | Health::Behind)),
-            PlanPurpose::Recovery
-            | PlanPurpose::RollBack
-            | PlanPurpose::Bootstrap
-            | PlanPurpose::Destroy => site.entry.is_some(),
-        };
-        let sites = hosts.0.iter().filter(is_well);
-        let peers: Vec<_> = sites.filter_map(|site| Some(&site.facts().ok()?.readiness)).collect();
-
-        let start = StartContext {
-            occasion: if plan.reboots_hosts() {
-                StartTrigger::AfterBoot
-            } else {
-                StartTrigger::AsPlanned
-            },
-            topology: &plan.topology,
-            members: &plan.base.members,
-            job,
-            facts,
-            values: &values,
-            changes: &changes,
-            peers: &peers,
-            awaits_install: plan.awaits_install(job),
+        let peers = self.readiness_of_peers();
+        let start = StartContext { changes: &changes, ..self.start(job, facts, &values, &peers) };
+        let found = match self.of_new_host(&start, model.as_ref()) {
+            Some(new) if new.lacks.is_empty() => new.others,
+            // The rest can be checked only once the host is prepared.
+            Some(NewHostObstacles { lacks, refusal, others }) => {
+                if plan.prepares(&job.member) {
+                    let (member, host) = (job.member.clone(), job.place().host.clone());
+                    unprepared.push(UnpreparedHost { member, host, lacks });
+                } else {
+                    findings.extend(refusal);
+                }
+                findings.extend(others);
+                return changes;
+            }
+            None => obstacles(&start).into_iter().map(|obstacle| obstacle.finding).collect(),
         };
 
         let mut restored = values.clone();
         restored.retain(|key, _| job.managed.dropped.contains(key));
-        for obstacle in obstacles(&start) {
-            findings.push(invalid_settings::advise_explicit_value(obstacle.finding, &restored));
-        }
+        findings.extend(
+            found.into_iter().map(|it| invalid_settings::advise_explicit_value(it, &restored)),
+        );
 
         setting_problems.add(&job.member, start_obstacles::tolerated_problems(&start));
         if let Ok(now) = self.facts(job) {
@@ -438,6 +466,38 @@ impl PreflightChecker<'_> {
         }
 
         changes
+    }
+
+    /// Returns the peer that a job's member inherits its settings from, if it is new on its host.
+    fn model_for<'j>(&'j self, job: &'j Job) -> Option<SettingsSource<'j>> {
+        let entry = job.entry.as_ref().filter(|_| job.arrives())?;
+        SettingsSource::choose(entry, &self.plan.topology, &self.plan.base, self.hosts)
+    }
+
+    /// Describes a job's start for the checks, without any changes to write.
+    fn start<'s>(
+        &'s self,
+        job: &'s Job,
+        facts: &'s HostFacts,
+        values: &'s SettingValues,
+        peers: &'s [&'s HostReadiness],
+    ) -> StartContext<'s> {
+        let plan = self.plan;
+        StartContext {
+            occasion: if plan.reboots_hosts() {
+                StartTrigger::AfterBoot
+            } else {
+                StartTrigger::AsPlanned
+            },
+            topology: &plan.topology,
+            members: &plan.base.members,
+            job,
+            facts,
+            values,
+            changes: &[],
+            peers,
+            awaits_install: plan.awaits_install(job),
+        }
     }
 
     /// Returns the facts of the job's host as they will be after the earlier steps.
@@ -492,6 +552,8 @@ mod kubespray_tests;
 mod listener_tests;
 #[cfg(test)]
 mod move_tests;
+#[cfg(test)]
+mod new_host_tests;
 #[cfg(test)]
 mod reboot_tests;
 #[cfg(test)]

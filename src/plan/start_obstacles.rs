@@ -17,6 +17,7 @@ mod selinux;
 mod setting_rules;
 mod settings;
 mod supervisor;
+mod unprepared;
 
 use std::fmt::Display;
 
@@ -37,6 +38,7 @@ pub(crate) use peer_certificates::{FIT_THE_PEERS, PeerWithSettings, peers_accept
 pub(crate) use setting_rules::{current_problems, tolerated_problems};
 pub(crate) use settings::{changes_warning, forced, has_urls, unlike_its_peer, would_not_join};
 pub(crate) use supervisor::stays_down;
+pub(crate) use unprepared::{NewHost, NewHostObstacles};
 
 /// A start or restart to check, with its host in the state that the earlier steps leave behind.
 #[derive(Clone, Copy, Debug)]

@@ -74,7 +74,9 @@ impl<'p> SideEffectWriter<'p> {
     fn of_step(&self, step: &Step, settings: Option<String>) -> Vec<StepSideEffect> {
         let plan = self.plan;
         let own = self.preparations.iter().filter(|(before, _)| before.id == step.id);
-        let mut effects: Vec<_> = own.filter_map(|(_, work)| self.preparation(work)).collect();
+        let mut effects: Vec<_> =
+            plan.prepared_before(step).filter_map(|start| self.prepare_hook(start)).collect();
+        effects.extend(own.filter_map(|(_, work)| self.preparation(work)));
 
         let stops = plan.first_start_of_restored().is_some();
         let paused = plan.paused_api_servers().filter(|it| stops || it.starts_after == 0);
@@ -178,6 +180,23 @@ impl<'p> SideEffectWriter<'p> {
         let when = if hook == Hook::AfterStart { "then" } else { "first" };
         let words = format!("{when} runs the `{hook}` hook: {program}");
         Some(StepSideEffect::new(&format!("{when} runs `{hook}`"), words))
+    }
+
+    /// Describes the call of the `prepare` hook for the host of a start, as far as it is known to be needed.
+    fn prepare_hook(&self, start: &Step) -> Option<StepSideEffect> {
+        let (plan, Op::Start { at }) = (self.plan, start.op()) else { return None };
+        let (member, host) = (&start.action.member, code(&at.host));
+        let program = code(shell_words::join(plan.hooks().program(Hook::Prepare)?));
+
+        let is_needed = !plan.topology.driver.capabilities().probes_hosts
+            || plan.unprepared_hosts().iter().any(|it| it.member == *member);
+        let condition = match self.host_of(start) {
+            _ if is_needed => "",
+            Some(_) if plan.applyable => ", only if that host is no longer ready",
+            _ => ", unless that host is ready",
+        };
+        let short = format!("first runs the `prepare` hook for {} on {host}", code(member));
+        Some(StepSideEffect::new(&short, format!("{short}{condition}: {program}")))
     }
 
     /// Describes a step's argument that is too long for its title, such as a path or a command.

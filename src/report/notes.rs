@@ -7,7 +7,9 @@ use crate::cluster::op::Op;
 use crate::plan::Summary;
 use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
-use crate::report::{Depth, ReportAudience, code, counted, recorded_settings, routine, settings};
+use crate::report::{
+    Depth, ReportAudience, code, counted, new_hosts, recorded_settings, routine, settings,
+};
 
 /// Returns the summary below the headline: the steps and their fault tolerance, or the cluster's state if there are no
 /// steps.
@@ -50,6 +52,7 @@ pub(super) fn summary(plan: &PlanDocument, worst_problem: Option<&Finding>) -> O
 /// Returns the notes to show above the first step.
 pub(super) fn before_steps(plan: &PlanDocument, reader: ReportAudience, depth: Depth) -> Vec<Text> {
     let mut lines = recorded_settings::notes(plan);
+    lines.extend(new_hosts::note(plan));
     lines.extend(canary_note(plan));
     if !plan.confirm_lost.is_empty() {
         let names = plan.confirm_lost.iter().map(code).collect::<Vec<_>>().join(", ");

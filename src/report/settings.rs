@@ -134,8 +134,9 @@ fn possible_change(plan: &PlanDocument, step: &Step, shown: &BTreeSet<String>) -
     }
 
     let entry = plan.entry_for(step)?;
+    let is_unprepared = plan.unprepared_hosts().iter().any(|it| it.member == step.action.member);
     let is_applied = match topology.driver.kind {
-        DriverKind::Ssh if plan.settings().is_some() => false,
+        DriverKind::Ssh if plan.settings().is_some() && !is_unprepared => false,
         DriverKind::Ssh | DriverKind::Manual => topology.host.settings == SettingsPolicy::Write,
         DriverKind::Exec | DriverKind::Process => true,
     };

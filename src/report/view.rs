@@ -10,7 +10,7 @@ use crate::report::effects::SideEffectWriter;
 use crate::report::plan::{STATE, for_reader};
 use crate::report::steps::checked_title;
 use crate::report::{
-    Depth, Report, ReportAudience, Section, members, recorded_settings, settings, title,
+    Depth, Report, ReportAudience, Section, members, new_hosts, recorded_settings, settings, title,
 };
 
 /// A plan in either stored format: the current one, or format 1.
@@ -111,9 +111,13 @@ fn whole_report(plan: &PlanDocument, reader: ReportAudience, depth: Depth) -> Re
         plan.summary.add + plan.summary.destroy > 0 || members::difference(plan).is_some();
     let is_before = |section: &&Section| changes_members && !section.has_numbers();
     let place = report.sections.iter().take_while(is_before).count();
-    report
-        .sections
-        .splice(place..place, members::versions(plan).into_iter().chain(settings::section(plan)));
+    report.sections.splice(
+        place..place,
+        members::versions(plan)
+            .into_iter()
+            .chain(new_hosts::section(plan))
+            .chain(settings::section(plan)),
+    );
 
     // In an outage, nothing must follow the note that says so.
     if plan.steps.is_empty() && report.fact(STATE).is_none() {

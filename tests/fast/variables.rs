@@ -104,7 +104,8 @@ fn variables_given_to_programs() -> Vec<String> {
 
     let recovery = include_str!("../released/2985948c/plans/recovery-backup.json");
     for start in Job::all(&PlanDocument::from_json(recovery).unwrap()) {
-        let call = HookCall { hook: Hook::AfterStart, version: "3.6.0".parse().ok(), start };
+        let version = "3.6.0".parse().ok();
+        let call = HookCall { hook: Hook::AfterStart, version, start, prepare: None };
         let (limit, mut ignore) = (Duration::from_secs(100), |_: Text| {});
         block_on(HostOperations::run_hook(&machines, &plan, &call, limit, &mut ignore)).unwrap();
     }

@@ -251,3 +251,26 @@ fn a_verbose_plan_names_what_the_scripts_change_on_a_host() {
         }
     }
 }
+
+#[test]
+fn the_prepare_hook_is_shown_for_each_host_that_gets_a_member_without_data() {
+    let cases = [
+        (THREE, "m1 m2 m3 m4 m5", "m4 m5"),
+        (THREE, "m1 m2 m3 --replace m3", "m3"),
+        ("voters=(m1* m2 m3!)", "m1 m2 m4", "m4"),
+        ("voters=(m1* m2 m3) learners=(m4?)", "m1 m2 m4", "m4"),
+        (THREE, "m1 m2 m3 --restart m3", ""),
+    ];
+    for (live, wanted, prepared) in cases {
+        let mut inputs = inputs(live, wanted);
+        inputs.topology.hooks = serde_json::from_value(json!({ "prepare": ["./set-up"] })).unwrap();
+        let prepared: Vec<_> = prepared.split_whitespace().collect();
+
+        let document = serde_json::to_value(inputs.document()).unwrap();
+        let named = document["requires"]["prepare"].as_array().cloned().unwrap_or_default();
+        assert_eq!(named, prepared, "{wanted}");
+        for output in shown(&inputs) {
+            assert_eq!(output.matches("./set-up").count(), prepared.len(), "{output}");
+        }
+    }
+}

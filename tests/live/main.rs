@@ -41,6 +41,7 @@ mod manual;
 mod messages;
 mod new_clusters;
 mod outages;
+mod prepare;
 mod recovery;
 mod refusals;
 mod released;

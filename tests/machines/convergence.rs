@@ -63,7 +63,7 @@ const STATELESS: &[(&str, &str)] = &[
          driver.exec.start driver.exec.stop driver.exec.restart driver.exec.reboot driver.exec.moveData driver.exec.wipe
          driver.exec.putAside driver.exec.restore driver.exec.check driver.exec.timeout driver.exec.moveDataTimeout
          driver.exec.relay driver.exec.endRelay driver.exec.forceNew host.vars members[].host.vars
-         hooks.install hooks.beforeStop hooks.afterStart hooks.beforeReboot",
+         hooks.prepare hooks.install hooks.beforeStop hooks.afterStart hooks.beforeReboot",
     ),
     (
         "which plans are allowed, and how they are performed",

@@ -145,7 +145,7 @@ impl Effect<'_> {
             }
             Self::Key => Target::Write,
             Self::Hook(call) => match call.hook {
-                Hook::Install | Hook::BeforeReboot => Target::Install,
+                Hook::Prepare | Hook::Install | Hook::BeforeReboot => Target::Install,
                 Hook::BeforeStop => Target::BeforeStop,
                 Hook::AfterStart => Target::AfterStart,
             },

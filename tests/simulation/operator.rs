@@ -516,6 +516,10 @@ impl Backend for Workstation<'_> {
         &self.hosts
     }
 
+    fn hosts_mut(&mut self) -> &mut Machines {
+        &mut self.hosts
+    }
+
     fn interrupts(&self) -> &watch::Receiver<u32> {
         &self.interrupts
     }

@@ -48,6 +48,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         let has_answered = look.is_ok();
         let standing = match self.progress.observe(look) {
+            // The model of a cluster that the plan replaces has no quorum, but no step has touched the cluster yet.
+            Ok(_) if has_answered && self.progress.done.is_empty() => {
+                self.progress.last_observation.standing()
+            }
             Ok(cluster) => cluster.standing(),
             // The plan is stale, but the cluster was seen.
             Err(_) if has_answered => self.progress.last_observation.standing(),

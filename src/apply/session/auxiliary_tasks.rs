@@ -14,6 +14,7 @@ use crate::apply::session::downgrade_conversions::ConvertedMembers;
 use crate::apply::session::evidence::{GatheredEvidence, StartEvidenceRequest};
 use crate::apply::session::hooks::HookState;
 use crate::apply::session::install_hook::InstallState;
+use crate::apply::session::prepare_hook::PrepareState;
 use crate::apply::session::reboot::RebootState;
 use crate::apply::session::write_check::WriteCheck;
 use crate::base::finding::{Code, Finding};
@@ -48,6 +49,8 @@ pub(super) enum AuxiliaryTask<'p> {
     ReturnToService(LiveMember),
     /// Lets the operator hold the run before this action.
     Pause(Action),
+    /// Runs the `prepare` hook for the host of this start, and checks the hosts and the cluster again.
+    PrepareHost(&'p Step),
     StartApiServer(PausedApiServer<'p>),
     StopApiServers,
     /// Waits until the API servers that were ready are ready again.
@@ -80,6 +83,7 @@ pub(super) struct AuxiliaryTaskState {
     pub has_awaited_downgrade: bool,
     pub hooks: HookState,
     pub installs: InstallState,
+    pub prepare: PrepareState,
     pub reboots: RebootState,
     pub api_servers: ApiServerState,
     pub changed: ChangedMembers,
@@ -116,6 +120,7 @@ pub(super) fn next<'p>(
         AuxiliaryTaskContext::leave_to_kubeadm,
         AuxiliaryTaskContext::refuse_unconverted,
         AuxiliaryTaskContext::pause,
+        AuxiliaryTaskContext::prepare_host,
         AuxiliaryTaskContext::await_api_servers,
         AuxiliaryTaskContext::end_unseen_downgrade,
         AuxiliaryTaskContext::gather_evidence,
@@ -266,6 +271,24 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
     fn pause(&self) -> Option<AuxiliaryTask<'p>> {
         let action = self.action?;
         (self.state.allowed.as_ref() != Some(action)).then(|| AuxiliaryTask::Pause(action.clone()))
+    }
+
+    /// Picks a host that must be prepared before the next action. No hook delays the undoing of a failed step, and no
+    /// join delays a restore that was interrupted with the cluster down.
+    fn prepare_host(&self) -> Option<AuxiliaryTask<'p>> {
+        let (plan, done) = (self.plan, self.gate.as_ref()?.steps_done);
+        if self.planned().is_none() && !matches!(self.action?.op(), Op::MoveLeader { .. }) {
+            return None;
+        }
+
+        let is_down = plan.is_recovery() && self.progress.last_observation.leader.is_none();
+        let is_due = |start: &&Step| {
+            start.id > done
+                && plan.step_after_prepare(start) <= done + 1
+                && !(is_down && plan.is_join(start))
+                && self.state.prepare.is_due(&start.action.member)
+        };
+        plan.starts_to_prepare().find(is_due).map(AuxiliaryTask::PrepareHost)
     }
 
     /// Requests the end of a downgrade in a recovered cluster, where it would keep members from joining. etcd 3.5 does

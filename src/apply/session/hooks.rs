@@ -143,12 +143,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     ) -> Result<(), Finding> {
         self.auxiliary.hooks.called.insert((hook, member.id));
         let start = Job::start_of(self.plan, step, member, &self.progress.last_observation);
-        self.run_hook(&HookCall { hook, version: None, start }, member).await
+        self.run_hook_for(&HookCall { hook, version: None, start, prepare: None }, member).await
     }
 
-    /// Runs a hook, and shows its output. `install` changes a host, so the run is recorded first: older plans are stale
-    /// from then on.
-    pub(super) async fn run_hook(
+    /// Runs a hook for a member of the cluster. `install` changes its host, so the run is recorded first: older plans
+    /// are stale from then on.
+    pub(super) async fn run_hook_for(
         &mut self,
         call: &HookCall,
         member: &LiveMember,
@@ -160,12 +160,17 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         if hook == Hook::Install {
             self.record_intent().await?;
         }
+        self.run_hook(call, &member.to_string()).await
+    }
 
+    /// Runs a hook, and shows its output.
+    pub(super) async fn run_hook(&mut self, call: &HookCall, member: &str) -> Result<(), Finding> {
         Box::pin(self.confirm_lock()).await?;
-        let line = Text::from(format!("running the `{hook}` hook for {member}"));
+        let line = Text::from(format!("running the `{}` hook for {member}", call.hook));
         self.backend.write_journal(JournalLine::Remark(line.as_str()))?;
         self.operator.show(Event::Output(&line));
-        self.history.has_acted = true;
+        // `prepare` begins no change of the cluster, so a run that ends after it has nothing to record.
+        self.history.has_acted |= call.hook != Hook::Prepare;
 
         let say = &mut |line: Text| self.operator.show(Event::Output(&line));
         let running = self.backend.hosts().run_hook(self.plan, call, self.limits.step_timeout, say);

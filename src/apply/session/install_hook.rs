@@ -166,8 +166,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         } else {
             job.clone()
         };
-        self.run_hook(&HookCall { hook: Hook::Install, version: Some(version), start }, member)
-            .await
+        let call = HookCall { hook: Hook::Install, version: Some(version), start, prepare: None };
+        self.run_hook_for(&call, member).await
     }
 
     /// Installs the newer etcd again, after the older one has failed in a downgrade. Returns that failure with the result.

@@ -22,6 +22,7 @@ use crate::evidence::databases::Databases;
 use crate::evidence::examination::Contact;
 use crate::evidence::features::Features;
 use crate::evidence::links::BrokenLink;
+use crate::evidence::peer_certificates::PeerIssuers;
 use crate::evidence::process::ProcessCounters;
 use crate::evidence::silence::Silence;
 use crate::evidence::v2::V2KeysReport;
@@ -48,6 +49,14 @@ impl Etcd for Cluster {
 
     fn for_lost_cluster(&self, lost: &Observation, more: &Urls) -> Result<Self, Finding> {
         self.for_lost_cluster(lost, more)
+    }
+
+    async fn with_new_connections(&self) -> Result<Self, Finding> {
+        self.with_new_connections().await
+    }
+
+    fn take_connections(&self, other: Self) {
+        self.take_connections(&other);
     }
 
     async fn ask_members(&self) -> Result<Observation, Vec<Finding>> {
@@ -97,6 +106,10 @@ impl Etcd for Cluster {
 
     async fn fresh_certificates(&self, live: &Observation, topology: &Topology) -> Certificates {
         self.fresh_certificates(live, topology).await
+    }
+
+    async fn peer_issuers(&self, live: &Observation) -> PeerIssuers {
+        self.peer_issuers(live).await
     }
 
     async fn features(&self, live: &Observation, to: Version) -> Features {

@@ -214,6 +214,7 @@ codes! {
         "E0457" MemberRejectsWrites,
         "E0458" UnstableAfterChange,
         "E0459" LockOrRecordUnwritable,
+        "E0460" ChangedByPrepareHook,
         "E0470" NoVoterForBackup,
         "E0473" BackupFailed,
         "E0474" DamagedBackup,

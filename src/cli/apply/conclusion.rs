@@ -92,6 +92,9 @@ fn state(plan: &PlanDocument, standing: Option<Standing>, if_destroyed: &str) ->
     let cluster = &plan.topology.cluster.name;
     match standing {
         _ if plan.purpose() == PlanPurpose::Destroy => format!("`{cluster}` {if_destroyed}"),
+        Some(Standing { healthy: 0, .. }) if plan.purpose() == PlanPurpose::Bootstrap => {
+            format!("`{cluster}` is not running yet")
+        }
         Some(standing) => format!("`{cluster}` has {}", in_words(standing)),
         None => format!("`{cluster}` could not be observed at the end"),
     }

@@ -29,7 +29,7 @@ impl Cluster {
         let ca_file = self.settings.ca_file.clone();
         let anonymous = Settings { endpoints, ca_file, ..Settings::default() };
         let connector =
-            Connector::new(self.connector.network.clone(), &anonymous, &self.files).ok()?;
+            Connector::new(self.connector().network.clone(), &anonymous, &self.files).ok()?;
         connector.network.prepare(url).await;
         let mut client = connector.client(url, None).await.ok()?;
 

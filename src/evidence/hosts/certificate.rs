@@ -56,6 +56,12 @@ pub(crate) struct CertificateParty {
 }
 
 impl CertificateParty {
+    /// Whether this is known to be another party. Some tools write no key identifier.
+    pub(crate) fn is_unlike(&self, other: &Self) -> bool {
+        let ids = self.key_id.as_ref().zip(other.key_id.as_ref());
+        self.name != other.name || ids.is_some_and(|(own, others)| own != others)
+    }
+
     /// Returns the common name. If there are several, returns the last, as Go does.
     pub(crate) fn common_name(&self) -> Option<&str> {
         let parts = self.name.split(", ").flat_map(|part| part.split(" + "));

@@ -435,6 +435,13 @@ impl HostFacts {
         self.may_crash_again() || self.crash_history.iter().any(|history| history.has_given_up)
     }
 
+    /// Whether neither a supervisor, a process nor data was found for the member.
+    pub(crate) fn has_no_trace_of_etcd(&self) -> bool {
+        self.supervisor == Supervisor::Unknown
+            && self.process.is_none()
+            && self.data.state == DataState::Empty
+    }
+
     /// Whether a `wipe` only renames this data, because its member moves to another directory.
     pub(crate) fn keeps_old_data(&self) -> bool {
         self.relocation.as_ref().is_some_and(|relocation| relocation.moves_data())

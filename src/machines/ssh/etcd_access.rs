@@ -6,17 +6,19 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
+
 use crate::base::amount::{now, seconds};
 use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls};
-use crate::etcd::{Cluster, PemFiles, Settings, Tunnels, no_tunnel};
+use crate::etcd::{Cluster, CredentialSource, PemFiles, Settings, Tunnels, no_tunnel};
 use crate::evidence::hosts::variables;
 use crate::machines::LoginTerminal;
 use crate::machines::ssh::login::SshLogin;
 use crate::machines::ssh::probe::{CredentialProbe, EtcdOnHost, kubeadm_certificates};
 use crate::machines::ssh::script_runner::SshClient;
 use crate::machines::ssh::tunnels::SshTunnels;
-use crate::topology::{SshAccess, Topology};
+use crate::topology::{Hook, Topology, TopologyFile};
 
 pub(crate) use discovery::{DiscoveredCluster, DiscoveredRoute};
 
@@ -28,12 +30,48 @@ pub(crate) struct SshGateway {
     is_tunnelled: bool,
 }
 
+/// The client certificates on the hosts of a topology.
+#[derive(Debug)]
+struct HostCredentials {
+    gateway: SshGateway,
+    topology: Topology,
+    settings: Settings,
+}
+
+/// Why no host has provided a client certificate.
+enum NoCredentials {
+    /// Some hosts answer, and none of those has a member.
+    AllHostsAreBare(Finding),
+    Other(Finding),
+}
+
+impl From<NoCredentials> for Finding {
+    fn from(
+        (NoCredentials::AllHostsAreBare(why) | NoCredentials::Other(why)): NoCredentials,
+    ) -> Self {
+        why
+    }
+}
+
+impl HostCredentials {
+    async fn read(&self) -> Result<Cluster, NoCredentials> {
+        let Self { gateway, topology, settings } = self;
+        let urls = settings.members.iter().chain(&settings.endpoints).cloned().collect();
+        gateway.with_credentials_of_any_host(topology, &urls, settings).await
+    }
+}
+
+impl CredentialSource for HostCredentials {
+    fn client(&self) -> BoxFuture<'_, Result<Cluster, Finding>> {
+        Box::pin(async { Ok(self.read().await?) })
+    }
+}
+
 impl SshGateway {
-    /// Creates a client for the cluster of a topology. `folder` is the directory of the topology file.
+    /// Creates a client for the cluster of a topology file. `folder` is the directory of that file.
     pub(crate) async fn connect(
-        topology: &Topology,
+        TopologyFile { topology, access, hooks, .. }: &TopologyFile,
         folder: &Path,
-        access: &SshAccess,
         settings: Settings,
         terminal: Arc<dyn LoginTerminal>,
     ) -> Result<Cluster, Finding> {
@@ -46,11 +84,19 @@ impl SshGateway {
                 .add_host(entry.address(), entry.client_urls.iter().chain(&entry.peer_urls));
         }
 
-        if access.credentials && needs_credentials(&settings) {
-            let urls = settings.members.iter().chain(&settings.endpoints).cloned().collect();
-            return gateway.with_credentials_of_any_host(topology, &urls, &settings).await;
+        if !access.credentials || !needs_credentials(&settings) {
+            return gateway.client(settings, PemFiles::default());
         }
-        gateway.client(settings, PemFiles::default())
+
+        let source = HostCredentials { gateway, topology: topology.clone(), settings };
+        let cluster = match source.read().await {
+            // The hosts of a new cluster get their certificates from the hook, and the run then reads them.
+            Err(NoCredentials::AllHostsAreBare(_)) if hooks.program(Hook::Prepare).is_some() => {
+                source.gateway.client(source.settings.clone(), PemFiles::default())?
+            }
+            read => read?,
+        };
+        Ok(cluster.with_credentials_from(Some(Arc::new(source))))
     }
 
     fn new(login: SshLogin, is_tunnelled: bool) -> Self {
@@ -80,7 +126,7 @@ impl SshGateway {
         topology: &Topology,
         urls: &Urls,
         settings: &Settings,
-    ) -> Result<Cluster, Finding> {
+    ) -> Result<Cluster, NoCredentials> {
         let all: Urls = urls.iter().filter(|url| !url.is_socket()).cloned().collect();
         if self.is_tunnelled {
             for url in &all {
@@ -91,6 +137,7 @@ impl SshGateway {
         let mut tried = BTreeSet::new();
         let mut spare = Vec::new();
         let mut failures = Vec::new();
+        let mut has_member = false;
         for url in all.iter().filter(|url| tried.insert(self.tunnels.host_of(url))) {
             let host = self.tunnels.host_of(url);
             let attempt = async {
@@ -99,6 +146,7 @@ impl SshGateway {
                     spare.push((root, host.clone()));
                     return Err(no_member(&host));
                 };
+                has_member = true;
                 self.with_credentials(&root, &host, &etcd, settings).await
             };
             match Box::pin(attempt).await {
@@ -123,13 +171,12 @@ impl SshGateway {
         }
 
         if self.is_tunnelled && !self.tunnels.reaches_any_host() {
-            return Err(no_tunnel(failures).into_error());
+            return Err(NoCredentials::Other(no_tunnel(failures).into_error()));
         }
-        Err(with_way_out(
-            Code::NoCertificateFromHost
-                .error("no host provides a client certificate")
-                .with_causes(failures),
-        ))
+        let why = Code::NoCertificateFromHost.error("no host provides a client certificate");
+        let why = with_way_out(why.with_causes(failures));
+        let are_bare = !has_member && !spare.is_empty();
+        Err(if are_bare { NoCredentials::AllHostsAreBare(why) } else { NoCredentials::Other(why) })
     }
 
     /// Creates a client with the first of a member's certificates that etcd accepts, trying the best first. A private

@@ -72,7 +72,7 @@ impl SshDriver {
         if data.state == DataState::Empty && data.aside.is_empty() {
             // A guessed directory that is empty does not prove that the data is lost. Reporting it as empty could
             // advise the operator to restore a backup while all disks are intact.
-            if data.is_guess && !probed.has_only_a_kubelet() {
+            if data.is_guess && !probed.has_only_a_kubelet() && !probed.is_bare().await? {
                 return Err(cannot
                     .detail("cannot find the member's data directory")
                     .help("set the member's `host.unit` or `host.dataDir` in the topology file"));

@@ -46,6 +46,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::config::SettingName;
 use crate::evidence::hosts::{DataState, HostFacts, HostReport, MemberSites, Relocation};
 use crate::machines::ssh::script_runner::SshClient;
 use crate::plan::host_settings::{SettingsSource, StartSettings, data_dir, wal_dir};
@@ -239,6 +240,16 @@ impl<'a> ProbedHost<'a> {
         Ok(HostReport { site: self.target.site(Ok(self.facts)), last_start })
     }
 
+    /// Whether the host has nothing of etcd: no process, no supervisor and no server binary. A container engine that is down
+    /// may hide all of these.
+    pub(super) async fn is_bare(&self) -> Result<bool, Finding> {
+        let HostInventory { processes, installations, engines, .. } = &self.inventory;
+        let may_have_etcd = !processes.is_empty()
+            || installations.iter().any(Installation::is_for_etcd)
+            || engines.is_up.values().any(|is_up| !is_up);
+        Ok(!may_have_etcd && self.tools(&[]).await?.iter().all(|tool| tool.name != "etcd"))
+    }
+
     /// Whether the host has a kubelet and no trace of a member.
     pub(super) fn has_only_a_kubelet(&self) -> bool {
         self.target.supervisor.is_none() && self.inventory.awaits_a_pod()
@@ -366,8 +377,14 @@ impl FirstProbeRound<'_> {
         let job = target.job(&facts, self.live);
         let wanted = StartSettings::new(&job, &facts, model.as_ref());
         let values = wanted.effective(&facts);
+        // A host without any etcd may still have data in the directory that it inherits.
+        let inherits_directory = found.installation.is_none()
+            && found.is_guess
+            && facts.data.state == DataState::Empty
+            && values.contains_key(&SettingName::DATA_DIR)
+            && model.as_ref().is_some_and(|model| model.facts.supervisor.plain_unit().is_some());
         if job.is_new()
-            && facts.stored.is_some()
+            && (facts.stored.is_some() || inherits_directory)
             && let Some(data) = data_dir(&values, &facts.supervisor)
         {
             found.directories = DataAndWalDirs { data, wal: wal_dir(&values, &facts.supervisor) };

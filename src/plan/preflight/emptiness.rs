@@ -7,7 +7,7 @@ use crate::cluster::observation::BOOTSTRAP_TOKEN;
 use crate::cluster::survey::DiskState;
 use crate::evidence::default_ids::{CLEAR_THE_HOST, is_unconfigured, obstruction};
 use crate::evidence::disks::DiskInspections;
-use crate::evidence::hosts::{DataState, HostFacts, MemberSites};
+use crate::evidence::hosts::{DataState, HostFacts, MemberSites, Supervisor};
 use crate::plan::Plan;
 use crate::plan::host_settings::CLUSTER_STATE;
 use crate::topology::MemberSpec;
@@ -41,7 +41,8 @@ pub(crate) fn of_hosts(plan: &Plan, hosts: &MemberSites) -> Vec<Finding> {
         }
 
         match (data.state, data.owner) {
-            (DataState::Empty, _) if data.is_guess => {
+            // A host without a supervisor is refused for that, or is checked again once it is prepared.
+            (DataState::Empty, _) if data.is_guess && facts.supervisor != Supervisor::Unknown => {
                 Some(unseen(entry).help("set the path of the member's data: `host.dataDir`"))
             }
             (DataState::Empty, _) => None,

@@ -84,6 +84,13 @@ impl Bed {
         Self { hosts: MemberSites(sites.collect()), topology, live, requests: Requests::default() }
     }
 
+    /// Adds a `prepare` hook to the file.
+    pub(super) fn with_hook(mut self) -> Self {
+        self.topology.hooks =
+            serde_json::from_value(serde_json::json!({ "prepare": ["./prepare"] })).unwrap();
+        self
+    }
+
     /// Turns all hosts into those of static pods.
     pub(super) fn with_pods(mut self) -> Self {
         for number in 1..=4 {

@@ -98,6 +98,10 @@ fn a_new_host_shares_the_group_variables() {
         yaml("{etcd_member_name: m4, etcd_data_dir: /data/m4}")
     );
     bed.assert_finds("only after the apply");
+
+    let plan = bed.with_hook().refreshed(&<_>::default());
+    let warning = plan.findings.iter().find(|finding| finding.code == "W0582").unwrap();
+    assert!(warning.to_string().contains("before the apply, give the `etcd` group"), "{warning}");
 }
 
 #[test]

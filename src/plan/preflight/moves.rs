@@ -10,7 +10,7 @@ use crate::plan::Plan;
 use crate::plan::diff::ChangeKind;
 use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
-use crate::plan::preflight::PreflightChecker;
+use crate::plan::preflight::{PreflightChecker, PreflightResult};
 
 /// Returns the live member with this name, if the plan moves it.
 pub(super) fn moved<'a>(plan: &'a Plan, name: &Name) -> Option<&'a LiveMember> {
@@ -39,12 +39,12 @@ pub(super) fn without_data_of(member: &LiveMember, mut facts: HostFacts) -> Host
 
 impl PreflightChecker<'_> {
     /// The findings that block the moves themselves.
-    pub(super) fn of_moves(&self) -> Vec<Finding> {
+    pub(super) fn of_moves(&self, review: &PreflightResult) -> Vec<Finding> {
         let moves = self.jobs.iter().filter(|job| matches!(job.op(), Op::MoveData { .. }));
-        moves.filter_map(|job| self.of_move(job).err()).collect()
+        moves.filter_map(|job| self.of_move(job, review).err()).collect()
     }
 
-    fn of_move(&self, job: &Job) -> Result<(), Finding> {
+    fn of_move(&self, job: &Job, review: &PreflightResult) -> Result<(), Finding> {
         let (Some(stop), Some(live)) = (job.stop_before(), &job.live) else { return Ok(()) };
         let start = job.start_there();
         let (source, target) = (self.facts(&stop)?, self.facts(&start)?);
@@ -71,7 +71,9 @@ impl PreflightChecker<'_> {
 
         // An upgrade has its own rules, which a move to a host with another version would bypass.
         let versions = live.version.or(source.readiness.version).zip(target.readiness.version);
-        if let Some((old, new)) = versions.filter(|(old, new)| old.is_minor_before(*new)) {
+        if let Some((old, new)) = versions.filter(|(old, new)| old.is_minor_before(*new))
+            && !review.is_unprepared(member)
+        {
             return Err(refusal
                 .detail(format!("it has etcd {old}, and would start with {new}"))
                 .help(format!("install etcd {old} there")));

@@ -1,12 +1,31 @@
 //! The state of the other members at the time when a member starts.
 
 use super::PreflightChecker;
+use crate::cluster::member::Health;
+use crate::evidence::hosts::{HostReadiness, MemberSite};
 use crate::plan::host_settings::StartSettings;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::start_obstacles::PeerWithSettings;
 
 impl PreflightChecker<'_> {
+    /// Returns the readiness facts of the hosts that a starting member is compared with. A member that is down or cut
+    /// off is left out, because it may be the very reason for the start.
+    pub(super) fn readiness_of_peers(&self) -> Vec<&HostReadiness> {
+        let is_healthy = |site: &&MemberSite| match self.plan.purpose() {
+            PlanPurpose::Change | PlanPurpose::Upkeep => site
+                .member_id
+                .and_then(|id| self.plan.base.member(id))
+                .is_some_and(|live| matches!(live.health, Health::Healthy | Health::Behind)),
+            PlanPurpose::Recovery
+            | PlanPurpose::RollBack
+            | PlanPurpose::Bootstrap
+            | PlanPurpose::Destroy => site.entry.is_some(),
+        };
+        let sites = self.hosts.0.iter().filter(is_healthy);
+        sites.filter_map(|site| Some(&site.facts().ok()?.readiness)).collect()
+    }
+
     /// Returns the other members that run now and will still run when this job starts. Those that an earlier step
     /// restarts have their new settings.
     pub(super) fn peers_at(&self, job: &Job) -> Vec<PeerWithSettings<'_>> {

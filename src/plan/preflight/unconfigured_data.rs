@@ -8,15 +8,17 @@ use crate::plan::job::Job;
 use crate::plan::preflight::{PreflightChecker, moves};
 
 impl PreflightChecker<'_> {
-    /// Returns a refusal for each host where a member would start on the data of an unconfigured etcd. Recoveries are
-    /// skipped, because they inspect the disks themselves.
+    /// Returns a refusal for each host where a member would start on the data of an unconfigured etcd. A recovery has
+    /// inspected the disks itself, but the `prepare` hook may leave such an etcd later.
     pub(super) fn of_unconfigured_data(&self) -> Vec<Finding> {
-        if self.plan.is_recovery() {
-            return Vec::new();
-        }
+        let plan = self.plan;
+        let is_checked = |job: &Job| {
+            !plan.is_recovery()
+                || (plan.prepares(&job.member) && plan.base.cluster_id != DEFAULT_IDS.cluster)
+        };
 
         let mut refusals = Vec::new();
-        for start in self.jobs.iter().filter(|job| job.starts()) {
+        for start in self.jobs.iter().filter(|job| job.starts() && is_checked(job)) {
             let Some(site) = self.hosts.of_job(start) else { continue };
             let Ok(facts) = site.facts() else { continue };
             if facts.data.is_unconfigured() && !self.may_be_own_data(start, site, &facts.data) {

@@ -12,4 +12,5 @@ pub(crate) mod cluster_id_and_members;
 pub(crate) mod disks;
 pub(crate) mod health;
 mod later_apply;
+pub(crate) mod prepare_hook;
 pub(crate) mod settings;

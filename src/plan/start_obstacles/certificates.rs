@@ -12,7 +12,7 @@ use crate::plan::host_settings::{files, key_pairs, names_a_file, urls};
 use crate::plan::start_obstacles::{StartContext, as_warning};
 
 pub(super) const PEER: &str = "ETCD_PEER_CERT_FILE";
-const SERVER: &str = "ETCD_CERT_FILE";
+pub(super) const SERVER: &str = "ETCD_CERT_FILE";
 /// The certificate that a member presents when it connects to a peer. The default is its peer certificate.
 pub(super) const PEER_CLIENT: &str = "ETCD_PEER_CLIENT_CERT_FILE";
 
@@ -65,6 +65,11 @@ pub(super) fn are_mounted(start: &StartContext<'_>) -> Vec<Finding> {
 }
 
 pub(super) fn are_readable(start: &StartContext<'_>) -> Vec<Finding> {
+    unreadable_files(start).into_iter().map(|(_, finding)| finding).collect()
+}
+
+/// Returns a refusal for each TLS file that etcd could not use, with the first setting that names the file.
+pub(super) fn unreadable_files<'a>(start: &StartContext<'a>) -> Vec<(&'a SettingName, Finding)> {
     let (mut reported, mut findings) = (BTreeSet::new(), Vec::new());
     for (key, path) in files(start.values, &start.facts.supervisor) {
         let user = start.facts.supervisor.reader(start.get(key.as_str()).unwrap_or_default());
@@ -80,13 +85,12 @@ pub(super) fn are_readable(start: &StartContext<'_>) -> Vec<Finding> {
             let finding = start
                 .refusal(format!("`{path}` {problem}"))
                 .detail(format!("it is the `{key}` of {}", start.job.member));
-            findings.push(
-                finding
-                    .help(format!("put the file at that path, and make it readable by {user}"))
-                    .help(format!(
-                        "if the file is at another path: set `{key}` in the member's `host.env`"
-                    )),
-            );
+            let finding = finding
+                .help(format!("put the file at that path, and make it readable by {user}"))
+                .help(format!(
+                    "if the file is at another path: set `{key}` in the member's `host.env`"
+                ));
+            findings.push((key, finding));
         }
     }
     findings

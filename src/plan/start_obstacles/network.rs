@@ -19,7 +19,10 @@ pub(super) fn can_listen(start: &StartContext<'_>) -> Vec<Finding> {
     let facts = start.facts;
     // If the stored settings were not understood, etcd may run in a container with its own network. The
     // addresses and ports of the host then prove nothing.
-    if facts.stored.is_none() {
+    let is_bare = facts.has_no_trace_of_etcd()
+        && start.occasion == StartTrigger::AsPlanned
+        && start.job.arrives();
+    if facts.stored.is_none() && !is_bare {
         return Vec::new();
     }
 

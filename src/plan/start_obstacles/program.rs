@@ -298,7 +298,7 @@ fn planned_version(start: &StartContext<'_>) -> Option<Version> {
     if let Op::Restart { version, .. } = start.job.op() { version } else { None }
 }
 
-fn installed_version(start: &StartContext<'_>) -> Option<Version> {
+pub(super) fn installed_version(start: &StartContext<'_>) -> Option<Version> {
     match start.changes.iter().find(|change| change.key == SettingName::IMAGE) {
         Some(change) if change.to != start.facts.readiness.tried_image => {
             image_version(change.to.as_ref()?)

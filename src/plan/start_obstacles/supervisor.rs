@@ -12,22 +12,27 @@ use crate::plan::purpose::PlanPurpose;
 use crate::plan::start_obstacles::{StartContext, StartTrigger, as_warning, container};
 use crate::topology::DriverKind;
 
+/// Checks that the host has a supervisor for etcd, and the user that it runs etcd as. `can_start` includes this.
+pub(super) fn exists(start: &StartContext<'_>) -> Vec<Finding> {
+    match &start.facts.supervisor {
+        Supervisor::Unit(unit) => Vec::from_iter(missing_account(start, unit)),
+        Supervisor::Kubelet(kubelet) => Vec::from_iter(kubelet_is_down(start, kubelet)),
+        Supervisor::Engine(_) => Vec::new(),
+        Supervisor::Unknown if start.topology.driver.kind == DriverKind::Process => Vec::new(),
+        Supervisor::Unknown => start
+            .refusal("no systemd unit, static pod or container for etcd was found")
+            .help("install etcd as on the other members, or name its unit: `host.unit`")
+            .into(),
+    }
+}
+
 pub(super) fn can_start(start: &StartContext<'_>) -> Vec<Finding> {
     let member = &start.job.member;
     let mut findings = match &start.facts.supervisor {
         Supervisor::Unit(unit) => Vec::from_iter(unit_problem(start, unit)),
         Supervisor::Kubelet(kubelet) => kubelet_problems(start, kubelet),
         Supervisor::Engine(_) => Vec::new(),
-        Supervisor::Unknown if start.topology.driver.kind == DriverKind::Process => {
-            return Vec::new();
-        }
-        Supervisor::Unknown => {
-            let refusal =
-                start.refusal("no systemd unit, static pod or container for etcd was found");
-            return refusal
-                .help("install etcd as on the other members, or name its unit: `host.unit`")
-                .into();
-        }
+        Supervisor::Unknown => return exists(start),
     };
 
     let supervisor = start.facts.supervisor.name().unwrap_or_default();
@@ -85,13 +90,18 @@ fn unit_problem(start: &StartContext<'_>, unit: &SupervisingUnit) -> Option<Find
         return Some(start.refusal(problem).help("restore that file, or take it out of the unit"));
     }
 
+    missing_account(start, unit)
+}
+
+fn missing_account(start: &StartContext<'_>, unit: &SupervisingUnit) -> Option<Finding> {
+    let SupervisingUnit { name, user, .. } = unit;
     start.facts.readiness.lacks_account.then(|| {
-        let problem = format!("the user `{}` or a group of `{name}` does not exist", unit.user);
+        let problem = format!("the user `{user}` or a group of `{name}` does not exist");
         start.refusal(problem).help("create the user or group as on the other members")
     })
 }
 
-fn kubelet_problems(start: &StartContext<'_>, kubelet: &Kubelet) -> Vec<Finding> {
+fn kubelet_is_down(start: &StartContext<'_>, kubelet: &Kubelet) -> Option<Finding> {
     if start.facts.awaits_kubeadm {
         return start
             .refusal("the kubelet exits at every start, because `/etc/kubernetes/kubelet.conf` is missing")
@@ -100,12 +110,16 @@ fn kubelet_problems(start: &StartContext<'_>, kubelet: &Kubelet) -> Vec<Finding>
             .into();
     }
 
-    let down = (!kubelet.runs).then(|| {
+    (!kubelet.runs).then(|| {
         start
             .refusal("the kubelet is not running, so the static pod cannot start")
             .help(Hint::new("start the kubelet").run_on_host("sudo systemctl start kubelet"))
-    });
-    let copies = kubelet.copies.iter().map(|copy| {
+    })
+}
+
+fn kubelet_problems(start: &StartContext<'_>, kubelet: &Kubelet) -> Vec<Finding> {
+    let down = kubelet_is_down(start, kubelet);
+    let copies = kubelet.copies.iter().filter(|_| !start.facts.awaits_kubeadm).map(|copy| {
         start
             .refusal(format!(
                 "the kubelet also reads `{copy}`, and may use it instead of etcd's manifest"

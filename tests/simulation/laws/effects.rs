@@ -373,13 +373,14 @@ impl Judge {
 
     fn before_hook(
         &mut self,
-        HookCall { hook, version, start }: &HookCall,
+        HookCall { hook, version, start, .. }: &HookCall,
         plan: &PlanDocument,
         world: &World,
     ) {
         let mut own = plan.steps.iter().filter(|step| step.action.member == start.member);
         let is_shown = plan.steps_with(*hook).any(|step| step.action.member == start.member);
         match hook {
+            Hook::Prepare => unreachable!("no life has this hook"),
             // A member that was down in the plan may be back, and a run that ends early puts its member back too.
             Hook::BeforeStop => {
                 self.require(

@@ -13,8 +13,8 @@ use etcdplan::amount::Size;
 use etcdplan::finding::Finding;
 use etcdplan::internal::{
     Agreement, BrokenLink, Certificates, Clock, Comparison, Contact, Database, Databases, Etcd,
-    EtcdCall, Features, Keys, LOCK_IS_LOST, Lease, LockAttempt, PlanPurpose, ProcessCounters,
-    Silence, V2KeysReport, Verification, WriteError,
+    EtcdCall, Features, Keys, LOCK_IS_LOST, Lease, LockAttempt, PeerIssuers, PlanPurpose,
+    ProcessCounters, Silence, V2KeysReport, Verification, WriteError,
 };
 use etcdplan::member::{ClusterId, MemberId, Role};
 use etcdplan::observation::{LiveMember, Observation};
@@ -143,6 +143,12 @@ impl Etcd for Client {
         Ok(Self { known, ..self.clone() })
     }
 
+    async fn with_new_connections(&self) -> Result<Self, Finding> {
+        Ok(self.clone())
+    }
+
+    fn take_connections(&self, _: Self) {}
+
     async fn ask_members(&self) -> Result<Observation, Vec<Finding>> {
         self.scene.with(|state| {
             // A run that observes without a pause must not stop the clock.
@@ -249,6 +255,10 @@ impl Etcd for Client {
 
     async fn fresh_certificates(&self, _: &Observation, _: &Topology) -> Certificates {
         Certificates::default()
+    }
+
+    async fn peer_issuers(&self, _: &Observation) -> PeerIssuers {
+        PeerIssuers::default()
     }
 
     async fn features(&self, _: &Observation, _: Version) -> Features {

@@ -374,10 +374,11 @@ impl State {
         }
     }
 
-    fn hook(&mut self, HookCall { hook, version, start }: &HookCall) -> Result<(), Finding> {
+    fn hook(&mut self, HookCall { hook, version, start, .. }: &HookCall) -> Result<(), Finding> {
         // A hook knows a member by the name that its etcd has.
         let name: Name = start.settings()["ETCD_NAME"].as_str().into();
         match hook {
+            Hook::Prepare => unreachable!("no life has this hook"),
             Hook::BeforeStop => _ = self.world.drained.insert(name),
             Hook::AfterStart => _ = self.world.drained.remove(&name),
             Hook::BeforeReboot => {

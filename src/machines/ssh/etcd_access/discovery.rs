@@ -168,7 +168,7 @@ impl SshGateway {
             return self.client(settings.clone(), PemFiles::default());
         }
         let urls = settings.endpoints.iter().chain(&own.client_urls).cloned().collect();
-        self.with_credentials_of_any_host(&Topology::default(), &urls, settings).await
+        Ok(self.with_credentials_of_any_host(&Topology::default(), &urls, settings).await?)
     }
 
     /// Reads the member list stored on a URL's host. Returns `None` if the host or its member cannot be found or read.

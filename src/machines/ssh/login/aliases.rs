@@ -1,5 +1,6 @@
 //! Finds the ssh alias of a host. etcd knows a host by its address, but the ssh configuration often only by an alias.
 
+use std::path::absolute;
 use std::{env, fs};
 
 use futures_util::future::join_all;
@@ -39,6 +40,26 @@ impl SshLogin {
 
         let like_sibling = self.configured(host, sibling, &elsewhere).await?;
         Ok(if like_sibling.config.jumps_to_any_host() { like_sibling } else { own })
+    }
+
+    /// Returns the options with which a hook's `ssh`, `scp` or `sftp` reaches `host` as this login does.
+    ///
+    /// A hook may log in to several hosts, so of the options borrowed from `sibling`, it gets only those that are not
+    /// about one host.
+    pub(in crate::machines::ssh) async fn options_for_hooks(&self, host: &str) -> Vec<String> {
+        let file = self.config_file.as_ref().map(|file| absolute(file).unwrap_or(file.clone()));
+        let mut options: Vec<_> =
+            file.iter().flat_map(|file| ["-F".to_owned(), file.display().to_string()]).collect();
+        // `-l` has another meaning for `scp` and `sftp`.
+        options.extend(self.user.as_ref().map(|user| format!("-oUser={user}")));
+
+        if self.sibling.is_some()
+            && let Ok(own) = self.configured(host, host, &[]).await
+            && let Ok(used) = self.destination(host).await
+        {
+            options.extend(used.config.route_unlike(&own.config));
+        }
+        options
     }
 
     /// Whether a host is behind a jump host that can also be used for the cluster's other hosts.

@@ -68,6 +68,14 @@ impl SshHostConfig {
         options.iter().map(|option| format!("-o{option}")).collect()
     }
 
+    /// Returns the `-o` arguments for the jump host and the login, where they differ from those of `other`.
+    pub(super) fn route_unlike(&self, other: &Self) -> Vec<String> {
+        let names =
+            ["proxyjump", "proxycommand", "port", "user", "identityfile", "userknownhostsfile"];
+        let differing = names.into_iter().filter(|name| self.get(name) != other.get(name));
+        differing.filter_map(|name| Some(format!("-o{name}={}", self.get(name)?))).collect()
+    }
+
     pub(super) fn connect_timeout(&self) -> Duration {
         let default =
             if self.jump_host().is_some() { PROXIED_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT };

@@ -8,6 +8,7 @@ use crate::cluster::action::Origin;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState, Survey};
+use crate::evidence::default_ids::{CLEAR_THE_HOST, is_unconfigured, obstruction};
 use crate::plan::document::PlanDocument;
 
 /// Refuses a recovery if the disks have changed since it was planned: for example, a disk has reappeared, or is ahead
@@ -41,6 +42,11 @@ pub(crate) fn check_disks(
     let is_third =
         |disk: &Disk| disk.state != DiskState::PutAside && disk.cluster.is_other_than(old);
     if let Some((name, disk)) = disks().find(|(_, disk)| old != new && is_third(disk)) {
+        if is_unconfigured(disk.current_list())
+            && let Some(entry) = plan.topology.member(name)
+        {
+            return Err(obstruction(entry.address(), None, vec![CLEAR_THE_HOST.into()]));
+        }
         return Err(another_recovery(format!("`{name}` has data of cluster {}", disk.cluster)));
     }
 

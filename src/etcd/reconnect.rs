@@ -1,0 +1,52 @@
+//! Replaces a client's connections and certificates during a run, after a hook may have changed those on the hosts.
+
+use std::fmt;
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, PoisonError};
+
+use futures_util::future::BoxFuture;
+
+use super::{Cluster, Settings};
+use crate::base::finding::Finding;
+
+/// Reads a client's certificates from the members' hosts.
+pub(crate) trait CredentialSource: fmt::Debug + Send + Sync {
+    /// Returns a client with the certificates that the hosts have now.
+    fn client(&self) -> BoxFuture<'_, Result<Cluster, Finding>>;
+}
+
+impl Cluster {
+    pub(crate) fn with_credentials_from(self, source: Option<Arc<dyn CredentialSource>>) -> Self {
+        Self { credentials: source.map(AssertUnwindSafe), ..self }
+    }
+
+    pub(super) fn credential_source(&self) -> Option<Arc<dyn CredentialSource>> {
+        self.credentials.as_ref().map(|source| Arc::clone(source))
+    }
+
+    /// Returns a client for the same members that has no connection yet, and has read its certificates again.
+    pub(crate) async fn with_new_connections(&self) -> Result<Self, Finding> {
+        let reloaded = match self.credential_source() {
+            Some(source) => Some(source.client().await?),
+            None => None,
+        };
+        let holder = reloaded.as_ref().unwrap_or(self);
+        let Settings { ca_file, cert_file, key_file, .. } = holder.settings.clone();
+
+        let observed = self.state().endpoints.clone();
+        let members = self.settings.members.iter().cloned().chain(observed).collect();
+        holder.with_settings(Settings {
+            members,
+            ca_file,
+            cert_file,
+            key_file,
+            ..self.settings.clone()
+        })
+    }
+
+    /// Closes this client's connections, and makes later ones as `other` does.
+    pub(crate) fn take_connections(&self, other: &Self) {
+        *self.connector.lock().unwrap_or_else(PoisonError::into_inner) = other.connector();
+        self.state().clients.clear();
+    }
+}
