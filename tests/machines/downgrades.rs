@@ -7,7 +7,7 @@ use std::process::Command;
 
 use support::Program;
 
-use crate::bed::{self, folder, succeed, wait_for};
+use crate::bed::{self, succeed, wait_for};
 use crate::layouts::Layout;
 use crate::operator::{self, Run, TOPOLOGY, apply, assert_no_changes, desk};
 use crate::upgrades::{assert_all_run, pin};
@@ -24,10 +24,9 @@ pub(crate) fn run(_: &Layout) {
     let all = ["3.5.", "3.6.", "3.7."].map(Program::release);
     all.iter().for_each(pack);
     let target = bed::run(1, r#"dirname "$(PATH=/usr/local/bin:$PATH command -v etcd)""#);
-    let config = folder().join("ssh/config").display().to_string();
     let hook = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/hooks/install-etcd");
     operator::edit(|topology| {
-        topology["hooks"]["install"] = vec![hook, ".", target.trim(), "-F", &config].into();
+        topology["hooks"]["install"] = vec![hook, ".", target.trim()].into();
     });
     let [v5, v6, v7] = &all;
     for etcd in [v6, v7] {
@@ -47,7 +46,7 @@ pub(crate) fn run(_: &Layout) {
 }
 
 /// Makes an archive as etcd releases it, and adds its digest to the list.
-fn pack(etcd: &Program) {
+pub(crate) fn pack(etcd: &Program) {
     let script = r#"tar -ch -C "$1" --transform "s,^,$0/," etcd etcdctl etcdutl | gzip -1 >"$0.tar.gz" && sha256sum "$0.tar.gz" >>SHA256SUMS"#;
     let release = format!("etcd-v{}-linux-amd64", etcd.version);
     succeed(
