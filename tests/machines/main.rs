@@ -15,6 +15,7 @@
 
 mod ansible;
 mod apiserver;
+mod bare_hosts;
 mod canaries;
 mod certificates;
 mod claims;
@@ -228,6 +229,15 @@ const STORIES: &[Story] = &[
         run: packages::fresh_hosts,
         by_default: &[DEBIAN],
         by_name: &[],
+    },
+    Story { name: "bare-host", run: bare_hosts::replacement, by_default: &[DEBIAN], by_name: &[] },
+    Story { name: "bare-life", run: bare_hosts::life, by_default: &[], by_name: &[DEBIAN] },
+    Story { name: "bare-faults", run: bare_hosts::faults, by_default: &[], by_name: &[DEBIAN] },
+    Story {
+        name: "bare-layouts",
+        run: bare_hosts::layouts,
+        by_default: &[],
+        by_name: &[DEBIAN, KUBESPRAY, HARD_WAY, CONFIG_FILE, RPM, AUTOBASE],
     },
     Story {
         name: "older-binary",

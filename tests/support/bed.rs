@@ -124,6 +124,11 @@ pub fn power_on(i: usize) {
     hosts(&["on", &i.to_string()]);
 }
 
+/// Boots a host from an empty disk. It then has ssh and sudo, and nothing of etcd.
+pub fn reinstall(i: usize) {
+    hosts(&["reinstall", &i.to_string()]);
+}
+
 /// Reboots a host and waits until it accepts ssh logins.
 pub fn reboot(i: usize) {
     hosts(&["reboot", &i.to_string()]);
