@@ -9,7 +9,7 @@ use strum::IntoEnumIterator as _;
 use crate::generator::{Errand, errand_for_plan, errand_for_step};
 use crate::laws::Alternative;
 use crate::laws::Exemption;
-use crate::story::{Accident, Blow, FaultKind, Poison, PoisonSource, RepairKind, Symptom};
+use crate::story::{Accident, Blow, FaultKind, Misdeed, Poison, PoisonSource, RepairKind, Symptom};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Thing {
@@ -23,6 +23,10 @@ enum Thing {
     Repair(RepairKind),
     /// A run has given the poison to a member.
     Poison(PoisonSource, Symptom),
+    /// A call of the `prepare` hook in a plan with this purpose.
+    Prepare(PlanPurpose),
+    AccidentInPrepare(Accident),
+    Misdeed(Misdeed),
     Alternative(Alternative),
     Pair(Errand, Errand),
     Exemption(Exemption),
@@ -49,6 +53,19 @@ impl Coverage {
 
     pub fn count_poison(&mut self, poison: Poison) {
         self.count(Thing::Poison(poison.source, poison.symptom), 1);
+    }
+
+    pub fn count_prepare(&mut self, purpose: PlanPurpose, misdeed: Option<Misdeed>) {
+        self.count(Thing::Prepare(purpose), 1);
+        if let Some(misdeed) = misdeed {
+            self.count(Thing::Misdeed(misdeed), 1);
+        }
+    }
+
+    pub fn count_blow_in_prepare(&mut self, blow: Blow) {
+        if let Blow::Accident(accident) = blow {
+            self.count(Thing::AccidentInPrepare(accident), 1);
+        }
     }
 
     pub fn count_blow(&mut self, blow: Blow) {
@@ -103,12 +120,17 @@ impl Coverage {
 }
 
 fn singles() -> impl Iterator<Item = Thing> {
+    use Accident::{CtrlC, CtrlCTwice, Fail, Hang, Kill};
+    use PlanPurpose::{Bootstrap, Change, Recovery, RollBack};
     (StepKind::iter().map(Thing::Step))
         .chain(PlanPurpose::iter().map(Thing::Plan))
         .chain(FaultKind::iter().map(Thing::FaultBetweenCommands))
         .chain(FaultKind::iter().map(Thing::FaultInACommand))
         .chain(Accident::iter().map(Thing::Accident))
         .chain(RepairKind::iter().map(Thing::Repair))
+        .chain([Change, Recovery, RollBack, Bootstrap].map(Thing::Prepare))
+        .chain([CtrlC, CtrlCTwice, Kill, Fail, Hang].map(Thing::AccidentInPrepare))
+        .chain(Misdeed::iter().map(Thing::Misdeed))
         .chain(
             PoisonSource::iter()
                 .flat_map(|source| Symptom::iter().map(move |it| Thing::Poison(source, it))),

@@ -1,6 +1,7 @@
 //! The random operator. It knows only its own file, so the same story can be told to real servers.
 
 mod bad_changes;
+mod bare_hosts;
 mod handovers;
 mod reverts;
 mod wrong_repairs;
@@ -26,6 +27,8 @@ pub const BAD_CHANGES: u64 = 19;
 pub const REVERTS: u64 = 23;
 /// One life in this many hands an interrupted apply over to a colleague.
 pub const HANDOVERS: u64 = 29;
+/// One life in this many has bare hosts.
+pub const BARE_HOSTS: u64 = 31;
 /// The quotas that a file has in turn. The large ones are above etcd's default.
 const SMALL_QUOTAS: &[Option<u64>] = &[Some(1), Some(2), Some(3)];
 const LARGE_QUOTAS: &[Option<u64>] = &[Some(256), Some(512), None];
@@ -104,6 +107,9 @@ pub const fn errand_for_plan(purpose: PlanPurpose) -> Errand {
 /// The life with this seed, and the errand of each of its commands.
 pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     let mut rng = Rng::with_seed(seed);
+    if seed >= REAL_SEEDS && seed.is_multiple_of(BARE_HOSTS) {
+        return bare_hosts::life(rng);
+    }
     if seed >= REAL_SEEDS && seed.is_multiple_of(WRONG_REPAIRS) {
         return (wrong_repairs::story(&mut rng), Vec::new());
     }
@@ -126,6 +132,7 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     let site = Site {
         stops_slowly: seed >= REAL_SEEDS && seed % 3 == 1,
         has_idle_clients: false,
+        has_bare_hosts: false,
         poison: None,
         joins_stall: seed >= REAL_SEEDS && seed % 5 == 3,
         is_kubernetes: seed >= REAL_SEEDS && seed % 7 == 2,
@@ -200,7 +207,8 @@ impl Operator {
             let fault = self.fault();
             self.story.lines.push(Line::Fault(fault));
         }
-        if self.story.site.refreshes() && self.chance(50) {
+        let drift = if self.story.site.has_bare_hosts { 10 } else { 50 };
+        if self.story.site.refreshes() && self.chance(drift) {
             let place = self.rng.usize(..self.file.members.len());
             let host = self.file.members[place].host;
             self.cause(FaultKind::Drift, host);
@@ -259,7 +267,11 @@ impl Operator {
             }
             Errand::Add | Errand::Remove | Errand::ChangeRole => {}
             Errand::Replace => *entry = Entry { is_learner: entry.is_learner, ..new },
-            Errand::ReplaceInPlace => flags.replace = vec![name],
+            Errand::ReplaceInPlace => {
+                let host = entry.host;
+                self.may_reinstall(host);
+                flags.replace = vec![name];
+            }
             Errand::Move => (entry.host, entry.copies) = ((entry.host + 10) % 20, true),
             Errand::Readdress if self.rng.bool() => entry.peer_port = 2380 + 2390 - entry.peer_port,
             Errand::Readdress => entry.client_port = 2379 + 2479 - entry.client_port,
@@ -292,6 +304,7 @@ impl Operator {
             Errand::Destroy => flags = flags.with(Switch::Destroy).with(Switch::AllowOutage),
             Errand::Bootstrap => {
                 self.story.lines.push(Line::Erase);
+                self.file.members.clone().iter().for_each(|entry| self.may_reinstall(entry.host));
                 return Command::Apply(flags.with(Switch::Bootstrap));
             }
             Errand::ApplySaved => return Command::ApplySaved(self.rng.usize(..3)),
@@ -316,9 +329,14 @@ impl Operator {
     /// Most of the time a majority goes down first. Hosts that vanish get successors in the file.
     fn lose_quorum(&mut self, errand: Errand) -> Command {
         let kind = pick(&mut self.rng, &[FaultKind::Vanish, FaultKind::Vanish, FaultKind::Crash]);
+        let is_bare = self.story.site.has_bare_hosts;
+        let kind = if is_bare && self.chance(25) { FaultKind::Reinstall } else { kind };
+        let loses_all = is_bare && errand == Errand::Recover && self.chance(30);
         let mut places: Vec<_> = (0..self.file.members.len()).collect();
         self.rng.shuffle(&mut places);
-        places.truncate(if self.chance(80) { places.len().div_ceil(2) } else { 0 });
+        if !loses_all {
+            places.truncate(if self.chance(80) { places.len().div_ceil(2) } else { 0 });
+        }
         for place in places {
             let Entry { host, is_learner, .. } = self.file.members[place];
             self.cause(kind, host);
@@ -328,9 +346,15 @@ impl Operator {
         }
         Command::Recover(match errand {
             Errand::RecoverInPlace => Flags::default().with(Switch::InPlace),
-            _ if self.chance(25) => Flags::default().with(Switch::Backup),
+            _ if loses_all || self.chance(25) => Flags::default().with(Switch::Backup),
             _ => Flags::default(),
         })
+    }
+
+    fn may_reinstall(&mut self, host: u8) {
+        if self.story.site.has_bare_hosts && self.chance(60) {
+            self.cause(FaultKind::Reinstall, host);
+        }
     }
 
     fn cause(&mut self, kind: FaultKind, host: u8) {
@@ -352,8 +376,10 @@ impl Operator {
             .filter(|kind| DEFECTS.contains(kind) == is_defect)
             .filter(|kind| self.is_busy || *kind != FaultKind::Grow)
             .filter(|kind| *kind != FaultKind::Drift)
+            .filter(|kind| self.story.site.has_bare_hosts || *kind != FaultKind::Reinstall)
             .collect();
         let kind = match pick(&mut self.rng, &kinds) {
+            _ if self.story.site.has_bare_hosts && self.chance(15) => FaultKind::Reinstall,
             _ if self.story.site.refreshes() && self.chance(40) => FaultKind::Drift,
             FaultKind::Vanish if self.chance(60) => FaultKind::Reboot,
             kind => kind,
@@ -367,6 +393,7 @@ impl Operator {
             Target::Install => site.installs(),
             Target::BeforeStop | Target::AfterStart => site.has(HookKind::Drain),
             Target::Job | Target::Call | Target::Write => true,
+            Target::Prepare => site.prepares(),
         };
         let targets: Vec<_> = Target::iter().filter(occurs).collect();
         let accidents: Vec<_> =

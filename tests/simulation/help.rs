@@ -18,7 +18,7 @@ use etcdplan::internal::Exit;
 
 use crate::laws::Law;
 use crate::operator::{Life, Output};
-use crate::story::{Command, Entry, File, Flags, Mishap, Switch};
+use crate::story::{Command, Entry, File, Flags, Misdeed, Mishap, Switch};
 use crate::world::{Host, Power, SECOND};
 
 use chores::Chore;
@@ -58,6 +58,12 @@ impl Life {
     /// Ends the faults, and follows the help until the cluster matches the file.
     pub fn find_way_out(&mut self) {
         self.world.end_faults();
+        // The hook may fail once more, but only in a way that the driver can see.
+        let is_unseen = |it: &mut Misdeed| {
+            !self.site.reads_new_hosts()
+                && matches!(it, Misdeed::BreaksSettings | Misdeed::ReplacesBinaries)
+        };
+        self.world.next_misdeed.take_if(is_unseen);
         let is_lost = self.world.has_lost_everything();
         if is_lost {
             self.world.erase();
@@ -221,6 +227,7 @@ impl Life {
             let process =
                 host.process.as_ref().map(|process| (process.minor, &process.settings.peer_urls));
             let setup = (host.power, host.starts_at_boot, &host.defects, &host.stored);
+            let setup = (setup, host.lacks, host.unconfigured, host.has_other_ca);
             format!(
                 "{number} {} {data:?} {process:?} {} {setup:?}",
                 host.installed,
@@ -242,7 +249,12 @@ impl Life {
             "{} {cluster:?} {:?} {:?}",
             hosts.collect::<String>(),
             self.world.drained,
-            (self.cluster_id, self.passes_endpoints)
+            (
+                self.cluster_id,
+                self.passes_endpoints,
+                self.world.next_misdeed,
+                self.world.is_data_dir_named
+            )
         )
     }
 }

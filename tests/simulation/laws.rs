@@ -5,6 +5,7 @@ mod bad_changes;
 mod effects;
 mod endings;
 mod exemptions;
+mod prepare_hook;
 mod reboots;
 mod rescue;
 mod settings;
@@ -120,6 +121,7 @@ struct CommandRecord {
     /// The members whose installed etcd has failed its check.
     rejected: BTreeSet<Name>,
     has_installed: bool,
+    prepare: prepare_hook::PrepareRecord,
     /// It has taken the lock, or an alarm has kept it from that.
     has_locked: bool,
     /// A second operator has acted while it was suspended.
@@ -145,7 +147,8 @@ impl Effect<'_> {
             }
             Self::Key => Target::Write,
             Self::Hook(call) => match call.hook {
-                Hook::Prepare | Hook::Install | Hook::BeforeReboot => Target::Install,
+                Hook::Prepare => Target::Prepare,
+                Hook::Install | Hook::BeforeReboot => Target::Install,
                 Hook::BeforeStop => Target::BeforeStop,
                 Hook::AfterStart => Target::AfterStart,
             },

@@ -119,17 +119,22 @@ fn fixed_seeds_keep_the_laws() {
     // Few lives have hosts that drift, and fewer still in the middle of a command.
     let drifting = (1105..1500).filter(|seed: &u64| seed.is_multiple_of(generator::DRIFTING));
     let poisoned = (500..2500).filter(|seed: &u64| seed.is_multiple_of(generator::BAD_CHANGES));
-    assert_eq!(simulate((0..500).chain(drifting).chain(poisoned)).gaps(false), [""; 0]);
+    let bare = (500..5000).filter(|seed: &u64| seed.is_multiple_of(generator::BARE_HOSTS));
+    assert_eq!(simulate((0..500).chain(drifting).chain(poisoned).chain(bare)).gaps(false), [""; 0]);
 }
 
 #[test]
 #[ignore = "many: it needs an optimized build"]
 fn many_lives_keep_the_laws() {
     let seeds = seeds_from_environment(0..100_000);
-    let seeds = seeds.step_by(env::var("STEP").map_or(1, |step| step.parse().unwrap()));
+    let step = env::var("STEP").map_or(1, |step| step.parse().unwrap());
+    let seeds = seeds.step_by(step);
     let coverage = simulate(seeds.clone());
     println!("{} lives have kept the laws.\n\n{coverage}", seeds.count());
-    assert_eq!(coverage.gaps(true), [""; 0]);
+    // A step selects one kind of life, which cannot cover everything.
+    if step == 1 {
+        assert_eq!(coverage.gaps(true), [""; 0]);
+    }
 }
 
 /// Each of these stories has once broken a law. `STORY=FILE` prints what happens in the stories of another file.

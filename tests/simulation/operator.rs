@@ -4,6 +4,7 @@ mod convergence;
 mod handover;
 mod inputs;
 mod output;
+mod prepare_hook;
 mod revert;
 mod review;
 mod second;
@@ -81,6 +82,7 @@ impl Life {
     pub fn new(story: &Story) -> Self {
         let mut world = World::new(&story.file);
         world.joins_stall = story.site.joins_stall;
+        world.has_bare_hosts = story.site.has_bare_hosts;
         world.poison = story.site.poison;
         if story.site.is_kubernetes {
             world.add_api_servers();
@@ -127,6 +129,7 @@ impl Life {
                 }
                 self.world.pass(6 * SECOND);
             }
+            Line::NextPrepare(misdeed) => self.world.next_misdeed = Some(*misdeed),
             Line::Erase => self.world.erase(),
         }
         if let Some(disaster) = self.world.disasters.pop() {
@@ -146,7 +149,9 @@ impl Life {
         }
         // The manual has the operator provide an older etcd only for a way back that is still open, or a downgrade.
         if self.site.installs() {
-            self.world.install_on_spare_hosts(file.minor);
+            if !self.site.prepares() {
+                self.world.install_on_spare_hosts(file.minor);
+            }
         } else if file.minor != self.file.minor {
             self.world.install_everywhere(file.minor);
         }
@@ -154,6 +159,10 @@ impl Life {
     }
 
     pub fn run(&mut self, command: &Command, mishap: Option<Mishap>) {
+        if self.site.prepares() {
+            self.check_id_ignores_hosts(command);
+        }
+        let must_continue = mishap.is_some_and(|it| self.only_interrupts_prepare(command, it));
         let had_no_leader = self.world.leader().is_none();
         self.judge.begin_command(&self.world);
         let could_record = self.world.takes_writes();
@@ -185,8 +194,12 @@ impl Life {
             }
             self.check_id_refuses();
         }
-        self.last = Some((command.clone(), output));
+        self.world.refuses_connections_until = Duration::ZERO;
         self.world.pass(6 * SECOND);
+        if must_continue {
+            self.check_same_command_continues(command, &output);
+        }
+        self.last = Some((command.clone(), output));
     }
 
     pub fn status(&mut self) -> Output {
@@ -454,6 +467,7 @@ impl Life {
             scene: scene.clone(),
             cluster: topology.cluster.id,
             known: (!self.passes_endpoints).then(in_file),
+            has_new_connections: false,
         }
     }
 
@@ -476,7 +490,7 @@ impl Life {
         let (install, drain) =
             (program(self.site.installs()), program(self.site.has(HookKind::Drain)));
         let hooks = json!({ "install": install, "beforeStop": drain,
-            "beforeReboot": install, "afterStart": drain });
+            "beforeReboot": install, "afterStart": drain, "prepare": program(self.site.prepares()) });
         let extra_policy = ExtraPolicy {
             removes_failed_joins: self.site.policies.contains(&Policy::RemoveFailedJoins),
             allows_restart_outage: self.site.policies.contains(&Policy::AllowOutage),

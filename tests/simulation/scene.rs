@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use etcdplan::internal::PlanDocument;
+use etcdplan::internal::{HostSection, PlanDocument};
 use etcdplan::topology::Topology;
 use etcdplan::url::Url;
 use tokio::sync::watch;
@@ -36,6 +36,8 @@ pub struct State {
     pub shown: Option<Rc<PlanDocument>>,
     /// The file that is planned, if its driver probes the hosts.
     pub probed_file: Option<Rc<Topology>>,
+    /// What the last check of the hosts has found, in the lives that read new hosts.
+    pub checked: Option<HostSection>,
     /// Where the members answered in the last observation.
     pub endpoints: BTreeSet<Url>,
     /// When this command took the lock, and when it last renewed it.
@@ -60,6 +62,7 @@ impl Scene {
             site: site.clone(),
             shown: None,
             probed_file: None,
+            checked: None,
             endpoints: BTreeSet::new(),
             lease: None,
             interrupts: watch::Sender::new(0),
@@ -172,7 +175,11 @@ impl State {
         {
             mishap.moment = Moment::After;
         }
-        self.mishap.take_if(|mishap| mishap.nth == 0)
+        let mishap = self.mishap.take_if(|mishap| mishap.nth == 0)?;
+        if target == Target::Prepare {
+            self.judge.coverage.count_blow_in_prepare(mishap.blow);
+        }
+        Some(mishap)
     }
 
     fn shortest_sleep(&self, asked: Duration) -> Duration {

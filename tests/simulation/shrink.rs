@@ -86,9 +86,12 @@ fn simpler_lines(line: &Line, first: &File) -> Vec<Line> {
                 .chain(commands.into_iter().map(|command| Line::Run(command, *mishap)))
                 .collect()
         }
-        Line::Fault(_) | Line::Repair(_) | Line::Erase | Line::Revert | Line::Handover => {
-            Vec::new()
-        }
+        Line::Fault(_)
+        | Line::Repair(_)
+        | Line::NextPrepare(_)
+        | Line::Erase
+        | Line::Revert
+        | Line::Handover => Vec::new(),
     }
 }
 

@@ -44,6 +44,8 @@ pub struct Site {
     pub is_kubernetes: bool,
     /// Whether the first process of a member that joins answers no client for 7 s.
     pub joins_stall: bool,
+    /// Whether a host that has never had a member lacks etcd, its unit and its certificate.
+    pub has_bare_hosts: bool,
     pub poison: Option<Poison>,
 }
 
@@ -91,6 +93,31 @@ pub enum HookKind {
     Package,
     /// `beforeStop` drains a member, and `afterStart` puts it back.
     Drain,
+    /// The `prepare` hook sets up its own host.
+    Prepare,
+    /// The `prepare` hook sets up every host of the file that lacks something.
+    Playbook,
+}
+
+/// `next-prepare replaces-ca`: what the next call of the `prepare` hook does besides its work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, EnumString, EnumIter)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Misdeed {
+    ForgetsCertificate,
+    /// An unconfigured etcd runs on its host, as after the installation of a package.
+    LeavesEtcdRunning,
+    /// The running members get another stored heartbeat.
+    EditsSettings,
+    /// They get a stored variable on which etcd exits.
+    BreaksSettings,
+    /// They get the binary of another minor version, and are not restarted.
+    ReplacesBinaries,
+    /// They get the file of another CA.
+    ReplacesCa,
+    /// The run's new connections fail for 5 s.
+    DelaysConnections,
+    /// They fail for longer than the run waits.
+    BreaksConnections,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString, EnumIter)]
@@ -137,6 +164,7 @@ pub enum Line {
     Run(Command, Option<Mishap>),
     Fault(Fault),
     Repair(Repair),
+    NextPrepare(Misdeed),
     /// The operator ends every etcd, and deletes all data.
     Erase,
     /// A different operator reverts the last edit of the file, applies it, and follows at most one hint.
@@ -241,6 +269,7 @@ pub enum Target {
     Call,
     /// One of etcdplan's keys is written or deleted.
     Write,
+    Prepare,
 }
 
 /// `reboot 2`: what happens to a host. `fill` and `grow` ignore the host.
@@ -277,6 +306,8 @@ pub enum FaultKind {
     BadSetting,
     /// Somebody edits the stored heartbeat. etcd gets it at its next start.
     Drift,
+    /// The host gets a new operating system, and is bare.
+    Reinstall,
 }
 
 /// `delete-data 2`: what somebody does on a host without etcdplan, as guides and forums suggest.
@@ -331,6 +362,15 @@ impl Site {
 
     pub fn refreshes(&self) -> bool {
         self.policies.contains(&Policy::Refresh)
+    }
+
+    pub fn prepares(&self) -> bool {
+        self.has(HookKind::Prepare) || self.has(HookKind::Playbook)
+    }
+
+    /// Whether the driver finds out what a new host lacks, as `ssh` does.
+    pub fn reads_new_hosts(&self) -> bool {
+        self.has_bare_hosts && self.refreshes()
     }
 
     pub fn installs(&self) -> bool {

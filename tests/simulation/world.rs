@@ -3,6 +3,7 @@
 //! Raft is reduced to its result: a leader with a majority commits at once, on all members that run.
 
 pub mod api_servers;
+pub mod bare_hosts;
 pub mod client;
 pub mod driver;
 mod facts;
@@ -23,7 +24,9 @@ use etcdplan::survey::ListedMember;
 use etcdplan::topology::Topology;
 use etcdplan::url::Urls;
 
-use crate::story::{Fault, FaultKind, File, Poison};
+use crate::story::{Fault, FaultKind, File, Misdeed, Poison};
+
+use bare_hosts::{Lack, Unconfigured};
 
 pub use raft::{Lock, Replica};
 
@@ -64,6 +67,12 @@ pub struct World {
     /// Whether each member that joins gets a snapshot, and then stalls.
     pub joins_stall: bool,
     pub poison: Option<Poison>,
+    /// Whether a host that nothing has touched yet is bare.
+    pub has_bare_hosts: bool,
+    /// Whether the file has `host.dataDir`. Otherwise a probe must guess that path on a bare host.
+    pub is_data_dir_named: bool,
+    pub next_misdeed: Option<Misdeed>,
+    pub refuses_connections_until: Duration,
     /// When the hosts' clocks jump a minute ahead, which changes the start time that each process reports.
     pub clock_steps_at: Option<Duration>,
     /// How long an inhibitor delays each requested reboot.
@@ -94,6 +103,12 @@ pub struct Host {
     pub goes_down_at: Option<Duration>,
     pub boots_at: Option<Duration>,
     pub installed: u16,
+    pub lacks: Option<Lack>,
+    pub unconfigured: Option<Unconfigured>,
+    /// Whether a `prepare` hook has replaced its CA file.
+    pub has_other_ca: bool,
+    /// The minor version that a `prepare` hook for another host has found here, and the one that it has left.
+    pub replaced_binary: Option<(u16, u16)>,
     /// Whether the hook `install` has put that version there, and not a person.
     pub is_installed_by_hook: bool,
     /// When the hook has run, unless a later process has served.
@@ -253,8 +268,9 @@ impl World {
     }
 
     pub fn host(&mut self, number: u8) -> &mut Host {
-        let installed = self.usual_minor;
-        self.hosts.entry(number).or_insert_with(|| Host { installed, ..Host::default() })
+        let (installed, lacks) =
+            (self.usual_minor, self.has_bare_hosts.then_some(Lack::Everything));
+        self.hosts.entry(number).or_insert_with(|| Host { installed, lacks, ..Host::default() })
     }
 
     /// A person installs a version on every host, also on those that are off or not used yet.
@@ -293,6 +309,10 @@ impl World {
                 (host.goes_down_at, host.boots_at) = (None, None);
             }
             FaultKind::Vanish => *host = Host { power: Power::Gone, ..Host::default() },
+            FaultKind::Reinstall => {
+                let (installed, boots) = (host.installed, host.boots + 1);
+                *host = Host { installed, boots, lacks: Some(Lack::Everything), ..Host::default() };
+            }
             FaultKind::OddFlag => {
                 let runs = host.process.as_ref().map(|process| process.minor);
                 host.only_minor = runs.filter(|minor| *minor == host.installed).or(host.only_minor);
@@ -331,6 +351,7 @@ impl World {
             host.poisoning = <_>::default();
             (host.only_minor, host.gives_no_hash) = (None, false);
             host.defects.clear();
+            host.put_binary_back();
         }
         for host in self.hosts.keys().copied().collect::<Vec<_>>() {
             self.suffer(Fault { kind: FaultKind::On, host });
@@ -344,6 +365,7 @@ impl World {
             (host.process, host.untried_since) = (None, None);
             (host.installed, host.is_installed_by_hook) = (self.usual_minor, false);
             (host.data, host.aside, host.starts_at_boot) = (None, None, false);
+            (host.unconfigured, host.replaced_binary) = (None, None);
         }
         self.drained.clear();
         self.backups.clear();

@@ -62,7 +62,7 @@ pub(super) fn mishap(rng: &mut Rng) -> Mishap {
     Mishap {
         blow: Blow::Accident(pick(rng, &[CtrlC, CtrlCTwice, Fail, Hang, Kill, Kill, Slow])),
         moment: pick(rng, &[Moment::Before, Moment::After]),
-        target: pick(rng, &Target::iter().collect::<Vec<_>>()),
+        target: pick(rng, &Target::iter().filter(|it| *it != Target::Prepare).collect::<Vec<_>>()),
         nth: pick(rng, &[1, 1, 1, 2, 3]),
     }
 }

@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use etcdplan::member::ClusterId;
+use etcdplan::text::Text;
 use etcdplan::url::Urls;
 
 use crate::help::reading::{NothingToDo, Reader};
 use crate::operator::Life;
 use crate::story::{Entry, Fault, FaultKind, MINORS};
+use crate::world::bare_hosts::Unconfigured;
 use crate::world::{Host, NETWORK, Power, Wal};
 
 /// The numbers are those of hosts.
@@ -19,6 +21,9 @@ pub(super) enum Chore {
         host: u8,
         minor: u16,
     },
+    /// Does the work of the `prepare` hook.
+    SetUp(u8),
+    PutCaBack(u8),
     StopForGood(u8),
     MoveDataAway(u8),
     PowerOn(u8),
@@ -30,6 +35,7 @@ pub(super) enum Chore {
     NameCluster(ClusterId),
     ForgetClusterId,
     PassEndpoints,
+    NameDataDir,
 }
 
 /// Without a result, there is nothing that the operator could do.
@@ -62,6 +68,11 @@ const WORK: &[Work] = &[
     (&["does not start with that value"], |it| {
         it.on_each_host(|host| Chore::Mend(host, FaultKind::BadSetting))
     }),
+    (&["set all of that up", "install etcd as on the other", "put the file at that path"], |it| {
+        it.on_each_host(Chore::SetUp)
+    }),
+    (&["the member's data: `host.dataDir`"], |_| vec![Chore::NameDataDir]),
+    (&["put the old CA"], |it| it.on_each_host(Chore::PutCaBack)),
     (&["delete these ids"], |_| vec![Chore::ForgetClusterId]),
     (&["install etcd 3", "on its host with etcd"], |it| it.install(it.minor())),
     (&["install the file's etcd version"], |it| it.install(Some(it.life.file.minor))),
@@ -80,7 +91,7 @@ const WORK: &[Work] = &[
         let running = it.world().hosts.iter().filter(|(_, host)| host.process.is_some());
         running.map(|(number, _)| Chore::Start(*number)).collect()
     }),
-    (&["move it away", "data away", "to another place", "`mv "], |it| {
+    (&["move it away", "data away", "move the data out", "to another place", "`mv "], |it| {
         it.of_strangers(Chore::MoveDataAway)
     }),
 ];
@@ -100,6 +111,11 @@ impl Reader<'_> {
         }
         for (_, work) in WORK.iter().filter(|(phrases, _)| self.says(phrases)) {
             all.extend(Some(work(self)).filter(|chores| !chores.is_empty()).ok_or(NothingToDo)?);
+        }
+        // The next help is the second half of this one.
+        let renames = |help: &Text| help.as_str().starts_with("then rename the data");
+        if self.says(&["if nobody needs that data, on"]) && self.finding.help.iter().any(renames) {
+            all.extend(self.on_each_host(Chore::MoveDataAway));
         }
         Ok(all)
     }
@@ -138,6 +154,9 @@ impl Reader<'_> {
     /// the operator's first choice.
     fn etcd_that_starts(self, number: u8) -> Option<Chore> {
         let (world, host) = (self.world(), &self.world().hosts[&number]);
+        if host.lacks.is_some() {
+            return Some(Chore::SetUp(number));
+        }
         let starts = |minor: &u16| {
             let fits = |cluster: u16| (cluster..=cluster + 1).contains(minor);
             Host { installed: *minor, ..host.clone() }.check_starts().is_ok()
@@ -154,7 +173,9 @@ impl Reader<'_> {
             self.world().hosts.get(number).is_some_and(|host| {
                 let newest = self.world().newest().map(|replica| replica.cluster);
                 let is_old = host.aside.iter().any(|data| Some(data.replica.cluster) != newest);
-                let has_data = host.data.is_some() || (is_old && self.finding.code == "E0487");
+                let has_data = host.data.is_some()
+                    || host.unconfigured.is_some()
+                    || (is_old && self.finding.code == "E0487");
                 host.power == Power::On && has_data && !self.is_member(host)
             })
         };
@@ -187,14 +208,17 @@ impl Life {
                 let host = self.world.host(host);
                 (host.installed, host.is_installed_by_hook) = (minor, false);
             }
+            Chore::SetUp(host) => self.world.host(host).set_up(self.file.minor),
+            Chore::PutCaBack(host) => self.world.host(host).has_other_ca = false,
             Chore::StopForGood(host) => {
                 let host = self.world.host(host);
+                host.unconfigured = host.unconfigured.and(Some(Unconfigured::Stopped));
                 (host.process, host.starts_at_boot) = (None, false);
             }
             Chore::MoveDataAway(host) => {
                 self.do_chore(Chore::StopForGood(host));
                 let host = self.world.host(host);
-                if host.data.take().is_none() {
+                if host.unconfigured.take().is_none() && host.data.take().is_none() {
                     host.aside = None;
                 }
             }
@@ -221,6 +245,7 @@ impl Life {
                     self.world.strays.extend(self.world.first_cluster());
                 }
             }
+            Chore::NameDataDir => self.world.is_data_dir_named = true,
             Chore::PassEndpoints => self.passes_endpoints = true,
             Chore::ForgetClusterId => self.cluster_id = None,
         }

@@ -4,7 +4,7 @@ use etcdplan::survey::ListedMember;
 
 use crate::help::commands::is_change;
 use crate::help::reading::Reader;
-use crate::story::Command;
+use crate::story::{Command, Switch};
 use crate::world::{Host, NETWORK, Power, Settings, Wal, host_number};
 
 /// How a help begins that has a condition, a purpose, or a time.
@@ -20,6 +20,7 @@ const NOT_NOW: &[&str] = &[
     "once the member is back",
     "before the first step",
     "to see why",
+    "find the cause: `etcdplan doctor",
     "if that is not intended",
     "to see how to ",
     "run this command again",
@@ -46,6 +47,7 @@ const NEVER: &[&str] = &[
 /// The operator has the time to wait, and accepts what the help says that it costs.
 const ALWAYS: &[&str] = &[
     "if the problem is resolved",
+    "once that is resolved",
     "if this change is still wanted",
     "if the other apply has crashed",
     "if that apply is no longer running",
@@ -79,6 +81,12 @@ const CONDITIONS: &[Condition] = &[
     (ALWAYS, |_| true),
     (&["if its data is lost", "if it is lost"], |it| !it.members().iter().all(|m| it.has_data(m))),
     (&["if their data is lost", "if a majority is lost"], |it| !it.has_majority_its_data()),
+    // A bootstrap whose first member has not started has lost nothing.
+    (&["if a majority is lost"], |it| {
+        let bootstraps =
+            matches!(it.command, Command::Apply(flags) if flags.has(Switch::Bootstrap));
+        !bootstraps || it.world().newest().is_some()
+    }),
     (&["if the file omits members that are down"], |it| {
         it.world().newest().is_some_and(|all| all.voters().count() > it.life.file.members.len())
     }),

@@ -55,7 +55,7 @@ impl Judge {
                 self.before_wipe(job, plan, world, site);
                 self.before_start(job, plan, world, site);
             }
-            Effect::Hook(call) => self.before_hook(call, plan, world),
+            Effect::Hook(call) => self.before_hook(call, plan, world, site),
             Effect::Reboot(job) => {
                 let step = &plan.steps[job.step.unwrap() - 1];
                 self.require(
@@ -76,6 +76,7 @@ impl Judge {
         let kind = StepKind::of(action);
         self.coverage.count_step(kind, plan.purpose());
         self.check_is_current(kind, plan, world);
+        self.check_is_prepared(action, plan, world, site);
         let Some(step) = plan.steps.iter().find(|step| step.action == *action) else {
             return self.check_alternative(action, plan);
         };
@@ -371,16 +372,13 @@ impl Judge {
         );
     }
 
-    fn before_hook(
-        &mut self,
-        HookCall { hook, version, start, .. }: &HookCall,
-        plan: &PlanDocument,
-        world: &World,
-    ) {
+    fn before_hook(&mut self, call: &HookCall, plan: &PlanDocument, world: &World, site: &Site) {
+        let HookCall { hook, version, start, .. } = call;
+        self.before_any_hook(*hook, plan);
         let mut own = plan.steps.iter().filter(|step| step.action.member == start.member);
         let is_shown = plan.steps_with(*hook).any(|step| step.action.member == start.member);
         match hook {
-            Hook::Prepare => unreachable!("no life has this hook"),
+            Hook::Prepare => self.before_prepare(call, plan, world, site),
             // A member that was down in the plan may be back, and a run that ends early puts its member back too.
             Hook::BeforeStop => {
                 self.require(

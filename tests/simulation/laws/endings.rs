@@ -30,6 +30,7 @@ impl Judge {
         }
         self.check_bad_change(plan, output, world);
         self.check_reason_to_stop(output);
+        self.check_prepare_is_reported(output);
         self.check_api_servers_after(plan, output, world);
         let cannot_restart = |(_, host): &(&ListedMember, &Host)| {
             host.is_installed_by_hook && host.process.is_some() && host.check_starts().is_err()

@@ -87,7 +87,7 @@ impl Life {
         })
     }
 
-    fn hosts_match_record(&self) -> bool {
+    pub(super) fn hosts_match_record(&self) -> bool {
         members(&self.world).all(|(member, host)| {
             let Some((process, stored)) = host.process.as_ref().zip(host.stored.as_ref()) else {
                 return false;

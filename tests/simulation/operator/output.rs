@@ -27,6 +27,8 @@ pub struct Output {
     pub is_upkeep: bool,
     /// The printed command that continues keeps its `--replace`.
     pub needs_replace: bool,
+    /// No step was announced after the last call of the `prepare` hook.
+    pub ends_at_prepare: bool,
     pub(super) done: usize,
     actions: Vec<String>,
 }
@@ -90,6 +92,7 @@ impl Output {
 
 impl Notices for Output {
     fn say(&mut self, line: Text) {
+        self.ends_at_prepare |= line.as_str().starts_with("running the `prepare` hook");
         self.lines.push(line.as_str().to_owned());
         self.actions.push(format!("  {}", line.as_str()));
     }
@@ -103,7 +106,10 @@ impl Operator for Output {
     fn show(&mut self, event: Event<'_>) {
         match event {
             Event::Look(done, _) => self.done = done,
-            Event::Act(action) => self.actions.push(format!("  {action}")),
+            Event::Act(action) => {
+                self.ends_at_prepare = false;
+                self.actions.push(format!("  {action}"));
+            }
             Event::Output(line) => self.say(line.clone()),
             Event::Script(_) | Event::Answer(_) | Event::Wait(_) | Event::End(_) => {}
         }

@@ -138,6 +138,7 @@ impl Cluster {
             FaultKind::NoHash
             | FaultKind::Grow
             | FaultKind::Drift
+            | FaultKind::Reinstall
             | FaultKind::FullDisk
             | FaultKind::ReadOnly
             | FaultKind::Unmounted

@@ -215,6 +215,7 @@ impl RealLife {
         let hooks = site.hooks.iter().map(|hook| match hook {
             HookKind::Install => "install: [bin/hook, install]",
             HookKind::Package => "install: [bin/hook, package]",
+            HookKind::Prepare | HookKind::Playbook => unreachable!("no real life has bare hosts"),
             HookKind::Drain => {
                 "beforeStop: [bin/hook, beforeStop], afterStart: [bin/hook, afterStart]"
             }

@@ -26,6 +26,9 @@ impl Display for Story {
         if let Some(Poison { source, symptom, seconds }) = self.site.poison {
             write!(f, " poison={source}/{symptom}/{seconds}")?;
         }
+        if self.site.has_bare_hosts {
+            f.write_str(" hosts=bare")?;
+        }
         if self.site.is_kubernetes {
             f.write_str(" clients=kubernetes")?;
         }
@@ -59,6 +62,7 @@ impl FromStr for Story {
                     site.policies = list.split(',').map(parsed).collect::<Result<_, _>>()?;
                 }
                 Some(("poison", poison)) => site.poison = Some(poison.parse()?),
+                Some(("hosts", "bare")) => site.has_bare_hosts = true,
                 Some(("joins", "stall")) => site.joins_stall = true,
                 Some(("stops", "slow")) => site.stops_slowly = true,
                 Some(("clients", "kubernetes")) => site.is_kubernetes = true,
@@ -162,6 +166,7 @@ impl Display for Line {
             }
             Self::Fault(fault) => fault.fmt(f),
             Self::Repair(Repair { kind, host }) => write!(f, "{kind} {host}"),
+            Self::NextPrepare(misdeed) => write!(f, "next-prepare {misdeed}"),
             Self::Revert => f.write_str("revert"),
             Self::Handover => f.write_str("handover"),
             Self::Erase => f.write_str("erase"),
@@ -175,6 +180,9 @@ impl FromStr for Line {
     fn from_str(text: &str) -> Result<Self, String> {
         if let Some(file) = text.strip_prefix("file ") {
             return file.parse().map(Self::File);
+        }
+        if let Some(misdeed) = text.strip_prefix("next-prepare ") {
+            return parsed(misdeed).map(Self::NextPrepare);
         }
         if text == "handover" {
             return Ok(Self::Handover);

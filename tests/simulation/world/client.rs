@@ -44,6 +44,8 @@ pub struct Client {
     pub cluster: Option<ClusterId>,
     /// The client URLs in the file. `None`: the operator or the disks name every address.
     pub known: Option<Rc<BTreeSet<Url>>>,
+    /// Whether it has connected only after a `prepare` hook.
+    pub has_new_connections: bool,
 }
 
 /// A member that answers.
@@ -144,7 +146,7 @@ impl Etcd for Client {
     }
 
     async fn with_new_connections(&self) -> Result<Self, Finding> {
-        Ok(self.clone())
+        Ok(Self { has_new_connections: true, ..self.clone() })
     }
 
     fn take_connections(&self, _: Self) {}
@@ -160,7 +162,9 @@ impl Etcd for Client {
                         .as_ref()
                         .is_none_or(|known| answer.at(known) || answer.at(&state.endpoints))
             };
-            if !state.world.hosts.values().filter_map(Answer::of).any(is_asked) {
+            let is_refused =
+                self.has_new_connections && state.world.now < state.world.refuses_connections_until;
+            if is_refused || !state.world.hosts.values().filter_map(Answer::of).any(is_asked) {
                 return Err(vec![no_answer()]);
             }
             let seen = state.world.observe(self.cluster)?;

@@ -12,7 +12,7 @@ use etcdplan::internal::{
     HostReport, HostSection, HostSettings, InspectedData, Inspection, Job, JobKind, MemberSites,
     OnCopy, PlanDocument, PlanPurpose, ProcessIds, Recording, Say, SettingsBase, StartOriginals,
     StoredState, UnstartedRestore, V2Keys, check_before_start, check_disks_are_empty, check_owner,
-    review_findings,
+    review_as_over_ssh, review_findings,
 };
 use etcdplan::machines::Script;
 use etcdplan::member::{ClusterId, Health, MemberId, Name};
@@ -26,6 +26,7 @@ use crate::laws::{Effect, warns_of_lost_writes};
 use crate::scene::{Failed, Scene, State};
 use crate::story::{Driver, HookKind, Site, release};
 use crate::world::api_servers::Pod;
+use crate::world::bare_hosts::{Lack, Unconfigured};
 use crate::world::{
     Data, HEARTBEAT, Host, NETWORK, Power, QUOTA, Replica, SECOND, Settings, Wal, World,
     host_number, in_effect,
@@ -49,7 +50,7 @@ fn foreign_data(number: u8) -> Finding {
 }
 
 impl World {
-    fn reach(&mut self, address: &str) -> Result<&mut Host, Finding> {
+    pub(super) fn reach(&mut self, address: &str) -> Result<&mut Host, Finding> {
         let host = self.host(host_number(address));
         if host.power == Power::On {
             Ok(host)
@@ -64,6 +65,11 @@ impl World {
         if is_probed && host.is_data_hidden() {
             return Ok(None);
         }
+        if let Some(data) = host.unconfigured_data() {
+            let runs = host.unconfigured == Some(Unconfigured::Runs);
+            let state = if runs { DiskState::Runs } else { DiskState::Stopped };
+            return Ok(Some(inspection(&data, state)));
+        }
         let (state, data) = match (&host.process, &host.data, &host.aside) {
             (Some(_), Some(data), _) => (DiskState::Runs, data),
             (None, Some(data), _) => (DiskState::Stopped, data),
@@ -77,6 +83,19 @@ impl World {
                 host.aside.as_ref().map(|old| inspection(old, DiskState::PutAside).into());
         }
         Ok(Some(found))
+    }
+
+    /// Reaches a host on which a job is to put data, or start etcd.
+    fn reach_to_use(&mut self, address: &str) -> Result<&mut Host, Finding> {
+        let host = self.reach(address)?;
+        if host.lacks == Some(Lack::Everything) {
+            return Err(failed(&format!("`{address}` has no etcd"))
+                .help("set all of that up on the host, and run the same command again"));
+        }
+        if host.unconfigured.is_some() {
+            return Err(foreign_data(host_number(address)));
+        }
+        Ok(host)
     }
 
     fn inherit_quota(&mut self, job: &Job, site: &Site) {
@@ -105,7 +124,7 @@ impl World {
     fn start(&mut self, job: &Job, site: &Site, live: &Observation) -> Result<(), Finding> {
         let driver = site.driver;
         let number = host_number(&job.place().host);
-        let host = self.reach(&job.place().host)?;
+        let host = self.reach_to_use(&job.place().host)?;
         let is_removed = |data: &mut Data| {
             data.replica.cluster == live.cluster_id
                 && live.standing().has_quorum()
@@ -150,7 +169,7 @@ impl World {
 
     fn move_data(&mut self, job: &Job, from: &str, to: &str) -> Result<(), Finding> {
         self.stop(job, from)?;
-        let is_there = self.reach(to)?.data.as_ref().is_some_and(|data| is_own(job, data));
+        let is_there = self.reach_to_use(to)?.data.as_ref().is_some_and(|data| is_own(job, data));
         if self.reach(to)?.process.is_some() && !is_there {
             return Err(failed("a process is still using the data"));
         }
@@ -194,7 +213,7 @@ impl World {
             Origin::Log => None,
         };
         let generation = self.newest().map_or(0, |replica| replica.generation) + 1;
-        let host = self.reach(&at.host)?;
+        let host = self.reach_to_use(&at.host)?;
         if let JobKind::InPlace(_) = job.kind {
             return force_new_cluster(host, job, may_lack_writes);
         }
@@ -374,11 +393,12 @@ impl State {
         }
     }
 
-    fn hook(&mut self, HookCall { hook, version, start, .. }: &HookCall) -> Result<(), Finding> {
+    fn hook(&mut self, call: &HookCall) -> Result<(), Finding> {
+        let HookCall { hook, version, start, .. } = call;
         // A hook knows a member by the name that its etcd has.
         let name: Name = start.settings()["ETCD_NAME"].as_str().into();
         match hook {
-            Hook::Prepare => unreachable!("no life has this hook"),
+            Hook::Prepare => self.world.prepare(call, &self.site)?,
             Hook::BeforeStop => _ = self.world.drained.insert(name),
             Hook::AfterStart => _ = self.world.drained.remove(&name),
             Hook::BeforeReboot => {
@@ -541,7 +561,12 @@ impl HostOperations for Machines {
         }
         // A review takes longer than the rest of a command, so sound worlds go without.
         self.0.with(|state| {
-            if state.world.was_meddled_with || state.site.refreshes() {
+            if state.site.reads_new_hosts() {
+                let facts = state.world.facts_of_all(&plan.topology, Some(&plan.base));
+                let (found, checked) = review_as_over_ssh(plan, facts);
+                findings.extend(found);
+                state.checked = Some(checked);
+            } else if state.world.was_meddled_with || state.site.refreshes() {
                 let facts = state.world.facts_of_all(&plan.topology, Some(&plan.base));
                 findings.extend(review_findings(plan, &facts));
             } else if state.world.hosts.values().any(|host| !host.defects.is_empty()) {
@@ -552,7 +577,7 @@ impl HostOperations for Machines {
     }
 
     fn checked(&self) -> Option<HostSection> {
-        None
+        self.0.with(|state| state.checked.clone())
     }
 
     fn next_quotas(&self) -> BTreeMap<Name, Size> {
@@ -640,12 +665,17 @@ impl HostOperations for Machines {
 
     async fn run_hook(
         &self,
-        _: &PlanDocument,
+        plan: &PlanDocument,
         call: &HookCall,
         limit: Duration,
         _: &mut Say<'_>,
     ) -> Result<(), Finding> {
+        let before = (call.hook == Hook::Prepare).then(|| self.0.with(|state| state.world.clone()));
         let done = self.0.effect(Effect::Hook(call), limit, |state| state.hook(call)).await;
+        if let Some(before) = before {
+            let succeeded = matches!(done, Ok(Ok(())));
+            self.0.with(|it| it.judge.after_prepare(succeeded, plan, &before, &it.world, &it.site));
+        }
         self.0.sleep(SECOND / 2).await;
         let message = format!("the `{}` hook failed for {}", call.hook, call.start.member);
         done.ok().and_then(Result::ok).ok_or_else(|| Finding::error("E0438", message))

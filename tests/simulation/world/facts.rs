@@ -1,5 +1,6 @@
 //! What a probe finds on the simulated hosts, in the JSON of a recording.
 
+mod bare_hosts;
 mod reports;
 
 use etcdplan::internal::{Job, MemberSites, PlanDocument};

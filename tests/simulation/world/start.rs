@@ -26,6 +26,9 @@ impl World {
     fn start_process(&mut self, number: u8) -> Result<(), &'static str> {
         let host = self.host(number);
         let (settings, minor) = (host.stored.clone().ok_or("etcd is not set up")?, host.installed);
+        if host.lacks.is_some() {
+            return Err("open /etc/etcd/ca.crt: no such file or directory");
+        }
         host.check_starts()?;
         host.check_defects()?;
         if host_number(settings.peer_urls.first_host()) != number {

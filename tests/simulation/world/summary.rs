@@ -19,6 +19,7 @@ impl fmt::Display for World {
 impl fmt::Display for Host {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "3.{} is installed", self.installed)?;
+        self.lacks.iter().try_for_each(|lack| write!(f, ", lacks {lack:?}"))?;
         if let Some(process) = &self.process {
             write!(f, ", 3.{} runs with the leader {:?}", process.minor, process.leader)?;
         }

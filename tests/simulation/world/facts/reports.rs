@@ -47,6 +47,9 @@ impl World {
                 let host = &self.hosts[&host_number(address)];
                 (report["facts"], report["lastStart"]) =
                     (self.all_facts(host, address), host.last_start());
+                if self.has_bare_hosts {
+                    host.add_setup(&mut report["facts"], self.is_data_dir_named);
+                }
             } else {
                 report["failure"] =
                     json!(Finding::error("E0510", format!("`{address}`: ssh: No route to host")));
