@@ -31,10 +31,11 @@ class Cluster:
     def file(self, value: int) -> str:
         member = json.dumps([str(HERE / "member"), str(self.folder)])[:-1]
         members = [self.entry(0, "voter")] + [self.entry(value, "learner")] * (value > 0)
+        hooks = f"hooks: {{ prepare: {member}, prepare] }}\n" if (self.folder / "prepared").exists() else ""
         return (
             f"# {value}\napiVersion: etcdplan/v1\ncluster: {{ name: {self.name} }}\n"
             f"driver: {{ kind: exec, exec: {{ start: {member}, start], stop: ['true'] }} }}\n"
-            f"members:\n{''.join(members)}"
+            f"{hooks}members:\n{''.join(members)}"
         )
 
     def entry(self, number: int, role: str) -> str:
@@ -76,6 +77,13 @@ class Cluster:
             number = int(learner["peerURLs"][0].removesuffix(":2380").rsplit(".", 1)[1]) - 10
             return number if learner.get("name") else -number
         return 0
+
+    def make_new_hosts_bare(self) -> None:
+        """From now on, a member starts only after the `prepare` hook, which later files have."""
+        (self.folder / "prepared").touch()
+
+    def prepared(self) -> list[str]:
+        return (self.folder / "prepared").read_text().split()
 
     def is_sick(self) -> bool:
         return (self.folder / "sick").exists()

@@ -1,4 +1,4 @@
-"""Reverts in staging only, against the scripts in action/. etcdplan and etcd must be on the PATH."""
+"""Fixed stories of rollouts, against the scripts in action/. etcdplan and etcd must be on the PATH."""
 
 import tempfile
 import unittest
@@ -29,13 +29,32 @@ class Story(Sequence):
         return "\n".join(comment.body for comment in self.forge.requests[number - 1].comments)
 
 
-class Reverts(unittest.TestCase):
+class StoryTest(unittest.TestCase):
     def story(self, layout: str) -> Story:
         story = Story(list(LAYOUTS).index(layout), Path(self.enterContext(tempfile.TemporaryDirectory())))
         for cluster in story.clusters.values():
             self.addCleanup(cluster.kill)
             cluster.start()
         return story
+
+
+class BareHosts(StoryTest):
+    def test_a_merged_request_prepares_the_host_and_replaces_a_member(self) -> None:
+        story = self.story("one job")
+        staging = story.clusters["staging"]
+        story.start(story.merged(staging=1))
+        staging.make_new_hosts_bare()
+
+        run = story.merged(staging=2)
+        self.assertIn("runs the `prepare` hook for `m2`", story.comments(2))
+        self.assertEqual(staging.prepared(), [])
+        story.start(run)
+        self.assertEqual((staging.prepared(), staging.value()), (["m2"], 2))
+        self.assertIn("Applied", story.comments(2))
+
+
+class Reverts(StoryTest):
+    """A change is reverted in staging only."""
 
     def assert_held(self, story: Story) -> None:
         self.assertIn(HELD, story.last_log)
