@@ -1,7 +1,7 @@
 //! The steps that make the members match the file: joins, removals, moves, restarts and upgrades.
 
 mod corruption;
-mod downgrade;
+pub(super) mod downgrade;
 
 use std::collections::BTreeSet;
 use std::mem;

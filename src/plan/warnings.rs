@@ -9,6 +9,7 @@ use crate::cluster::member::Health;
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
+use crate::plan::change::downgrade::members_first;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::PlanDocument;
 use crate::plan::host_names::listens_wider;
@@ -62,7 +63,7 @@ fn of_cluster(plan: &PlanDocument, has_hosts: bool) -> Vec<Finding> {
     if plan.controls_downgrade() || plan.downgrade().is_some() {
         lasting.disturbances.remove(&Disturbance::Downgrade);
     }
-    warnings.extend(troubles(&lasting).into_iter().map(Finding::into_warning));
+    warnings.extend(members_first(plan, troubles(&lasting)).into_iter().map(Finding::into_warning));
     warnings
 }
 

@@ -44,11 +44,11 @@ pub(super) fn cluster_after(plan: &Plan, first: Op<'_>) -> Observation {
     live
 }
 
-/// Corrects the advice in the refusal of a membership change during a downgrade.
+/// Corrects the advice in the finding that a downgrade blocks membership changes.
 ///
 /// A downgrade that only this plan would enable can be neither finished nor cancelled. No downgrade can finish while a
 /// member is down or the cluster is out of space.
-pub(super) fn members_first(plan: &Plan, mut refusals: Vec<Finding>) -> Vec<Finding> {
+pub(crate) fn members_first(plan: &Plan, mut refusals: Vec<Finding>) -> Vec<Finding> {
     let code = Disturbance::Downgrade.finding().code;
     let Some(refusal) = refusals.iter_mut().find(|it| it.code == code) else { return refusals };
 
