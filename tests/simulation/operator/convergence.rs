@@ -45,7 +45,7 @@ impl Life {
         // The warnings for drift that waits, a plan that is only continued, and a member that misses its upgrade.
         let announces_more = ["W0510", "W0515", "W0421", "W0427", "W0477"]
             .iter()
-            .any(|code| output.findings.iter().any(|it| it.code == *code));
+            .any(|code| output.warns_with(code));
         let all_run = members(&self.world).count() == self.file.members.len()
             && members(&self.world).all(|(_, host)| host.process.is_some());
         if is_change && is_complete && all_run && !announces_more {

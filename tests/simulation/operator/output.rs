@@ -65,6 +65,12 @@ impl Output {
             .any(|line| line.starts_with("remove ") && !is_step(line))
     }
 
+    /// A warning that the `prepare` hook has caused is a line of the run, and no finding of its plan.
+    pub fn warns_with(&self, code: &str) -> bool {
+        self.findings.iter().any(|finding| finding.code == code)
+            || self.lines.iter().any(|line| line.starts_with("warning: ") && line.contains(code))
+    }
+
     pub fn warns_of_install_for(&self, name: &str) -> bool {
         self.connects(name, "next start")
     }
