@@ -23,7 +23,7 @@ pub(super) struct PrepareRecord {
     called: BTreeSet<u8>,
     /// Why no further step may follow.
     harm: Option<&'static str>,
-    /// Whether the last call has succeeded.
+    /// Whether a call has succeeded since the last step.
     has_succeeded: bool,
     /// The members that served when it was last called, until a step follows.
     served: Vec<MemberId>,
@@ -103,7 +103,8 @@ impl Judge {
         let served = members(before).filter(|(_, host)| host.leader().is_some());
         let record = &mut self.command.prepare;
         record.served = served.map(|(member, _)| member.id).collect();
-        (record.harm, record.has_succeeded) = (record.harm.or(harm), succeeded);
+        record.harm = record.harm.or(harm);
+        record.has_succeeded |= succeeded;
     }
 
     /// Judges an action by the calls before it, and by the hosts that it needs.
@@ -116,7 +117,7 @@ impl Judge {
     ) {
         let record = &mut self.command.prepare;
         let (harm, served) = (record.harm, std::mem::take(&mut record.served));
-        record.has_stepped = true;
+        (record.has_stepped, record.has_succeeded) = (true, false);
         if let Some(harm) = harm {
             self.require(false, Law::ASurpriseStopsTheRun, format_args!("a step follows {harm}"));
         }
