@@ -19,6 +19,8 @@ use crate::world::{Host, World, host_number};
 #[derive(Clone, Debug, Default)]
 pub(super) struct PrepareRecord {
     has_stepped: bool,
+    /// Whether the first step was taken to end an outage.
+    began_in_outage: bool,
     /// The hosts for which it was called.
     called: BTreeSet<u8>,
     /// Why no further step may follow.
@@ -27,6 +29,15 @@ pub(super) struct PrepareRecord {
     has_succeeded: bool,
     /// The members that served when it was last called, until a step follows.
     served: Vec<MemberId>,
+}
+
+impl PrepareRecord {
+    /// Whether the plan ends an outage. A rollback does if the quorum was lost after it was planned.
+    fn ends_outage(&self, plan: &PlanDocument, world: &World) -> bool {
+        let is_down =
+            if self.has_stepped { self.began_in_outage } else { world.leader().is_none() };
+        plan.purpose() == PlanPurpose::Recovery || (replaces_cluster(plan) && is_down)
+    }
 }
 
 impl Judge {
@@ -66,7 +77,7 @@ impl Judge {
                 format_args!("`prepare` follows {harm}"),
             );
         }
-        if plan.purpose() != PlanPurpose::Recovery || gets_the_backup(number, plan) {
+        if !self.command.prepare.ends_outage(plan, world) || gets_the_backup(number, plan) {
             self.require(!has_stepped, Law::CheckBeforeYouStop, "`prepare` follows a step");
         } else {
             let serves = world.leader().is_some();
@@ -117,6 +128,7 @@ impl Judge {
     ) {
         let record = &mut self.command.prepare;
         let (harm, served) = (record.harm, std::mem::take(&mut record.served));
+        record.began_in_outage = record.ends_outage(plan, world);
         (record.has_stepped, record.has_succeeded) = (true, false);
         if let Some(harm) = harm {
             self.require(false, Law::ASurpriseStopsTheRun, format_args!("a step follows {harm}"));
@@ -152,11 +164,11 @@ impl Judge {
     ) {
         let Some(step) = plan.steps.iter().find(|step| step.action == *action) else { return };
         let adds = [StepKind::AddLearner, StepKind::Restore].contains(&StepKind::of(action));
+        let ends_outage = self.command.prepare.ends_outage(plan, world);
         for job in Job::all(plan).iter().filter(|job| job.step > Some(step.id)) {
             let HostTask::Start { at } = &job.task else { continue };
             let number = host_number(&at.host);
-            let is_needed =
-                plan.purpose() != PlanPurpose::Recovery || (adds && job.member == action.member);
+            let is_needed = !ends_outage || (adds && job.member == action.member);
             let is_unfit = |host: &Host| {
                 host.lacks == Some(Lack::Everything)
                     || (site.reads_new_hosts()
