@@ -178,6 +178,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         warnings.retain(|warning| !warning.is_among(&before.warnings));
         stale::check_new_warnings(self.plan, &before.cluster, &warnings)?;
         if let Some((old, new)) = before.sites.as_ref().zip(after.hosts.as_ref()) {
+            if self.plan.is_recovery() && before.cluster.leader.is_some() {
+                stale::check_recovered_binaries(old, &new.sites, &before.cluster)?;
+            }
             warnings.extend(stale::replaced_binaries(self.plan, old, &new.sites));
         }
         self.warn(&warnings);

@@ -9,6 +9,7 @@ use crate::evidence::hosts::{FileState, HostFacts, MemberSite, MemberSites};
 use crate::evidence::peer_certificates::PeerIssuers;
 use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::files;
+use crate::plan::start_obstacles::cannot_open;
 
 const RUN_AGAIN: &str = "once that is resolved, plan and apply the file again";
 
@@ -154,9 +155,7 @@ pub(crate) fn check_new_warnings(
 
     let broken = having(&[Code::NextStartMayFail, Code::ForceNewClusterPending]);
     if !broken.is_empty() {
-        let stop =
-            Code::ChangedByPrepareHook.error("a running member may no longer be able to restart");
-        return Err(stop.with_causes(broken).help(RUN_AGAIN));
+        return Err(cannot_restart(broken));
     }
 
     let drift = having(&[Code::SettingsDifferFromFile]);
@@ -165,6 +164,30 @@ pub(crate) fn check_new_warnings(
         return Err(steps_differ().details(lines));
     }
     Ok(())
+}
+
+/// Stops a recovery if a member that it has started now has an etcd that cannot open its data. The checks of the hosts
+/// do not see that, because they judge a recovery by the lost cluster.
+pub(crate) fn check_recovered_binaries(
+    before: &MemberSites,
+    after: &MemberSites,
+    cluster: &Observation,
+) -> Result<(), Finding> {
+    let refusal = |site: &MemberSite| {
+        let old = site.facts().ok().filter(|facts| facts.process.is_some())?.readiness.version?;
+        let now = after.0.iter().find(|it| it.host == site.host)?;
+        let new = now.facts().ok()?.readiness.version.filter(|new| *new != old)?;
+        cannot_open(&site.host, new, cluster.version?)
+    };
+    let broken: Vec<_> = before.0.iter().filter_map(refusal).collect();
+    if broken.is_empty() { Ok(()) } else { Err(cannot_restart(broken)) }
+}
+
+fn cannot_restart(causes: Vec<Finding>) -> Finding {
+    Code::ChangedByPrepareHook
+        .error("a running member may no longer be able to restart")
+        .with_causes(causes)
+        .help(RUN_AGAIN)
 }
 
 /// Warns of each running member whose host now has another etcd. With `cluster.version`, the checks of the hosts do that.
