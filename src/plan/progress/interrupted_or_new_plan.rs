@@ -386,7 +386,8 @@ impl InterruptedPlan {
         matches!(step.op(), Op::Start { .. }) && health == Some(Health::Isolated)
     }
 
-    /// Whether a member that the interrupted run started still needs a restart, which only the `fresh` plan has.
+    /// Whether a member that the interrupted run started still needs a restart, or a record of the settings that its
+    /// host shows. Only the `fresh` plan has either.
     ///
     /// This happens if the run ended before it recorded the member's settings, or if kubeadm started a new member with
     /// its own settings and version.
@@ -411,8 +412,15 @@ impl InterruptedPlan {
                 || (step.op().restarts() && is_promoted(&step.action.member))
         };
 
+        let found = fresh.settings_base().filter(|_| !fresh.is_refused()).map(|base| &base.found);
+        let found = found.into_iter().flatten().filter_map(|id| fresh.base.member(*id));
+        let found: BTreeSet<_> = found.map(|member| fresh.name(member)).collect();
+
         done.clone().filter(is_start).any(|start| {
             let name = &start.action.member;
+            if found.contains(name) {
+                return true;
+            }
             let is_asked = request.change().is_some_and(|it| it.members.restart.contains(name));
             fresh.steps_of(name).any(|step| {
                 !fresh.changed_settings(step).is_empty()
