@@ -1,4 +1,4 @@
-//! Gathers the evidence that a plan is made from. `plan/make.rs` then judges it, without any I/O.
+//! Gathers the evidence that a plan is made from. `plan/decision.rs` then judges it, without any I/O.
 
 pub(crate) mod look;
 mod outage;

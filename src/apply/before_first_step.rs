@@ -99,7 +99,7 @@ pub async fn check_before_first_step(
     check_rights(plan, cluster).await?;
 
     let checked = match age {
-        // `plan_and_check` has just checked the hosts.
+        // `plan_live` has just checked the hosts.
         PlanAge::Fresh => Ok(Vec::new()),
         PlanAge::Saved => check_hosts(plan, cluster, hosts).await,
     };

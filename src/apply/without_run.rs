@@ -16,6 +16,7 @@ use crate::etcd::lock::key_unavailable;
 use crate::evidence::hosts::MemberSites;
 use crate::evidence::intent::LAST_APPLY_KEY;
 use crate::evidence::settings_record::SettingsBase;
+use crate::plan::caveats::Caveat;
 use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::reverts::cleanup_jobs;
 use crate::plan::outline::outline;
@@ -57,7 +58,7 @@ pub async fn end_without_run(
 
     // Unfinished upkeep must not hold a pipeline up.
     let is_manual_change = expected.is_none() && matches!(task, Some(PlanTask::Change(_)));
-    let leaves_work = plan.leaves_earlier_work()
+    let leaves_work = plan.has(Caveat::LeavesEarlierWork)
         || (is_manual_change && has_upkeep_left(&plan.base, &**cluster).await);
     let keeps_record = leaves_work && !agrees_to_drop();
     if keeps_record {
@@ -136,7 +137,7 @@ async fn supersedes_unfinished_apply(
         Some(PlanTask::Upkeep(_)) => {
             matches!(last_apply::intent(cluster, &plan.base).await, Ok(Some(intent)) if intent.is_upkeep())
         }
-        Some(PlanTask::Bootstrap | PlanTask::Destroy | PlanTask::Recover { .. }) | None => false,
+        Some(PlanTask::Destroy | PlanTask::Recover { .. }) | None => false,
     }
 }
 

@@ -6,6 +6,7 @@ use crate::base::finding::{Code, Finding};
 use crate::cli::args::{OutputFile, OutputFlags, PlanOutputFormat};
 use crate::cli::console::Console;
 use crate::cli::file;
+use crate::plan::caveats::Caveat;
 use crate::report::{self, Depth, PlanOrFailure, PlanView, Report, ReportAudience};
 
 /// The results of planning one or more files.
@@ -105,7 +106,7 @@ pub(super) fn report_for(
 
     if format == PlanOutputFormat::Text {
         let goes_ahead = console.invocation.is("apply")
-            && matches!(file, Ok(PlanView::Current(plan)) if plan.applyable && !plan.leaves_earlier_work());
+            && matches!(file, Ok(PlanView::Current(plan)) if plan.applyable && !plan.has(Caveat::LeavesEarlierWork));
         for earlier in report.findings.iter_mut().filter(|it| it.is(Code::UnfinishedApply)) {
             earlier.help.clear();
             if !goes_ahead {

@@ -12,10 +12,12 @@ use crate::cli::fleet::{self, ChangedPaths, FileNames, Fleet, FleetFile};
 use crate::cli::output::PlanResults;
 use crate::cli::{Exit, block_on, unfinished};
 use crate::etcd::Cluster;
-use crate::gather::planning::{EvidenceFlags, plan_live, wait_for_defragmentation};
+use crate::gather::planning::{plan_live, wait_for_defragmentation};
 use crate::machines::Machines;
 use crate::plan::advice::make_with_advice;
+use crate::plan::caveats::Caveat;
 use crate::plan::cluster_identity::offer_bootstrap;
+use crate::plan::decision::EvidenceFlags;
 use crate::plan::diff;
 use crate::plan::document::PlanDocument;
 use crate::plan::request::{ChangeRequest, DriftMode, PlanRequest, PlanTask};
@@ -264,7 +266,7 @@ impl<'a> FilePlanner<'a> {
             console.note(format!("To apply it: `{command}`"));
         }
 
-        let has_work = plan.needs_run() || plan.leaves_earlier_work();
+        let has_work = plan.needs_run() || plan.has(Caveat::LeavesEarlierWork);
         Ok(if args.detailed_exitcode && has_work { Exit::Changes } else { Exit::Done })
     }
 
@@ -354,8 +356,7 @@ pub(super) fn request(
         reboots,
         trust: requests.trust.clone(),
         downgrade: requests.downgrade,
-        continues_bootstrap: requests.bootstrap,
-        ..ChangeRequest::default()
+        bootstrap: requests.bootstrap,
     };
 
     let task = if requests.destroy {

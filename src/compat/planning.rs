@@ -14,7 +14,7 @@ use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::v2::{V2Keys, V2KeysReport};
 use crate::plan::diff::{self, Change, Requests};
 use crate::plan::document::PlanDocument;
-use crate::plan::make::make;
+use crate::plan::make::{Planner, make};
 use crate::plan::order::what_comes_first::{Graph, Order};
 use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
 use crate::plan::summary::AffectedMembers;
@@ -42,8 +42,7 @@ pub fn build(topology: &Topology, live: &Observation, options: &PlanOptions) -> 
         warnings: options.warnings.clone(),
         ..topology.clone().into()
     };
-    let request = change_request(options.requests.clone(), options.allow_outage);
-    in_format_2(make(&file, &live.clone().into(), &request))
+    in_format_2(plan_change(&file, live.clone(), options.requests.clone(), options.allow_outage))
 }
 
 /// Plans a recovery. If none is possible, the plan says why, and what would help.
@@ -78,10 +77,16 @@ fn in_format_2(document: PlanDocument) -> Plan {
     Plan { plan_id: json::digest(&plan), ..plan }
 }
 
-/// Builds the request to plan a change. It leaves out steps that disarm an alarm, which formats 1 and 2 cannot hold.
-pub(super) fn change_request(members: Requests, allow_outage: bool) -> PlanRequest {
-    let change = ChangeRequest { members, omits_disarm: true, ..ChangeRequest::default() };
-    PlanRequest { task: PlanTask::Change(change), allow_outage, ..PlanRequest::default() }
+/// Plans a change. It leaves out steps that disarm an alarm, which formats 1 and 2 cannot hold.
+pub(super) fn plan_change(
+    file: &TopologyFile,
+    live: Observation,
+    members: Requests,
+    allow_outage: bool,
+) -> PlanDocument {
+    let task = PlanTask::Change(ChangeRequest { members, ..ChangeRequest::default() });
+    let request = PlanRequest { task, allow_outage, ..PlanRequest::default() };
+    Planner::new(file, &live.into(), &request).without_disarm().make()
 }
 
 /// Compares the topology with the live cluster, and returns a change for every member, sorted by name.

@@ -134,6 +134,11 @@ impl MemberSites {
         self.0.iter().find(|site| site.member_id == Some(id))
     }
 
+    /// Whether etcd has crashed on any of the hosts.
+    pub(crate) fn have_crashes(&self) -> bool {
+        self.0.iter().any(|site| site.facts().is_ok_and(HostFacts::has_crashed))
+    }
+
     /// Returns the facts of a member's host, if it was read.
     pub(crate) fn facts_of_member(&self, id: MemberId) -> Option<&HostFacts> {
         self.of_member(id)?.facts().ok()

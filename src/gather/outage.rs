@@ -1,16 +1,17 @@
 //! Hints for a `plan` or `apply` that finds an outage: they name the command that ends it.
 
 use crate::base::finding::Finding;
-use crate::base::help::{Hint, HintFlag, HintMembers, HintSubcommand};
+use crate::base::help::{Hint, HintFlag, HintMembers, HintSubcommand, StockHint};
 use crate::evidence::recording::Recording;
 use crate::gather::look::is_no_answer;
+use crate::plan::caveats::Caveat;
 use crate::plan::document::PlanDocument;
-use crate::plan::recovery::stopped_members;
 use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
+use crate::plan::situation::Situation;
 use crate::topology::{MemberSpec, Topology};
 
 /// A plan, or why there is none.
-type PlanResult = Result<PlanDocument, Vec<Finding>>;
+pub(super) type PlanResult = Result<PlanDocument, Vec<Finding>>;
 
 /// Returns the request for `--restart all`, if a plain apply found too many members down and would not start them.
 pub(super) fn request_to_start(
@@ -20,7 +21,7 @@ pub(super) fn request_to_start(
 ) -> Option<PlanRequest> {
     let change = request.change()?;
     let names_members = !change.members.restart.is_empty() || !change.members.replace.is_empty();
-    if names_members || change.continues_bootstrap || !topology.driver.reads_disks() {
+    if names_members || change.bootstrap || !topology.driver.reads_disks() {
         return None;
     }
 
@@ -30,16 +31,49 @@ pub(super) fn request_to_start(
 
     let stays_down = match made {
         Ok(plan) if plan.applyable && !plan.steps.is_empty() => false,
-        Ok(plan) => stopped_members::asked_for(&start, &plan.base).is_some(),
+        Ok(plan) => {
+            matches!(Situation::of(&start, &plan.base.clone().into()), Situation::StartInOutage(_))
+        }
         Err(why) => is_no_answer(why),
     };
     stays_down.then_some(start)
 }
 
-/// Adds `apply --restart all` as the first hint. The caller has checked that its plan is accepted.
-pub(super) fn advise_start(made: PlanResult) -> PlanResult {
+/// Returns the hint that follows from the plan of `--restart all`, unless that plan does not end the outage.
+pub(super) fn hint_for_start(plan: &PlanDocument) -> Option<Hint> {
+    if plan.has(Caveat::StartsRestoredData) {
+        let purpose = "to see how to continue the unfinished restore, or back out of it";
+        return Some(Hint::ask_doctor(purpose));
+    }
+
     let help = Hint::new("start the stopped members with the file's settings");
-    with_first_hint(made, help.run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL])).planned())
+    (plan.applyable && plan.is_recovery())
+        .then(|| help.run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL])).planned())
+}
+
+/// Adds the hint to start all members, in case they are only stopped.
+pub(super) fn suggest_start(silence: Vec<Finding>) -> Vec<Finding> {
+    let help = Hint::when("if its members are only stopped")
+        .say("start them first")
+        .run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL]));
+    before_recovery(silence, &help)
+}
+
+/// Says why there is no plan for `--restart` if no member answers and no data was found. The silence itself is then the
+/// likelier problem. `unread` is the hint for disks that could not be read.
+pub(super) fn without_data(
+    silence: Vec<Finding>,
+    recording: &Recording,
+    unread: Option<Hint>,
+) -> Vec<Finding> {
+    let checks = recording.evidence.checks.clone();
+    if let Some(hint) = unread {
+        return findings_with_first_hint([silence, checks].concat(), hint);
+    }
+
+    let help =
+        "if the members are on other hosts, write them into the file until the cluster is back";
+    [before_recovery(silence, &Hint::new(help)), checks].concat()
 }
 
 /// Returns a hint to use `apply` if `plan --restart` could not read a disk over ssh. Reading a disk needs etcdplan on
@@ -49,7 +83,8 @@ pub(super) fn hint_for_unread_disks(
     topology: &Topology,
     request: &PlanRequest,
 ) -> Option<Hint> {
-    let asked = stopped_members::asked_for(request, &recording.live)?;
+    let Situation::StartInOutage(asked) = Situation::of(request, recording) else { return None };
+    let named = &asked.members.restart;
     let remains = &recording.evidence.remains;
     let is_unread = |entry: &MemberSpec| {
         remains.hosts.supervised.contains(&entry.name)
@@ -59,8 +94,8 @@ pub(super) fn hint_for_unread_disks(
         return None;
     }
 
-    let is_all = topology.members.iter().all(|entry| asked.restart.contains(&entry.name));
-    let members = if is_all { HintMembers::All } else { HintMembers::named(&asked.restart) };
+    let is_all = topology.members.iter().all(|entry| named.contains(&entry.name));
+    let members = if is_all { HintMembers::All } else { HintMembers::named(named) };
     let help = Hint::new(
         "only `apply` uploads the helper that reads the disks, and it shows the plan before it asks",
     );
@@ -77,11 +112,22 @@ pub(super) fn with_first_hint(made: PlanResult, hint: Hint) -> PlanResult {
 }
 
 /// Puts a hint before all others in the findings that say why there is no plan.
-pub(super) fn findings_with_first_hint(mut why: Vec<Finding>, hint: Hint) -> Vec<Finding> {
+fn findings_with_first_hint(mut why: Vec<Finding>, hint: Hint) -> Vec<Finding> {
     if let Some(first) = why.first_mut() {
         // The new hint replaces the guess that a start may help.
         first.help.retain(|help| !help.hint().runs(HintSubcommand::Plan));
         first.help.insert(0, hint.into());
     }
     why
+}
+
+/// Inserts `hint` before the advice to recover, so that the least destructive remedy comes first. A finding without
+/// that advice, as when members are known to run, is unchanged.
+fn before_recovery(mut silence: Vec<Finding>, hint: &Hint) -> Vec<Finding> {
+    for finding in &mut silence {
+        if finding.withdraw(StockHint::Recover) {
+            finding.help.extend([hint.clone().unchecked().into(), StockHint::Recover.into()]);
+        }
+    }
+    silence
 }

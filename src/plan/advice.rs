@@ -18,11 +18,11 @@ use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::diff::ChangeKind;
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
-use crate::plan::make::make;
+use crate::plan::make::{Planner, make};
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::recovery::stopped_members;
 use crate::plan::repairs;
 use crate::plan::request::{PlanRequest, PlanTask};
+use crate::plan::situation::Situation;
 use crate::topology::TopologyFile;
 
 pub(crate) use assumed_disks::assumed_remains;
@@ -53,8 +53,14 @@ pub fn make_with_advice(
 ) -> PlanDocument {
     // This is not part of `make`, because a diagnosis calls `make` for a cluster whose crashes it assumes to be over.
     let recording = &*repairs::with_crash_loops_down(file, recording, request);
-    let plan = make(file, recording, request);
-    if plan.applyable || matches!(request.task, PlanTask::Bootstrap | PlanTask::Destroy) {
+    let planner = Planner::new(file, recording, request);
+    with_checked_hints(planner.make(), planner)
+}
+
+/// Checks the hints of a plan's refusals, on the evidence that the plan was made from.
+pub(super) fn with_checked_hints(plan: PlanDocument, planner: Planner<'_>) -> PlanDocument {
+    let Planner { file, recording, request, situation, .. } = planner;
+    if plan.applyable || matches!(situation, Situation::Bootstrap | Situation::Destroy) {
         return plan;
     }
 
@@ -242,13 +248,13 @@ impl HintChecker<'_> {
         } else {
             let live = live.cloned().unwrap_or_default();
             let mut recording = Recording { live, evidence: evidence.clone() };
-            match stopped_members::asked_for(&offer.request, &recording.live) {
-                Some(_) if self.file.driver.reads_disks() => {
+            match Situation::of(&offer.request, &recording) {
+                Situation::StartInOutage(_) if self.file.driver.reads_disks() => {
                     recording.evidence.remains = remains()?;
                 }
-                Some(_) => recording.evidence.remains.survey.disks.clear(),
-                None if recording.live.members.is_empty() => return None,
-                None => {}
+                Situation::StartInOutage(_) => recording.evidence.remains.survey.disks.clear(),
+                _ if recording.live.members.is_empty() => return None,
+                _ => {}
             }
             recording
         };

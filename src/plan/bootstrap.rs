@@ -37,7 +37,7 @@ pub(super) fn propose(draft: &mut PlanDraft) -> Result<ProposedSteps, Vec<Findin
     let start = Op::Start { at: &first.place() }.on(&first.name);
     let start = Step::new(start, "it is the first member of the cluster");
     let steps = one_by_one([start].into_iter().chain(joins(topology, first, id, 1)?));
-    Ok(ProposedSteps { purpose: PlanPurpose::Bootstrap, steps, warnings: Vec::new() })
+    Ok(ProposedSteps::new(PlanPurpose::Bootstrap, steps))
 }
 
 fn may_write_settings(topology: &Topology) -> Result<(), Finding> {

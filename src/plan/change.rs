@@ -1,6 +1,6 @@
 //! The steps that make the members match the file: joins, removals, moves, restarts and upgrades.
 
-mod corruption;
+pub(super) mod corruption;
 pub(super) mod downgrade;
 
 use std::collections::BTreeSet;
@@ -65,13 +65,7 @@ pub(super) fn propose(
         downgrade::insert(&mut steps, draft, first, restarts.untried);
     }
 
-    let changes_nothing = steps.is_empty();
-    if !asked.omits_disarm {
-        corruption::disarm(&mut steps, draft, &recording.evidence.removed_corrupt);
-    }
-    let only_disarms = changes_nothing && !steps.is_empty();
-    let purpose = if only_disarms { PlanPurpose::Upkeep } else { PlanPurpose::Change };
-    Ok(ProposedSteps { purpose, steps, warnings: Vec::new() })
+    Ok(ProposedSteps::new(PlanPurpose::Change, steps))
 }
 
 /// Records each member's change in the draft, and returns their steps in the safest order. `first` is the step that

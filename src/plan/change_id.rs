@@ -17,6 +17,7 @@ use crate::evidence::last_change::{LastChange, RecordedStart};
 use crate::evidence::reviewed_scope::ReviewedScope;
 use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Step;
+use crate::plan::caveats::Caveat;
 use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 use crate::topology::Topology;
@@ -91,7 +92,10 @@ impl PlanDocument {
         started_now: &BTreeSet<MemberId>,
         finished: bool,
     ) -> Option<LastChange> {
-        if self.purpose() != PlanPurpose::Change || self.leaves_file_out() || self.only_repairs() {
+        if self.purpose() != PlanPurpose::Change
+            || self.leaves_file_out()
+            || self.has(Caveat::OnlyRepairs)
+        {
             return earlier.cloned();
         }
 

@@ -10,33 +10,26 @@ use crate::cluster::op::Op;
 use crate::evidence::default_ids::{DEFAULT_IDS, is_described_by};
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::draft::PlanDraft;
-use crate::plan::request::PlanTask;
+use crate::plan::request::ChangeRequest;
+use crate::plan::situation::Situation;
 use crate::topology::{MemberSpec, Topology};
 
-/// Refuses a plan if the cluster is not the one that the file describes.
-pub(super) fn check(draft: &PlanDraft, task: &PlanTask) -> Result<(), Finding> {
-    match task {
-        PlanTask::Change(asked) if asked.continues_bootstrap => {
-            is_this_cluster(&draft.topology, &draft.base)?;
-            has_only_entries(draft)
-        }
-        PlanTask::Change(_) => is_this_cluster(&draft.topology, &draft.base),
-        PlanTask::Upkeep(_) => {
-            is_this_cluster(&draft.topology, &draft.base)?;
-            if is_tied_to_file(draft) { Ok(()) } else { Err(unrelated_cluster(draft)) }
-        }
-        PlanTask::Bootstrap => is_not_pinned(&draft.topology),
-        // The disks say which cluster was lost, so `recovery/blockers.rs` compares them with the file. `destroy.rs`
-        // may need them too.
-        PlanTask::Recover { .. } | PlanTask::Destroy => Ok(()),
-    }
+/// Refuses a change if the cluster is not the one that the file describes.
+pub(super) fn check_for_change(draft: &PlanDraft, asked: &ChangeRequest) -> Result<(), Finding> {
+    is_this_cluster(&draft.topology, &draft.base)?;
+    if asked.bootstrap { has_only_entries(draft) } else { Ok(()) }
+}
+
+/// Refuses upkeep unless an id or a peer URL ties the cluster to the file.
+pub(super) fn check_for_upkeep(draft: &PlanDraft) -> Result<(), Finding> {
+    is_this_cluster(&draft.topology, &draft.base)?;
+    if is_tied_to_file(draft) { Ok(()) } else { Err(unrelated_cluster(draft)) }
 }
 
 /// Refuses a plan with `--bootstrap` that would remove or rename a member of the cluster that answers.
-pub(super) fn check_changes(draft: &PlanDraft, task: &PlanTask) -> Result<(), Finding> {
-    let is_bootstrap = matches!(task, PlanTask::Change(asked) if asked.continues_bootstrap);
+pub(super) fn check_changes(draft: &PlanDraft, asked: &ChangeRequest) -> Result<(), Finding> {
     let is_harmful = |change: &&Change| change.kind.removes() || change.kind == ChangeKind::Rename;
-    let harmful = draft.changes.iter().filter(|change| is_bootstrap && is_harmful(change));
+    let harmful = draft.changes.iter().filter(|change| asked.bootstrap && is_harmful(change));
     refuse_bootstrap(harmful.map(|change| {
         let member = draft.live(change).map_or(change.member.to_string(), ToString::to_string);
         format!("the file would {} {member}", change.kind)
@@ -45,8 +38,9 @@ pub(super) fn check_changes(draft: &PlanDraft, task: &PlanTask) -> Result<(), Fi
 
 /// Warns if neither an id nor a peer URL ties the cluster to the file. A change may replace every member on purpose,
 /// but a file with another cluster's endpoints gives the same plan.
-pub(super) fn warning(draft: &PlanDraft, task: &PlanTask) -> Option<Finding> {
-    let is_unproven = matches!(task, PlanTask::Change(_)) && !is_tied_to_file(draft);
+pub(super) fn warning(draft: &PlanDraft, situation: Situation<'_>) -> Option<Finding> {
+    let is_change = matches!(situation, Situation::Change(_) | Situation::Continuation(_));
+    let is_unproven = is_change && !is_tied_to_file(draft);
     let Finding { message, details, help, .. } = is_unproven.then(|| unrelated_cluster(draft))?;
     Some(Finding { details, help, ..Code::MayBeWrongCluster.warning(message.as_str()) })
 }
@@ -57,10 +51,10 @@ pub(super) fn warning(draft: &PlanDraft, task: &PlanTask) -> Option<Finding> {
 /// etcd without a leader, which accepts connections but does not answer.
 pub(super) fn ports_in_use(
     draft: &PlanDraft,
-    task: &PlanTask,
+    situation: Situation<'_>,
     listening: &[Url],
 ) -> Option<Finding> {
-    let (finding, urls): (_, Vec<_>) = if matches!(task, PlanTask::Bootstrap) {
+    let (finding, urls): (_, Vec<_>) = if matches!(situation, Situation::Bootstrap) {
         let finding = Code::BootstrapUrlInUse
             .refusal("a process already listens at an address of the new cluster")
             .help(
@@ -193,7 +187,7 @@ fn located(member: &LiveMember) -> String {
 
 /// Fails if the file has a cluster id or a member id. A host whose disk is not mounted looks empty, so a file that
 /// names an existing cluster never creates one.
-fn is_not_pinned(topology: &Topology) -> Result<(), Finding> {
+pub(super) fn is_not_pinned(topology: &Topology) -> Result<(), Finding> {
     let members = topology.members.iter().filter_map(|entry| Some((&entry.name, entry.id?)));
     let members = members.map(|(name, id)| format!("`{name}` has the id {id}"));
     let cluster = topology.cluster.id.map(|id| format!("`cluster.id` is {id}"));

@@ -36,11 +36,8 @@ pub(super) fn propose(
     let broken_links = draft.named_links(evidence, &draft.base);
     let links = &NamedEvidence { broken_links, ..NamedEvidence::default() };
     let planner = UpkeepPlanner { plan: draft, request, databases, links, earlier };
-    Ok(ProposedSteps {
-        purpose: PlanPurpose::Upkeep,
-        steps: planner.steps()?,
-        warnings: planner.warnings(),
-    })
+    let proposal = ProposedSteps::new(PlanPurpose::Upkeep, planner.steps()?);
+    Ok(ProposedSteps { warnings: planner.warnings(), ..proposal })
 }
 
 impl Plan {

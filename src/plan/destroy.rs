@@ -59,11 +59,7 @@ pub(super) fn propose(
     let stop = |(entry, _): (&MemberSpec, _)| {
         Step::new(Op::Stop { at: &entry.place() }.on(&entry.name), "the cluster is destroyed")
     };
-    Ok(ProposedSteps {
-        purpose: PlanPurpose::Destroy,
-        steps: one_by_one(running.into_iter().map(stop)),
-        warnings: Vec::new(),
-    })
+    Ok(ProposedSteps::new(PlanPurpose::Destroy, one_by_one(running.into_iter().map(stop))))
 }
 
 /// Checks that the file has `cluster.id`, no member is protected, and the outage is allowed. Returns the cluster id.

@@ -12,18 +12,17 @@ use crate::plan::diff::{Change, Requests};
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
 use crate::plan::order::what_comes_first::Graph;
-use crate::plan::request::PlanRequest;
 use crate::plan::{Plan, Step};
 use crate::safety::DataTrust;
 
 /// Records in the plan which members have different data, which are trusted, and what could not be compared.
+/// `trusted` is the argument of `--trust`.
 pub(super) fn choose_trusted_data(
     draft: &mut PlanDraft,
     data: &Comparison,
-    request: &PlanRequest,
+    trusted: Option<&str>,
 ) -> Result<(), Finding> {
     draft.add(data.warning());
-    let trusted = request.change().and_then(|change| change.trust.as_deref());
     draft.requires.divergence = data.divergence(&draft.base, trusted)?;
     Ok(())
 }

@@ -7,17 +7,16 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::amount::TimeSpan;
-use crate::base::finding::{Code, Severity};
+use crate::base::finding::Severity;
 use crate::base::json;
-use crate::cluster::action::Origin;
 use crate::cluster::member::Name;
-use crate::cluster::op::Op;
 use crate::evidence::comparison::Divergence;
 use crate::evidence::hosts::{ApiServer, HostSection, MemberChanges, MemberSites};
 use crate::evidence::intent::{Intent, Restarted, is_upkeep};
 use crate::evidence::settings_record::SettingsBase;
 use crate::evidence::silence::Silence;
 use crate::plan::Plan;
+use crate::plan::caveats::Caveat;
 use crate::plan::purpose::PlanPurpose;
 use crate::topology::{Hooks, SshAccess};
 
@@ -56,6 +55,9 @@ pub struct PlanDocument {
     /// when a plan is read.
     #[serde(skip)]
     pub(super) purpose: PlanPurpose,
+    /// What the plan leaves undone or gives up. It is not saved, but derived from the warnings when a plan is read.
+    #[serde(skip)]
+    pub(super) caveats: BTreeSet<Caveat>,
 }
 
 /// The features that a program must support to apply the plan. It must refuse a plan with a requirement that it does
@@ -137,20 +139,30 @@ pub(crate) struct RebootMethod {
 }
 
 impl PlanDocument {
-    /// Assembles a document from its saved parts, and derives its purpose.
-    pub(super) fn new(mut plan: Plan, requires: Requirements, hosts: Option<HostSection>) -> Self {
+    /// Assembles a document from its stored parts, and derives its purpose and caveats.
+    pub(super) fn stored(
+        mut plan: Plan,
+        requires: Requirements,
+        hosts: Option<HostSection>,
+    ) -> Self {
         if requires.reboot.is_some() {
             plan.steps.iter_mut().for_each(|step| step.action.turn_into_reboot());
         }
+        let caveats = Caveat::of_stored_plan(&plan.findings);
+        Self { hosts, caveats, ..Self::new(plan, requires) }
+    }
+
+    pub(super) fn new(plan: Plan, requires: Requirements) -> Self {
         Self {
             purpose: requires.purpose(&plan),
+            caveats: BTreeSet::new(),
             plan,
             change_id: None,
             extras_digest: None,
             restarts_stalled_learners: false,
             min_healthy_time: None,
             requires,
-            hosts,
+            hosts: None,
             silence: Silence::default(),
         }
     }
@@ -181,25 +193,6 @@ impl PlanDocument {
         !self.steps.is_empty()
             || self.hooks().programs().next().is_some()
             || !self.requires.start_api_servers.is_empty()
-    }
-
-    /// Whether an unfinished apply has left work that this plan does not do.
-    pub(crate) fn leaves_earlier_work(&self) -> bool {
-        self.findings.iter().any(|finding| finding.is(Code::PlanOmitsUnfinishedWork))
-    }
-
-    /// Whether the plan starts a member on the data that an unfinished restore left behind.
-    pub(crate) fn starts_restored_data(&self) -> bool {
-        self.findings.iter().any(|finding| finding.is(Code::StartsRestoredData))
-    }
-
-    /// Returns the path of the backup that the plan restores, if the restore loses writes.
-    pub(crate) fn lossy_backup(&self) -> Option<&str> {
-        self.findings.iter().find(|finding| finding.is_any_of(Code::BACK_TO_BACKUP))?;
-        self.steps.iter().find_map(|step| match step.op() {
-            Op::Restore { from: Origin::Backup { path, .. }, .. } => Some(path.as_str()),
-            _ => None,
-        })
     }
 
     /// Sets the document's format version, and sets its id to the digest of all other fields.
@@ -287,7 +280,7 @@ impl Requirements {
 
 impl From<Plan> for PlanDocument {
     fn from(plan: Plan) -> Self {
-        Self::new(plan, Requirements::default(), None)
+        Self::stored(plan, Requirements::default(), None)
     }
 }
 

@@ -7,9 +7,11 @@ use crate::cluster::observation::Observation;
 use crate::cluster::op::{Op, StepChannel};
 use crate::evidence::hosts::HostSection;
 use crate::evidence::secret_values;
+use crate::plan::caveats::Caveat;
 use crate::plan::document::{PlanDocument, RebootMethod, Requirements};
+use crate::plan::make::Planner;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::request::{PlanRequest, PlanTask};
+use crate::plan::situation::Situation;
 use crate::plan::{Plan, Step, invalid_settings, restart_outage};
 use crate::safety::{Limits, NamedEvidence, missed_floor};
 use crate::topology::TopologyFile;
@@ -25,36 +27,48 @@ pub(super) struct ProposedSteps {
     pub steps: Vec<Step>,
     /// Warnings that are added to the plan only if the safety rules allow the steps.
     pub warnings: Vec<Finding>,
+    /// The caveats that those warnings are about.
+    pub caveats: Vec<Caveat>,
+}
+
+impl ProposedSteps {
+    pub(super) fn new(purpose: PlanPurpose, steps: Vec<Step>) -> Self {
+        Self { purpose, steps, ..Self::default() }
+    }
 }
 
 impl PlanDraft {
-    /// A plan without steps for this cluster.
-    pub(super) fn new(file: &TopologyFile, base: &Observation, request: &PlanRequest) -> Self {
+    /// A plan without steps for this cluster, as if no flag was given.
+    pub(super) fn new(file: &TopologyFile, base: &Observation) -> Self {
         let plan = Plan {
             source: file.source.clone(),
             topology: file.topology.clone(),
             base: base.clone(),
-            limits: Limits { allow_outage: request.allow_outage, ..Limits::from(&file.policy) },
+            limits: Limits { allow_outage: false, ..Limits::from(&file.policy) },
             findings: file.warnings.clone(),
             ..Plan::default()
         };
-
-        let bootstrap = matches!(request.task, PlanTask::Bootstrap);
-        let reboot = request
-            .reboots()
-            .then(|| RebootMethod { program: file.extra_policy.reboot_program.clone() });
-        let requires = Requirements {
-            bootstrap,
-            reboot,
-            ssh_access: file.access.clone(),
-            ..Requirements::default()
-        };
+        let requires = Requirements { ssh_access: file.access.clone(), ..Requirements::default() };
 
         Self(PlanDocument {
             extras_digest: file.extras_digest(),
             min_healthy_time: file.extra_policy.min_healthy_time,
-            ..PlanDocument::new(plan, requires, None)
+            ..PlanDocument::new(plan, requires)
         })
+    }
+
+    /// A plan without steps, with the permissions and requirements that follow from the flags.
+    pub(super) fn for_situation(planner: Planner<'_>) -> Self {
+        let Planner { file, recording, request, situation, .. } = planner;
+        let is_bootstrap = matches!(situation, Situation::Bootstrap);
+        let reboots = situation.change().is_some_and(|asked| asked.reboots);
+
+        let mut draft = Self::new(file, &recording.live);
+        draft.plan.limits.allow_outage = request.allow_outage && !is_bootstrap;
+        draft.requires.bootstrap = is_bootstrap;
+        draft.requires.reboot =
+            reboots.then(|| RebootMethod { program: file.extra_policy.reboot_program.clone() });
+        draft
     }
 
     /// Turns a plan back into a draft, so that its findings can be edited.
@@ -113,6 +127,12 @@ impl PlanDraft {
     /// Adds findings. A refusal among them blocks `apply`, and the steps stay for people to read.
     pub(super) fn add(&mut self, findings: impl IntoIterator<Item = Finding>) {
         self.plan.findings.extend(findings);
+    }
+
+    /// Adds a caveat, with the warning that tells the operator about it.
+    pub(super) fn add_caveat(&mut self, caveat: Caveat, warning: Finding) {
+        self.caveats.insert(caveat);
+        self.add([warning]);
     }
 
     /// Adds warnings. One that the plan already has only updates the details of the existing finding.

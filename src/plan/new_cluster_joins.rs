@@ -10,7 +10,7 @@ use crate::plan::change::ImplicitRestarts;
 use crate::plan::diff::pair::as_member;
 use crate::plan::draft::PlanDraft;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::request::{ChangeRequest, PlanRequest};
+use crate::plan::request::ChangeRequest;
 use crate::plan::{Step, change};
 use crate::topology::{MemberSpec, Topology};
 
@@ -31,7 +31,7 @@ pub(super) fn joins(
     let alone = LiveMember { health: Health::Healthy, ..as_member(first, id) };
     let cluster = Observation { leader: Some(id), members: vec![alone], ..Observation::default() };
 
-    let mut draft = PlanDraft::new(&topology.into(), &cluster, &PlanRequest::default());
+    let mut draft = PlanDraft::new(&topology.into(), &cluster);
     let none = ImplicitRestarts {
         drifted: &BTreeSet::new(),
         untried: &InstallRecords::default(),

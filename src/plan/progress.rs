@@ -5,14 +5,10 @@
 //! | Is a step done? | `done.rs` |
 //! | Is the plan stale? | `stale/` |
 //! | At which step does a run continue? | `resume_at_step.rs` |
-//! | Does the same command continue an interrupted apply? | `interrupted_or_new_plan.rs` |
-//! | Does its `--replace` now mean the new member? | `repeated_replace.rs` |
 //! | Where is a member whose move was interrupted? | `interrupted_move.rs` |
 
 pub(crate) mod done;
 pub(crate) mod interrupted_move;
-pub(super) mod interrupted_or_new_plan;
-mod repeated_replace;
 mod resume_at_step;
 pub(crate) mod stale;
 

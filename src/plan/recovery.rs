@@ -17,7 +17,7 @@ mod restart;
 mod restore;
 mod roll_back;
 mod roster;
-pub(crate) mod stopped_members;
+pub(super) mod stopped_members;
 pub(crate) mod unconfigured_data;
 mod warnings;
 
@@ -30,6 +30,7 @@ use crate::cluster::op::Op;
 use crate::cluster::survey::second_cluster;
 use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::Step;
+use crate::plan::caveats::Caveat;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::safety::Limits;
@@ -101,8 +102,11 @@ pub(super) fn propose(
         },
     };
 
-    if continued.is_none() {
-        proposal.warnings.extend(half_done::start_warning(remains, &proposal.steps));
+    if continued.is_none()
+        && let Some(warning) = half_done::start_warning(remains, &proposal.steps)
+    {
+        proposal.warnings.push(warning);
+        proposal.caveats.push(Caveat::StartsRestoredData);
     }
     proposal.warnings.extend(backup::check(&roster, remains)?);
 

@@ -20,13 +20,14 @@ use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::recording::Recording;
 use crate::plan::assumed_health;
 use crate::plan::change_id::file_digest;
+use crate::plan::continuation::BegunRestarts;
 use crate::plan::diff::ChangeKind;
 use crate::plan::diff::pair::pair;
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
 use crate::plan::progress::stale::health::matches_file;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
+use crate::plan::request::{ChangeRequest, PlanRequest};
 use crate::topology::{MemberSpec, Topology, TopologyFile};
 
 /// Returns the recording with the members in a crash loop marked as dead. This applies only to a change without
@@ -89,10 +90,10 @@ pub(super) fn may_be_down_for_its_settings(member: &LiveMember, recording: &Reco
 pub(super) fn first_to_restart(
     file: &TopologyFile,
     recording: &Recording,
-    request: &PlanRequest,
+    begun: Option<&BegunRestarts>,
 ) -> Vec<Name> {
-    if let Some(change) = request.change().filter(|change| !change.begun_order.is_empty()) {
-        return change.begun_order.clone();
+    if let Some(begun) = begun.filter(|begun| !begun.order.is_empty()) {
+        return begun.order.clone();
     }
 
     let mut changed = kept(file, &recording.live);
@@ -116,30 +117,24 @@ pub(super) fn reverted(
     members.into_iter().map(|(entry, _)| entry.name.clone()).collect()
 }
 
-/// Returns the request to fall back on if the whole change is refused: it gives the file's settings only to the members
-/// that `--restart` names.
-///
-/// Returns `None` unless all of those are unhealthy and the cluster has a quorum.
-pub(crate) fn only_repairs(
+/// Whether the cluster has a quorum, and `--restart` names only unhealthy members. Their repair then has a plan of its
+/// own.
+pub(super) fn names_only_down_members(
+    asked: &ChangeRequest,
     topology: &Topology,
     live: &Observation,
-    request: &PlanRequest,
-) -> Option<PlanRequest> {
-    let change = request.change().filter(|change| !change.reboots && !change.only_repairs)?;
-    let named = &change.members.restart;
+) -> bool {
+    let named = &asked.members.restart;
+    if named.is_empty() || asked.reboots || !live.standing().has_quorum() {
+        return false;
+    }
 
     let members = kept(topology, live);
-    let is_down = |name: &Name| {
+    named.iter().all(|name| {
         members
             .iter()
             .any(|(entry, member)| entry.name == *name && member.health != Health::Healthy)
-    };
-    if named.is_empty() || !named.iter().all(is_down) || !live.standing().has_quorum() {
-        return None;
-    }
-
-    let task = PlanTask::Change(ChangeRequest { only_repairs: true, ..change.clone() });
-    Some(PlanRequest { task, ..request.clone() })
+    })
 }
 
 /// Warns that these members keep their old settings, because the plan only repairs the members that are down.
@@ -203,7 +198,7 @@ fn hint_for_dead_members(
     let mut dead = kept(&draft.topology, &recording.live);
     dead.retain(|(entry, it)| it.health == Health::Dead && has_other_settings(draft, entry, it));
 
-    if only_repairs(&draft.topology, &recording.live, request).is_some() {
+    if names_only_down_members(change, &draft.topology, &recording.live) {
         let mut kinds = draft.changes.iter().map(|change| change.kind);
         let has_edit = !dead.is_empty()
             || kinds.any(|kind| !matches!(kind, ChangeKind::Keep | ChangeKind::Restart));
@@ -222,11 +217,6 @@ fn hint_for_dead_members(
 }
 
 impl PlanDocument {
-    /// Whether the plan leaves the file's settings pending on the members that run.
-    pub(crate) fn only_repairs(&self) -> bool {
-        self.findings.iter().any(|finding| finding.is(Code::UpdatesOnlyDownMembers))
-    }
-
     /// The members that a change counts as dead, and that still crash according to these `sites`.
     pub(crate) fn crashing_members(&self, sites: &MemberSites) -> BTreeSet<Name> {
         let mut crashing = BTreeSet::new();

@@ -1,7 +1,5 @@
 //! What the operator asks of the planner, besides the topology file.
 
-use std::collections::BTreeSet;
-
 use crate::cluster::member::Name;
 use crate::evidence::databases::LeastFree;
 use crate::plan::diff::Requests;
@@ -35,15 +33,13 @@ pub enum DriftMode {
     },
 }
 
-/// The kind of plan that is requested. It selects the planner that proposes the steps.
+/// The kind of plan that is requested.
 #[derive(Clone, Debug)]
 pub enum PlanTask {
     /// Makes the members match the file.
     Change(ChangeRequest),
     /// Frees space, and changes no member.
     Upkeep(UpkeepRequest),
-    /// Creates the cluster that the file describes, when nothing answers at its URLs.
-    Bootstrap,
     /// Stops all members for good.
     Destroy,
     /// Brings back a cluster that has lost its quorum, or rolls one back to a backup.
@@ -64,18 +60,8 @@ pub struct ChangeRequest {
     pub trust: Option<String>,
     /// Whether `--downgrade` allows a return to the previous minor version.
     pub downgrade: bool,
-    /// Whether `--bootstrap` was given. If a cluster answers, the plan may only finish that bootstrap.
-    pub continues_bootstrap: bool,
-    /// Whether the plan must omit the `disarm` step, which formats 1 and 2 lack. The removal of a corrupt member then
-    /// disarms its alarm.
-    pub omits_disarm: bool,
-    /// The members that an interrupted apply restarts. Set while its plan is rebuilt from the same file, because the
-    /// hosts have changed since and no longer show which members those were.
-    pub begun_restarts: Option<BTreeSet<Name>>,
-    /// The members in the order of an interrupted apply's steps. Set while its plan is rebuilt from the same file.
-    pub begun_order: Vec<Name>,
-    /// Whether only the members named by `--restart` get the file's settings. Set if the whole change was refused.
-    pub only_repairs: bool,
+    /// Whether `--bootstrap` was given.
+    pub bootstrap: bool,
 }
 
 /// The maintenance that `--defragment` or `--free-space` requests.
@@ -114,6 +100,13 @@ impl DriftMode {
     }
 }
 
+impl ChangeRequest {
+    /// Whether `--restart` is the only flag that names members.
+    pub(super) fn only_restarts(&self) -> bool {
+        !self.members.restart.is_empty() && self.members.replace.is_empty() && !self.reboots
+    }
+}
+
 impl PlanRequest {
     /// Returns the request of `apply -f` for this file, with no other flag.
     pub(crate) fn without_flags(file: &TopologyFile) -> Self {
@@ -127,10 +120,6 @@ impl PlanRequest {
             drift => drift,
         };
         Self { task, allow_outage: false, drift }
-    }
-
-    pub(super) fn reboots(&self) -> bool {
-        self.change().is_some_and(|change| change.reboots)
     }
 
     /// The flags of a change of members, if that is the task.

@@ -1,24 +1,18 @@
 //! `policy.allowOutage`: a cluster that is meant to have one or two voters may restart them, which stops its writes.
 
 use crate::cluster::op::Op;
-use crate::evidence::recording::Recording;
 use crate::plan::Plan;
-use crate::plan::request::PlanRequest;
-use crate::topology::TopologyFile;
+use crate::plan::make::Planner;
 
 /// Whether `policy.allowOutage` applies to this request.
 ///
 /// The cluster must have fewer than three voters before and after the change: a larger cluster may inherit the policy,
 /// and be small only temporarily.
-pub(super) fn is_allowed(
-    file: &TopologyFile,
-    recording: &Recording,
-    request: &PlanRequest,
-) -> bool {
+pub(super) fn is_allowed(Planner { file, recording, request, situation, .. }: Planner<'_>) -> bool {
     let begun = recording.evidence.intent.iter().map(|intent| &intent.base);
     file.extra_policy.allows_restart_outage
         && !request.allow_outage
-        && request.change().is_some_and(|change| !change.reboots)
+        && situation.change().is_some_and(|change| !change.reboots)
         && file.voters().count() < 3
         && begun.chain([&recording.live]).all(|cluster| cluster.voters().count() < 3)
 }

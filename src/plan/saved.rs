@@ -72,7 +72,7 @@ impl PlanDocument {
             restarts_stalled_learners,
             min_healthy_time,
             silence,
-            ..Self::new(plan, requires, hosts)
+            ..Self::stored(plan, requires, hosts)
         };
 
         if !saved.is_intact(text) {

@@ -1,9 +1,10 @@
 //! Builds the report of a plan, or of a failure to make one.
 
-use crate::base::finding::{Code, Finding};
+use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::cluster::member::Health;
 use crate::cluster::quorum::Standing;
+use crate::plan::caveats::Caveat;
 use crate::plan::document::PlanDocument;
 use crate::plan::{Plan, Summary};
 use crate::report::finding_order::rank;
@@ -121,10 +122,10 @@ const FAILED: &str = "Failed: there is no plan to apply.";
 /// With the counts alone, a rollback would look like a restart. They stay first, for the tools that parse them.
 fn headline_with_loss(plan: &PlanDocument) -> Text {
     let counts = headline(plan.summary, plan.applyable);
-    if plan.applyable && plan.findings.iter().any(|it| it.is_any_of(Code::BACK_TO_BACKUP)) {
+    if plan.applyable && plan.has(Caveat::DiscardsWrites) {
         return format!("{} You lose all writes after the backup.", counts.as_str()).into();
     }
-    if plan.applyable && plan.starts_restored_data() {
+    if plan.applyable && plan.has(Caveat::StartsRestoredData) {
         return format!("{} You lose the writes that the restored data lacks.", counts.as_str())
             .into();
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use etcdplan::internal::PlanTask;
+use etcdplan::internal::{ChangeRequest, PlanTask};
 use etcdplan::json;
 use etcdplan::plan::{Plan, saved};
 use serde_json::json;
@@ -45,7 +45,7 @@ fn the_leader_the_time_and_writes_do_not_count() {
 fn a_new_cluster_has_the_same_id_at_any_time() {
     let [one, other] = ["2030-01-01T00:00:00Z", "2031-01-01T00:00:00Z"].map(|time| {
         let mut new = inputs(THREE, "m1 m2 m3");
-        new.request.task = PlanTask::Bootstrap;
+        new.request.task = PlanTask::Change(ChangeRequest { bootstrap: true, ..<_>::default() });
         new.recording.live = etcdplan::observation::Observation::default();
         new.recording.live.observed_at = time.into();
         new

@@ -1,6 +1,6 @@
 //! Plans that end in another cluster than they began with: roll-backs and bootstraps.
 
-use etcdplan::internal::{PlanDocument, PlanRequest, PlanTask, Recording, make};
+use etcdplan::internal::{ChangeRequest, PlanDocument, PlanRequest, PlanTask, Recording, make};
 use etcdplan::json;
 use etcdplan::member::ClusterId;
 use etcdplan::observation::Observation;
@@ -43,11 +43,8 @@ fn roll_back_with(
 pub fn bootstrapped(file: &Topology) -> PlanDocument {
     let nothing =
         Observation { observed_at: "2026-11-28T09:59:04Z".into(), ..Observation::default() };
-    make(
-        &file.clone().into(),
-        &nothing.into(),
-        &PlanRequest { task: PlanTask::Bootstrap, ..PlanRequest::default() },
-    )
+    let task = PlanTask::Change(ChangeRequest { bootstrap: true, ..ChangeRequest::default() });
+    make(&file.clone().into(), &nothing.into(), &PlanRequest { task, ..PlanRequest::default() })
 }
 
 fn actions(plan: &Plan) -> String {

@@ -70,7 +70,7 @@ pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
             "downgrade" => change.downgrade = true,
             "destroy" => destroys = true,
             "protect" => topology.members[0].protect = true,
-            "bootstrap" => change.continues_bootstrap = true,
+            "bootstrap" => change.bootstrap = true,
             "restart" => change.members.restart = names(),
             "reboot" => (change.members.restart, change.reboots) = (names(), true),
             "replace" => change.members.replace = names(),

@@ -17,6 +17,7 @@ use crate::etcd::lock::key_unavailable;
 use crate::evidence::intent::{Intent, Restarted};
 use crate::evidence::last_change::LastChange;
 use crate::evidence::reviewed_scope::ReviewedScope;
+use crate::plan::caveats::Caveat;
 use crate::plan::outline::outline;
 use crate::plan::purpose::PlanPurpose;
 use crate::topology::Hook;
@@ -132,7 +133,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         observation: &Observation,
     ) {
         let changes_no_member =
-            own.is_upkeep() || (own.steps.is_empty() && self.plan.leaves_earlier_work());
+            own.is_upkeep() || (own.steps.is_empty() && self.plan.has(Caveat::LeavesEarlierWork));
         if changes_no_member && earlier.is_some_and(|intent| !intent.is_upkeep()) {
             self.record.status = ApplyRecordStatus::Kept;
             return;

@@ -10,6 +10,7 @@ use crate::cli::console::{Console, cancelled};
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::plan::Step;
+use crate::plan::caveats::Caveat;
 use crate::plan::document::PlanDocument;
 use crate::plan::outline::{outline, restores_backup};
 use crate::plan::purpose::PlanPurpose;
@@ -133,7 +134,7 @@ fn loss(plan: &PlanDocument) -> Option<String> {
         |step: &Step| matches!(step.op(), Op::Wipe { .. }) && plan.relocated_by(step).is_none();
 
     let mut losses = Vec::new();
-    if plan.starts_restored_data() {
+    if plan.has(Caveat::StartsRestoredData) {
         losses.push(
             "That continues an unfinished restore, and loses the writes that its data lacks.",
         );

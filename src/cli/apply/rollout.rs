@@ -16,7 +16,7 @@ use crate::cli::plan::{plan_file, request, with_duplicates};
 use crate::cli::{Exit, block_on};
 use crate::evidence::last_change::LastChange;
 use crate::evidence::reviewed_scope::ReviewedScope;
-use crate::gather::planning::EvidenceFlags;
+use crate::plan::decision::EvidenceFlags;
 use crate::plan::document::PlanDocument;
 use crate::report;
 use crate::report::rollout::{ClusterApplyResult, RolloutResultRow};

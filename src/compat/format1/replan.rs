@@ -11,10 +11,9 @@ use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::compat::format1::plan::{Format1Plan, Format1Step, Format1StepKind, HELP};
-use crate::compat::planning::change_request;
+use crate::compat::planning::plan_change;
 use crate::plan::diff::Requests;
 use crate::plan::document::PlanDocument;
-use crate::plan::make::make;
 use crate::plan::{self, Plan};
 use crate::topology::{TopologyFile, load_values};
 
@@ -53,7 +52,7 @@ impl Format1Plan {
             replace: self.requests.replace.clone(),
         };
         let live = Observation::from_json(&json::write(&self.observation()))?;
-        let today = make(&file, &live.into(), &change_request(members, self.allows_outage()));
+        let today = plan_change(&file, live, members, self.allows_outage());
 
         self.check_same_steps(&today)?;
         Ok(today)

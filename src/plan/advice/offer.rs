@@ -94,9 +94,7 @@ fn names(members: &HintMembers, topology: &Topology) -> Option<BTreeSet<Name>> {
 pub(super) fn accepts(request: &PlanRequest, flags: &HintCommand) -> bool {
     match (flags.planner(), &request.task) {
         (None, _) | (Some(HintSubcommand::Recover), PlanTask::Recover { .. }) => true,
-        (Some(HintSubcommand::Plan), PlanTask::Change(asked)) => {
-            !asked.reboots && !asked.continues_bootstrap
-        }
+        (Some(HintSubcommand::Plan), PlanTask::Change(asked)) => !asked.reboots && !asked.bootstrap,
         _ => false,
     }
 }

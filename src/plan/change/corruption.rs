@@ -5,12 +5,19 @@ use std::collections::BTreeSet;
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{AlarmKind, Op};
+use crate::plan::draft::ProposedSteps;
 use crate::plan::order::outside_the_graph::{OrderingReasons, splice};
+use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
 
 /// Adds the `disarm` step after the last corrupt member has left. Adds nothing if a corrupt member stays. `former`
 /// are the removed members that the alarm names.
-pub(crate) fn disarm(steps: &mut Vec<Step>, plan: &Plan, former: &BTreeSet<MemberId>) {
+pub(in crate::plan) fn disarm(
+    proposal: &mut ProposedSteps,
+    plan: &Plan,
+    former: &BTreeSet<MemberId>,
+) {
+    let ProposedSteps { steps, purpose, .. } = proposal;
     let Some(at) = first_chance(steps, plan, former) else { return };
     let before = at.checked_sub(1).and_then(|before| steps.get(before));
     let member = before.map(|step| step.action.member.clone());
@@ -23,6 +30,9 @@ pub(crate) fn disarm(steps: &mut Vec<Step>, plan: &Plan, former: &BTreeSet<Membe
         before_next: "the alarm must be disarmed first, to allow writes",
     };
 
+    if steps.is_empty() {
+        *purpose = PlanPurpose::Upkeep;
+    }
     splice(steps, at, step, why);
 }
 

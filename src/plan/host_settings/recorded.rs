@@ -10,24 +10,24 @@ use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
+use crate::plan::continuation::BegunRestarts;
 use crate::plan::diff::ChangeKind;
 use crate::plan::diff::pair::pair;
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
 use crate::plan::host_settings::reverts;
 use crate::plan::host_settings::sync::HostComparison;
+use crate::plan::make::Planner;
 use crate::plan::repairs::may_be_down_for_its_settings;
-use crate::plan::request::{DriftMode, PlanRequest, PlanTask};
+use crate::plan::request::DriftMode;
+use crate::plan::situation::Situation;
 use crate::topology::{Topology, TopologyFile};
 
 /// Returns the settings last applied to each member, with the reverts decided. Returns `None` if `policy.syncSettings`
 /// is off, the task starts no member, or the record could not be read.
-pub(crate) fn record(
-    file: &TopologyFile,
-    recording: &Recording,
-    request: &PlanRequest,
-) -> Option<SettingsBase> {
-    let may_start = !matches!(request.task, PlanTask::Upkeep(_) | PlanTask::Destroy);
+pub(in crate::plan) fn record(planner: Planner<'_>) -> Option<SettingsBase> {
+    let Planner { file, recording, request, situation, .. } = planner;
+    let may_start = !matches!(situation, Situation::Upkeep(_) | Situation::Destroy);
     if !file.extra_policy.syncs_settings || !may_start || recording.evidence.unread_keys.is_some() {
         return None;
     }
@@ -45,40 +45,27 @@ pub(crate) fn record(
     Some(base)
 }
 
-/// Adds the recorded settings to the draft. With `policy.syncSettings`, every plan that may start a member shows the
-/// settings that it changes, and records them.
-pub(crate) fn add_record(
-    draft: &mut PlanDraft,
-    recording: &Recording,
-    file: &TopologyFile,
-    request: &PlanRequest,
-) {
-    draft.requires.sync_settings = record(file, recording, request);
-}
-
 /// Returns the members to restart because their settings differ from the file, according to the record or the hosts.
-pub(crate) fn drifted(
+pub(in crate::plan) fn drifted(
     draft: &mut PlanDraft,
-    recording: &Recording,
-    file: &TopologyFile,
-    request: &PlanRequest,
+    Planner { file, recording, .. }: Planner<'_>,
     on_hosts: &HostComparison,
+    begun: Option<&BegunRestarts>,
 ) -> Result<BTreeSet<Name>, Vec<Finding>> {
-    let begun = request.change().and_then(|change| change.begun_restarts.as_ref());
     if !on_hosts.mode.is_sync()
         && let Some(begun) = begun
     {
         if on_hosts.mode == DriftMode::Refresh && !file.extra_policy.syncs_settings {
-            return Ok(begun.clone());
+            return Ok(begun.members.clone());
         }
 
         // The intent's record already includes what the hosts showed when that apply began.
-        let in_record = compare(draft, recording, file, request, &HostComparison::default())?;
-        return Ok(&in_record & begun);
+        let in_record = compare(draft, recording, file, &HostComparison::default())?;
+        return Ok(&in_record & &begun.members);
     }
 
     // A new apply restarts each member whose record or host differs from the file.
-    let mut drifted = compare(draft, recording, file, request, on_hosts)?;
+    let mut drifted = compare(draft, recording, file, on_hosts)?;
     drifted.extend(on_hosts.restarts.keys().cloned());
     Ok(drifted)
 }
@@ -89,13 +76,10 @@ fn compare(
     draft: &mut PlanDraft,
     recording: &Recording,
     file: &TopologyFile,
-    request: &PlanRequest,
     on_hosts: &HostComparison,
 ) -> Result<BTreeSet<Name>, Vec<Finding>> {
     let mut restarts = BTreeSet::new();
-    if !file.extra_policy.syncs_settings
-        || !matches!(request.task, PlanTask::Change(_) | PlanTask::Bootstrap)
-    {
+    if !file.extra_policy.syncs_settings {
         return Ok(restarts);
     }
 

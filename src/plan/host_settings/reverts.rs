@@ -170,13 +170,7 @@ pub(crate) fn cleanup_jobs(plan: &PlanDocument) -> Vec<Job> {
 pub(in crate::plan) fn without_policy(
     plan: &PlanDocument,
     recording: &Recording,
-    file: &TopologyFile,
-    request: &PlanRequest,
 ) -> Option<Finding> {
-    if file.extra_policy.syncs_settings || request.change().is_none() {
-        return None;
-    }
-
     let record = recording.evidence.recorded_settings();
     let mut kept = BTreeSet::new();
     for entry in &plan.topology.members {

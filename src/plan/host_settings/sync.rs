@@ -18,7 +18,7 @@ use crate::evidence::hosts::{HostFacts, MemberDrift, MemberSite, unchecked};
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
-use crate::plan::request::{DriftMode, PlanRequest};
+use crate::plan::request::{ChangeRequest, DriftMode};
 use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
 const WITHOUT_HOSTS: &str = "to plan without reading the hosts: `--no-refresh`";
@@ -65,12 +65,12 @@ impl HostComparison {
         topology: &Topology,
         recording: &Recording,
         record: &SettingsBase,
-        request: &PlanRequest,
+        asked: &ChangeRequest,
+        drift: DriftMode,
     ) -> Self {
-        let Some(change) = request.change() else { return Self::default() };
         let can_refresh =
             recording.evidence.hosts.is_some() && recording.live.standing().has_quorum();
-        let mode = match request.drift {
+        let mode = match drift {
             DriftMode::Refresh if !can_refresh => DriftMode::Report,
             mode => mode,
         };
@@ -92,7 +92,7 @@ impl HostComparison {
             );
         }
 
-        if change.reboots {
+        if asked.reboots {
             (sync.restarts, sync.unresolved) = Default::default();
         }
 

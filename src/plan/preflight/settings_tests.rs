@@ -5,7 +5,7 @@ use super::review;
 use crate::config::SettingName;
 use crate::evidence::settings_record::SettingsBase;
 use crate::plan::host_settings::sync::HostComparison;
-use crate::plan::request::{DriftMode, PlanRequest};
+use crate::plan::request::{ChangeRequest, DriftMode};
 
 #[test]
 fn a_new_member_is_like_its_peers() {
@@ -96,13 +96,13 @@ fn a_pod_gets_time_to_catch_up_and_its_new_version_by_tag() {
 fn sync_restarts_each_member_that_differs_now_or_at_its_next_start() {
     let mut bed = Bed::new("m1 m2 m3");
     let drift = DriftMode::Sync { otherwise_refreshes: false };
-    let request = PlanRequest { drift, ..PlanRequest::default() };
     let restarts = |bed: &Bed| {
         let sync = HostComparison::new(
             &bed.topology,
             &bed.recording(),
             &SettingsBase::default(),
-            &request,
+            &ChangeRequest::default(),
+            drift,
         );
         sync.restarts.keys().map(ToString::to_string).collect::<Vec<_>>()
     };

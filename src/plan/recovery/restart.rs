@@ -61,7 +61,7 @@ pub(super) fn propose(
         warnings.extend(what_may_be_lost(roster));
     }
 
-    Ok(ProposedSteps { purpose: PlanPurpose::Recovery, steps: one_by_one(steps), warnings })
+    Ok(ProposedSteps { warnings, ..ProposedSteps::new(PlanPurpose::Recovery, one_by_one(steps)) })
 }
 
 /// Returns `members` without those whose installed etcd cannot open their data. Refuses if the rest cannot safely elect

@@ -8,6 +8,7 @@ use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::cluster::survey::DiskState;
 use crate::evidence::remains::{RecoveryEvidence, Revisions};
+use crate::plan::caveats::Caveat;
 use crate::plan::diff::ChangeKind;
 use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::plan::new_cluster_joins::joins;
@@ -122,7 +123,11 @@ pub(super) fn propose(
     warnings.push(warning);
 
     let purpose = if serving.is_some() { PlanPurpose::RollBack } else { PlanPurpose::Recovery };
-    Ok(ProposedSteps { purpose, steps: all, warnings })
+    // A copy on other hosts takes no writes from its original.
+    let discards_writes =
+        serving.is_some() || (roster.survey.backup.is_some() && !roster.makes_a_copy());
+    let caveats = Vec::from_iter(discards_writes.then_some(Caveat::DiscardsWrites));
+    Ok(ProposedSteps { purpose, steps: all, warnings, caveats })
 }
 
 /// Returns a step that cancels the downgrade, if the recovered data still has one enabled.

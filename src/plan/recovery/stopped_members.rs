@@ -4,10 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding, permit};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
-use crate::cluster::member::{Health, Name};
-use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::member::Name;
 use crate::cluster::op::Op;
-use crate::cluster::quorum::Standing;
 use crate::cluster::survey::DiskState;
 use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::diff::{ChangeKind, Requests};
@@ -15,34 +13,19 @@ use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::plan::order::outside_the_graph::one_by_one;
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::plan::recovery::{self, RecoveryMethod, restart};
-use crate::plan::request::PlanRequest;
 use crate::plan::{Step, assumed_health};
 
 fn recovery_hint() -> Hint {
     Hint::when("to see how else the cluster can come back").run(HintSubcommand::Recover)
 }
 
-/// The members named by `--restart`, if too few voters run for an ordinary restart. With `--allow-outage`, voters that may
-/// run are restarted as usual: that may be what lets them reach each other.
-pub(crate) fn asked_for<'r>(request: &'r PlanRequest, live: &Observation) -> Option<&'r Requests> {
-    let asked = request.change()?;
-    let runs = |voter: &&LiveMember| {
-        voter.health.may_run() && (request.allow_outage || voter.health != Health::Unknown)
-    };
-    let running = Standing { healthy: live.voters().filter(runs).count(), ..live.standing() };
-    let only_restarts =
-        !asked.members.restart.is_empty() && asked.members.replace.is_empty() && !asked.reboots;
-    (only_restarts && live.leader.is_none() && !running.has_quorum()).then_some(&asked.members)
-}
-
-/// Plans the starts that restore the quorum, and adds them to the draft. `reverted` names the members whose unfinished
-/// change the file undoes.
+/// Proposes the starts that restore the quorum. `reverted` names the members whose unfinished change the file undoes.
 pub(in crate::plan) fn plan(
     draft: &mut PlanDraft,
     remains: &RecoveryEvidence,
     asked: &Requests,
     reverted: &BTreeSet<Name>,
-) -> Result<(), Vec<Finding>> {
+) -> Result<ProposedSteps, Vec<Finding>> {
     permit(asked.unknown(&draft.topology).collect())?;
     if remains.survey.disks.is_empty() {
         let message = "without a quorum, a member is started only after its disk was read";
@@ -60,11 +43,7 @@ pub(in crate::plan) fn plan(
     };
     let remains = &with_crashing_stopped(remains, &asked.restart);
     let means = RecoveryMethod::Start { named: &asked.restart, reverted };
-    let proposal = recovery::propose(draft, remains, means).map_err(with_way_out)?;
-
-    draft.set_steps(proposal.purpose, proposal.steps)?;
-    draft.add(proposal.warnings);
-    Ok(())
+    recovery::propose(draft, remains, means).map_err(with_way_out)
 }
 
 /// Returns a copy of the evidence in which members in a crash loop count as down. If such a member happens to be up, a

@@ -34,7 +34,7 @@ pub(super) fn task(flags: &Flags, topology: &Topology) -> PlanTask {
         },
         reboots: !flags.reboot.is_empty(),
         downgrade: flags.has(Switch::Downgrade),
-        continues_bootstrap: flags.has(Switch::Bootstrap),
+        bootstrap: flags.has(Switch::Bootstrap),
         ..ChangeRequest::default()
     })
 }

@@ -8,7 +8,7 @@ use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::recording::Recording;
 use crate::plan::diff::pair::fits;
-use crate::plan::request::{PlanRequest, PlanTask};
+use crate::plan::request::ChangeRequest;
 use crate::topology::{MemberSpec, Topology};
 
 /// Whether a new member has failed, and must itself be replaced.
@@ -43,12 +43,11 @@ pub(super) fn without_effect(topology: &Topology, now: &Recording) -> BTreeSet<N
     idle.map(|entry| entry.name.clone()).collect()
 }
 
-impl PlanRequest {
-    /// Returns the request with these names removed from `--replace`, or `None` if it has none of them.
+impl ChangeRequest {
+    /// Returns the flags with these names removed from `--replace`, or `None` if it has none of them.
     pub(super) fn without_replacing(&self, names: &BTreeSet<Name>) -> Option<Self> {
-        let change = self.change().filter(|change| !change.members.replace.is_disjoint(names));
-        let mut change = change?.clone();
-        change.members.replace.retain(|name| !names.contains(name));
-        Some(Self { task: PlanTask::Change(change), ..self.clone() })
+        let mut less = self.clone();
+        less.members.replace.retain(|name| !names.contains(name));
+        (less.members.replace != self.members.replace).then_some(less)
     }
 }

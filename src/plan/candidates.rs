@@ -1,0 +1,89 @@
+//! Which plans are tried for one request, in which order, and why.
+
+use std::collections::BTreeSet;
+
+use crate::cluster::member::Name;
+use crate::plan::document::PlanDocument;
+use crate::plan::host_settings::sync::{HostComparison, begun_restarts};
+use crate::plan::make::{PlanScope, Planner};
+use crate::plan::repairs;
+
+/// A plan that may answer a request: the whole one, or a narrower one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Candidate {
+    /// Corrects drift only on the members that an unfinished apply of this file restarts.
+    BegunDrift,
+    /// Does all that the file and the flags ask for.
+    Whole,
+    /// Restarts no member for drift alone.
+    WithoutDrift,
+    /// Gives the file's settings only to the members that `--restart` names, if all of those are down.
+    Repairs,
+}
+
+/// The first of these plans that applies and is accepted wins.
+const IN_ORDER: [Candidate; 4] = [
+    // Continuing an apply must not restart more members than were reviewed.
+    Candidate::BegunDrift,
+    Candidate::Whole,
+    // Drift must not block an unrelated change.
+    Candidate::WithoutDrift,
+    // Settings that the other members cannot get now must not keep a member down.
+    Candidate::Repairs,
+];
+
+/// Returns the first candidate that is accepted, with its plan. If none is, returns the whole plan: its refusals are
+/// about what the operator asked for.
+///
+/// `planner_for` supplies the evidence, because the hosts of the repairs are checked separately.
+pub(crate) fn first_accepted<'a>(
+    planner_for: impl Fn(Candidate) -> Planner<'a>,
+) -> (Candidate, PlanDocument) {
+    let whole = whole_plan(planner_for(Candidate::Whole));
+
+    for candidate in IN_ORDER {
+        let planner = planner_for(candidate);
+        let narrower = match candidate {
+            Candidate::BegunDrift => begun_restarts(planner.file, planner.recording)
+                .and_then(|members| plan_with_drift_on(members, planner)),
+            Candidate::Whole if whole.applyable => break,
+            Candidate::Whole => None,
+            Candidate::WithoutDrift => plan_with_drift_on(BTreeSet::new(), planner),
+            Candidate::Repairs => plan_of_repairs(planner),
+        };
+        if let Some(plan) = narrower.filter(|plan| plan.applyable) {
+            return (candidate, plan);
+        }
+    }
+
+    (Candidate::Whole, whole)
+}
+
+fn whole_plan(planner: Planner<'_>) -> PlanDocument {
+    planner.plan(PlanScope { drift: &planner.compare_hosts(), only_repairs: false })
+}
+
+/// Makes a plan that corrects drift only on `members`, and on the members that it restarts anyway. Returns `None` if
+/// that leaves no restart out, or nothing to do.
+fn plan_with_drift_on(mut members: BTreeSet<Name>, planner: Planner<'_>) -> Option<PlanDocument> {
+    let plan_with = |drift: &HostComparison| planner.plan(PlanScope { drift, only_repairs: false });
+    let all = planner.compare_hosts();
+    let selected = all.only(&members)?;
+    let mut plan = plan_with(&selected);
+
+    // A restart corrects drift whatever its reason, so the plan and its id must cover that.
+    let restarts = plan.steps.iter().filter(|step| step.op().restarts());
+    members.extend(restarts.map(|step| step.action.member.clone()));
+    let widened = all.only(&members)?;
+    if widened.restarts != selected.restarts {
+        plan = plan_with(&widened);
+    }
+
+    plan.needs_run().then_some(plan)
+}
+
+fn plan_of_repairs(planner: Planner<'_>) -> Option<PlanDocument> {
+    let asked = planner.situation.change()?;
+    repairs::names_only_down_members(asked, planner.file, &planner.recording.live)
+        .then(|| planner.plan(PlanScope { drift: &planner.compare_hosts(), only_repairs: true }))
+}

@@ -1,0 +1,50 @@
+//! What a plan leaves undone or gives up, as far as the prompt, the run or the exit code depends on it.
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::{Code, Finding};
+use crate::cluster::action::Origin;
+use crate::cluster::op::Op;
+use crate::plan::document::PlanDocument;
+
+/// A property of a plan that the planner sets when it adds the warning about it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Caveat {
+    /// The file's settings stay pending on the members that run.
+    OnlyRepairs,
+    /// An unfinished apply has left work that this plan does not do.
+    LeavesEarlierWork,
+    /// A member starts on the data that an unfinished restore left behind.
+    StartsRestoredData,
+    /// A backup is restored, so all later writes are lost.
+    DiscardsWrites,
+}
+
+impl Caveat {
+    /// Reads the caveats of a stored plan from its warnings. A field of their own would change the ids of stored plans.
+    pub(super) fn of_stored_plan(findings: &[Finding]) -> BTreeSet<Self> {
+        let warnings: [(Self, &[Code]); 4] = [
+            (Self::OnlyRepairs, &[Code::UpdatesOnlyDownMembers]),
+            (Self::LeavesEarlierWork, &[Code::PlanOmitsUnfinishedWork]),
+            (Self::StartsRestoredData, &[Code::StartsRestoredData]),
+            (Self::DiscardsWrites, Code::BACK_TO_BACKUP),
+        ];
+        let is_there = |codes| findings.iter().any(|finding| finding.is_any_of(codes));
+        warnings.into_iter().filter(|(_, codes)| is_there(codes)).map(|(it, _)| it).collect()
+    }
+}
+
+impl PlanDocument {
+    pub(crate) fn has(&self, caveat: Caveat) -> bool {
+        self.caveats.contains(&caveat)
+    }
+
+    /// Returns the path of the backup that the plan restores, if the restore loses writes.
+    pub(crate) fn lossy_backup(&self) -> Option<&str> {
+        let path = self.steps.iter().find_map(|step| match step.op() {
+            Op::Restore { from: Origin::Backup { path, .. }, .. } => Some(path.as_str()),
+            _ => None,
+        });
+        path.filter(|_| self.has(Caveat::DiscardsWrites))
+    }
+}
