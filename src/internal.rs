@@ -53,7 +53,7 @@ pub use crate::base::exit_code::Exit;
 pub use crate::etcd::lock::LockAttempt;
 pub use crate::evidence::intent::LAST_APPLY_KEY;
 pub use crate::gather::look::look;
-pub use crate::gather::planning::{plan_live, wait_for_defragmentation};
+pub use crate::gather::planning::{plan_live, plan_recovery, wait_for_defragmentation};
 pub use crate::gather::remains::survey;
 pub use crate::plan::decision::EvidenceFlags;
 pub use crate::plan::hooks::{HookCall, PrepareInputs};

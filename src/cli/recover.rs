@@ -20,8 +20,9 @@ use crate::evidence::hosts::MemberSites;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::v2::{self, Inspection, V2KeysReport};
+use crate::gather::planning::plan_recovery;
 use crate::gather::remains::survey;
-use crate::plan::advice::make_with_advice;
+use crate::plan::document::PlanDocument;
 use crate::plan::request::{PlanRequest, PlanTask};
 use crate::report::{Depth, text};
 use crate::storage::{
@@ -32,20 +33,10 @@ use crate::topology::{Driver, TopologyFile};
 /// `etcdplan recover`: surveys the surviving members and disks, and plans a recovery. Changes nothing.
 pub(super) fn run(args: &RecoverArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = file::topology(&args.file)?;
-    let (recording, sites) = gather(args, &wanted, console)?;
-
-    // Warnings about the file would distract from an outage.
-    let file = TopologyFile { warnings: Vec::new(), ..wanted.file.clone() };
-    let request = PlanRequest {
-        task: PlanTask::Recover { in_place: args.in_place },
-        allow_outage: args.allow_outage,
-        ..PlanRequest::without_flags(&file)
-    };
-    let plan = make_with_advice(&file, &recording, &request);
+    let PlannedRecovery { plan, survey, sites } = plan(args, &wanted, console)?;
 
     let restores = plan.has_step(|op| matches!(op, Op::Restore { .. }));
-    let is_continued = restores
-        && recording.evidence.remains.survey.disks().any(|it| it.cluster == plan.goal().id);
+    let is_continued = restores && survey.disks().any(|it| it.cluster == plan.goal().id);
 
     if args.output.has_json() {
         file::read_back(&plan)?;
@@ -56,8 +47,7 @@ pub(super) fn run(args: &RecoverArgs, console: Console) -> Result<Exit, Vec<Find
         let depth = if args.output.verbose { Depth::Verbose } else { Depth::Normal };
         let mut report = report_for(&Ok((&plan).into()), PlanOutputFormat::Text, depth, console);
         // A plan that continues or replaces an unfinished restore needs no advice about it.
-        let work =
-            unfinished::work(Some(&wanted), recording.evidence.remains.survey.live.as_ref(), sites);
+        let work = unfinished::work(Some(&wanted), survey.live.as_ref(), sites);
         if work.record().is_none() && !(plan.applyable && (is_continued || args.backup.is_some())) {
             unfinished::with_history(work).report_in(&mut report.findings, Severity::Warning);
         }
@@ -94,12 +84,20 @@ pub(super) fn run(args: &RecoverArgs, console: Console) -> Result<Exit, Vec<Find
     Ok(Exit::after(&plan.findings))
 }
 
-/// Reads the files that the flags name, and surveys what is left of the cluster.
-fn gather(
+/// A plan for a recovery, and what was seen of the lost cluster.
+struct PlannedRecovery {
+    plan: PlanDocument,
+    survey: Survey,
+    /// The hosts, if a restore may be half done.
+    sites: MemberSites,
+}
+
+/// Reads the files that the flags name, surveys what is left of the cluster, and plans its recovery.
+fn plan(
     args: &RecoverArgs,
     wanted: &LoadedTopology,
     console: Console,
-) -> Result<(Recording, MemberSites), Vec<Finding>> {
+) -> Result<PlannedRecovery, Vec<Finding>> {
     let settings = args.connection.settings(Some(wanted))?;
     let (backup, contents) = backup(args, &wanted.topology.driver)?.unzip();
     let password = settings.password.as_ref().map(|password| password.0.as_str());
@@ -120,9 +118,17 @@ fn gather(
         by_hand.insert(name.clone(), Inspection::from_json(&name, &file::text(path)?)?);
     }
 
-    let (remains, sites) = block_on(async {
+    // Warnings about the file would distract from an outage.
+    let file = TopologyFile { warnings: Vec::new(), ..wanted.file.clone() };
+    let request = PlanRequest {
+        task: PlanTask::Recover { in_place: args.in_place },
+        allow_outage: args.allow_outage,
+        ..PlanRequest::without_flags(&file)
+    };
+
+    block_on(async {
         let cluster = args.connection.cluster(Some(wanted), console).await?;
-        let machines = wanted.machines(console)?.with_host_program(args.host_program.path());
+        let mut machines = wanted.machines(console)?.with_host_program(args.host_program.path());
         let on_failures = |warnings: Vec<Finding>| {
             machines.drain_notices().into_iter().for_each(|line| console.note(line));
             console.report(&warnings);
@@ -136,12 +142,14 @@ fn gather(
             || remains.half_done_restore.is_some()
             || remains.hosts.api_servers.values().any(|it| it.is_stopped);
         let reports = if is_restore { machines.examine(&<_>::default()).await } else { Vec::new() };
-        Ok((remains, MemberSites(reports.into_iter().map(|it| it.site).collect())))
-    })?;
+        let sites = MemberSites(reports.into_iter().map(|it| it.site).collect());
 
-    let checks = about_backup.unwrap_or_default();
-    let evidence = Evidence { remains, checks, ..Evidence::default() };
-    Ok((Recording { evidence, ..Recording::default() }, sites))
+        let (survey, checks) = (remains.survey.clone(), about_backup.unwrap_or_default());
+        let evidence = Evidence { remains, checks, ..Evidence::default() };
+        let recording = Recording { evidence, ..Recording::default() };
+        let plan = plan_recovery(&file, recording, &request, &cluster, &mut machines).await?;
+        Ok(PlannedRecovery { plan, survey, sites })
+    })
 }
 
 /// Reads and verifies the file of `--backup`, and returns it with its contents. Returns `None` without that flag.

@@ -52,6 +52,18 @@ pub async fn plan_live(
     Box::pin(gatherer.with_way_out_of_outage(made, request)).await
 }
 
+/// Plans a recovery from the `recording` of its remains, and checks its hosts as `apply` will.
+pub async fn plan_recovery(
+    file: &TopologyFile,
+    recording: Recording,
+    request: &PlanRequest,
+    cluster: &impl Etcd,
+    hosts: &mut impl HostOperations,
+) -> Result<PlanDocument, Vec<Finding>> {
+    let (flags, gathered) = (EvidenceFlags::default(), recording.into());
+    Box::pin(Gatherer { file, flags, cluster, hosts, gathered, silence: None }.plan(request)).await
+}
+
 /// Fetches the evidence for the plans of one command.
 struct Gatherer<'a, E, H> {
     file: &'a TopologyFile,
@@ -155,7 +167,8 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
 
     async fn check_hosts(&mut self, plan: &PlanDocument) -> HostCheck {
         let (Ok(findings) | Err(findings)) = self.hosts.check(plan).await;
-        HostCheck { findings, sites: self.hosts.checked().map(|checked| checked.sites) }
+        let sites = self.hosts.checked().map(|checked| checked.sites);
+        HostCheck { findings, sites, quotas: self.hosts.next_quotas() }
     }
 
     /// If `made` leaves the cluster down, puts the command that ends the outage before its other hints.

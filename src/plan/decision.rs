@@ -2,12 +2,13 @@
 //! which `gather/planning.rs` then fetches.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use strum::EnumDiscriminants;
 
-use crate::base::finding::{Code, Finding};
-use crate::cluster::member::Health;
+use crate::base::amount::Size;
+use crate::base::finding::{Code, Finding, Severity};
+use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::hosts::MemberSites;
 use crate::evidence::recording::Recording;
@@ -66,6 +67,8 @@ pub(crate) struct HostCheck {
     pub findings: Vec<Finding>,
     /// The facts that the driver has read, if it probes hosts.
     pub sites: Option<MemberSites>,
+    /// The quota that each member will start with, where its host has one.
+    pub quotas: BTreeMap<Name, Size>,
 }
 
 /// A request, and the evidence that it is decided on.
@@ -103,17 +106,28 @@ impl<'a> Decision<'a> {
     /// Returns the recording with the result of a check, and with the members in a crash loop marked as dead.
     fn evidence_with(self, check: Option<&HostCheck>) -> Cow<'a, Recording> {
         let Self { file, request, gathered, .. } = self;
-        let Some(HostCheck { findings, sites }) = check else {
+        let Some(HostCheck { findings, sites, quotas }) = check else {
             return repairs::with_crash_loops_down(file, &gathered.recording, request);
         };
 
         let mut recording = gathered.recording.clone();
-        recording.evidence.checks.extend_from_slice(findings);
-        recording.evidence.hosts = sites.clone().or(recording.evidence.hosts);
-        let is_bootstrap = matches!(Situation::of(request, &recording), Situation::Bootstrap);
-        if self.lacks_probes() && !is_bootstrap {
+        let (situation, evidence) = (Situation::of(request, &recording), &mut recording.evidence);
+        evidence.quotas_on_hosts.extend(quotas.clone());
+
+        let is_refused = findings.iter().any(|finding| finding.severity > Severity::Warning);
+        if matches!(situation, Situation::Recovery { .. }) && !is_refused {
+            // Hosts often change during an outage, so a saved recovery is not tied to their settings. `apply` reads
+            // them again, and shows its own warnings.
+            let skipped = findings.iter().filter(|finding| finding.is(Code::CheckSkipped));
+            evidence.checks.extend(skipped.cloned());
+        } else {
+            evidence.checks.extend_from_slice(findings);
+            evidence.hosts = sites.clone().or(evidence.hosts.take());
+        }
+
+        if self.lacks_probes() && !matches!(situation, Situation::Bootstrap) {
             let message = "settings, free space, ports and certificates were not checked: that needs the `ssh` driver";
-            recording.evidence.checks.push(Code::HostNotChecked.warning(message));
+            evidence.checks.push(Code::HostNotChecked.warning(message));
         }
         Cow::Owned(repairs::with_crash_loops_down(file, &recording, request).into_owned())
     }
@@ -160,14 +174,18 @@ impl<'a> Decision<'a> {
         plan: &PlanDocument,
     ) -> Result<(), MissingEvidence> {
         let Gathered { recording, fetched, .. } = self.gathered;
-        let is_due = if let Situation::Bootstrap = situation {
+        let is_due = match situation {
             // Without facts, only the check shows whether the hosts are empty.
-            fetched.contains(&EvidenceKind::NewHosts)
-                && (self.flags.is_for_apply || recording.evidence.hosts.is_none())
-        } else {
-            (self.flags.is_for_apply || self.reads_hosts())
-                && plan.applyable
-                && (plan.needs_run() || self.lacks_probes())
+            Situation::Bootstrap => {
+                fetched.contains(&EvidenceKind::NewHosts)
+                    && (self.flags.is_for_apply || recording.evidence.hosts.is_none())
+            }
+            Situation::Recovery { .. } => plan.applyable && plan.needs_run(),
+            _ => {
+                (self.flags.is_for_apply || self.reads_hosts())
+                    && plan.applyable
+                    && (plan.needs_run() || self.lacks_probes())
+            }
         };
         if !is_due {
             return Ok(());

@@ -22,7 +22,8 @@ use etcdplan::internal::{
     ApplyEnding, Backend, DriftMode, EvidenceFlags, Exit, ExtraPolicy, JournalLine, Notices as _,
     PlanAge, PlanDocument, PlanPurpose, PlanRequest, PlanTask, Recording, SessionFlags, StepKind,
     TopologyFile, check_before_first_step, client_for, end_without_run, host_problems, look, make,
-    plan_live, prepare_recovery, report_of_plan, run_session, status_findings, survey,
+    plan_live, plan_recovery, prepare_recovery, report_of_plan, run_session, status_findings,
+    survey,
 };
 use etcdplan::journal::Fact;
 use etcdplan::member::{ClusterId, Name};
@@ -341,7 +342,7 @@ impl Life {
         let mut remains = scene.with(|state| named_remains(flags, &state.world))?;
         remains.survey.lost.extend(flags.lost.iter().map(|name| Name::from(name.as_str())));
         let topology = self.topology_with(self.cluster_id);
-        let (cluster, hosts) = (self.client(&topology, scene), Machines(scene.clone()));
+        let (cluster, mut hosts) = (self.client(&topology, scene), Machines(scene.clone()));
         let mut seen = Recording::default();
         seen.evidence.remains =
             survey(&topology, remains, [].into(), &cluster, &hosts, drop).await?;
@@ -358,11 +359,8 @@ impl Life {
             says(format!("`--lost {name}`:"))
                 || (!is_typed && says(format!("`{name}` is not lost")))
         };
-        if !seen.evidence.remains.survey.lost.iter().any(is_unknown) {
-            return Ok(plan);
-        }
         seen.evidence.remains.survey.lost.retain(|name| !is_unknown(name));
-        Ok(make(&file, &seen, &request))
+        plan_recovery(&file, seen, &request, &cluster, &mut hosts).await
     }
 
     /// The plan goes through its file, so it must mean the same afterwards.
