@@ -27,6 +27,8 @@ enum Thing {
     Prepare(PlanPurpose),
     AccidentInPrepare(Accident),
     Misdeed(Misdeed),
+    /// A saved plan or an advised command was tried on a copy of the life.
+    TriedAdvice,
     Alternative(Alternative),
     Pair(Errand, Errand),
     Exemption(Exemption),
@@ -73,6 +75,10 @@ impl Coverage {
             Blow::Accident(accident) => self.count(Thing::Accident(accident), 1),
             Blow::Fault(fault) => self.count(Thing::FaultInACommand(fault.kind), 1),
         }
+    }
+
+    pub fn count_tried_advice(&mut self) {
+        self.count(Thing::TriedAdvice, 1);
     }
 
     pub fn count_alternative(&mut self, alternative: Alternative) {
@@ -131,6 +137,7 @@ fn singles() -> impl Iterator<Item = Thing> {
         .chain([Change, Recovery, RollBack, Bootstrap].map(Thing::Prepare))
         .chain([CtrlC, CtrlCTwice, Kill, Fail, Hang].map(Thing::AccidentInPrepare))
         .chain(Misdeed::iter().map(Thing::Misdeed))
+        .chain([Thing::TriedAdvice])
         .chain(
             PoisonSource::iter()
                 .flat_map(|source| Symptom::iter().map(move |it| Thing::Poison(source, it))),

@@ -3,6 +3,7 @@
 //! The operator tries nothing out, and undoes nothing. So a help that is wrong, or stands before the right one, is a breach
 //! even if a later help would have worked.
 
+mod acceptance;
 mod chores;
 mod commands;
 mod conditions;

@@ -46,6 +46,8 @@ pub enum Law {
     SameForEveryone,
     /// If the file and the hosts differ, a plan says so, and the plan after its apply is empty.
     TheFileConverges,
+    /// While nothing has changed, `apply` accepts each plan that was saved, and each command that was advised.
+    AdviceIsAccepted,
 }
 
 /// A broken law. The text names no member, so that a shorter story can be seen to break it in the same way.

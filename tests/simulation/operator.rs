@@ -180,6 +180,9 @@ impl Life {
             }
         }
         self.judge.check_rescue(&output, &self.world);
+        if mishap.is_none() {
+            self.check_acceptance(command, &output);
+        }
         self.do_what_was_left_to_the_operator(&output);
         if output.has_acted || output.exit.is_none() {
             // No help means that the operator should go on destroying the cluster.
@@ -201,6 +204,14 @@ impl Life {
             self.check_same_command_continues(command, &output);
         }
         self.last = Some((command.clone(), output));
+    }
+
+    /// Runs a command, and judges neither its result nor its advice.
+    pub fn try_out(&mut self, command: &Command) -> Output {
+        self.judge.begin_command(&self.world);
+        let (shown, output) = self.play(command, None);
+        self.tell(|| output.describe(shown.as_deref()));
+        output
     }
 
     pub fn status(&mut self) -> Output {
@@ -366,6 +377,7 @@ impl Life {
     /// The plan goes through its file, so it must mean the same afterwards.
     fn save(&mut self, plan: &PlanDocument, scene: &Scene, output: &mut Output) -> Exit {
         output.findings.extend(plan.findings.iter().cloned());
+        (output.is_plan_refused, output.is_saved) = (!plan.applyable, plan.applyable);
         if !plan.applyable {
             output.findings = report_of_plan(plan).findings;
             return Exit::after(&plan.findings);
@@ -408,6 +420,7 @@ impl Life {
         output: &mut Output,
     ) -> Result<Exit, Vec<Finding>> {
         output.findings.extend(plan.findings.iter().cloned());
+        output.is_plan_refused = !plan.applyable;
         scene.with(|state| {
             state.shown = Some(Rc::clone(&plan));
             if plan.purpose() == PlanPurpose::Bootstrap {

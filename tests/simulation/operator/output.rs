@@ -16,6 +16,9 @@ pub struct Output {
     /// Those of the findings that a run has ended with.
     pub at_the_end: Vec<Finding>,
     pub lines: Vec<String>,
+    pub is_plan_refused: bool,
+    /// It has saved a plan.
+    pub is_saved: bool,
     pub has_acted: bool,
     /// No step is left.
     pub is_complete: bool,

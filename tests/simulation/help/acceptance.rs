@@ -1,0 +1,149 @@
+//! What etcdplan saves or advises, `apply` accepts, and the remedies on one screen agree on the members.
+//!
+//! Each command is tried on a copy of the life, so nothing has changed since it was saved or advised.
+
+use etcdplan::finding::{Finding, Severity};
+use etcdplan::text::Text;
+
+use crate::help::Advice;
+use crate::help::reading::{Reader, clauses};
+use crate::laws::Law;
+use crate::operator::{Life, Output};
+use crate::story::{Command, Switch};
+
+impl Life {
+    /// Judges what a command has just saved or advised. Only a command that has read the hosts answers for them.
+    pub fn check_acceptance(&mut self, command: &Command, output: &Output) {
+        let has_host_facts = match command {
+            Command::Apply(flags) | Command::Plan(flags) => {
+                self.site.refreshes() && !flags.has(Switch::NoRefresh)
+            }
+            Command::Recover(_) | Command::Doctor => true,
+            Command::ApplySaved(_) | Command::Backup | Command::Status | Command::Help => false,
+        };
+        if !has_host_facts || output.has_acted || self.judge.breach.is_some() {
+            return;
+        }
+
+        match command {
+            _ if output.is_saved && !output.is_complete => {
+                let saved = Advice::new(&self.file, Command::ApplySaved(0));
+                self.require_accepted(&[saved], &[], "a saved plan");
+            }
+            // Of several problems, the later ones may have to wait for the first. `doctor.rs` follows them in order.
+            Command::Doctor => {
+                self.check_remedies(command, output.findings.first(), &[], "`doctor`");
+            }
+            _ if output.is_plan_refused => {
+                let refusals = output.findings.iter().filter(|it| it.severity > Severity::Warning);
+                self.check_remedies(command, refusals, &output.findings, "a refusal");
+            }
+            _ => {}
+        }
+    }
+
+    /// Tries each remedy whose command is printed as checked, and whose condition holds. The refusals on the `screen`
+    /// have remedies of their own.
+    fn check_remedies<'f>(
+        &mut self,
+        command: &Command,
+        findings: impl IntoIterator<Item = &'f Finding>,
+        screen: &[Finding],
+        source: &str,
+    ) {
+        for finding in findings {
+            let others: Vec<_> = screen.iter().filter(|it| *it != finding).collect();
+            for remedy in remedies(finding) {
+                if remedy.last().is_some_and(|last| names_checked_command(last))
+                    && let Some(steps) = self.read_remedy(finding, &remedy, command)
+                {
+                    let what = format!("a command that {source} ({}) advises", finding.code);
+                    self.require_accepted(&steps, &others, &what);
+                }
+            }
+        }
+    }
+
+    /// Reads each step with the edits of the earlier ones. Returns `None` unless the operator would take them all.
+    fn read_remedy(
+        &self,
+        finding: &Finding,
+        remedy: &[&str],
+        command: &Command,
+    ) -> Option<Vec<Advice>> {
+        let mut life = self.clone();
+        let mut steps = Vec::new();
+        for help in remedy {
+            let reader = Reader { life: &life, finding, help, command, goal: &self.file };
+            let read = |help| Reader { help, ..reader }.read().ok().flatten();
+            let step = clauses(help.trim_start_matches("or, ")).into_iter().find_map(read)?;
+            life.edit(&step.file);
+            steps.push(step);
+        }
+        Some(steps)
+    }
+
+    /// Does the manual work of all steps, and then runs the command of the last one.
+    fn require_accepted(&mut self, steps: &[Advice], known: &[&Finding], what: &str) {
+        let Some(last) = steps.last() else { return };
+        let mut copy = self.clone();
+        copy.transcript = self.transcript.as_ref().map(|_| Vec::new());
+        steps.iter().for_each(|step| copy.prepare(step));
+        let output = copy.try_out(&last.command);
+        self.judge.coverage.count_tried_advice();
+
+        let is_new = |it: &&Finding| {
+            it.severity > Severity::Warning && known.iter().all(|other| other.code != it.code)
+        };
+        if (output.is_plan_refused || !(output.has_acted || output.is_complete))
+            && let Some(refusal) = output.findings.iter().find(is_new)
+        {
+            self.tell(|| format!("  on a copy:\n{}", copy.transcript.unwrap().join("\n")));
+            let how = format!("{what} is refused with {}", refusal.code);
+            self.judge.require(false, Law::AdviceIsAccepted, how);
+        }
+    }
+}
+
+/// Splits the hints of a finding into remedies. A remedy is a hint, and those that follow it with "then", up to its
+/// first command. Work by hand also belongs to the remedy after it.
+fn remedies(finding: &Finding) -> Vec<Vec<&str>> {
+    let mut all: Vec<Vec<&str>> = Vec::new();
+    let helps: Vec<_> = finding.help.iter().map(Text::as_str).collect();
+    for help in helps {
+        match all.last_mut() {
+            Some(remedy) if help.starts_with("then ") || is_manual_work(remedy, help) => {
+                if !remedy.iter().any(|step| names_command(step)) {
+                    remedy.push(help);
+                }
+            }
+            _ => all.push(vec![help]),
+        }
+    }
+    all
+}
+
+/// Whether `next` continues a `remedy` that so far only has unconditional work by hand.
+fn is_manual_work(remedy: &[&str], next: &str) -> bool {
+    !remedy.iter().any(|step| names_command(step))
+        && !has_condition(remedy)
+        && !is_alternative(&[next])
+}
+
+fn names_command(help: &str) -> bool {
+    ["`etcdplan apply", "`etcdplan plan", "`etcdplan recover", ": `--"]
+        .iter()
+        .any(|words| help.contains(words))
+}
+
+fn names_checked_command(help: &str) -> bool {
+    names_command(help) && !help.contains("(unchecked)")
+}
+
+fn is_alternative(remedy: &[&str]) -> bool {
+    remedy.first().is_some_and(|first| first.starts_with("or, "))
+}
+
+fn has_condition(remedy: &[&str]) -> bool {
+    remedy.first().is_some_and(|first| first.starts_with("if ") || first.starts_with("only if "))
+}
