@@ -20,6 +20,7 @@ use crate::plan::caveats::Caveat;
 use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::reverts::cleanup_jobs;
 use crate::plan::outline::outline;
+use crate::plan::progress::done::earlier_restarts::ProcessComparison;
 use crate::plan::request::PlanTask;
 use crate::safety::unfinished_apply;
 
@@ -102,7 +103,9 @@ async fn has_found_kubespray(plan: &PlanDocument, cluster: &impl Etcd) -> bool {
 /// Whether an unfinished compaction or defragmentation has steps left.
 async fn has_upkeep_left(live: &Observation, cluster: &impl Etcd) -> bool {
     let intent = last_apply::intent(cluster, live).await.unwrap_or_default();
-    intent.is_some_and(|intent| intent.is_upkeep() && !intent.remaining(live).is_empty())
+    intent.is_some_and(|intent| {
+        intent.is_upkeep() && !intent.remaining(live, &ProcessComparison::default()).is_empty()
+    })
 }
 
 /// Repeats the write check on the voters with an unfinished change, and describes the first rejection. If that check

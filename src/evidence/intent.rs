@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::json;
 use crate::cluster::action::Action;
 use crate::cluster::member::{MemberId, Name};
-use crate::cluster::observation::Observation;
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::comparison::Divergence;
 use crate::evidence::given_settings::GivenSettings;
@@ -29,6 +29,9 @@ pub struct Restarted {
     pub(crate) done: BTreeMap<MemberId, Option<u64>>,
     /// The members whose restart was asked for and not seen yet, each with the start time of the old process.
     pub(crate) asked: BTreeMap<MemberId, u64>,
+    /// The members that crashed or rejected writes after their start, and that no run has restarted since.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) failed: BTreeSet<MemberId>,
 }
 
 /// The inputs and progress of an unfinished apply. Its steps are planned again from the operator's own file, and only
@@ -46,6 +49,9 @@ pub struct Intent {
     pub(crate) steps: Vec<Action>,
     /// The progress of the plan's restarts.
     pub(crate) restarted: Restarted,
+    /// The members with a restart that no run has begun. For any other, a killed run may have sent the restart.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) not_started: BTreeSet<MemberId>,
     /// The members whose hash has matched another member's, so that their data may be wiped.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) hashed: BTreeSet<MemberId>,
@@ -105,6 +111,15 @@ impl Intent {
     pub(crate) fn restarts(&self) -> BTreeSet<Name> {
         let restarts = self.steps.iter().filter(|step| step.op().restarts());
         restarts.map(|step| step.member.clone()).collect()
+    }
+
+    /// The member that the steps call by this name, as it was when the plan was made.
+    pub(crate) fn old_member(&self, name: &Name) -> Option<&LiveMember> {
+        if let Some(id) = self.new_names.get(name) {
+            return self.base.member(*id);
+        }
+        let mut members = self.base.members.iter();
+        members.find(|old| old.name.as_ref() == Some(name) || old.id.to_string() == **name)
     }
 
     /// Whether the apply has requested or completed a restart of this member, or a reboot of its host.

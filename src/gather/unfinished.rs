@@ -18,15 +18,6 @@ impl UnfinishedWork {
             last_apply::settings(cluster, live).await.unwrap_or_default();
         (self.evidence.settings, self.evidence.originals) = (given, originals);
 
-        // With `policy.refresh` the hosts decide, so the record stands in for them only if the apply changes settings.
-        if let Some(file) = &mut self.file
-            && file.extra_policy.refreshes
-        {
-            file.extra_policy.refreshes = false;
-            file.extra_policy.syncs_settings &=
-                self.evidence.intent.iter().any(|it| !it.with_new_settings.is_empty());
-        }
-
         if live.leader.is_some() {
             self.lock_holder = cluster.lock_holder().await;
         }

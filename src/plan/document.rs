@@ -239,13 +239,16 @@ impl PlanDocument {
         });
 
         Intent {
-            writes_unrecorded_settings: names_settings && self.settings_base().is_none(),
+            writes_unrecorded_settings: names_settings
+                && self.settings_base().is_none()
+                && self.steps.iter().any(|step| self.may_write_named_settings(step)),
             new_names: renamed.map(|old| (self.name(old), old.id)).collect(),
             base: self.base.clone(),
             divergence: self.requires.divergence.clone(),
             topology_digest: json::digest(&self.topology),
             steps: self.steps.iter().map(|step| step.action.as_saved()).collect(),
             restarted,
+            not_started: BTreeSet::new(),
             hashed: BTreeSet::new(),
             converted: BTreeSet::new(),
             settings: self.settings_base().map(|base| base.given.clone()).unwrap_or_default(),

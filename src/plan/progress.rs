@@ -66,9 +66,9 @@ impl<'p> Progress<'p> {
         }
     }
 
-    /// Counts as done the restarts that an earlier run of the same change has provably finished.
+    /// Counts as done the restarts of the same change that have provably happened before this run.
     pub fn inherit(&mut self, earlier: &Intent, now: &Observation) {
-        self.done.extend(self.restarts.resume(earlier, self.plan, now));
+        self.done.extend(self.restarts.resume(earlier, self.plan, now, &self.crashing));
     }
 
     /// Records that a driver has performed an action, or that a person has its script.

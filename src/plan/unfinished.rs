@@ -17,6 +17,7 @@ use crate::cluster::observation::{Disturbance, LastApply, LiveMember, Observatio
 use crate::evidence::hosts::MemberSites;
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Evidence;
+use crate::plan::progress::done::earlier_restarts::ProcessComparison;
 use crate::topology::TopologyFile;
 
 use remaining::RemainingStep;
@@ -80,6 +81,12 @@ impl UnfinishedWork {
         } else if self.intent().is_some() {
             lines.push("all of its steps are done".to_owned());
         }
+        if self.needs_hosts() {
+            lines.push(
+                "to see which manual restarts have applied the file's settings, add `--hosts`"
+                    .to_owned(),
+            );
+        }
         lines.extend(self.describe_restore());
         lines
     }
@@ -140,7 +147,28 @@ impl UnfinishedWork {
 
     fn remaining(&self) -> Vec<RemainingStep<'_>> {
         let Some((intent, live)) = self.intent().zip(self.live.as_ref()) else { return Vec::new() };
-        intent.remaining(live)
+        intent.remaining(live, &self.compare_processes(intent, live))
+    }
+
+    /// Compares the members with the file. The hosts count only if `apply` would read them too.
+    fn compare_processes(&self, intent: &Intent, live: &Observation) -> ProcessComparison {
+        let Some(file) = &self.file else { return ProcessComparison::default() };
+        let hosts = compares_hosts(file).then_some(&self.sites);
+        ProcessComparison::with_hosts(intent, file, live, &self.evidence, hosts)
+    }
+
+    /// Whether only its host can show that a member's restart is done, and the hosts were not read.
+    fn needs_hosts(&self) -> bool {
+        let Some(intent) = self.intent() else { return false };
+        let may_be_done = |step: &RemainingStep<'_>| {
+            step.action.op().restarts()
+                && step.now.is_some_and(|now| {
+                    intent.was_restarted_otherwise(now) && intent.writes_settings_of(now.id)
+                })
+        };
+        self.sites.0.is_empty()
+            && self.file.as_ref().is_some_and(compares_hosts)
+            && self.remaining().iter().any(may_be_done)
     }
 
     fn down(&self) -> impl Iterator<Item = &LiveMember> {
@@ -150,8 +178,12 @@ impl UnfinishedWork {
     /// Whether the apply has started this member, or the member's step was next when the apply stopped.
     fn was_working_on(&self, member: &LiveMember) -> bool {
         let remaining = self.remaining();
-        let mut on_members = remaining.iter().filter(|step| !step.action.op().is_upkeep());
-        let next = on_members.find_map(|step| step.now);
+        let on_members = remaining.iter().filter(|step| !step.action.op().is_upkeep());
+        let is_repeated = |id| self.intent().is_some_and(|it| it.restarted.done.contains_key(&id));
+        let mut first_times = on_members.filter(|step| {
+            !step.action.op().restarts() || !step.now.is_some_and(|now| is_repeated(now.id))
+        });
+        let next = first_times.find_map(|step| step.now);
         next.is_some_and(|next| next.id == member.id)
             || self.evidence.unfinished_starts.contains_key(&member.id)
             || self.intent().is_some_and(|intent| intent.has_restarted(member.id))
@@ -163,6 +195,11 @@ impl UnfinishedWork {
         // The record that the only voter's host keeps during its move has no scope.
         intent.scopes.last().map_or(self.record().is_none(), |scope| scope.min_can_lose < 0)
     }
+}
+
+/// Whether a plan for this file sees the settings of the members' processes.
+fn compares_hosts(file: &TopologyFile) -> bool {
+    file.extra_policy.refreshes || file.driver.capabilities().runs_locally
 }
 
 fn is_down(member: &LiveMember) -> bool {

@@ -150,26 +150,26 @@ impl PlanDocument {
             return if is_restored { SettingsUndo::Revert } else { SettingsUndo::NameOldValues };
         }
 
-        let may_write = |step: &Step| {
-            let Some(entry) = self.topology.member(&step.action.member) else { return false };
-            let named = settings_of(entry);
-            match (self.settings(), self.settings_base()) {
-                (Some(written), _) => {
-                    let own = written.iter().filter(|it| it.member == entry.name);
-                    own.flat_map(|it| &it.changes).any(|change| named.contains_key(&change.key))
-                }
-                // The record shows every change, except that of a secret.
-                (None, Some(_)) => named.values().any(|value| value == WITHHELD),
-                (None, None) => {
-                    !named.is_empty() || self.topology.driver.capabilities().runs_locally
-                }
-            }
-        };
-
-        if self.starts_of_old_members().any(may_write) {
+        if self.starts_of_old_members().any(|step| self.may_write_named_settings(step)) {
             SettingsUndo::NameOldValues
         } else {
             SettingsUndo::Nothing
+        }
+    }
+
+    /// Whether a step may write a setting of the file that the cluster's record does not show as changed.
+    pub(super) fn may_write_named_settings(&self, step: &Step) -> bool {
+        let entry = self.topology.member(&step.action.member);
+        let Some(entry) = entry.filter(|_| step.op().applies_settings()) else { return false };
+        let named = settings_of(entry);
+        match (self.settings(), self.settings_base()) {
+            (Some(written), _) => {
+                let own = written.iter().filter(|it| it.member == entry.name);
+                own.flat_map(|it| &it.changes).any(|change| named.contains_key(&change.key))
+            }
+            // The record shows every change, except that of a secret.
+            (None, Some(_)) => named.values().any(|value| value == WITHHELD),
+            (None, None) => !named.is_empty() || self.topology.driver.capabilities().runs_locally,
         }
     }
 

@@ -455,7 +455,9 @@ impl<'p> State<'p> {
         if let Some(restart) = self.restarts().find(|it| it.member == *name) {
             self.crashed.insert(name.clone());
             if self.written.remove(name) {
-                let restarted = self.servers.cluster.after(restart).unwrap().members[name].clone();
+                let after = self.servers.cluster.after(restart).unwrap();
+                let restarted = after.members[name].clone();
+                self.servers.cluster.version = after.version;
                 let member = self.servers.cluster.members.get_mut(name).unwrap();
                 *member = Member { health: member.health, ..restarted };
             }

@@ -19,6 +19,7 @@ use crate::evidence::last_change::LastChange;
 use crate::evidence::reviewed_scope::ReviewedScope;
 use crate::plan::caveats::Caveat;
 use crate::plan::outline::outline;
+use crate::plan::progress::done::earlier_restarts::ProcessComparison;
 use crate::plan::purpose::PlanPurpose;
 use crate::topology::Hook;
 
@@ -164,8 +165,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Whether an earlier apply has yet to restart a member that this plan leaves alone, and no other record shows that.
     fn leaves_restarts_of(&self, earlier: &Intent, observation: &Observation) -> bool {
+        let seen = ProcessComparison::reported(earlier, &self.plan.topology, observation);
         earlier.with_new_settings.is_empty()
-            && earlier.remaining(observation).iter().any(|step| {
+            && earlier.remaining(observation, &seen).iter().any(|step| {
                 step.action.op().restarts()
                     && self.plan.steps_of(&step.action.member).next().is_none()
             })
@@ -199,9 +201,21 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         for member in &self.progress.last_observation.members {
             if self.auxiliary.changed.has_failed(&self.plan.name(member)) {
                 restarts.done.remove(&member.id);
+                restarts.failed.insert(member.id);
             }
         }
         restarts
+    }
+
+    /// Returns the members with a restart that neither this run nor an earlier one has begun.
+    fn restarts_not_begun(&self) -> BTreeSet<MemberId> {
+        let earlier = self.record.earlier_change.as_ref().filter(|last| !last.finished);
+        let is_begun = |id: &MemberId| {
+            self.record.started.contains(id)
+                || earlier.is_some_and(|it| it.started.contains_key(id))
+        };
+        let restarts = self.plan.steps.iter().filter(|step| step.op().restarts());
+        restarts.filter_map(|step| step.member_id).filter(|id| !is_begun(id)).collect()
     }
 
     /// Records this change in the cluster before it is acted on. Skips the write without a leader, because it would
@@ -210,6 +224,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         self.confirm_starts();
         let hashed = self.auxiliary.prepared.hashed.clone();
         let intent = Intent {
+            not_started: self.restarts_not_begun(),
             hashed,
             converted: self.auxiliary.conversions.0.clone(),
             scopes: self.record.continued.iter().cloned().chain([self.plan.scope()]).collect(),

@@ -1,6 +1,7 @@
 //! The commands that continue an unfinished change or back out of it, planned for the cluster as it is now.
 
 use std::collections::BTreeSet;
+use std::mem;
 
 use super::remaining::RemainingStep;
 use super::{UnfinishedWork, is_down};
@@ -254,6 +255,12 @@ impl UnfinishedWork {
         question: impl FnOnce(HintChecker<'_>) -> T,
     ) -> T {
         let mut file = file.clone();
+        // With `policy.refresh` the hosts decide, so the record stands in for them only if the apply changes settings.
+        if mem::take(&mut file.extra_policy.refreshes) {
+            file.extra_policy.syncs_settings &=
+                self.intent().is_some_and(|it| !it.with_new_settings.is_empty());
+        }
+
         let mut recording = Recording { live: live.clone(), evidence: self.evidence.clone() };
         if self.restore_stage().is_some() {
             // An earlier hint has corrected the id, and a plan ignores the intent of the replaced cluster.

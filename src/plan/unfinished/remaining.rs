@@ -1,13 +1,15 @@
 //! The remaining steps of an unfinished apply. A step counts as done if the cluster shows it, whoever performed it.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::cluster::action::Action;
-use crate::cluster::member::{Health, Name, Role};
+use crate::cluster::member::{Health, MemberId, Name, Role};
 use crate::cluster::model::is_same_process;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::intent::Intent;
+use crate::plan::progress::done::earlier_restarts::{PlainRestart, ProcessComparison};
 
 /// A step of an unfinished apply, with the state of its member at planning time and now.
 #[derive(Clone, Copy)]
@@ -33,15 +35,20 @@ enum ObservedStepState {
 
 impl Intent {
     /// The steps that are left, in their order. Leadership moves whenever a step needs it, so it is left out.
-    pub(crate) fn remaining<'a>(&'a self, live: &'a Observation) -> Vec<RemainingStep<'a>> {
+    pub(crate) fn remaining<'a>(
+        &'a self,
+        live: &'a Observation,
+        seen: &ProcessComparison,
+    ) -> Vec<RemainingStep<'a>> {
         // A restore is recorded only after its first start.
         let restore = self.steps.iter().position(|step| step.op().replaces_cluster());
         let steps = self.steps.iter().skip(restore.map_or(0, |index| index + 2));
 
+        let restarted = self.finished_restarts(live, seen, PlainRestart::NeedsNewProcess);
         let (mut remaining, mut is_later_done) = (Vec::new(), false);
         for action in steps.rev().filter(|it| !matches!(it.op(), Op::MoveLeader { .. })) {
             let step = self.with_member(action, live);
-            match self.state_of(step, live) {
+            match self.state_of(step, live, &restarted) {
                 // A member may have restarted out of turn.
                 ObservedStepState::Done => is_later_done |= !action.op().interrupts(),
                 ObservedStepState::Hidden if is_later_done => {}
@@ -52,23 +59,11 @@ impl Intent {
         remaining
     }
 
-    /// Whether a member has been restarted as planned. A manual restart counts only if the step had no settings to
-    /// write.
+    /// Whether a member has been restarted as planned.
     pub(crate) fn is_restart_done(&self, before: &LiveMember, now: &LiveMember) -> bool {
-        let writes_settings =
-            self.writes_unrecorded_settings || self.with_new_settings.contains(&now.id);
         let is_new_process = now.health == Health::Healthy && !is_same_process(before, now);
         self.restarted.done.contains_key(&now.id)
-            || (is_new_process && (!writes_settings || self.has_restarted(now.id)))
-    }
-
-    /// The member that the steps call by this name, as it was when the plan was made.
-    fn old_member(&self, name: &Name) -> Option<&LiveMember> {
-        if let Some(id) = self.new_names.get(name) {
-            return self.base.member(*id);
-        }
-        let mut members = self.base.members.iter();
-        members.find(|old| old.name.as_ref() == Some(name) || old.id.to_string() == **name)
+            || (is_new_process && (!self.writes_settings_of(now.id) || self.has_restarted(now.id)))
     }
 
     /// Whether a step copies this member's data to another host.
@@ -95,46 +90,70 @@ impl Intent {
         RemainingStep { action, before, now, is_reboot }
     }
 
-    fn state_of(&self, step: RemainingStep<'_>, live: &Observation) -> ObservedStepState {
+    fn state_of(
+        &self,
+        step: RemainingStep<'_>,
+        live: &Observation,
+        restarted: &BTreeSet<MemberId>,
+    ) -> ObservedStepState {
         let RemainingStep { action, before, now, is_reboot } = step;
-        let is_done = match (action.op(), now) {
-            (Op::Disarm { alarm }, _) => !live.disturbances.contains_key(&alarm.into()),
-            (Op::CancelDowngrade, _) => !live.disturbances.contains_key(&Disturbance::Downgrade),
-            (Op::EnableDowngrade { to }, _) => {
-                live.version.is_some_and(|it| !to.is_minor_before(it))
-            }
-            (Op::Backup { .. }, _) if !self.restarted.done.is_empty() => true,
-            (Op::Stop { .. }, Some(now)) if !now.health.may_run() => true,
-            (Op::Defragment { .. }, Some(now))
-                if before.is_some_and(|old| has_shrunk(old, now)) =>
-            {
-                true
-            }
-            (Op::AddLearner { .. }, now) => now.is_some(),
-            (Op::Remove, now) => now.is_none(),
-            (Op::Promote, Some(now)) => now.role == Role::Voter,
-            (Op::UpdatePeerUrls { peer_urls }, Some(now)) => now.peer_urls == *peer_urls,
-            (Op::Start { .. }, Some(now)) => {
+        let done_or_hidden =
+            |is_done| if is_done { ObservedStepState::Done } else { ObservedStepState::Hidden };
+        // An old member that someone has removed needs no more work.
+        let of_member =
+            |is_done: &dyn Fn(&LiveMember) -> bool| now.map_or(before.is_some(), is_done);
+
+        let is_done = match action.op() {
+            Op::Disarm { alarm } => !live.disturbances.contains_key(&alarm.into()),
+            Op::CancelDowngrade => !live.disturbances.contains_key(&Disturbance::Downgrade),
+            Op::EnableDowngrade { to } => live.version.is_some_and(|it| !to.is_minor_before(it)),
+            Op::AddLearner { .. } => now.is_some(),
+            Op::Remove => now.is_none(),
+            Op::Promote => of_member(&|now| now.role == Role::Voter),
+            Op::UpdatePeerUrls { peer_urls } => of_member(&|now| now.peer_urls == *peer_urls),
+            Op::Start { .. } => of_member(&|now| {
                 matches!(now.health, Health::Healthy | Health::Behind | Health::Leaderless)
                     && before.is_none_or(|old| !is_same_process(old, now))
                     && !self.is_on_old_host(step)
+            }),
+            Op::Restart { .. } | Op::Reboot { .. } if is_reboot => {
+                of_member(&|now| self.reboots.is_done(now.id))
             }
-            (Op::Restart { .. }, Some(now)) if is_reboot => self.reboots.is_done(now.id),
-            (Op::Restart { version, .. }, Some(now)) => {
-                let has_version =
-                    version.zip(now.version).is_none_or(|(wanted, runs)| wanted == runs);
-                let has_name = now.name.as_ref() == Some(&action.member);
-                has_version && has_name && before.is_none_or(|old| self.is_restart_done(old, now))
+            // A member that has gone down since is restarted again.
+            Op::Restart { .. } | Op::Reboot { .. } => of_member(&|now| {
+                restarted.contains(&now.id) && (now.health.may_run() || self.stops(&action.member))
+            }),
+            Op::Backup { .. } => return done_or_hidden(self.has_any_restart(live)),
+            Op::Stop { .. } => return done_or_hidden(now.is_some_and(|it| !it.health.may_run())),
+            Op::Defragment { .. } => {
+                return done_or_hidden(
+                    before.zip(now).is_some_and(|(old, now)| has_shrunk(old, now)),
+                );
             }
-            // An old member that someone has removed needs no more work.
-            (
-                Op::Promote | Op::UpdatePeerUrls { .. } | Op::Start { .. } | Op::Restart { .. },
-                None,
-            ) => before.is_some(),
-            _ => return ObservedStepState::Hidden,
+            Op::MoveLeader { .. }
+            | Op::MoveData { .. }
+            | Op::Wipe { .. }
+            | Op::PutAside { .. }
+            | Op::Restore { .. }
+            | Op::ForceNewCluster { .. }
+            | Op::Compact { .. } => return ObservedStepState::Hidden,
         };
 
         if is_done { ObservedStepState::Done } else { ObservedStepState::NotDone }
+    }
+
+    fn stops(&self, member: &Name) -> bool {
+        self.steps.iter().any(|it| it.member == *member && matches!(it.op(), Op::Stop { .. }))
+    }
+
+    /// Whether a run has got as far as a restart, or a member has changed its version. After either, it is too late
+    /// for the backup.
+    fn has_any_restart(&self, live: &Observation) -> bool {
+        let has_other_version = |old: &LiveMember| {
+            let runs = live.member(old.id).and_then(|now| now.version);
+            old.version.zip(runs).is_some_and(|(ran, runs)| ran != runs)
+        };
+        !self.restarted.done.is_empty() || self.base.members.iter().any(has_other_version)
     }
 
     /// Whether a member that is to move still has the client URLs of its old host.
@@ -165,7 +184,8 @@ impl fmt::Display for RemainingStep<'_> {
             }
             Op::Restart { .. } if self.is_reboot => write!(f, "rebooting the host of {member}"),
             Op::Restart { version: Some(to), .. }
-                if self.before.is_some_and(|it| it.version != Some(to)) =>
+                if self.before.is_some_and(|it| it.version != Some(to))
+                    && self.now.is_none_or(|it| it.version != Some(to)) =>
             {
                 write!(f, "restarting {member} with etcd {to}")
             }

@@ -1,17 +1,17 @@
 //! Evidence that a process was started by a planned restart.
 //!
-//! A new start time proves nothing, since the member may have crashed. A restart is done when a run requested it, and
-//! then saw a different process. The intent passes this evidence to the next run. Without evidence, a restart is
-//! repeated.
+//! A restart is done when a run requested it, and then saw a different process. The intent passes this evidence to the
+//! next run, for which `earlier_restarts.rs` judges it.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, UNIX_EPOCH};
 
+use super::earlier_restarts::{PlainRestart, ProcessComparison, has_other_quota};
 use crate::cluster::action::Action;
+use crate::cluster::member::Name;
 use crate::cluster::model::{ClusterModel, is_same_start};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
-use crate::config::SettingName;
-use crate::evidence::databases::QUOTA;
 use crate::evidence::intent::{Intent, Restarted};
 use crate::plan::{Performer, Plan, Step};
 
@@ -24,16 +24,19 @@ const VALID_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 pub struct RestartTracker(Restarted);
 
 impl RestartTracker {
-    /// Marks as done the restarts that an earlier run of the same change has provably finished, and returns their
-    /// actions. Members that are down now are skipped.
+    /// Marks as done the restarts of the same change that have provably happened before this run, and returns their
+    /// actions. Members that are down or `crashing` now are skipped.
     pub(crate) fn resume(
         &mut self,
         earlier: &Intent,
         plan: &Plan,
         observation: &Observation,
+        crashing: &BTreeSet<Name>,
     ) -> Vec<Action> {
         let mut proven = Vec::new();
-        let Restarted { done, asked } = &earlier.restarted;
+        let seen = ProcessComparison::reported(earlier, &plan.topology, observation);
+        let finished = earlier.finished_restarts(observation, &seen, PlainRestart::NeedsRun);
+        self.0.failed.extend(&earlier.restarted.failed);
         // While a member is down for its move, no restart can be repeated, and the move must not wait for one.
         let moves = plan.steps.iter().filter(|step| matches!(step.op(), Op::MoveData { .. }));
         let is_moving = moves
@@ -41,15 +44,15 @@ impl RestartTracker {
             .any(|it| !it.health.may_run());
 
         for (step, live) in restarts(plan, observation) {
-            let is_proven = match (done.get(&live.id), asked.get(&live.id)) {
-                (Some(new), _) => is_moving || may_be(*new, live),
-                (None, Some(old)) => {
-                    !may_be(Some(*old), live) && !shows_old_settings(plan, step, live)
-                }
-                (None, None) => false,
+            let is_done = finished.contains(&live.id);
+            let counts = if is_moving {
+                is_done || earlier.restarted.done.contains_key(&live.id)
+            } else {
+                is_done
+                    && !has_expired(live, observation)
+                    && !crashing.contains(&step.action.member)
             };
-            if is_proven && live.health.may_run() && (is_moving || !has_expired(live, observation))
-            {
+            if counts && live.health.may_run() {
                 self.0.done.insert(live.id, live.started_at);
                 proven.push(step.action.clone());
             }
@@ -67,6 +70,7 @@ impl RestartTracker {
     /// script.
     pub(crate) fn asked(&mut self, action: &Action, plan: &Plan, observation: &Observation) {
         for (_, live) in restarts(plan, observation).filter(|(step, _)| step.action == *action) {
+            self.0.failed.remove(&live.id);
             let planned = || plan.base.member(live.id)?.started_at;
             self.0.asked.extend(live.started_at.or_else(planned).map(|old| (live.id, old)));
         }
@@ -122,10 +126,9 @@ fn may_be(started_at: Option<u64>, live: &LiveMember) -> bool {
 /// Whether the member's name, client URLs or quota still differ from the file. etcd reports no other settings.
 fn shows_old_settings(plan: &Plan, step: &Step, live: &LiveMember) -> bool {
     let Some(entry) = plan.topology.member(&step.action.member) else { return false };
-    let quota = entry.host.env.get(QUOTA).and_then(|bytes| SettingName::number(bytes));
     live.name.as_ref() != Some(&entry.name)
         || live.client_urls != entry.client_urls
-        || quota.zip(live.quota).is_some_and(|(wanted, has)| wanted != 0 && wanted != has.0)
+        || has_other_quota(live, entry)
 }
 
 fn has_expired(live: &LiveMember, observation: &Observation) -> bool {
