@@ -4,6 +4,7 @@
 //! A run then finds its position in that plan, as it does in a saved plan.
 
 mod interrupted_plan;
+pub(super) mod manual_restarts;
 mod repeated_replace;
 mod work_left;
 
@@ -16,6 +17,7 @@ use crate::evidence::intent::{Intent, Restarted};
 use crate::evidence::recording::Recording;
 use crate::plan::diff::pair::{as_member, fits};
 use crate::plan::draft::PlanDraft;
+use crate::plan::make::Planner;
 use crate::plan::request::ChangeRequest;
 use crate::topology::Topology;
 
@@ -42,25 +44,24 @@ type DraftFor<'a> = dyn Fn(&Recording, &ChangeRequest, Option<&BegunRestarts>) -
 
 /// Returns the interrupted plan if the operator asks for the same change, and otherwise a new one.
 pub(super) fn choose(
-    topology: &Topology,
-    now: &Recording,
+    planner: Planner<'_>,
     asked: &ChangeRequest,
     draft_for: &DraftFor<'_>,
 ) -> (PlanDraft, Option<EarlierApply>) {
     // A repeated `--replace` spares a new member, unless the plan is then refused: replacing it may be the remedy.
-    if let Some(sparing) = asked.without_replacing(&repeated_replace::without_effect(topology, now))
-    {
-        let (draft, earlier) = interrupted_or_new(now, &sparing, draft_for);
+    let spared = repeated_replace::without_effect(planner.file, planner.recording);
+    if let Some(sparing) = asked.without_replacing(&spared) {
+        let (draft, earlier) = interrupted_or_new(planner, &sparing, draft_for);
         if !draft.is_refused() {
             return (draft, earlier);
         }
     }
-    interrupted_or_new(now, asked, draft_for)
+    interrupted_or_new(planner, asked, draft_for)
 }
 
 /// Chooses between the interrupted plan and a new one. The first reason that applies decides.
 fn interrupted_or_new(
-    now: &Recording,
+    Planner { recording: now, request, .. }: Planner<'_>,
     asked: &ChangeRequest,
     draft_for: &DraftFor<'_>,
 ) -> (PlanDraft, Option<EarlierApply>) {
@@ -70,8 +71,9 @@ fn interrupted_or_new(
         return (new, None);
     };
 
+    let seen = manual_restarts::compare(intent, &new.topology, now, request.drift);
     let instead = |draft: PlanDraft| {
-        let left = work_left(&draft, intent, now);
+        let left = work_left(&draft, intent, now, &seen);
         (draft, left.map(EarlierApply::HasWorkLeft))
     };
     let resume = |interrupted: InterruptedPlan| {
@@ -112,6 +114,11 @@ fn interrupted_or_new(
     if !new.is_refused() && interrupted.has_same_rest_as(&new) {
         return (new, None);
     }
+    // The interrupted plan would repeat the restarts that someone has done manually.
+    if let Some(rest) = manual_restarts::plan_the_rest(intent, now, &seen, asked, draft_for) {
+        return (rest, None);
+    }
+    // Members have failed or come back, so the old order may no longer be safe.
     if interrupted.needs_other_order() {
         return instead(draft_for(now, &interrupted.with_restarts_left(asked), None));
     }

@@ -110,7 +110,7 @@ impl<'a> Planner<'a> {
 
         match self.situation {
             Situation::Continuation(asked) | Situation::StartInOutage(asked) => {
-                continuation::choose(self.file, self.recording, asked, &|cluster, asked, begun| {
+                continuation::choose(self, asked, &|cluster, asked, begun| {
                     draft_of(self.for_change(cluster, asked), begun)
                 })
             }

@@ -1,5 +1,7 @@
 //! What a colleague sees of an unfinished apply, and what other commands do to it.
 
+use std::collections::BTreeSet;
+
 use crate::generator::HANDOVERS;
 use crate::guards::last_output;
 use crate::operator::Life;
@@ -9,12 +11,17 @@ use crate::{seeds_from_environment, simulate};
 const CLUSTER: &str = "cluster m1 m2 m3 version=3.6 quota=none driver=process";
 const RESTORE: &str = "backup\nrecover --backup --allow-outage";
 
-/// What `status --hosts` reports as unfinished after these lines.
-fn reported(lines: &str) -> String {
-    let story: Story = format!("{CLUSTER}\n{lines}").parse().unwrap();
+fn lived(story: &str) -> Life {
+    let story: Story = story.parse().unwrap();
     let mut life = Life::new(&story);
     story.lines.iter().for_each(|line| life.live(line));
-    life.unfinished_apply().map(|finding| finding.to_string()).unwrap_or_default()
+    life
+}
+
+/// What `status --hosts` reports as unfinished after these lines.
+fn reported(lines: &str) -> String {
+    let finding = lived(&format!("{CLUSTER}\n{lines}")).unfinished_apply();
+    finding.map(|finding| finding.to_string()).unwrap_or_default()
 }
 
 #[test]
@@ -80,4 +87,88 @@ fn a_restore_is_stale_once_the_old_cluster_has_served_again() {
 fn a_start_of_restored_data_names_its_backup() {
     let printed = last_output(&format!("{CLUSTER}\n{RESTORE} --until 7\nplan --restart all"));
     assert!(printed.contains("W0498") && printed.contains("backup-0.db"), "{printed}");
+}
+
+/// The members that a text names after `word`.
+fn named_after<'t>(word: &str, text: &'t str) -> BTreeSet<&'t str> {
+    text.split(word)
+        .skip(1)
+        .filter_map(|rest| rest.get(..2))
+        .filter(|it| it.starts_with('m'))
+        .collect()
+}
+
+/// The members that run in a different process after `command`.
+fn restarted_by(life: &mut Life, command: &str) -> BTreeSet<String> {
+    let starts = |life: &Life| -> BTreeSet<_> {
+        let hosts = life.world.hosts.iter();
+        hosts
+            .filter_map(|(number, host)| Some((*number, host.process.as_ref()?.started_at)))
+            .collect()
+    };
+    let before = starts(life);
+    life.live(&command.parse().unwrap());
+    starts(life).difference(&before).map(|(number, _)| format!("m{number}")).collect()
+}
+
+/// `status` and the run judge a step with different code, and must agree.
+#[test]
+#[ignore = "exhaustive"]
+fn a_run_restarts_exactly_the_members_that_status_lists() {
+    let changes = [
+        ("", "apply --restart all"),
+        ("file m1 m2 m3 version=3.7 quota=none", "apply"),
+        ("file m1 m2 m3 version=3.5 quota=none", "apply --downgrade"),
+        ("file m1 m2 m3 version=3.6 quota=none heartbeat=150", "apply --restart all"),
+        ("file m1 m2 m3 version=3.7 quota=none heartbeat=150", "apply"),
+    ];
+    let sites = ["process", "process policy=syncSettings", "exec", "exec policy=refresh"];
+    let by_hand = ["", "start 1", "start 2", "start 3", "crash 2", "start 1\nstart 2\nstart 3"];
+    let mut wrong = Vec::new();
+    for (edit, command) in changes {
+        for (site, manual) in sites.iter().flat_map(|site| by_hand.map(|it| (site, it))) {
+            let until = if command.contains("downgrade") { 2 } else { 1 };
+            let story = format!(
+                "cluster m1 m2 m3 version=3.6 quota=none driver={site}\n{edit}\n{command} --until {until}\n{manual}"
+            );
+            let mut life = lived(&story.replace("\n\n", "\n"));
+            let told = life.unfinished_apply().unwrap().to_string();
+            let left: BTreeSet<_> =
+                named_after("restarting ", &told).into_iter().map(str::to_owned).collect();
+            // Repeating `--restart all` asks for a restart even of a member that has a new process.
+            let advised = life.unfinished_apply().and_then(|it| life.continuing_command(&it));
+            let next = if command.contains("--restart") {
+                advised.unwrap().to_string()
+            } else {
+                command.to_owned()
+            };
+            let restarted = restarted_by(&mut life, &next);
+            if restarted != left || life.unfinished_apply().is_some() || life.judge.breach.is_some()
+            {
+                wrong.push(format!(
+                    "{story}\n{told}\nrestarted: {restarted:?}, {:?}",
+                    life.judge.breach
+                ));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+}
+
+#[test]
+fn an_upgrade_that_was_finished_by_hand_is_done() {
+    let begun = "file m1 m2 m3 version=3.7 quota=none\napply --until 1";
+    let mut life = lived(&format!("{CLUSTER}\n{begun}\nstart 1\nstart 2\nstart 3"));
+    assert!(life.unfinished_apply().unwrap().to_string().contains("all of its steps are done"));
+    assert_eq!(restarted_by(&mut life, "apply"), BTreeSet::new());
+    assert_eq!(life.unfinished_apply(), None);
+}
+
+#[test]
+fn a_manual_restart_does_not_count_if_its_settings_are_unknown() {
+    let mut life = lived(
+        "cluster m1 m2 m3 version=3.6 driver=exec policy=syncSettings\n\
+         file m1 m2 m3 version=3.6 heartbeat=150\napply --until 1\nstart 1\nstart 2\nstart 3",
+    );
+    assert!(restarted_by(&mut life, "apply").len() >= 2);
 }

@@ -7,14 +7,17 @@ use crate::evidence::intent::Intent;
 use crate::evidence::recording::Recording;
 use crate::plan::Step;
 use crate::plan::document::PlanDocument;
+use crate::plan::progress::done::earlier_restarts::{PlainRestart, ProcessComparison};
 
 /// Warns about work that the unfinished apply has left undone, if neither the members nor this plan show it.
 pub(super) fn work_left(
     plan: &PlanDocument,
     intent: &Intent,
     recording: &Recording,
+    seen: &ProcessComparison,
 ) -> Option<Finding> {
     let (now, hosts) = (&recording.live, recording.evidence.hosts.as_ref());
+    let restarted = intent.finished_restarts(now, seen, PlainRestart::NeedsNewProcess);
     let mut left = Vec::new();
     for step in intent.steps.iter().filter(|step| step.op().interrupts()) {
         let is_its = |old: &&LiveMember| {
@@ -53,7 +56,7 @@ pub(super) fn work_left(
             && !is_planned
             && !is_withdrawn
             && !is_compared
-            && now.member(old.id).is_some_and(|member| !intent.is_restart_done(old, member))
+            && !restarted.contains(&old.id)
         {
             left.push(format!("{old} was to be restarted, and may have its old settings"));
         }

@@ -10,7 +10,7 @@ use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
-use crate::plan::continuation::BegunRestarts;
+use crate::plan::continuation::{BegunRestarts, manual_restarts};
 use crate::plan::diff::ChangeKind;
 use crate::plan::diff::pair::pair;
 use crate::plan::document::PlanDocument;
@@ -96,6 +96,7 @@ fn compare(
     }
 
     let mut base = draft.requires.sync_settings.take().unwrap_or_default();
+    let started_here = manual_restarts::on_this_machine(file, recording);
     let is_refresh = on_hosts.mode == DriftMode::Refresh;
     for (entry, live) in pair(&draft.topology, &recording.live)?.kept {
         let differs = |base: &SettingsBase| !base.changes(Some(live.id), entry).is_empty();
@@ -113,7 +114,8 @@ fn compare(
             base.given.insert(live.id, key, Some("-1"));
         }
 
-        if on_hosts.matching.contains(&live.id) && differs(&base) {
+        let is_matching = on_hosts.matching.contains(&live.id) || started_here.contains(&live.id);
+        if is_matching && differs(&base) {
             reverts::add_found_originals(&mut base, live.id, entry, &draft.topology, recording);
             base.mark_found(live.id, entry);
         }

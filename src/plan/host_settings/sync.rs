@@ -96,8 +96,17 @@ impl HostComparison {
             (sync.restarts, sync.unresolved) = Default::default();
         }
 
-        // Repeating the command continues the same change, even for members whose settings are already written.
-        if mode.is_sync() && intent.is_some_and(|it| it.topology_digest == json::digest(topology)) {
+        // Repeating the command continues the same change, even for members whose settings are already written. Once
+        // someone has done a part of it manually, only the hosts show what is left.
+        let is_repeated = intent.is_some_and(|intent| {
+            let mut matching = sync.matching.iter().filter_map(|id| recording.live.member(*id));
+            intent.topology_digest == json::digest(topology)
+                && !matching.any(|member| {
+                    intent.not_started.contains(&member.id)
+                        && intent.was_restarted_otherwise(member)
+                })
+        });
+        if mode.is_sync() && is_repeated {
             for name in begun {
                 sync.restarts.entry(name).or_default();
             }

@@ -59,13 +59,6 @@ impl Intent {
         remaining
     }
 
-    /// Whether a member has been restarted as planned.
-    pub(crate) fn is_restart_done(&self, before: &LiveMember, now: &LiveMember) -> bool {
-        let is_new_process = now.health == Health::Healthy && !is_same_process(before, now);
-        self.restarted.done.contains_key(&now.id)
-            || (is_new_process && (!self.writes_settings_of(now.id) || self.has_restarted(now.id)))
-    }
-
     /// Whether a step copies this member's data to another host.
     pub(super) fn moves(&self, member: &Name) -> bool {
         self.steps.iter().any(|it| it.member == *member && matches!(it.op(), Op::MoveData { .. }))

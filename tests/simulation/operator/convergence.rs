@@ -59,7 +59,13 @@ impl Life {
             next.applyable || !by_record.applyable || !changes_members,
             "a refresh blocks a change of members",
         );
-        if next.applyable && by_record.applyable && self.hosts_match_record() {
+        // Only a host shows that a restart of an unfinished apply is done, if no run has seen that.
+        let spares_restart = self.world.last_apply().is_some_and(|last| last["finished"] == false)
+            && by_record.steps.iter().any(|step| {
+                StepKind::of(&step.action) == StepKind::Restart
+                    && next.steps.iter().all(|own| own.action != step.action)
+            });
+        if next.applyable && by_record.applyable && self.hosts_match_record() && !spares_restart {
             self.require(
                 next.change_id() == by_record.change_id(),
                 "the hosts agree with the record, but the ids differ",
