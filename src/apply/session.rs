@@ -143,7 +143,8 @@ pub async fn run_session<B: Backend>(
     let mut aftermath = Box::pin(session.aftermath(result.is_err())).await;
     // No member has the change then, but the hook may have changed any host.
     if !has_only_prepared {
-        aftermath.reach = session.change_reach(result.is_ok() || aftermath.standing.is_some());
+        let is_observed = result.is_ok() || aftermath.standing.is_some();
+        aftermath.change = session.partial_change(is_observed);
     }
     aftermath.warnings.append(&mut session.history.unverified);
     aftermath.warnings.extend(session.auxiliary.api_servers.left_to_do());

@@ -92,6 +92,35 @@ pub struct Intent {
     /// The hosts whose API server this apply has seen ready.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) ready_api_servers: BTreeSet<String>,
+    /// What it takes to undo the change in the topology file. Absent unless the plan is a change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) undo: Option<FileUndo>,
+}
+
+/// What a change has edited in the topology file, besides the version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct FileUndo {
+    /// The edit that gives the members their old settings back.
+    pub settings: SettingsUndo,
+    /// Whether the entries in `members` have changed.
+    pub changes_members: bool,
+    /// Whether the starts write a container image, so that a different version needs no installation.
+    pub writes_image: bool,
+}
+
+/// The edit of the topology file that gives the members their old settings back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum SettingsUndo {
+    /// No setting changes.
+    Nothing,
+    /// The previous file restores them.
+    Revert,
+    /// No record has the old values, so the file must name them, and the members need `--restart`.
+    NameOldValues,
+    /// The change only corrects drift, so no earlier file has the old values.
+    NameDriftedValues,
 }
 
 /// Whether the steps are pure maintenance, which changes neither a member nor the cluster version. False if there are

@@ -13,6 +13,7 @@ impl UnfinishedWork {
 
         self.evidence.intent = last_apply::intent_or_restore(cluster, live).await;
         self.evidence.unfinished_starts = unfinished_starts(cluster, live).await;
+        self.last_change = last_apply::change(cluster, live).await.unwrap_or_default();
 
         let SettingsRecord { given, originals, .. } =
             last_apply::settings(cluster, live).await.unwrap_or_default();

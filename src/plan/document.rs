@@ -259,6 +259,7 @@ impl PlanDocument {
             reboots: self.due_reboots(),
             replace: BTreeSet::new(),
             ready_api_servers: BTreeSet::new(),
+            undo: None,
         }
     }
 }

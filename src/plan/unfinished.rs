@@ -4,9 +4,10 @@
 //!
 //! | work | evidence | decided in |
 //! |---|---|---|
-//! | a change or upkeep | the intent in the cluster | `remaining.rs`, `change.rs` |
+//! | a change or upkeep | the intent in the cluster | `remaining.rs`, `change.rs`, `back_out.rs` |
 //! | a restore, until its cluster starts | renamed and restored data, stopped API servers | `restore.rs` |
 
+mod back_out;
 mod change;
 pub(super) mod remaining;
 mod restore;
@@ -16,6 +17,7 @@ use crate::cluster::member::Health;
 use crate::cluster::observation::{Disturbance, LastApply, LiveMember, Observation};
 use crate::evidence::hosts::MemberSites;
 use crate::evidence::intent::Intent;
+use crate::evidence::last_change::LastChange;
 use crate::evidence::recording::Evidence;
 use crate::plan::progress::done::earlier_restarts::ProcessComparison;
 use crate::topology::TopologyFile;
@@ -33,6 +35,8 @@ pub struct UnfinishedWork {
     pub live: Option<Observation>,
     /// The stored intent, and the other evidence from which the suggested commands are planned.
     pub evidence: Evidence,
+    /// The cluster's record of the last change, with the starts that it has begun.
+    pub last_change: Option<LastChange>,
     /// The facts of the hosts. Empty if the hosts were not read.
     pub sites: MemberSites,
     /// The holder of the cluster's lock, if any. It is read only if there is unfinished work and a leader.
@@ -177,13 +181,8 @@ impl UnfinishedWork {
 
     /// Whether the apply has started this member, or the member's step was next when the apply stopped.
     fn was_working_on(&self, member: &LiveMember) -> bool {
-        let remaining = self.remaining();
-        let on_members = remaining.iter().filter(|step| !step.action.op().is_upkeep());
-        let is_repeated = |id| self.intent().is_some_and(|it| it.restarted.done.contains_key(&id));
-        let mut first_times = on_members.filter(|step| {
-            !step.action.op().restarts() || !step.now.is_some_and(|now| is_repeated(now.id))
-        });
-        let next = first_times.find_map(|step| step.now);
+        let next =
+            self.intent().zip(self.live.as_ref()).and_then(|(it, live)| it.next_member(live));
         next.is_some_and(|next| next.id == member.id)
             || self.evidence.unfinished_starts.contains_key(&member.id)
             || self.intent().is_some_and(|intent| intent.has_restarted(member.id))

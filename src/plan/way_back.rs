@@ -1,208 +1,189 @@
 //! How to back out of a change that has stopped partway. A revert of the file is advised only where it is enough.
+//!
+//! The way back follows from the intent and the cluster. So the run that failed and `status` on any machine give the
+//! same one.
+//!
+//! | question | answer |
+//! |---|---|
+//! | Which edit of the file undoes the plan? | `file_edit.rs`, whose answer is stored in the intent |
+//! | Which members have the change? | `reach.rs` |
 
-use std::collections::BTreeSet;
+pub(crate) mod file_edit;
+pub(crate) mod reach;
+
+use std::fmt;
 
 use crate::base::help::{HintFlag, HintMembers};
 use crate::base::version::Version;
-use crate::cluster::member::Name;
+use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::config::SettingName;
-use crate::evidence::given_settings::settings_of;
-use crate::evidence::secret_values::WITHHELD;
-use crate::plan::Step;
-use crate::plan::document::PlanDocument;
-use crate::plan::host_settings::reverts::keeps_originals;
-use crate::topology::Hook;
+use crate::evidence::intent::{FileUndo, Intent, SettingsUndo};
+use crate::plan::progress::done::earlier_restarts::ProcessComparison;
 
-/// The instruction for undoing new settings whose original values were not saved.
-pub(crate) const NAME_OLD_VALUES: &str =
-    "put the previous settings into the file, with an empty value for each that was not set";
+use file_edit::NAME_OLD_VALUES;
+use reach::{ChangeExtent, ChangeReach};
 
-/// Which members an interrupted change has affected.
-#[derive(Debug, Default)]
-pub(crate) struct ChangeReach {
-    /// The members that were started with the change, by this run or an earlier one, and those added since the plan was
-    /// made.
-    pub changed: BTreeSet<Name>,
-    /// The members that still run their old process, although work on their hosts has begun.
-    pub begun: BTreeSet<Name>,
-    /// The members that still have the unfinished change of a different file.
-    pub earlier: BTreeSet<Name>,
-    /// The members that the change has not affected.
-    pub unchanged: BTreeSet<Name>,
-    /// The changed members that are down.
-    pub down: BTreeSet<Name>,
-    pub has_removed_member: bool,
-    /// Whether this same file was applied to the end before, so that the run has only corrected drift.
-    pub is_file_unchanged: bool,
-}
-
-/// How to undo a change, or why that is impossible.
-#[derive(Debug)]
-pub(crate) enum UndoAdvice {
-    /// The operator follows the instruction in `first`, then applies the file with `flags`.
-    Apply { first: String, flags: Vec<HintFlag> },
-    /// No apply can undo the change, for the given reason.
-    Closed(&'static str),
-}
-
-pub(crate) const MEMBER_IS_REMOVED: &str =
+const MEMBER_IS_REMOVED: &str =
     "a member was already removed, and can only join again as a new one";
-pub(crate) const DATA_MAY_HAVE_MOVED: &str =
+const DATA_MAY_HAVE_MOVED: &str =
     "the data may already be on the new host, so finish the move and then move it back";
+const NO_DOWNGRADE_TO_3_4: &str =
+    "etcd cannot downgrade to 3.4, so restore a backup from before the upgrade";
 
-impl PlanDocument {
-    /// Returns how to undo a run of this plan that has got as far as `reach`.
-    pub(crate) fn way_back(&self, reach: &ChangeReach, has_quorum: bool) -> UndoAdvice {
-        if reach.has_removed_member {
-            return UndoAdvice::Closed(MEMBER_IS_REMOVED);
+/// The present state, from which the way back begins.
+#[derive(Clone, Copy)]
+pub(crate) struct StoppedChange<'a> {
+    pub live: &'a Observation,
+    pub reach: &'a ChangeReach,
+    pub has_quorum: bool,
+    /// Whether the operator's file has an `install` hook.
+    pub has_install_hook: bool,
+    /// Whether a run or a host shows that a member's data was copied to its new host. The cluster does not show that.
+    pub has_copied_data: bool,
+}
+
+/// How to undo a change: the operator does the `tasks`, then applies the file with `flags`.
+#[derive(Debug)]
+pub(crate) struct WayBack {
+    pub tasks: Vec<UndoTask>,
+    pub flags: Vec<HintFlag>,
+}
+
+/// What the operator must do before applying the file again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum UndoTask {
+    RevertFile,
+    /// The same commit may have added the policy, without which no plan notices a deleted line.
+    RevertAllButPolicy,
+    RevertMembers,
+    NameOldValues,
+    SetVersion(Version),
+    Reinstall {
+        old: Version,
+        new: Version,
+    },
+    UndoOnHosts,
+    UndoEarlierChange,
+}
+
+impl Intent {
+    /// Returns how to undo this change, or an error that says why no apply can undo it.
+    pub(crate) fn way_back(&self, now: StoppedChange<'_>) -> Result<WayBack, &'static str> {
+        let StoppedChange { live, reach, has_quorum, .. } = now;
+        if self.base.members.iter().any(|old| live.member(old.id).is_none()) {
+            return Err(MEMBER_IS_REMOVED);
         }
-        if self.has_step(|op| matches!(op, Op::MoveData { .. })) {
-            return UndoAdvice::Closed(DATA_MAY_HAVE_MOVED);
+        if self.may_have_moved_data(now) {
+            return Err(DATA_MAY_HAVE_MOVED);
         }
 
-        // A member that has only just joined is removed again, so it needs no restart.
-        let old_members: BTreeSet<_> = self
-            .base
+        let undo = self.file_undo();
+        let mut way = WayBack { tasks: edits(undo), flags: Vec::new() };
+        if let Some((old, new)) = self.version_change() {
+            way.tasks.push(UndoTask::SetVersion(old));
+            if !now.has_install_hook && !undo.writes_image {
+                way.tasks.push(UndoTask::Reinstall { old, new });
+            }
+
+            let is_cluster_upgraded = old.minor < new.minor
+                && reach.members.iter().all(|it| it.extent == ChangeExtent::Changed && !it.is_down);
+            if is_cluster_upgraded && old.minor < 5 {
+                return Err(NO_DOWNGRADE_TO_3_4);
+            }
+            way.flags.extend(is_cluster_upgraded.then_some(HintFlag::Downgrade));
+        }
+
+        // In these cases, no plan sees that a running member has the change.
+        let restarts_running = way.tasks.is_empty() || undo.settings == SettingsUndo::NameOldValues;
+        if way.tasks.is_empty() {
+            way.tasks.push(UndoTask::UndoOnHosts);
+        }
+        if reach.members.iter().any(|it| it.extent == ChangeExtent::Earlier) {
+            way.tasks.push(UndoTask::UndoEarlierChange);
+        }
+
+        if has_quorum {
+            way.flags.extend(self.restart_flag(reach, restarts_running));
+            way.flags.extend(self.has_outage().then_some(HintFlag::AllowOutage));
+        } else {
+            way.flags.push(HintFlag::RESTART_ALL);
+        }
+        Ok(way)
+    }
+
+    /// Whether the plan has a step without a quorum.
+    fn has_outage(&self) -> bool {
+        self.scopes.last().is_some_and(|scope| scope.min_can_lose < 0)
+    }
+
+    fn may_have_moved_data(&self, now: StoppedChange<'_>) -> bool {
+        let is_move = |op: &Op<'_>| matches!(op, Op::MoveData { .. });
+        let all = self.steps.iter().map(|step| step.op()).filter(is_move).count();
+        let remaining = self.remaining(now.live, &ProcessComparison::default());
+        let left = remaining.iter().map(|step| step.action.op()).filter(is_move).count();
+        all > 0 && (left < all || now.has_copied_data || !now.has_quorum)
+    }
+
+    /// Returns the old and the new etcd version, if a step changes a member's version.
+    fn version_change(&self) -> Option<(Version, Version)> {
+        self.steps.iter().find_map(|step| {
+            let new = step.op().started_version(None)?;
+            let old = self.old_member(&step.member)?.version?;
+            (old != new).then_some((old, new))
+        })
+    }
+
+    /// Builds `--restart` for the members that the change has left down, or for all that it has touched.
+    fn restart_flag(&self, reach: &ChangeReach, restarts_running: bool) -> Option<HintFlag> {
+        let is_touched = |extent| matches!(extent, ChangeExtent::Changed | ChangeExtent::Begun);
+        let chosen = reach
             .members
             .iter()
-            .filter(|it| it.name.is_some())
-            .map(|it| self.name(it))
-            .collect();
-        let touched = &(&reach.changed | &reach.begun) & &old_members;
-        let (mut tasks, mut flags, mut restart) =
-            (Vec::new(), Vec::new(), &reach.down & &old_members);
-
-        match self.settings_undo() {
-            SettingsUndo::Revert if reach.is_file_unchanged => {
-                tasks.push(NAME_OLD_VALUES.to_owned());
-            }
-            // The same commit may have added the policy, without which no plan notices a deleted line.
-            SettingsUndo::Revert => tasks.push("revert the file but keep its `policy`".to_owned()),
-            SettingsUndo::NameOldValues => {
-                tasks.extend(
-                    self.changes_entries().then(|| "undo the edit of `members`".to_owned()),
-                );
-                tasks.push(NAME_OLD_VALUES.to_owned());
-                restart.clone_from(&touched);
-            }
-            SettingsUndo::Nothing => {
-                tasks.extend(self.changes_entries().then(|| "revert the file".to_owned()));
-            }
-        }
-
-        if let Some((old, new)) = self.version_change() {
-            let others = [&reach.unchanged, &reach.begun, &reach.earlier];
-            let is_cluster_upgraded =
-                old.minor < new.minor && others.iter().all(|it| it.is_empty());
-            if is_cluster_upgraded && reach.down.is_empty() {
-                if old.minor < 5 {
-                    return UndoAdvice::Closed(
-                        "etcd cannot downgrade to 3.4, so restore a backup from before the upgrade",
-                    );
-                }
-                flags.push(HintFlag::Downgrade);
-            }
-
-            tasks.push(format!("set `cluster.version` to `{old}`"));
-            if self.hooks().program(Hook::Install).is_none() && !self.writes_image() {
-                tasks.push(format!("reinstall etcd {old} on every host that has {new}"));
-            }
-        }
-
-        if tasks.is_empty() {
-            tasks.push(
-                "undo what was changed on the hosts, such as a binary or a certificate".to_owned(),
-            );
-            restart = touched;
-        }
-        if !reach.earlier.is_empty() {
-            tasks.push("undo the earlier change too".to_owned());
-        }
-
-        if !has_quorum {
-            flags.push(HintFlag::RESTART_ALL);
-        } else if !restart.is_empty() {
-            // The reverted file has the names from before a rename.
-            let members = self.base.members.iter().filter(|it| restart.contains(&self.name(it)));
-            flags.push(HintFlag::Restart(HintMembers::named(members)));
-        }
-
-        UndoAdvice::Apply { first: tasks.join(", "), flags }
-    }
-
-    /// Returns the edit of the file that undoes the settings of a start during an outage, or `None` if the file has no
-    /// settings for it.
-    pub(crate) fn way_back_from_start(&self, start: &Step) -> Option<&'static str> {
-        if self.managed_settings(start).named.is_empty() {
-            return None;
-        }
-        let is_restored = self.settings_base().is_some() && keeps_originals(&self.topology);
-        Some(if is_restored { "revert the file" } else { NAME_OLD_VALUES })
-    }
-
-    fn settings_undo(&self) -> SettingsUndo {
-        let changes: Vec<_> =
-            self.starts_of_old_members().flat_map(|it| self.changed_settings(it)).collect();
-        if !changes.is_empty() {
-            let is_restored =
-                keeps_originals(&self.topology) || changes.iter().all(|it| it.from.is_some());
-            return if is_restored { SettingsUndo::Revert } else { SettingsUndo::NameOldValues };
-        }
-
-        if self.starts_of_old_members().any(|step| self.may_write_named_settings(step)) {
-            SettingsUndo::NameOldValues
-        } else {
-            SettingsUndo::Nothing
-        }
-    }
-
-    /// Whether a step may write a setting of the file that the cluster's record does not show as changed.
-    pub(super) fn may_write_named_settings(&self, step: &Step) -> bool {
-        let entry = self.topology.member(&step.action.member);
-        let Some(entry) = entry.filter(|_| step.op().applies_settings()) else { return false };
-        let named = settings_of(entry);
-        match (self.settings(), self.settings_base()) {
-            (Some(written), _) => {
-                let own = written.iter().filter(|it| it.member == entry.name);
-                own.flat_map(|it| &it.changes).any(|change| named.contains_key(&change.key))
-            }
-            // The record shows every change, except that of a secret.
-            (None, Some(_)) => named.values().any(|value| value == WITHHELD),
-            (None, None) => !named.is_empty() || self.topology.driver.capabilities().runs_locally,
-        }
-    }
-
-    fn starts_of_old_members(&self) -> impl Iterator<Item = &Step> {
-        self.steps.iter().filter(|step| step.op().applies_settings() && !self.arrives(step))
-    }
-
-    /// Whether the plan adds, promotes or removes a member, or changes its name or URLs.
-    fn changes_entries(&self) -> bool {
-        self.has_step(Op::changes_members)
-            || self.changes.iter().any(|change| {
-                self.live(change).zip(self.wanted(change)).is_some_and(|(live, entry)| {
-                    live.name.as_ref() != Some(&entry.name) || live.client_urls != entry.client_urls
-                })
-            })
-    }
-
-    /// Returns the old and the new etcd version, if a member runs a different version from the file's.
-    fn version_change(&self) -> Option<(Version, Version)> {
-        let new = self.topology.cluster.version?;
-        let old = self.base.members.iter().filter_map(|it| it.version).find(|old| *old != new)?;
-        Some((old, new))
-    }
-
-    fn writes_image(&self) -> bool {
-        let mut written = self.settings().into_iter().flatten().flat_map(|it| &it.changes);
-        written.any(|change| change.key == SettingName::IMAGE)
+            .filter(|it| it.is_down || (restarts_running && is_touched(it.extent)));
+        // A member that has only just joined is removed again. The reverted file has the names from before a rename.
+        let names: Vec<_> =
+            chosen.filter_map(|it| self.base.member(it.id)?.name.as_ref()).collect();
+        (!names.is_empty()).then(|| HintFlag::Restart(HintMembers::named(names)))
     }
 }
 
-/// The edit of the file that gives the members their old settings back.
-enum SettingsUndo {
-    Nothing,
-    Revert,
-    NameOldValues,
+/// Returns the edits of the file that undo a change of members and settings.
+fn edits(undo: FileUndo) -> Vec<UndoTask> {
+    match (undo.settings, undo.changes_members) {
+        (SettingsUndo::Nothing, false) => Vec::new(),
+        (SettingsUndo::Nothing, true) => vec![UndoTask::RevertFile],
+        (SettingsUndo::Revert, _) => vec![UndoTask::RevertAllButPolicy],
+        (SettingsUndo::NameOldValues, true) => {
+            vec![UndoTask::RevertMembers, UndoTask::NameOldValues]
+        }
+        (SettingsUndo::NameOldValues, false) | (SettingsUndo::NameDriftedValues, _) => {
+            vec![UndoTask::NameOldValues]
+        }
+    }
+}
+
+impl WayBack {
+    /// Lists the tasks as one instruction.
+    pub(crate) fn instruction(&self) -> String {
+        self.tasks.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+    }
+}
+
+impl fmt::Display for UndoTask {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::RevertFile => f.write_str("revert the file"),
+            Self::RevertAllButPolicy => f.write_str("revert the file but keep its `policy`"),
+            Self::RevertMembers => f.write_str("undo the edit of `members`"),
+            Self::NameOldValues => f.write_str(NAME_OLD_VALUES),
+            Self::SetVersion(old) => write!(f, "set `cluster.version` to `{old}`"),
+            Self::Reinstall { old, new } => {
+                write!(f, "reinstall etcd {old} on every host that has {new}")
+            }
+            Self::UndoOnHosts => {
+                f.write_str("undo what was changed on the hosts, such as a binary or a certificate")
+            }
+            Self::UndoEarlierChange => f.write_str("undo the earlier change too"),
+        }
+    }
 }

@@ -172,3 +172,28 @@ fn a_manual_restart_does_not_count_if_its_settings_are_unknown() {
     );
     assert!(restarted_by(&mut life, "apply").len() >= 2);
 }
+
+#[test]
+fn a_colleague_with_the_old_file_is_told_the_old_version() {
+    let (upgrade, old) =
+        ("file m1 m2 m3 version=3.7 quota=none", "file m1 m2 m3 version=3.6 quota=none");
+    let site = CLUSTER.replace("process", "exec");
+    let way_back = |lines: &str| {
+        let finding = lived(&format!("{site}\n{upgrade}\n{lines}")).unfinished_apply().unwrap();
+        finding.help.last().unwrap().as_str().to_owned()
+    };
+
+    let reinstall = "reinstall etcd 3.6";
+    let with_new_file = way_back("apply --until 1\ncrash 2");
+    assert!(
+        with_new_file.contains("`cluster.version` to `3.6") && with_new_file.contains(reinstall),
+        "{with_new_file}"
+    );
+    let with_old_file = way_back(&format!("apply --until 1\ncrash 2\n{old}"));
+    assert!(
+        with_old_file.contains(reinstall) && !with_old_file.contains("`cluster.version`"),
+        "{with_old_file}"
+    );
+    let finished = way_back("apply --until 1\nstart 1\nstart 2\nstart 3");
+    assert!(finished.contains("--downgrade"), "{finished}");
+}

@@ -6,10 +6,14 @@ use crate::backend::{Backend, Etcd as _};
 use crate::base::finding::{Code, Finding};
 use crate::cluster::member::Health;
 use crate::cluster::model::is_same_process;
-use crate::cluster::observation::LiveMember;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
+use crate::evidence::intent::Intent;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::way_back::ChangeReach;
+use crate::plan::way_back::reach::{BegunStarts, ChangeExtent, ChangeReach};
+use crate::plan::way_back::{StoppedChange, WayBack};
+use crate::topology::Hook;
 
 /// The state in which a run left the cluster, with warnings about it.
 #[derive(Debug, Default)]
@@ -20,8 +24,33 @@ pub struct Aftermath {
     /// Warnings for the operator, such as members that went down unexpectedly, failed ssh tunnels and stopped API
     /// servers.
     pub warnings: Vec<Finding>,
-    /// Which members have the change. `None` if the plan has no steps or is not a change, such as a recovery.
-    pub(crate) reach: Option<ChangeReach>,
+    /// `None` if the plan has no steps or is not a change, such as a recovery.
+    pub(crate) change: Option<PartialChange>,
+}
+
+/// Which members have the change of a run, and how to undo it.
+#[derive(Debug)]
+pub(crate) struct PartialChange {
+    pub reach: ChangeReach,
+    intent: Intent,
+    live: Observation,
+    has_install_hook: bool,
+    has_copied_data: bool,
+}
+
+impl PartialChange {
+    /// Returns how to undo the change, or an error that says why no apply can. `standing` is the final one, if known.
+    pub(crate) fn way_back(&self, standing: Option<Standing>) -> Result<WayBack, &'static str> {
+        let Self { reach, intent, live, .. } = self;
+        let unchanged = reach.names(ChangeExtent::Unchanged).len();
+        intent.way_back(StoppedChange {
+            live,
+            reach,
+            has_quorum: standing.map_or(unchanged > 1, Standing::has_quorum),
+            has_install_hook: self.has_install_hook,
+            has_copied_data: self.has_copied_data,
+        })
+    }
 }
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
@@ -35,7 +64,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             return Aftermath {
                 standing: None,
                 warnings: Vec::from_iter(self.who_went_down()),
-                reach: None,
+                change: None,
             };
         }
 
@@ -61,7 +90,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 return Aftermath {
                     standing: None,
                     warnings: Vec::from_iter(warning),
-                    reach: None,
+                    change: None,
                 };
             }
         };
@@ -69,53 +98,32 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         Aftermath {
             standing: Some(standing),
             warnings: Vec::from_iter(self.who_went_down()),
-            reach: None,
+            change: None,
         }
     }
 
-    /// Groups the members by whether they have the change. `is_current` says whether they were just observed.
-    pub(super) fn change_reach(&self, is_current: bool) -> Option<ChangeReach> {
+    /// Returns how far the change has come. `is_observed` says whether the members were just observed.
+    pub(super) fn partial_change(&self, is_observed: bool) -> Option<PartialChange> {
         if self.plan.purpose() != PlanPurpose::Change || self.plan.steps.is_empty() {
             return None;
         }
 
-        let observation = &self.progress.last_observation;
-        let has_removed_member =
-            self.plan.base.members.iter().any(|old| observation.member(old.id).is_none());
-        let is_file_unchanged = self
-            .record
-            .earlier_change
-            .as_ref()
-            .is_some_and(|last| last.finished && last.topology == self.plan.scope().file);
-        let mut reach =
-            ChangeReach { has_removed_member, is_file_unchanged, ..ChangeReach::default() };
+        let (intent, live) = (self.intent(), &self.progress.last_observation);
+        let recorded = self.record.earlier_change.as_ref();
+        let starts = BegunStarts { recorded, unrecorded: &self.record.started, is_observed };
+        let reach = ChangeReach::new(&intent, live, starts, |member| self.plan.name(member));
 
-        for member in &observation.members {
-            let name = self.plan.name(member);
-            let before = self.plan.base.member(member.id);
-            let earlier =
-                self.record.earlier_change.as_ref().and_then(|it| it.unfinished_start(member));
-            let is_inherited =
-                earlier.is_some_and(|start| start.topology == self.plan.scope().file);
-            let is_begun = self.record.started.contains(&member.id);
-            let has_old_process = is_current
-                && member.health.may_run()
-                && before.is_some_and(|it| it.started_at.is_some() && is_same_process(it, member));
-
-            if is_inherited || before.is_none() || (is_begun && !has_old_process) {
-                if !member.health.may_run() {
-                    reach.down.insert(name.clone());
-                }
-                reach.changed.insert(name);
-            } else if is_begun {
-                reach.begun.insert(name);
-            } else if earlier.is_some() {
-                reach.earlier.insert(name);
-            } else {
-                reach.unchanged.insert(name);
-            }
-        }
-        Some(reach)
+        Some(PartialChange {
+            reach,
+            intent,
+            live: live.clone(),
+            has_install_hook: self.plan.hooks().program(Hook::Install).is_some(),
+            has_copied_data: self
+                .progress
+                .done
+                .iter()
+                .any(|it| matches!(it.op(), Op::MoveData { .. })),
+        })
     }
 
     /// Returns a warning about the members that went down or restarted although no step stops them.

@@ -218,21 +218,30 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         restarts.filter_map(|step| step.member_id).filter(|id| !is_begun(id)).collect()
     }
 
+    /// Returns this run's intent, with its progress so far.
+    pub(super) fn intent(&self) -> Intent {
+        let scope = self.plan.scope();
+        let earlier = self.record.earlier_change.as_ref();
+        let is_file_unchanged = earlier.is_some_and(|it| it.finished && it.topology == scope.file);
+        let is_change = self.plan.purpose() == PlanPurpose::Change;
+        Intent {
+            not_started: self.restarts_not_begun(),
+            hashed: self.auxiliary.prepared.hashed.clone(),
+            converted: self.auxiliary.conversions.0.clone(),
+            scopes: self.record.continued.iter().cloned().chain([scope]).collect(),
+            reboots: self.auxiliary.reboots.record.clone(),
+            ready_api_servers: self.auxiliary.api_servers.were_ready.clone(),
+            replace: self.flags.replace.clone(),
+            undo: is_change.then(|| self.plan.file_undo(is_file_unchanged)),
+            ..self.plan.intent(self.successful_restarts())
+        }
+    }
+
     /// Records this change in the cluster before it is acted on. Skips the write without a leader, because it would
     /// fail.
     pub(super) async fn record_intent(&mut self) -> Result<(), Finding> {
         self.confirm_starts();
-        let hashed = self.auxiliary.prepared.hashed.clone();
-        let intent = Intent {
-            not_started: self.restarts_not_begun(),
-            hashed,
-            converted: self.auxiliary.conversions.0.clone(),
-            scopes: self.record.continued.iter().cloned().chain([self.plan.scope()]).collect(),
-            reboots: self.auxiliary.reboots.record.clone(),
-            ready_api_servers: self.auxiliary.api_servers.were_ready.clone(),
-            replace: self.flags.replace.clone(),
-            ..self.plan.intent(self.successful_restarts())
-        };
+        let intent = self.intent();
 
         let written = ApplyRecordStatus::Written(intent.clone().into());
         let is_stored = self.record.status == written

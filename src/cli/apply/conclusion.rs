@@ -13,7 +13,7 @@ use crate::machines::Machines;
 use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::way_back::UndoAdvice;
+use crate::plan::way_back::reach::ChangeExtent;
 use crate::plan::{Performer, Step, Summary};
 
 pub(super) const DIFFERENT_DATA: &str = "the members hold different data";
@@ -195,29 +195,26 @@ fn say_what_to_do_if_start_fails(plan: &PlanDocument, step: &Step, console: Cons
 
 /// Prints which members have the change, and how to undo it.
 fn say_how_to_back_out(plan: &PlanDocument, aftermath: &Aftermath, console: Console) {
-    let Some(reach) = &aftermath.reach else { return };
+    let Some(change) = &aftermath.change else { return };
     let groups = [
-        ("Changed", &reach.changed),
-        ("Not restarted, but the host may have the change", &reach.begun),
-        ("With an earlier, unfinished change", &reach.earlier),
-        ("Not changed", &reach.unchanged),
+        ("Changed", ChangeExtent::Changed),
+        ("Not restarted, but the host may have the change", ChangeExtent::Begun),
+        ("With an earlier, unfinished change", ChangeExtent::Earlier),
+        ("Not changed", ChangeExtent::Unchanged),
     ];
-    let sentences =
-        groups.into_iter().filter(|(_, names)| !names.is_empty()).map(|(title, names)| {
-            format!("{title}: {}.", names.iter().map(|name| &**name).collect::<Vec<_>>().join(", "))
-        });
+    let sentences = groups.into_iter().filter_map(|(title, extent)| {
+        let names: Vec<&str> = change.reach.names(extent).into_iter().map(|name| &**name).collect();
+        (!names.is_empty()).then(|| format!("{title}: {}.", names.join(", ")))
+    });
     console.note(sentences.collect::<Vec<_>>().join(" "));
 
-    let has_quorum = aftermath.standing.map_or(reach.unchanged.len() > 1, Standing::has_quorum);
-    match plan.way_back(reach, has_quorum) {
-        UndoAdvice::Closed(why) => console.note(format!("You cannot back out: {why}.")),
-        UndoAdvice::Apply { first, mut flags } => {
-            if plan.limits.allow_outage && has_quorum {
-                flags.push(HintFlag::AllowOutage);
-            }
+    match change.way_back(aftermath.standing) {
+        Err(why) => console.note(format!("You cannot back out: {why}.")),
+        Ok(way) => {
             let mut words = vec![console.invocation.apply_of(&plan.source.file)];
-            words.extend(flags.iter().map(HintFlag::to_string));
-            console.note(format!("To back out, {first}, then run: `{}`", words.join(" ")));
+            words.extend(way.flags.iter().map(HintFlag::to_string));
+            let (first, command) = (way.instruction(), words.join(" "));
+            console.note(format!("To back out, {first}, then run: `{command}`"));
         }
     }
 }

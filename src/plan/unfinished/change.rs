@@ -1,4 +1,4 @@
-//! The commands that continue an unfinished change or back out of it, planned for the cluster as it is now.
+//! The command that continues an unfinished change, planned for the cluster as it is now.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -8,19 +8,15 @@ use super::{UnfinishedWork, is_down};
 use crate::base::finding::Finding;
 use crate::base::help::{Hint, HintCommand, HintFlag, HintMembers, HintSubcommand};
 use crate::base::json;
-use crate::base::version::Version;
-use crate::cluster::action::Action;
 use crate::cluster::member::Name;
-use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Recording;
 use crate::plan::advice::HintChecker;
 use crate::plan::document::PlanDocument;
-use crate::plan::host_settings::reverts::keeps_originals;
 use crate::plan::request::PlanRequest;
-use crate::plan::way_back::{DATA_MAY_HAVE_MOVED, MEMBER_IS_REMOVED, NAME_OLD_VALUES};
-use crate::topology::{MemberSpec, TopologyFile};
+use crate::topology::TopologyFile;
 
 impl UnfinishedWork {
     /// Adds the hint for continuing the unfinished change to `finding`.
@@ -47,66 +43,6 @@ impl UnfinishedWork {
         }
         let hint = Hint::when(goal).say("get its version of the file first").run(command);
         finding.help.push(hint.unchecked().into());
-    }
-
-    /// Returns the hints that undo the change, or an error that says why it cannot be undone. The list is empty if
-    /// there is nothing to undo, or too little is known to give advice.
-    pub(super) fn undo_change(&self) -> Result<Vec<Hint>, &'static str> {
-        let (Some(intent), Some(live), Some(file)) = (self.intent(), self.serving(), &self.file)
-        else {
-            return Ok(Vec::new());
-        };
-
-        // A plan that began in an outage or in the middle of a join does not show what the cluster was before.
-        let base = &intent.base;
-        let is_base_unknown =
-            base.leader.is_none() || base.members.iter().any(|it| it.name.is_none());
-        if intent.is_upkeep() || !intent.reboots.0.is_empty() || is_base_unknown {
-            return Ok(Vec::new());
-        }
-        if intent.base.members.iter().any(|old| live.member(old.id).is_none()) {
-            return Err(MEMBER_IS_REMOVED);
-        }
-
-        let is_move = |action: &&Action| matches!(action.op(), Op::MoveData { .. });
-        let moves_left = self.remaining().iter().map(|step| step.action).filter(is_move).count();
-        let old_host =
-            self.moving_member().and_then(|member| self.sites.facts_of_member(member.id));
-        let is_data_gone = old_host.is_some_and(|facts| facts.data.owner.is_none());
-        if is_data_gone || moves_left < intent.steps.iter().filter(is_move).count() {
-            return Err(DATA_MAY_HAVE_MOVED);
-        }
-
-        let restart = self.restarts_to_undo(intent, live);
-        let mut edits = vec![self.undoing_edit(intent, file, !restart.is_empty())];
-        let old_version = version_to_return_to(intent, live);
-        edits.extend(old_version.map(|old| {
-            format!("set `cluster.version` to `{old}`, make sure that etcd {old} is installed")
-        }));
-
-        let previous = previous_topology(file, intent, old_version);
-        let command = self.with_outage_if_needed(
-            &previous,
-            HintSubcommand::Apply.with(names_flag(HintFlag::Restart, restart)),
-        );
-        let plan = self
-            .plan(&previous, &command)
-            .ok_or("a plan for the previous file would be refused now")?;
-
-        let removed = plan.steps.iter().filter(|step| step.op() == Op::Remove);
-        let title =
-            match removed.filter_map(|step| step.member_id).find_map(|id| intent.base.member(id)) {
-                Some(member) => format!("to back out, which replaces {member} with a new member"),
-                None => "to back out, which loses no data".to_owned(),
-            };
-        let words = format!("{}, and apply it", edits.join(", "));
-        let mut hint = Hint::alternative(title).say(words).run(command).planned();
-        if let (Some(member), None) = (self.moving_member(), old_host) {
-            hint.conditions.push(format!(
-                "if the data of {member} has not left its old host, which `apply` checks"
-            ));
-        }
-        Ok(vec![hint])
     }
 
     /// Adds a hint to `finding` if the planner accepts its command, or else the reason why not. Without a file or a
@@ -212,39 +148,8 @@ impl UnfinishedWork {
             && self.remaining().iter().all(is_planned)
     }
 
-    /// Returns the members that need `--restart` to back out, because applying the previous file would not restart
-    /// them.
-    fn restarts_to_undo(&self, intent: &Intent, live: &Observation) -> BTreeSet<Name> {
-        let needs_restart = |old: &&LiveMember| {
-            let Some(now) = live.member(old.id) else { return false };
-            let was_started = intent.has_restarted(old.id)
-                || self.evidence.unfinished_starts.contains_key(&old.id);
-            let is_left_down = is_down(now) && self.was_working_on(now);
-            is_left_down || (was_started && intent.with_new_settings.is_empty())
-        };
-        intent
-            .base
-            .members
-            .iter()
-            .filter(needs_restart)
-            .filter_map(|old| old.name.clone())
-            .collect()
-    }
-
-    /// Describes the file edit that undoes the apply. Deleting a line restores a setting only if its original value is
-    /// recorded.
-    fn undoing_edit(&self, intent: &Intent, file: &TopologyFile, restarts: bool) -> String {
-        let lacks_originals = !intent.with_new_settings.is_empty() && !keeps_originals(file);
-        if (lacks_originals && !self.evidence.unfinished_starts.is_empty())
-            || (restarts && intent.writes_unrecorded_settings)
-        {
-            return format!("undo any edit of `members`, {NAME_OLD_VALUES}");
-        }
-        "undo any edit of the file".to_owned()
-    }
-
     /// Plans a command. Returns `None` if the planner does not accept it, or if there is no observation.
-    fn plan(&self, file: &TopologyFile, command: &HintCommand) -> Option<PlanDocument> {
+    pub(super) fn plan(&self, file: &TopologyFile, command: &HintCommand) -> Option<PlanDocument> {
         self.ask_planner(file, self.live.as_ref()?, |advisor| advisor.accepted_plan(command))
     }
 
@@ -293,35 +198,4 @@ fn is_downgrade(intent: &Intent, step: RemainingStep<'_>) -> bool {
         .zip(runs)
         .is_some_and(|(to, runs)| to.is_minor_before(runs));
     goes_back && intent.steps.iter().any(|it| matches!(it.op(), Op::EnableDowngrade { .. }))
-}
-
-/// The version from before the apply, if a member runs a different one now.
-fn version_to_return_to(intent: &Intent, live: &Observation) -> Option<Version> {
-    let changed = |old: &LiveMember| {
-        let runs = live.member(old.id)?.version?;
-        old.version.filter(|ran| *ran != runs)
-    };
-    intent.base.members.iter().filter_map(changed).min()
-}
-
-/// Reconstructs the topology from before the change, as far as the intent's member list shows it.
-fn previous_topology(
-    file: &TopologyFile,
-    intent: &Intent,
-    version: Option<Version>,
-) -> TopologyFile {
-    let mut previous = file.clone();
-    previous.members.clear();
-    for old in &intent.base.members {
-        let Some(name) = old.name.clone() else { continue };
-        let (peer_urls, client_urls) = (old.peer_urls.clone(), old.client_urls.clone());
-        let mut entry =
-            MemberSpec { name, peer_urls, client_urls, role: old.role, ..MemberSpec::default() };
-        entry.complete(&file.host, &file.services());
-        previous.members.push(entry);
-    }
-
-    let oldest = intent.base.members.iter().filter_map(|member| member.version).min();
-    previous.cluster.version = version.or(file.cluster.version.and(oldest));
-    previous
 }

@@ -59,6 +59,16 @@ impl Intent {
         remaining
     }
 
+    /// The member whose step was next when the apply stopped. A restart that is only repeated does not count.
+    pub(crate) fn next_member<'a>(&'a self, live: &'a Observation) -> Option<&'a LiveMember> {
+        let is_repeated = |step: &RemainingStep<'_>| {
+            step.action.op().restarts()
+                && step.now.is_some_and(|now| self.restarted.done.contains_key(&now.id))
+        };
+        let remaining = self.remaining(live, &ProcessComparison::default()).into_iter();
+        remaining.filter(|it| !it.action.op().is_upkeep() && !is_repeated(it)).find_map(|it| it.now)
+    }
+
     /// Whether a step copies this member's data to another host.
     pub(super) fn moves(&self, member: &Name) -> bool {
         self.steps.iter().any(|it| it.member == *member && matches!(it.op(), Op::MoveData { .. }))

@@ -1,0 +1,102 @@
+//! Which members an unfinished change has affected.
+
+use std::collections::BTreeSet;
+
+use crate::cluster::member::{MemberId, Name};
+use crate::cluster::model::is_same_process;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::intent::Intent;
+use crate::evidence::last_change::LastChange;
+
+/// How far an unfinished change has affected each member.
+#[derive(Debug)]
+pub(crate) struct ChangeReach {
+    pub members: Vec<ReachedMember>,
+}
+
+/// A live member, and how far an unfinished change has affected it.
+#[derive(Debug)]
+pub(crate) struct ReachedMember {
+    pub id: MemberId,
+    pub name: Name,
+    pub extent: ChangeExtent,
+    /// Whether the change has left the member down.
+    pub is_down: bool,
+}
+
+/// How far an unfinished change has affected a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ChangeExtent {
+    /// The member was started with the change, or was added since the plan was made.
+    Changed,
+    /// The member still runs its old process, although work on its host has begun.
+    Begun,
+    /// The member still has the unfinished change of a different file.
+    Earlier,
+    Unchanged,
+}
+
+/// The evidence of which members a change has started.
+#[derive(Clone, Copy)]
+pub(crate) struct BegunStarts<'a> {
+    /// The cluster's record of the starts.
+    pub recorded: Option<&'a LastChange>,
+    /// The members whose start has begun, and may be missing from that record.
+    pub unrecorded: &'a BTreeSet<MemberId>,
+    /// Whether the observation is newer than all of those starts.
+    pub is_observed: bool,
+}
+
+impl ChangeReach {
+    /// Classifies the members of `live`, and calls each by `name`.
+    pub(crate) fn new(
+        intent: &Intent,
+        live: &Observation,
+        starts: BegunStarts<'_>,
+        name: impl Fn(&LiveMember) -> Name,
+    ) -> Self {
+        let next = intent.next_member(live).map(|member| member.id);
+        let reached = |member: &LiveMember| {
+            let extent = extent(intent, member, starts);
+            // A move stops its member long before it starts it.
+            let is_stopped = Some(member.id) == next
+                && intent.base.member(member.id).is_some_and(|old| old.health.may_run());
+            let is_down =
+                !member.health.may_run() && (extent == ChangeExtent::Changed || is_stopped);
+            ReachedMember { id: member.id, name: name(member), extent, is_down }
+        };
+        Self { members: live.members.iter().map(reached).collect() }
+    }
+
+    /// The names of the members that the change has affected to this extent.
+    pub(crate) fn names(&self, extent: ChangeExtent) -> BTreeSet<&Name> {
+        self.members.iter().filter(|it| it.extent == extent).map(|it| &it.name).collect()
+    }
+}
+
+fn extent(intent: &Intent, member: &LiveMember, starts: BegunStarts<'_>) -> ChangeExtent {
+    let Some(before) = intent.base.member(member.id) else { return ChangeExtent::Changed };
+    let file = intent.scopes.last().map(|scope| &scope.file);
+    let unfinished = starts.recorded.filter(|last| !last.finished);
+    let start = unfinished.and_then(|last| last.started.get(&member.id));
+    let is_of_this_file = start.is_some_and(|start| Some(&start.topology) == file);
+    let has_new_process = unfinished.is_some_and(|last| last.unfinished_start(member).is_some());
+
+    let is_begun = starts.unrecorded.contains(&member.id);
+    let has_old_process = starts.is_observed
+        && member.health.may_run()
+        && before.started_at.is_some()
+        && is_same_process(before, member);
+    // Someone may have upgraded the member manually.
+    let has_new_version = before.version.zip(member.version).is_some_and(|(ran, runs)| ran != runs);
+
+    if (is_of_this_file && has_new_process) || (is_begun && !has_old_process) || has_new_version {
+        ChangeExtent::Changed
+    } else if is_begun || is_of_this_file {
+        ChangeExtent::Begun
+    } else if has_new_process {
+        ChangeExtent::Earlier
+    } else {
+        ChangeExtent::Unchanged
+    }
+}
