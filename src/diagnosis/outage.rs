@@ -14,6 +14,7 @@ mod place;
 mod projected_cluster;
 mod remedy;
 mod split;
+mod unfinished_change;
 mod unused_data;
 
 use serde::{Deserialize, Serialize};
@@ -33,7 +34,6 @@ pub(crate) use crash::describe_crash;
 pub(crate) use fault::MemberFault;
 pub(crate) use main_cause::MemberOnHost;
 use place::DiagnosedHost;
-use remedy::RemedyPlanner;
 pub(crate) use remedy::{Incident, IncidentRemedy};
 
 /// An observation of the cluster, with a report from each host.
@@ -127,11 +127,7 @@ impl HostEvidence {
         risks.splice(0..0, self.sites().api_certificates());
         risks.extend(outage.rejected_clients());
 
-        let mut incidents = if faults.is_empty() {
-            Vec::new()
-        } else {
-            RemedyPlanner::new(&outage, &faults).incidents()
-        };
+        let mut incidents = outage.incidents(faults);
         incidents.splice(0..0, outage.unused_data());
         HostVerdict { incidents, has_a_cause, explained, risks }
     }

@@ -1,12 +1,14 @@
 //! Reports unfinished work beside the diagnosis. `plan/unfinished.rs` decides what is left, and what to run.
 
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::{HintCheckStatus, HintStep};
+use crate::base::help::{Hint, HintCheckStatus, HintStep};
 use crate::base::text::{Text, listed};
 use crate::cluster::member::Name;
-use crate::diagnosis::outage::{HostVerdict, IncidentRemedy};
+use crate::cluster::observation::LiveMember;
+use crate::diagnosis::outage::{HostEvidence, HostVerdict, IncidentRemedy, RemedyPlanInput};
 use crate::plan::start_obstacles::FailureCause;
 use crate::plan::unfinished::{RestoreStage, UnfinishedWork};
+use crate::topology::TopologyFile;
 
 /// The work that an apply has left unfinished, with the local journal's record of that run.
 #[derive(Debug)]
@@ -43,6 +45,12 @@ impl UnfinishedApply {
 
         for incident in &mut verdict.incidents {
             if !self.decides_for(&incident.members) {
+                let only_starts =
+                    matches!(incident.remedy, IncidentRemedy::Start | IncidentRemedy::Repair);
+                if only_starts && incident.members.iter().all(|name| self.takes_care_of(name)) {
+                    incident.leave_to_unfinished_apply();
+                }
+                self.require_its_file(&mut incident.finding);
                 continue;
             }
 
@@ -70,9 +78,40 @@ impl UnfinishedApply {
             }
         }
 
+        verdict.risks.iter_mut().for_each(|risk| self.require_its_file(risk));
         if self.work.restore_stage().is_some() {
             verdict.risks.retain(|risk| !risk.is(Code::ApiServerStillStopped));
         }
+    }
+
+    /// Tells the operator to get the file of the unfinished apply before any edit or command in `finding` that would
+    /// lead to the members of a different file.
+    pub(crate) fn require_its_file(&self, finding: &mut Finding) {
+        let uses_members = |help: &Text| match help.hint().step {
+            HintStep::Run(command) => command.applies_members(),
+            step => step == HintStep::Edit,
+        };
+        let Some(index) = finding.help.iter().position(uses_members) else { return };
+        let first =
+            Hint::new("get the version of the file that the unfinished apply used").edits_file();
+        if !self.work.file_lacks_change() || finding.hints().any(|hint| hint.words == first.words) {
+            return;
+        }
+
+        let replaced = finding.help.remove(index).hint();
+        finding.help.splice(index..index, replaced.preceded_by(first).map(Text::from));
+    }
+
+    /// Whether the member that an incident calls by this name is brought back, or removed, by the unfinished apply.
+    fn takes_care_of(&self, name: &Name) -> bool {
+        let work = &self.work;
+        let site = work.sites.0.iter().find(|site| site.entry.as_ref() == Some(name));
+        let is_meant = |member: &&LiveMember| match site {
+            Some(site) => site.member_id == Some(member.id),
+            None => member.name.as_ref() == Some(name),
+        };
+        let mut members = work.live.iter().flat_map(|live| &live.members);
+        members.find(is_meant).is_some_and(|member| work.takes_care_of(member))
     }
 
     /// Whether the unfinished apply determines how these members are brought back, overriding the usual outage
@@ -116,6 +155,22 @@ impl UnfinishedApply {
 
         self.withdraw_hints(findings);
         findings.insert(0, finding);
+    }
+
+    /// Returns what `status --hosts` reports about this apply and the hosts. Used by tests.
+    pub fn with_host_problems(
+        &self,
+        hosts: &HostEvidence,
+        topology: &TopologyFile,
+    ) -> Vec<Finding> {
+        let evidence = &self.work.evidence;
+        let mut verdict = hosts.verdict(RemedyPlanInput { topology, exists: true, evidence });
+        self.overrule(&mut verdict);
+
+        let incidents = verdict.incidents.into_iter().map(|incident| incident.finding);
+        let mut findings = incidents.chain(verdict.risks).collect();
+        self.report_in(&mut findings, Severity::Warning);
+        findings
     }
 
     /// Removes the general hints for an outage or a different cluster id, if the apply is their cause.

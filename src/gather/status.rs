@@ -59,6 +59,7 @@ pub(crate) async fn assess(
     )
     .await;
 
+    status.intent = Box::pin(last_apply::intent(cluster, live)).await.unwrap_or_default();
     status.last_outcome = outcome.unwrap_or_default();
     status.warnings.extend(record.err().and_then(|unread| unread.warning()));
     // Most clusters have no `install` hook, so only a plan with that hook warns of records that cannot be read.

@@ -5,23 +5,26 @@
 //! | work | evidence | decided in |
 //! |---|---|---|
 //! | a change or upkeep | the intent in the cluster | `remaining.rs`, `change.rs`, `back_out.rs` |
+//! | the member list that it leads to | the intent | `members.rs` |
 //! | a restore, until its cluster starts | renamed and restored data, stopped API servers | `restore.rs` |
 
 mod back_out;
 mod change;
+pub(crate) mod members;
 pub(super) mod remaining;
 mod restore;
 
 use crate::base::finding::Finding;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{Disturbance, LastApply, LiveMember, Observation};
-use crate::evidence::hosts::MemberSites;
+use crate::evidence::hosts::{DataState, HostFacts, MemberSites};
 use crate::evidence::intent::Intent;
 use crate::evidence::last_change::LastChange;
 use crate::evidence::recording::Evidence;
 use crate::plan::progress::done::earlier_restarts::ProcessComparison;
 use crate::topology::TopologyFile;
 
+use members::MemberListChange;
 use remaining::RemainingStep;
 pub(crate) use restore::RestoreStage;
 
@@ -119,9 +122,37 @@ impl UnfinishedWork {
             return Some("an alarm blocks writes".to_owned());
         }
 
-        let mut newly_down = self.down().filter(|member| base.down().all(|id| id != member.id));
-        let other = newly_down.find(|member| !self.was_working_on(member))?;
-        Some(format!("{other} is down"))
+        let change = self.member_list_change();
+        let mut down = self.down().filter(|member| !change.decides_for(member));
+        down.find_map(|member| {
+            if self.was_working_on(member) {
+                self.has_lost_its_data(member).then(|| format!("{member} has lost its data"))
+            } else {
+                base.down().all(|id| id != member.id).then(|| format!("{member} is down"))
+            }
+        })
+    }
+
+    /// Whether the commands that continue the change or back out of it take care of this member, which is down.
+    pub(crate) fn takes_care_of(&self, member: &LiveMember) -> bool {
+        if self.serving().is_none() || !is_down(member) {
+            return false;
+        }
+        let starts_it = |step: &RemainingStep<'_>| {
+            step.action.op().starts()
+                && !step.is_reboot
+                && step.now.is_some_and(|it| it.id == member.id)
+        };
+        self.member_list_change().decides_for(member)
+            || (self.remaining().iter().any(starts_it) && self.unrelated_trouble().is_none())
+    }
+
+    /// Whether the apply changes the member list, and the operator has no file with that change.
+    pub(crate) fn file_lacks_change(&self) -> bool {
+        let change = self.member_list_change();
+        self.serving().is_some()
+            && !change.is_empty()
+            && !self.file.as_ref().is_some_and(|file| change.is_in(file))
     }
 
     /// Adds hints to `finding` on how to continue the unfinished work, and how to back out of it.
@@ -173,6 +204,20 @@ impl UnfinishedWork {
         self.sites.0.is_empty()
             && self.file.as_ref().is_some_and(compares_hosts)
             && self.remaining().iter().any(may_be_done)
+    }
+
+    fn member_list_change(&self) -> MemberListChange<'_> {
+        self.intent().map(Intent::member_list_change).unwrap_or_default()
+    }
+
+    /// Whether the host of a member that has run shows no data of it, although no step moves that data.
+    fn has_lost_its_data(&self, member: &LiveMember) -> bool {
+        let is_empty =
+            |facts: &HostFacts| facts.data.state == DataState::Empty && !facts.data.is_guess;
+        member.name.is_some()
+            && self.restore_stage().is_none()
+            && self.moving_member().is_none_or(|moving| moving.id != member.id)
+            && self.sites.facts_of_member(member.id).is_some_and(is_empty)
     }
 
     fn down(&self) -> impl Iterator<Item = &LiveMember> {

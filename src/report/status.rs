@@ -18,6 +18,7 @@ use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::{Comparison, Verification};
 use crate::evidence::databases::{Databases, nearly_full};
 use crate::evidence::hosts::MemberSites;
+use crate::evidence::intent::Intent;
 use crate::evidence::last_change::ApplyOutcome;
 use crate::evidence::links::BrokenLink;
 use crate::evidence::recording::{Evidence, Recording};
@@ -57,6 +58,8 @@ pub(crate) struct ClusterStatus {
     pub broken_links: Vec<BrokenLink>,
     pub certificates: Certificates,
     pub last_outcome: ApplyOutcome,
+    /// What the last apply set out to do, if it has not finished.
+    pub intent: Option<Intent>,
     /// The status of each member's host. Empty without `--hosts`.
     pub hosts: Vec<HostStatus>,
 }
@@ -134,6 +137,7 @@ impl ClusterStatus {
             databases: self.databases.clone(),
             certificates: self.certificates.clone(),
             broken_links: self.broken_links.clone(),
+            intent: self.intent.clone(),
             ..Evidence::default()
         }
     }
@@ -193,21 +197,29 @@ impl ClusterStatus {
         self.findings.extend(causes);
     }
 
-    /// Drops the generic hints for members that an unfinished apply must bring back, and the warning about differences
-    /// from the file.
+    /// Drops the generic hints for members that an unfinished apply must bring back or remove, and the warning about
+    /// differences from the file. The other hints must not undo that apply.
     pub(crate) fn defer_to(&mut self, apply: &UnfinishedApply) {
         if !apply.exists() {
             return;
         }
 
-        for member in self.live.members.iter().filter(|it| apply.decides_for(it.name.as_slice())) {
+        for member in &self.live.members {
+            let is_decided =
+                apply.work.takes_care_of(member) || apply.decides_for(member.name.as_slice());
             let guess = down(&self.live, member);
             for finding in self.findings.iter_mut().filter(|it| it.is_same_as(&guess)) {
-                finding.details.clone_from(&guess.details);
-                finding.help.retain(|help| help.hint().runs(HintSubcommand::Doctor));
+                // The further details are about the commands, as planned with the operator's file.
+                if is_decided || apply.work.file_lacks_change() {
+                    finding.details.clone_from(&guess.details);
+                }
+                finding.help.retain(|help| !is_decided || help.hint().runs(HintSubcommand::Doctor));
             }
         }
 
+        for finding in self.findings.iter_mut().chain(&mut self.warnings) {
+            apply.require_its_file(finding);
+        }
         self.warnings.retain(|warning| !warning.is(Code::MembersDifferFromFile));
     }
 

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use etcdplan::finding::Finding;
+use etcdplan::text::Text;
+
 use crate::generator::HANDOVERS;
 use crate::guards::last_output;
 use crate::operator::Life;
@@ -196,4 +199,63 @@ fn a_colleague_with_the_old_file_is_told_the_old_version() {
     );
     let finished = way_back("apply --until 1\nstart 1\nstart 2\nstart 3");
     assert!(finished.contains("--downgrade"), "{finished}");
+}
+
+#[test]
+#[ignore = "exhaustive"]
+fn no_other_remedy_contradicts_an_unfinished_change_of_members() {
+    let changes = [
+        ("m1 m2 m3", "m1 m2 m4", "apply"),
+        ("m1 m2 m3", "m1 m2 m3 m4 m5", "apply"),
+        ("m1 m2 m3", "m1 m2 m3", "apply --replace m3"),
+        ("m1 m2 m3 m4 m5", "m1 m2 m3", "apply"),
+        ("m1 m2 m3 m4 m5", "m1 m2 m3 m4 m6", "apply"),
+    ];
+    let mut wrong = Vec::new();
+    for (old, new, command) in changes {
+        let steps = if command == "apply" { 4 } else { 5 };
+        for (until, file) in (1..steps).flat_map(|until| [(until, new), (until, old)]) {
+            for fault in ["", "\ncrash 1", "\ncrash 3"] {
+                let story = format!(
+                    "cluster {old} version=3.6 driver=process\nfile {new} version=3.6\n\
+                     {command} --until {until}\nfile {file} version=3.6{fault}"
+                );
+                let mut life = lived(&story);
+                if life.world.leader().is_none() {
+                    continue;
+                }
+
+                let findings = life.all_remedies();
+                let is_consistent = |finding: &Finding| {
+                    let hints =
+                        finding.help.iter().map(Text::as_str).collect::<Vec<_>>().join("\n");
+                    let has_right_file = file == new || hints.contains("version of the file");
+                    !hints.contains("`members`")
+                        && !hints.contains("allowEvenVoters")
+                        && (has_right_file || !hints.contains("`etcdplan "))
+                };
+                let mut hints = findings.iter().flat_map(|finding| &finding.help);
+                let has_command = hints.any(|help| help.as_str().contains("`etcdplan "));
+                if !has_command || !findings.iter().all(is_consistent) {
+                    let told: String = findings.iter().map(ToString::to_string).collect();
+                    wrong.push(format!("{story}\n{told}"));
+                }
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn a_half_done_replacement_is_not_told_to_keep_both_members() {
+    let begun = "file m1 m2 m4 version=3.6 quota=none\napply --until 1";
+    // The second run plans from a cluster that already has the new member.
+    let continued =
+        "apply --until 1\napply --until 1\nfile m1 m2 m3 version=3.6 quota=none\ncrash 1";
+    for lines in [begun.to_owned(), format!("{begun}\n{continued}")] {
+        let findings = lived(&format!("{CLUSTER}\n{lines}")).all_remedies();
+        let told = findings.iter().map(ToString::to_string).collect::<String>();
+        assert!(findings.len() > 1 && told.contains("`etcdplan apply"), "{told}");
+        assert!(!told.contains("`members`") && !told.contains("allowEvenVoters"), "{told}");
+    }
 }

@@ -99,6 +99,17 @@ impl HintCommand {
             .or_else(|| self.flags.iter().find_map(HintFlag::planner))
     }
 
+    /// Whether the command makes the members match the file, as opposed to upkeep or a recovery.
+    pub(crate) fn applies_members(&self) -> bool {
+        let is_upkeep = |flag: &HintFlag| {
+            matches!(
+                flag,
+                HintFlag::FreeSpace | HintFlag::Defragment { .. } | HintFlag::DefragmentMembers(_)
+            )
+        };
+        self.planner() == Some(HintSubcommand::Plan) && !self.flags.iter().any(is_upkeep)
+    }
+
     /// Returns the command without the file, as in `apply --replace m3`.
     pub(crate) fn title(&self) -> String {
         self.after(self.verb.map(|verb| verb.to_string()))

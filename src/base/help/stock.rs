@@ -78,6 +78,11 @@ impl Hint {
             .changes_flags()
     }
 
+    /// Refers to the finding about an unfinished apply, which has the only command for the member.
+    pub(crate) fn follow_unfinished_apply() -> Self {
+        Self::new("follow the hints for the unfinished apply")
+    }
+
     pub(crate) fn ask_doctor(purpose: &str) -> Self {
         Self::when(purpose).run(HintSubcommand::Doctor.with([HintFlag::Hosts]))
     }

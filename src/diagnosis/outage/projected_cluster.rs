@@ -18,6 +18,7 @@ use crate::plan::advice::{HintChecker, assumed_remains};
 use crate::plan::diff::pair::fits;
 use crate::plan::request::PlanRequest;
 use crate::plan::start_obstacles::{FailureCause, has_urls};
+use crate::plan::unfinished::members::{JoiningMember, MemberListChange};
 use crate::topology::{DataPolicy, HostDefaults, MemberSpec, TopologyFile, errors_in};
 
 /// The topology, cluster and hosts as they will be once the operator has followed the hints so far.
@@ -67,6 +68,7 @@ impl ProjectedCluster {
             settled: Vec::new(),
         };
 
+        projected.take_over(&outage.unfinished_change());
         projected.hosts.0.iter_mut().filter_map(facts_mut).for_each(|facts| facts.forced_in = None);
         for (place, fault) in faults {
             projected.repair(place, fault);
@@ -133,11 +135,11 @@ impl ProjectedCluster {
     }
 
     /// Adds an entry for each member that the file lacks, if it answers or has its data, and returns the hints.
-    /// Otherwise the next `apply` would remove those members.
+    /// Otherwise the next `apply` would remove those members. That is right if an unfinished apply removes them.
     pub(super) fn add_entries_of_members(&mut self, outage: &OutageContext<'_>) -> Vec<Hint> {
-        let mut helps = Vec::new();
+        let (mut helps, change) = (Vec::new(), outage.unfinished_change());
         for member in outage.members.iter().filter(|member| member.name.is_some()) {
-            if self.file.members.iter().any(|entry| fits(entry, member)) {
+            if change.removes(member.id) || self.file.members.iter().any(|it| fits(it, member)) {
                 continue;
             }
             match outage
@@ -242,6 +244,49 @@ impl ProjectedCluster {
             request: &PlanRequest::default(),
             is_refused: false,
         })
+    }
+
+    /// Adds and removes the entries of an unfinished change, if the file lacks it. The operator is told to get the
+    /// file of that apply: see `UnfinishedApply::require_its_file`.
+    fn take_over(&mut self, change: &MemberListChange<'_>) {
+        if change.is_in(&self.file) {
+            return;
+        }
+
+        self.file.members.retain(|entry| !change.vacates(&entry.peer_urls));
+        for site in &mut self.hosts.0 {
+            site.entry.take_if(|name| self.file.member(name).is_none());
+        }
+        // The file may also lack the members that an earlier run of the change has added.
+        let staying = self.live.members.iter().filter(|member| !change.removes(member.id));
+        let staying = staying.filter_map(|LiveMember { name, peer_urls, role, .. }| {
+            let name = name.as_ref().filter(|name| self.file.member(name).is_none())?;
+            Some(JoiningMember { name, peer_urls, role: *role })
+        });
+        let staying: Vec<_> = staying.collect();
+        for JoiningMember { name, peer_urls, role } in change.joining.iter().chain(&staying) {
+            if self.file.members.iter().any(|entry| entry.peer_urls == **peer_urls) {
+                continue;
+            }
+
+            let listed = &self.live.members;
+            let new = LiveMember { peer_urls: (*peer_urls).clone(), ..LiveMember::default() };
+            let member = listed.iter().find(|it| it.peer_urls == new.peer_urls).unwrap_or(&new);
+            let mut client_urls = member.client_urls.clone();
+            if client_urls.is_empty() {
+                let unpublished = UnpublishedMember { member, listed, settings: &<_>::default() };
+                client_urls = [unpublished.guessed_client_url()].into_iter().collect();
+            }
+            for site in self.hosts.0.iter_mut().filter(|it| it.member_id == Some(member.id)) {
+                site.entry = Some((*name).clone());
+            }
+
+            let (name, peer_urls, role) = ((*name).clone(), (*peer_urls).clone(), *role);
+            let mut entry = MemberSpec { name, peer_urls, client_urls, role, ..<_>::default() };
+            entry.complete(&self.file.host, &self.file.services());
+            self.file.members.push(entry);
+        }
+        self.file.policy.allow_even_voters |= self.file.voters().count().is_multiple_of(2);
     }
 
     /// Updates the projection as if the operator had done a fault's manual repairs.

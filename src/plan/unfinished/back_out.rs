@@ -58,7 +58,7 @@ impl UnfinishedWork {
         let words = if way.tasks.is_empty() {
             "apply this file".to_owned()
         } else {
-            format!("{}, and apply the file", way.instruction())
+            format!("{}, then run", way.instruction())
         };
 
         let Some(previous) = previous else {
@@ -87,9 +87,13 @@ fn has_edit(file: &TopologyFile, intent: &Intent, task: UndoTask) -> bool {
         is_same.then_some(entry)
     };
     let started = || intent.base.members.iter().filter(|old| old.name.is_some());
-    let has_old_members = intent.topology_digest != json::digest(&file.topology)
-        && file.members.len() == started().count()
-        && started().all(|old| entry_of(old).is_some());
+    let has_old_entries = if began_midway(intent) {
+        !intent.member_list_change().is_in(file)
+            && file.members.len() == started().filter_map(entry_of).count()
+    } else {
+        file.members.len() == started().count() && started().all(|old| entry_of(old).is_some())
+    };
+    let has_old_members = has_old_entries && intent.topology_digest != json::digest(&file.topology);
     let has_old_settings = |old: &LiveMember| {
         entry_of(old).is_some_and(|entry| intent.settings.changes(Some(old.id), entry).is_empty())
     };
@@ -107,9 +111,17 @@ fn has_edit(file: &TopologyFile, intent: &Intent, task: UndoTask) -> bool {
     }
 }
 
-/// Reconstructs the topology from before the change, as far as the intent's member list shows it. Returns `None` for a
-/// plan that began in the middle of a join, because a member may have been removed before that.
+/// Whether the plan continues a change of members, so that its member list is not the one from before that change.
+fn began_midway(intent: &Intent) -> bool {
+    intent.scopes.len() > 1 && !intent.member_list_change().is_empty()
+}
+
+/// Reconstructs the topology from before the change. Returns `None` if the intent's member list does not show it.
 fn previous_topology(file: &TopologyFile, intent: &Intent, way: &WayBack) -> Option<TopologyFile> {
+    if began_midway(intent) {
+        return None;
+    }
+
     let mut previous = file.clone();
     previous.members.clear();
     for old in &intent.base.members {

@@ -11,8 +11,9 @@ use crate::base::json;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
+use crate::evidence::hosts::MemberSites;
 use crate::evidence::intent::Intent;
-use crate::evidence::recording::Recording;
+use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::advice::HintChecker;
 use crate::plan::document::PlanDocument;
 use crate::plan::request::PlanRequest;
@@ -50,7 +51,10 @@ impl UnfinishedWork {
     pub(super) fn offer(&self, finding: &mut Finding, hint: Hint) {
         match (&self.file, &self.live) {
             (Some(file), Some(live)) => {
-                self.ask_planner(file, live, |advisor| advisor.offer(finding, hint, &[]));
+                // The hints for a restore have their own manual steps, which change the hosts.
+                let are_current = !self.sites.0.is_empty() && self.restore_stage().is_none();
+                let hosts = are_current.then_some(&self.sites);
+                self.ask_planner(file, live, hosts, |advisor| advisor.offer(finding, hint, &[]));
             }
             _ => finding.help.push(hint.unchecked().into()),
         }
@@ -150,13 +154,14 @@ impl UnfinishedWork {
 
     /// Plans a command. Returns `None` if the planner does not accept it, or if there is no observation.
     pub(super) fn plan(&self, file: &TopologyFile, command: &HintCommand) -> Option<PlanDocument> {
-        self.ask_planner(file, self.live.as_ref()?, |advisor| advisor.accepted_plan(command))
+        self.ask_planner(file, self.live.as_ref()?, None, |advisor| advisor.accepted_plan(command))
     }
 
     fn ask_planner<T>(
         &self,
         file: &TopologyFile,
         live: &Observation,
+        hosts: Option<&MemberSites>,
         question: impl FnOnce(HintChecker<'_>) -> T,
     ) -> T {
         let mut file = file.clone();
@@ -166,7 +171,8 @@ impl UnfinishedWork {
                 self.intent().is_some_and(|it| !it.with_new_settings.is_empty());
         }
 
-        let mut recording = Recording { live: live.clone(), evidence: self.evidence.clone() };
+        let evidence = Evidence { hosts: hosts.cloned(), ..self.evidence.clone() };
+        let mut recording = Recording { live: live.clone(), evidence };
         if self.restore_stage().is_some() {
             // An earlier hint has corrected the id, and a plan ignores the intent of the replaced cluster.
             file.cluster.id = Some(live.cluster_id);

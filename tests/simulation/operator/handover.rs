@@ -5,6 +5,7 @@ use etcdplan::internal::{Etcd as _, LocalRun, UnfinishedApply, UnfinishedWork, l
 
 use crate::laws::Law;
 use crate::operator::Life;
+use crate::operator::inputs::load_over_ssh;
 use crate::scene::Scene;
 use crate::story::Command;
 use crate::world::{Power, SECOND};
@@ -60,6 +61,21 @@ impl Life {
 
     /// What `status --hosts` reports as unfinished.
     pub fn unfinished_apply(&mut self) -> Option<Finding> {
+        let mut findings = Vec::new();
+        self.read_unfinished()?.report_in(&mut findings, Severity::Warning);
+        self.tell(|| findings.iter().map(ToString::to_string).collect());
+        findings.pop()
+    }
+
+    /// What `status --hosts` reports about the unfinished apply and the hosts.
+    pub fn all_remedies(&mut self) -> Vec<Finding> {
+        let Some(apply) = self.read_unfinished() else { return Vec::new() };
+        let topology = load_over_ssh(&self.file, &self.site);
+        let hosts = self.world.host_evidence(&topology, apply.work.live.as_ref());
+        apply.with_host_problems(&hosts, &topology.into())
+    }
+
+    fn read_unfinished(&self) -> Option<UnfinishedApply> {
         let scene = Scene::new(self.world.clone(), self.judge.clone(), &self.site, None);
         let topology = self.topology_with(self.cluster_id);
         let cluster = self.client(&topology, &scene);
@@ -80,10 +96,7 @@ impl Life {
             by: cluster.holder(),
             summary: vec![action.into()],
         });
-        let mut findings = Vec::new();
-        UnfinishedApply { work, local_run }.report_in(&mut findings, Severity::Warning);
-        self.tell(|| findings.iter().map(ToString::to_string).collect());
-        findings.pop()
+        Some(UnfinishedApply { work, local_run })
     }
 }
 
