@@ -13,6 +13,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::json;
 use crate::base::text::sha256;
 use crate::cli::console::Console;
+use crate::cluster::op::Op;
 use crate::compat::format1;
 use crate::evidence::debug_log;
 use crate::evidence::recording::Recording;
@@ -87,12 +88,20 @@ impl LoadedTopology {
 
         // The file was valid when the plan was made, so an error is a change too.
         let is_same = |now: &Self| [&now.source.sha256, &now.text_digest].contains(&&source.sha256);
-        let changed = now.as_ref().filter(|now| !now.as_ref().is_ok_and(is_same)).map(|_| {
+        let changed = now.as_ref().filter(|now| !now.as_ref().is_ok_and(is_same)).map(|now| {
             let message = format!("`{}` has changed since this plan was made", source.file);
-            Code::FileChangedSincePlan
-                .warning(message)
-                .details(shared.clone())
-                .help("to apply the file as it is now, plan again with the same flags")
+            let warning = Code::FileChangedSincePlan.warning(message).details(shared.clone());
+            let again = "to apply the file as it is now, plan again with the same flags";
+            if !plan.has_step(Op::replaces_cluster) {
+                return warning.help(again);
+            }
+
+            // The same flags would restore the old data once more.
+            let id = now.as_ref().ok().and_then(|now| now.topology.cluster.id);
+            if id.is_some() && id == plan.new_cluster() {
+                return warning.detail("it names the cluster that this plan creates");
+            }
+            warning.help(format!("only if this recovery has not begun: {again}"))
         });
 
         let secrets = now.and_then(Result::ok).map(|now| now.secrets).unwrap_or_default();

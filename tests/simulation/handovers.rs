@@ -247,6 +247,15 @@ fn no_other_remedy_contradicts_an_unfinished_change_of_members() {
 }
 
 #[test]
+fn a_finished_restore_is_not_advised_again() {
+    for since in ["crash 1\ncrash 2\ncrash 3", "member-remove 3"] {
+        let printed = last_output(&format!("{CLUSTER}\n{RESTORE}\n{since}\napply-saved 0"));
+        assert!(printed.contains("do not repeat the recovery"), "{printed}");
+        assert!(!printed.contains("plan again") && !printed.contains("same flags"), "{printed}");
+    }
+}
+
+#[test]
 fn a_half_done_replacement_is_not_told_to_keep_both_members() {
     let begun = "file m1 m2 m4 version=3.6 quota=none\napply --until 1";
     // The second run plans from a cluster that already has the new member.

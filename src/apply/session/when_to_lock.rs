@@ -14,6 +14,7 @@ use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Observation;
 use crate::etcd::lock::lost_lock;
 use crate::etcd::{LockAttempt, check_lock_age};
+use crate::plan::progress::stale::disks::after_recovery;
 
 /// How long a lock may go unconfirmed before another apply may have run in the meantime. Waiting for an election never
 /// takes this long.
@@ -199,7 +200,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             && let Ok(now) = self.etcd.look().await
             && let Some(overtaken) = now.apply_since(&self.plan.base, &self.plan.plan_id)
         {
-            return Err(overtaken);
+            let has_recovered = self.plan.has_recovered(&self.plan.observed(&now));
+            return Err(if has_recovered { after_recovery(overtaken) } else { overtaken });
         }
         Ok(())
     }

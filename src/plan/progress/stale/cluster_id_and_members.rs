@@ -4,7 +4,7 @@ use crate::base::finding::{Code, Finding};
 use crate::cluster::member::{Name, Role};
 use crate::cluster::model::{ClusterModel, Member};
 use crate::plan::document::PlanDocument;
-use crate::plan::progress::stale::disks::another_recovery;
+use crate::plan::progress::stale::disks::{after_recovery, another_recovery};
 
 /// Returns the index of the first step that is not done. Refuses the plan as stale if the member list is not what it
 /// expects after `done` or more steps.
@@ -28,8 +28,15 @@ pub(crate) fn position_from(
         );
     }
 
-    Err(Code::StalePlan
-        .refusal("the member list does not match this plan")
+    let stale = Code::StalePlan.refusal("the member list does not match this plan");
+    if plan.has_recovered(cluster) {
+        // A new run has done no step yet, and its first stage is the lost cluster.
+        let planned = plan.stages.get(done).filter(|stage| stage.id == cluster.id);
+        return Err(after_recovery(
+            stale.details(differences(planned.unwrap_or(plan.goal()), cluster)),
+        ));
+    }
+    Err(stale
         .details(differences(plan.stages.get(done).unwrap_or(cluster), cluster))
         .help("plan again"))
 }

@@ -4,12 +4,16 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::cluster::action::Origin;
 use crate::cluster::member::{Health, Name, Role};
+use crate::cluster::model::ClusterModel;
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState, Survey};
 use crate::evidence::default_ids::{CLEAR_THE_HOST, is_unconfigured, obstruction};
 use crate::plan::document::PlanDocument;
+
+const REPEATING_LOSES_WRITES: &str = "do not repeat the recovery: that would lose all writes since";
 
 /// Refuses a recovery if the disks have changed since it was planned: for example, a disk has reappeared, or is ahead
 /// of the disk that the plan recovers from.
@@ -83,6 +87,13 @@ pub(crate) fn check_disks(
     Err(plan_again(&message))
 }
 
+impl PlanDocument {
+    /// Whether this plan is a recovery, and `cluster` is the one that it creates.
+    pub(crate) fn has_recovered(&self, cluster: &ClusterModel) -> bool {
+        self.has_step(Op::replaces_cluster) && cluster.id == self.goal().id
+    }
+}
+
 /// Whether the plan is an ordinary change, which has no disks to compare: the host checks cover its data. A plan from
 /// `recover`, in contrast, first starts a member that was seen stopped.
 fn was_made_without_disks(plan: &PlanDocument) -> bool {
@@ -98,13 +109,14 @@ fn check_restored_cluster(
     survey: &Survey,
     is_new: impl Fn(&Disk) -> bool,
 ) -> Result<(), Finding> {
-    let stale = plan_again("this plan has already restored the cluster once");
+    let stale = Code::StalePlan.refusal("this plan has already restored the cluster once");
     let restore = plan.steps.iter().find(|step| step.op().replaces_cluster());
     let first = restore.and_then(|step| survey.disks.get_key_value(&step.action.member));
     if let Some((name, _)) = first.filter(|(_, disk)| !disk.as_ref().is_some_and(&is_new)) {
-        return Err(stale.detail(format!(
+        let evidence = format!(
             "`{name}` no longer has the data of the restored cluster, but other members do"
-        )));
+        );
+        return Err(after_recovery(stale.detail(evidence)));
     }
 
     // With a second voter, the start of the first member no longer brings a quorum.
@@ -113,7 +125,11 @@ fn check_restored_cluster(
             && disk.list_after_log().iter().filter(|member| member.role == Role::Voter).count() > 1
     };
     if survey.disks().any(has_grown) && survey.disks().all(|disk| disk.state != DiskState::Runs) {
-        return Err(stale.detail("the restored cluster has gained voters since then, and none of its members is running now"));
+        let start = HintSubcommand::Plan.with([HintFlag::RESTART_ALL]);
+        return Err(stale
+            .detail("the restored cluster has gained voters since then, and none of its members is running now")
+            .detail(REPEATING_LOSES_WRITES)
+            .help(Hint::new("plan the start of its members").run(start).unchecked()));
     }
     Ok(())
 }
@@ -121,6 +137,13 @@ fn check_restored_cluster(
 /// Builds the refusal for a stale recovery plan, with a hint to plan again.
 pub(crate) fn plan_again(message: &str) -> Finding {
     Code::StalePlan.refusal(message).help("plan the recovery again, with the same flags")
+}
+
+/// Replaces the hints of a stale plan whose recovery has already created its cluster. "Plan again" would go back to
+/// the old backup or disk.
+pub(crate) fn after_recovery(stale: Finding) -> Finding {
+    let next = Hint::new("plan what the recovered cluster still needs").run(HintSubcommand::Plan);
+    Finding { help: vec![next.unchecked().into()], ..stale }.detail(REPEATING_LOSES_WRITES)
 }
 
 /// The refusal for a cluster that is neither the lost one nor the one that this plan restores. Clients may already be

@@ -7,6 +7,7 @@ use crate::cluster::op::Op;
 use crate::plan::Step;
 use crate::plan::progress::Progress;
 use crate::plan::progress::done::restarts::RestartTracker;
+use crate::plan::progress::stale::disks::after_recovery;
 use crate::plan::purpose::PlanPurpose;
 
 impl Progress<'_> {
@@ -48,7 +49,17 @@ impl Progress<'_> {
         // The model does not show a defragmentation.
         let is_left = !was_applied && plan.has_step(|op| matches!(op, Op::Defragment { .. }));
         let is_done = plan.position(&cluster) == Some(plan.steps.len()) && !is_left;
-        if is_done { Ok(cluster) } else { Err(stale) }
+        if is_done {
+            return Ok(cluster);
+        }
+
+        let has_finished_recovery =
+            self.finished_at.is_some() && plan.has_step(Op::replaces_cluster);
+        Err(if has_finished_recovery || plan.has_recovered(&cluster) {
+            after_recovery(stale)
+        } else {
+            stale
+        })
     }
 }
 
