@@ -288,7 +288,11 @@ impl SnapAndWalDirs {
     fn has_no_log(&self) -> Finding {
         let place = self.wal.display();
         Code::FileDiffersFromDisks.refusal(format!("`{place}` has no write-ahead log (WAL), so the member that owns the data is unknown"))
-            .help("if etcd runs with `--wal-dir`, set `host.walDir` to that directory in the topology file")
+            .help(if self.wal == self.snapshots.with_file_name("wal") {
+                "if etcd runs with `--wal-dir`, set `host.walDir` to that directory in the topology file"
+            } else {
+                "check that its disk is mounted, and that this is the directory of etcd's `--wal-dir`"
+            })
             .help(format!("if the log is lost: make an empty directory `{place}`, and run this again"))
     }
 }

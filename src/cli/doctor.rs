@@ -203,12 +203,11 @@ async fn measure(
     }
     name_unchecked(&status, &mut examination);
 
-    let name = named.map(|named| named.name.as_str());
     let sites = on_hosts.as_ref().map(|(_, it)| it.evidence.sites()).unwrap_or_default();
     let apply = unfinished::in_cluster(wanted, &status, sites, cluster).await;
     let Some((mut verdict, examined)) = on_hosts else {
         status.defer_to(&apply);
-        let mut checkup = DoctorReport::of_cluster(name, &status, examination, &[]);
+        let mut checkup = DoctorReport::of_cluster(topology, &status, examination, &[]);
         hosts::with_file_for_advice(wanted, &live, |file| {
             checkup.check_advice(file, &status);
         });
@@ -233,7 +232,7 @@ async fn measure(
 
     status.explain(&verdict, Severity::Error);
     status.defer_to(&apply);
-    let checkup = DoctorReport::of_cluster(name, &status, examination, &verdict.explained);
+    let checkup = DoctorReport::of_cluster(topology, &status, examination, &verdict.explained);
     let mut checkup = checkup.with_hosts(examined.evidence, verdict);
     checkup.check_advice(&examined.topology, &status);
     checkup.add_unfinished(&apply);

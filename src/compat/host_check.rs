@@ -38,6 +38,7 @@ pub fn judge(plan: &Plan, job: &Job, facts: &Facts, peers: &Peers) -> Vec<Findin
     let start = StartContext {
         occasion: StartTrigger::AsPlanned,
         awaits_install: false,
+        lacks_install_hook: false,
         topology: &plan.topology,
         members: &plan.base.members,
         job: &job.for_engine(),

@@ -3,6 +3,8 @@
 //! A table is needed because the etcd in an image cannot be asked before it starts. Even an installed binary names only
 //! the first flag that it rejects, and never a variable.
 
+use std::collections::BTreeMap;
+
 use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::config::SettingName;
@@ -160,6 +162,14 @@ impl UnsupportedSetting {
     /// unsupported, etcd exits instead.
     pub(super) const fn is_ignored(&self) -> bool {
         self.value.is_none()
+    }
+
+    /// Drops the successors that `env`, a member's `host.env`, already has.
+    pub(crate) fn given(mut self, env: &BTreeMap<String, String>) -> Self {
+        let has =
+            |line: &String| env.iter().any(|(key, value)| *line == format!("{key}: \"{value}\""));
+        self.successors.retain(|line| !has(line));
+        self
     }
 
     /// Builds the refusal or warning for this setting. `runs` is the member's current version.

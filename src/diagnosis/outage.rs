@@ -333,7 +333,11 @@ impl<'a> OutageContext<'a> {
         if place.serves() || health == Some(Health::Corrupt) {
             return self.rejected_by_peers(place);
         }
-        if let Some(difference) = self.difference(place) {
+        if let Some(mut difference) = self.difference(place) {
+            if difference.cause == FailureCause::OtherAddress && place.is_readdressed_in(self.file)
+            {
+                difference.repairs.clear();
+            }
             return Some(difference);
         }
 
@@ -342,8 +346,7 @@ impl<'a> OutageContext<'a> {
             if !place.member.iter().any(is_silent) {
                 return None;
             }
-            let evidence = vec![place.site.facts().err()?.message.clone()];
-            return Some(MemberFault::new(FailureCause::UnseenHost, evidence));
+            return Some(MemberFault::of_unread_host(place.site.facts().err()?));
         };
         if place.is_unstarted() && last.state != EtcdProcessState::Failed {
             return None;

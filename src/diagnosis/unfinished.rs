@@ -237,6 +237,7 @@ const fn is_side_effect(cause: FailureCause) -> bool {
             | FailureCause::Killed
             | FailureCause::Unknown
             | FailureCause::UnseenHost
+            | FailureCause::UnreadHost
             | FailureCause::MissingData
             | FailureCause::OldData
             | FailureCause::OtherCluster

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::mem;
 
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::{Hint, HintCheckStatus, HintCommand, HintStep, HintSubcommand};
+use crate::base::help::{Hint, HintCheckStatus, HintCommand, HintOrder, HintStep, HintSubcommand};
 use crate::base::text::Text;
 use crate::cluster::observation::Observation;
 use crate::evidence::recording::{Evidence, Recording};
@@ -192,7 +192,9 @@ impl HintChecker<'_> {
         for mut obstacle in new {
             let line = format!("`{}` is refused: {}", command.title(), obstacle.message.as_str());
             add_once(&mut finding.details, line);
-            for line in obstacle.details.iter().take(2).cloned() {
+            // The details of such a refusal list what to set up on the host.
+            let lines = if obstacle.is(Code::HostNotReady) { usize::MAX } else { 2 };
+            for line in obstacle.details.iter().take(lines).cloned() {
                 add_once(&mut finding.details, line);
             }
 
@@ -202,7 +204,8 @@ impl HintChecker<'_> {
                     vec![Hint::new("add that member to `members` in the file").edits_file().into()];
             }
 
-            for mut remedy in obstacle.hints() {
+            // An alternative gives up on the command.
+            for mut remedy in obstacle.hints().take_while(|it| it.order != HintOrder::Alternative) {
                 // Any other remedy only clears the way for the command.
                 leads_on |=
                     remedy.step == HintStep::ChangeFlags || remedy.runs(HintSubcommand::Recover);

@@ -9,11 +9,13 @@ mod control_plane;
 pub(crate) mod emptiness;
 mod generated_files;
 pub(crate) mod installers;
+mod lost_data;
 mod moves;
 mod new_hosts;
 mod peers;
 pub(crate) mod reboots;
 mod removed_data;
+mod retired_hosts;
 pub(crate) mod set_aside;
 mod side_effects;
 mod unconfigured_data;
@@ -47,7 +49,7 @@ use crate::plan::request::DriftMode;
 use crate::plan::start_obstacles::{
     self, NewHostObstacles, StartContext, StartTrigger, as_warning, obstacles,
 };
-use crate::topology::{SettingsPolicy, Topology};
+use crate::topology::{Hook, SettingsPolicy, Topology};
 
 /// The result of checking a plan against the facts of its hosts.
 #[derive(Clone, Debug, Default)]
@@ -68,6 +70,10 @@ pub(crate) struct PreflightResult {
 }
 
 impl PreflightResult {
+    fn refusals(&self) -> usize {
+        self.findings.iter().filter(|finding| finding.severity > Severity::Warning).count()
+    }
+
     fn is_unprepared(&self, member: &Name) -> bool {
         self.unprepared.iter().any(|host| host.member == *member)
     }
@@ -104,6 +110,7 @@ pub(super) fn add_to(
     let new: Vec<_> = unresolved.into_iter().filter(|it| !it.is_among(&findings)).collect();
 
     draft.add(findings.into_iter().chain(new));
+    lost_data::withdraw_starts(&mut draft.plan, &sites);
     sites.adapt_help(&mut draft.plan.findings);
     let writes = !settings.is_empty() || !unprepared.is_empty();
     draft.requires.exact_settings = sync.mode != DriftMode::Report && writes;
@@ -142,6 +149,7 @@ pub(crate) fn review(
     review.findings.extend(reviewer.effects_on_api_servers());
     review.control_plane.api_servers = hosts.api_servers();
 
+    let mut blocked = Vec::new();
     for job in reviewer.jobs.iter().filter(|job| job.starts()) {
         if let Some(join) = reviewer.facts(job).ok().and_then(|it| reviewer.kubeadm_join(job, it)) {
             review.findings.push(reviewer.stop_for_kubeadm(job).unwrap_or_else(|| join.clone()));
@@ -157,7 +165,12 @@ pub(crate) fn review(
             Ok(facts) => {
                 let (facts, of_removed) = reviewer.without_removed_data(job, facts);
                 review.findings.extend(of_removed);
-                reviewer.of_start(job, &facts, approved, &mut review)
+                let before = review.refusals();
+                let changes = reviewer.of_start(job, &facts, approved, &mut review);
+                if review.refusals() > before && !blocked.contains(&job.member) {
+                    blocked.push(job.member.clone());
+                }
+                changes
             }
             Err(finding) if job.is_new() && moves::moved(plan, &job.member).is_none() => {
                 review.findings.push(finding.help(without_host_of(&job.member, &plan.topology)));
@@ -197,6 +210,7 @@ pub(crate) fn review(
     review
         .findings
         .retain(|finding| reported.insert((finding.message.clone(), finding.details.clone())));
+    reviewer.offer_retirement(blocked, &mut review.findings);
     hosts.adapt_help(&mut review.findings);
     review
 }
@@ -433,7 +447,7 @@ impl PreflightChecker<'_> {
 
         let peers = self.readiness_of_peers();
         let start = StartContext { changes: &changes, ..self.start(job, facts, &values, &peers) };
-        let found = match self.of_new_host(&start, model.as_ref()) {
+        let found: Vec<_> = match self.of_new_host(&start, model.as_ref()) {
             Some(new) if new.lacks.is_empty() => new.others,
             // The rest can be checked only once the host is prepared.
             Some(NewHostObstacles { lacks, refusal, others }) => {
@@ -448,6 +462,13 @@ impl PreflightChecker<'_> {
             }
             None => obstacles(&start).into_iter().map(|obstacle| obstacle.finding).collect(),
         };
+
+        // The settings of such a host prove nothing about TLS.
+        let lacks_parts = facts.has_no_data(plan.topology.driver.kind) || facts.is_dismantled();
+        if lacks_parts && !job.arrives() && found.iter().any(|it| it.severity > Severity::Warning) {
+            findings.extend(found);
+            return changes;
+        }
 
         let mut restored = values.clone();
         restored.retain(|key, _| job.managed.dropped.contains(key));
@@ -497,6 +518,7 @@ impl PreflightChecker<'_> {
             changes: &[],
             peers,
             awaits_install: plan.awaits_install(job),
+            lacks_install_hook: plan.hooks().program(Hook::Install).is_none(),
         }
     }
 
@@ -550,6 +572,8 @@ mod installer_tests;
 mod kubespray_tests;
 #[cfg(test)]
 mod listener_tests;
+#[cfg(test)]
+mod lost_host_tests;
 #[cfg(test)]
 mod move_tests;
 #[cfg(test)]

@@ -222,7 +222,8 @@ pub(super) fn differ_from_file(plan: &PlanDocument) -> Option<Finding> {
     let finding = Code::QuotaDiffersFromFile
         .warning("the quota differs from the file, and this plan does not change it")
         .help(format!("restart the members with the file's settings: `{flag}`"));
-    let finding = if plan.settings_base().is_some() {
+    // Upkeep compares no settings, even if the file has that policy.
+    let finding = if plan.settings_base().is_some() || plan.purpose() == PlanPurpose::Upkeep {
         finding
     } else {
         finding.help("to let every plan apply changed settings, add `policy: { syncSettings: true }` to the file")

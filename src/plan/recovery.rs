@@ -15,6 +15,7 @@ mod half_done;
 pub(crate) mod loss;
 mod restart;
 mod restore;
+pub(crate) mod retirement;
 mod roll_back;
 mod roster;
 pub(super) mod stopped_members;

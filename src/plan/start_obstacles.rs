@@ -10,6 +10,7 @@ mod container;
 mod data;
 mod disks;
 mod installed_version;
+mod missing_data;
 mod network;
 mod peer_certificates;
 mod program;
@@ -22,22 +23,24 @@ mod unprepared;
 use std::fmt::Display;
 
 use crate::base::finding::{Code, Finding, Severity};
+use crate::base::text::Text;
 use crate::cluster::observation::LiveMember;
 use crate::config::SettingValues;
 use crate::evidence::hosts::{HostFacts, HostReadiness, SettingChange};
 use crate::plan::job::Job;
-use crate::topology::Topology;
+use crate::topology::{DriverKind, Topology};
 
 pub(crate) use boot::would_change_version;
 pub(crate) use cause::FailureCause;
 pub(crate) use container::compose_would_start;
 pub(crate) use disks::{WAL_KIB, block_stop};
 pub(crate) use installed_version::{cannot_open, check_next_version};
+pub(crate) use missing_data::ways_to_find_data;
 pub(crate) use network::occupies_port;
 pub(crate) use peer_certificates::{FIT_THE_PEERS, PeerWithSettings, peers_accept};
 pub(crate) use setting_rules::{current_problems, tolerated_problems};
 pub(crate) use settings::{changes_warning, forced, has_urls, unlike_its_peer, would_not_join};
-pub(crate) use supervisor::stays_down;
+pub(crate) use supervisor::{PUT_MANIFEST_BACK, stays_down};
 pub(crate) use unprepared::{NewHost, NewHostObstacles};
 
 /// A start or restart to check, with its host in the state that the earlier steps leave behind.
@@ -57,6 +60,8 @@ pub(crate) struct StartContext<'a> {
     pub peers: &'a [&'a HostReadiness],
     /// Whether the `install` hook has yet to install the etcd for this start. That etcd is checked afterwards.
     pub awaits_install: bool,
+    /// Whether the file is known to have no `install` hook, so that a finding may suggest one.
+    pub lacks_install_hook: bool,
 }
 
 /// The event that starts etcd.
@@ -148,6 +153,12 @@ const READINESS: &[StartCheck] = &[
 
 /// Runs all checks for a start, and returns the obstacles that they find.
 pub(crate) fn obstacles(start: &StartContext<'_>) -> Vec<StartObstacle> {
+    if let Some(finding) = missing_data::refusal(start) {
+        let mounts = start.run(&[(FailureCause::Mount, disks::survive_a_boot)]);
+        return [mounts, vec![StartObstacle { cause: FailureCause::MissingData, finding }]]
+            .concat();
+    }
+
     let of_boot =
         if start.occasion == StartTrigger::AfterBoot { start.run(BOOT) } else { Vec::new() };
     let mut found = match container::obstacle_to_start(start) {
@@ -165,6 +176,23 @@ pub(crate) fn obstacles(start: &StartContext<'_>) -> Vec<StartObstacle> {
     let mut others = [start.run(INSTALLATION), start.run(READINESS)].concat();
     others.retain(|other| !is_blocked || start.is_independent(other));
     found.extend(others);
+
+    // Without its manifest, a pod seems to lack every setting.
+    if found.iter().any(StartObstacle::is_certain)
+        && let Some(finding) = supervisor::missing_manifest(start)
+    {
+        found.retain(|it| {
+            use FailureCause::{Address, Certificates, Program, Settings, Unsupported};
+            ![Address, Certificates, Program, Settings, Unsupported].contains(&it.cause)
+        });
+        found.insert(0, StartObstacle { cause: FailureCause::Supervisor, finding });
+    }
+
+    // `doctor` also reads the hosts of a file that has that driver.
+    if start.topology.driver.kind == DriverKind::Exec {
+        let exec = Text::from(container::EXEC_HELP);
+        found.iter_mut().for_each(|it| it.finding.help.retain(|help| *help != exec));
+    }
 
     // If all settings are lost, that is said first.
     if settings::are_not_lost(start).is_empty() { [of_boot, found] } else { [found, of_boot] }

@@ -156,5 +156,8 @@ fn removed_variables(plan: &Plan, to: Version) -> Vec<Finding> {
     let removed = variables.into_iter().filter_map(|(name, value)| {
         UnsupportedSetting::find(&SettingName::from_variable(name), value, to)
     });
-    removed.filter_map(|flag| flag.finding("the file", false, from)).collect()
+    let of_all = |flag| {
+        plan.topology.members.iter().map(|it| &it.host.env).fold(flag, UnsupportedSetting::given)
+    };
+    removed.filter_map(|flag| of_all(flag).finding("the file", false, from)).collect()
 }

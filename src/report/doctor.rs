@@ -26,7 +26,7 @@ use crate::report::status::{by_cause, check_advice};
 use crate::report::text::{self, CAUTION, PLAIN, STRONG, paint, paragraph};
 use crate::report::{ClusterStatus, Depth, OUTPUT_VERSION, code, counted};
 use crate::safety::known_bugs_of;
-use crate::topology::TopologyFile;
+use crate::topology::{Topology, TopologyFile};
 
 /// The height of a small terminal, in lines. Longer output repeats its headline at the end.
 const SCREEN: usize = 40;
@@ -111,7 +111,7 @@ impl DoctorReport {
     /// Everything that `status` reports needs action, except a difference from the file. The measurements of the
     /// `explained` members are ignored, because their fault is already known.
     pub(crate) fn of_cluster(
-        name: Option<&str>,
+        file: Option<&Topology>,
         status: &ClusterStatus,
         examination: Examination,
         explained: &[MemberId],
@@ -122,7 +122,8 @@ impl DoctorReport {
             live.members.iter().filter_map(|member| member.version).collect();
         let mut findings: Vec<_> = by_cause(live, &status.findings).iter().map(as_error).collect();
 
-        let bugs_of = |version| known_bugs_of(version, live.standing().voters);
+        let pinned = file.and_then(|file| file.cluster.version);
+        let bugs_of = |version| known_bugs_of(version, live.standing().voters, pinned);
         let (urgent_bugs, bugs): (Vec<_>, Vec<_>) =
             versions.into_iter().filter_map(bugs_of).partition(needs_action);
         let (notes, warnings): (Vec<_>, Vec<_>) =
@@ -134,7 +135,8 @@ impl DoctorReport {
         judged.members.retain(|member| !explained.contains(&member.id));
         findings.extend(diagnose(&judged).into_iter().chain(bugs));
 
-        let subject = name.map_or_else(|| live.cluster_id.to_string(), str::to_owned);
+        let subject =
+            file.map_or_else(|| live.cluster_id.to_string(), |it| it.cluster.name.to_string());
         Self {
             cluster_id: Some(live.cluster_id),
 

@@ -192,16 +192,21 @@ pub(super) fn met_by(case: &RuleContext<'_>) -> impl Iterator<Item = Finding> {
 }
 
 /// Reports the known bugs of a running version. The finding is an error if a crash can lose writes with this many
-/// voters.
-pub(crate) fn of_version(version: Version, voters: usize) -> Option<Finding> {
+/// voters. `pinned` is the file's `cluster.version`.
+pub(crate) fn of_version(
+    version: Version,
+    voters: usize,
+    pinned: Option<Version>,
+) -> Option<Finding> {
     let all_fixed = advised_release(version);
     let finding = listing(version, format!("etcd {version} has known bugs"))?;
-    let finding = finding.help(
-        Hint::new(format!(
-            "upgrade to {all_fixed} or later, by setting `cluster.version` in the file"
-        ))
-        .run(HintSubcommand::Plan),
-    );
+    let upgrade = match pinned.filter(|pinned| *pinned >= all_fixed) {
+        Some(pinned) => format!("upgrade to {pinned}, as the file asks"),
+        None => {
+            format!("upgrade to {all_fixed} or later, by setting `cluster.version` in the file")
+        }
+    };
+    let finding = finding.help(Hint::new(upgrade).run(HintSubcommand::Plan));
 
     let loses_writes = LOSES_WRITES.contains(&version)
         || (voters == 1 && LOSES_WRITES_ALONE.iter().any(|range| range.contains(&version)));
@@ -261,9 +266,17 @@ mod tests {
     }
 
     #[test]
+    fn a_file_that_has_the_upgrade_needs_no_edit() {
+        let told = |pinned| of_version(v(5, 3), 3, Some(pinned)).unwrap().to_string();
+        assert!(told(v(5, 3)).contains("`cluster.version`"));
+        assert!(!told(v(6, 16)).contains("`cluster.version`"));
+    }
+
+    #[test]
     fn only_a_version_that_loses_writes_needs_action() {
         let found = |version| {
-            of_version(version, 3).map(|found| (found.severity, found.help[0].as_str().to_owned()))
+            of_version(version, 3, None)
+                .map(|found| (found.severity, found.help[0].as_str().to_owned()))
         };
         let upgrade = |to| {
             format!(
@@ -276,7 +289,8 @@ mod tests {
         assert_eq!(found(v(6, 8)), Some((Severity::Warning, upgrade("3.6.15"))));
         assert_eq!([v(4, 43), v(5, 29), v(6, 10)].map(found), [None, None, None]);
 
-        let is_urgent_alone = |version| of_version(version, 1).unwrap().severity == Severity::Error;
+        let is_urgent_alone =
+            |version| of_version(version, 1, None).unwrap().severity == Severity::Error;
         assert_eq!([v(4, 20), v(5, 4)].map(is_urgent_alone), [true; 2]);
         assert_eq!([v(4, 21), v(5, 5)].map(is_urgent_alone), [false; 2]);
     }

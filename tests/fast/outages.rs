@@ -319,3 +319,83 @@ fn a_crash_loop_is_reported_whether_its_member_is_up_or_down() {
     assert!(explained.contains("crash loop: 2 unexpected exits"), "{explained}");
     assert!(!explained.contains("W0744"), "{explained}");
 }
+
+fn assert_in_order<const N: usize>(told: &str, steps: [&str; N]) {
+    assert!(steps.map(|words| told.find(words).expect(told)).is_sorted(), "{told}");
+}
+
+/// Takes the unit and the binary off a host.
+fn uninstall(evidence: &mut Value, host: usize) {
+    let facts = &mut evidence["evidence"]["reports"][host - 1]["facts"];
+    (facts["supervisor"], facts["stored"]) = ("unknown".into(), Value::Null);
+    facts["readiness"]["version"] = Value::Null;
+}
+
+#[test]
+fn a_reinstalled_host_is_checked_for_mounts_set_up_and_replaced() {
+    for is_guess in [false, true] {
+        let mut evidence = recorded("debian.stopped");
+        uninstall(&mut evidence, 2);
+        evidence["evidence"]["reports"][1]["facts"]["data"] =
+            json!({ "path": "/var/lib/etcd", "realPath": "/var/lib/etcd", "isGuess": is_guess });
+        let told = problems(&evidence);
+        assert_in_order(&told, ["its disk is mounted", "install etcd", "FILE --replace h2`"]);
+        for wrong in ["--restart", "was stopped", "host.dataDir"] {
+            assert!(!told.contains(wrong), "{told}");
+        }
+    }
+}
+
+#[test]
+fn a_pod_without_manifest_and_data_is_replaced() {
+    let mut evidence = recorded("static-pods.no-manifest");
+    let data = &mut evidence["evidence"]["reports"][1]["facts"]["data"];
+    (data["state"], data["owner"]) = ("empty".into(), Value::Null);
+    let told = problems(&evidence);
+    assert_in_order(&told, ["its disk is mounted", "--replace h2`"]);
+    assert!(!told.contains("manifest back"), "{told}");
+}
+
+#[test]
+fn a_host_that_answers_is_not_told_to_power_on() {
+    let verify = "verify the new key: on the host's console, compare it with `cat /etc/ssh/*.pub | ssh-keygen -lf -`";
+    let failures =
+        [(verify, "ssh host key has changed"), ("log in as root", "host cannot be read")];
+    for (help, headline) in failures {
+        for incident in ["debian.stopped", "debian.all-stopped"] {
+            let mut evidence = recorded(incident);
+            if incident == "debian.all-stopped" {
+                evidence["evidence"]["reports"][2]["lastStart"]["isDatabaseDamaged"] = true.into();
+            }
+            let report = evidence["evidence"]["reports"][1].as_object_mut().unwrap();
+            report.retain(|name, _| !["facts", "lastStart"].contains(&name.as_str()));
+            let failure = json!({ "severity": "error", "code": "E0510", "message": "no login", "help": [help] });
+            report.insert("failure".to_owned(), failure);
+            let told = problems(&evidence);
+            assert_in_order(&told, [headline, help, "then run this command again"]);
+            assert!(!told.contains("power"), "{told}");
+        }
+    }
+}
+
+#[test]
+fn hosts_that_the_quorum_needs_are_repaired_or_retired() {
+    let mut evidence = recorded("debian.all-stopped");
+    uninstall(&mut evidence, 2);
+    let told = problems(&evidence);
+    assert_in_order(&told, ["install etcd", "or, if h2 is retired", "remove h2 from the cluster"]);
+    assert!(!told.contains("--lost"), "{told}");
+
+    evidence["evidence"]["reports"][2]["facts"]["supervisor"]["unit"]["isMasked"] = true.into();
+    let told = problems(&evidence);
+    let recovery = "`etcdplan recover -f FILE --lost h2 --lost h3`";
+    let edit = "take h2 and h3 out of `members`\n";
+    assert_in_order(
+        &told,
+        ["install etcd", "systemctl unmask", "a second cluster", edit, recovery],
+    );
+    assert!(!told.contains("is refused"), "{told}");
+
+    uninstall(&mut evidence, 1);
+    assert!(!problems(&evidence).contains("retired"));
+}

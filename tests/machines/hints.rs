@@ -11,7 +11,12 @@ use crate::operator::{self, Output, Run, TOPOLOGY, desk, edit_file};
 use crate::recovery::name_the_cluster;
 
 /// Hints that ask for no action in any incident.
-const SKIPPED: [&str; 2] = ["to report this", "if that address is right"];
+const SKIPPED: [&str; 4] = [
+    "to report this",
+    "if that address is right",
+    "check that its disk is mounted",
+    "if only its settings are lost",
+];
 
 /// Follows the first remedy of each problem. `repair` is the work that a hint describes only in words. It is done at that
 /// hint, and a remedy may ask for such work only if there is some.

@@ -227,7 +227,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         // A package restarts the etcd that it has upgraded, which every driver can see.
         if let Some(job) = Job::for_step(self.plan, step, &self.progress.last_observation)
             && let Some(runs) = member.version
-            && let Some(refusal) = would_change_version(&job, runs)
+            && let Some(refusal) = would_change_version(&job, &self.plan.topology, runs)
         {
             return Err(refusal);
         }

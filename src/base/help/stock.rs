@@ -24,6 +24,7 @@ pub(crate) const NEW_HOST: &str =
 /// text must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter)]
 pub(crate) enum StockHint {
+    CheckHostIsUp,
     FreeSpace,
     Recover,
     LookElsewhere,
@@ -33,6 +34,7 @@ pub(crate) enum StockHint {
     RenewOnMember,
     RenewOwn,
     SkipLock,
+    VerifyHostKey,
 }
 
 impl StockHint {
@@ -45,6 +47,9 @@ impl StockHint {
 impl From<StockHint> for Text {
     fn from(remedy: StockHint) -> Self {
         Self::from(match remedy {
+            StockHint::CheckHostIsUp => Hint::new(
+                "check that the host is up and that no firewall blocks ssh; if the host is only slow, raise `ConnectTimeout`",
+            ),
             StockHint::FreeSpace => Hint::new("free space").run(HintSubcommand::Apply.with([HintFlag::FreeSpace])),
             StockHint::Recover => Hint::when("if a majority is lost for good").run(HintSubcommand::Recover),
             StockHint::LookElsewhere => Hint::new(
@@ -56,6 +61,9 @@ impl From<StockHint> for Text {
             StockHint::RenewOnMember => Hint::new("renew it on that member; if it should be valid, check this machine's clock"),
             StockHint::RenewOwn => Hint::new("renew it"),
             StockHint::SkipLock => Hint::skip_lock("--lock none"),
+            StockHint::VerifyHostKey => Hint::new(
+                "verify the new key: on the host's console, compare it with `cat /etc/ssh/*.pub | ssh-keygen -lf -`",
+            ),
         })
     }
 }
@@ -63,6 +71,15 @@ impl From<StockHint> for Text {
 impl Hint {
     pub(crate) fn replace_if_lost(member: impl Display) -> Self {
         Self::when("if its data is lost").say("replace it").run(HintFlag::replace(member))
+    }
+
+    /// Asks for the path of data that was not found. `in_file` is the path that the file has now.
+    pub(crate) fn name_data_dir(in_file: Option<&str>) -> Self {
+        match in_file {
+            Some(path) => Self::when(format!("if `{path}` is the wrong directory"))
+                .say("correct `host.dataDir`"),
+            None => Self::new("set the path of the member's data: `host.dataDir`"),
+        }
     }
 
     pub(crate) fn new_cluster_id(id: impl Display) -> Self {

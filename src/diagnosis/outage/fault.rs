@@ -1,6 +1,7 @@
 //! The reason why a member does not serve, and its wording.
 
 use crate::base::finding::Finding;
+use crate::base::help::StockHint;
 use crate::base::text::{Text, listed};
 use crate::cluster::member::Name;
 use crate::plan::start_obstacles::{FailureCause, StartObstacle};
@@ -30,6 +31,21 @@ impl MemberFault {
     pub(super) const fn new(cause: FailureCause, evidence: Vec<Text>) -> Self {
         let repairs = Vec::new();
         Self { cause, runs: false, is_from_facts: true, needs_rename: false, evidence, repairs }
+    }
+
+    /// The fault of a member that is down, and whose host could not be read because of `why`.
+    pub(super) fn of_unread_host(why: &Finding) -> Self {
+        let advises = |hint: StockHint| why.help.contains(&hint.into());
+        let mut evidence = vec![why.message.clone()];
+        if why.help.is_empty() || advises(StockHint::CheckHostIsUp) {
+            return Self::new(FailureCause::UnseenHost, evidence);
+        }
+
+        evidence.extend_from_slice(&why.details);
+        if advises(StockHint::VerifyHostKey) {
+            return Self::new(FailureCause::ChangedHostKey, evidence);
+        }
+        Self::new(FailureCause::UnreadHost, evidence)
     }
 
     /// Whether the process is running, and the cause is not established.
@@ -76,6 +92,8 @@ impl MemberFault {
             ["are", "were", "have", "", "their"]
         };
 
+        let plural = if is_one { "" } else { "s" };
+
         let what = match self.cause {
             FailureCause::Stopped => format!("{is} stopped"),
             FailureCause::Killed => format!("{was} killed"),
@@ -102,9 +120,11 @@ impl MemberFault {
                 format!("cannot join, because the member list lacks {its} address")
             }
             FailureCause::OtherAddress => format!("{has} a different address in the member list"),
-            FailureCause::UnseenHost => {
-                format!("{is} down, and ssh cannot reach the host{}", if is_one { "" } else { "s" })
+            FailureCause::UnseenHost => format!("{is} down, and ssh cannot reach the host{plural}"),
+            FailureCause::ChangedHostKey => {
+                format!("{is} down, and {its} ssh host key{plural} {has} changed")
             }
+            FailureCause::UnreadHost => format!("{is} down, and {its} host{plural} cannot be read"),
             FailureCause::Network if self.runs => {
                 format!("{is} running, but {is} cut off by the network")
             }

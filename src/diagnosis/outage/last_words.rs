@@ -45,6 +45,15 @@ pub(super) fn describe_last_exit(
         EtcdProcessState::Running | EtcdProcessState::Suspended | EtcdProcessState::Paused => {
             return Vec::new();
         }
+        // After a reinstallation, etcd may never have run.
+        EtcdProcessState::Stopped
+            if message.is_none()
+                && (cause == FailureCause::MissingData
+                    || (cause == FailureCause::Supervisor
+                        && facts.supervisor == Supervisor::Unknown)) =>
+        {
+            return Vec::new();
+        }
         EtcdProcessState::Stopped if message.is_none() => "was stopped".to_owned(),
         EtcdProcessState::Stopped | EtcdProcessState::Failed => "failed".to_owned(),
         EtcdProcessState::OutOfMemory => "was killed for lack of memory".to_owned(),

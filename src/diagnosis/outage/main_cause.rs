@@ -20,8 +20,8 @@ use crate::evidence::hosts::{
 use crate::plan::host_settings::urls;
 use crate::plan::job::Job;
 use crate::plan::start_obstacles::{
-    FIT_THE_PEERS, FailureCause, PeerWithSettings, StartContext, StartObstacle, StartTrigger,
-    has_urls, obstacles, occupies_port, peers_accept,
+    FIT_THE_PEERS, FailureCause, PUT_MANIFEST_BACK, PeerWithSettings, StartContext, StartObstacle,
+    StartTrigger, has_urls, obstacles, occupies_port, peers_accept,
 };
 use crate::topology::Topology;
 
@@ -117,6 +117,7 @@ impl MemberOnHost<'_> {
             changes: &[],
             peers,
             awaits_install: false,
+            lacks_install_hook: false,
         };
         let mut found = obstacles(&start);
 
@@ -168,7 +169,8 @@ impl MemberOnHost<'_> {
 
     /// Finds the fault that keeps a member that is down from starting.
     fn start_fault(&self) -> Option<MemberFault> {
-        if let Some(fault) = self.manifest_fault() {
+        let has_no_data = self.facts.has_no_data(self.topology.driver.kind) && !self.job.is_new();
+        if let Some(fault) = self.manifest_fault().filter(|_| !has_no_data) {
             return Some(fault);
         }
 
@@ -178,7 +180,7 @@ impl MemberOnHost<'_> {
         found.retain(|obstacle| match obstacle.cause {
             FailureCause::Mount => lacks_data,
             FailureCause::Unsupported => false,
-            FailureCause::MissingData if self.facts.data.is_guess => false,
+            FailureCause::MissingData if self.facts.data.is_guess => has_no_data,
             // No firewall makes etcd exit, but systemd ends a start that waits for its peers.
             FailureCause::Network if self.last_start.exceeded_timeout.is_some() => {
                 obstacle.is_certain()
@@ -228,7 +230,7 @@ impl MemberOnHost<'_> {
             }
             (ManifestState::Absent, _) => Some(
                 MemberFault::new(FailureCause::Stopped, vec![missing])
-                    .repaired_by("put that manifest back"),
+                    .repaired_by(PUT_MANIFEST_BACK),
             ),
             (ManifestState::Active, Some(unread)) => {
                 let evidence = self.at_host(&format!("`{}`: {}", unread.file, unread.why));

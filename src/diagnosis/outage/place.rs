@@ -1,5 +1,6 @@
 //! A host under diagnosis, with the member that runs there or should run there.
 
+use super::RemedyPlanInput;
 use crate::base::text::Text;
 use crate::cluster::member::{Health, Name, first_member};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -7,7 +8,7 @@ use crate::evidence::hosts::{
     CrashLoop, HostFacts, HostReport, LastStart, MemberSite, UnpublishedMember,
 };
 use crate::plan::diff::pair::{as_member, fits};
-use crate::topology::{MemberSpec, Topology};
+use crate::topology::{DataPolicy, MemberSpec, Topology};
 
 pub(super) struct DiagnosedHost<'a> {
     pub site: &'a MemberSite,
@@ -73,6 +74,17 @@ impl<'a> DiagnosedHost<'a> {
 
     pub(super) fn entry<'t>(&self, topology: &'t Topology) -> Option<&'t MemberSpec> {
         topology.member(self.site.entry.as_ref()?)
+    }
+
+    /// Whether the operator's file already has the URLs that the member needs on this host, and keeps its data there.
+    pub(super) fn is_readdressed_in(&self, file: RemedyPlanInput<'_>) -> bool {
+        let urls = self.urls_at_new_address().or_else(|| self.own_urls());
+        self.entry(file.topology).zip(urls).is_some_and(|(entry, (peers, clients))| {
+            file.exists
+                && entry.data == DataPolicy::InPlace
+                && entry.peer_urls == peers
+                && (clients.is_empty() || entry.client_urls == clients)
+        })
     }
 
     pub(super) fn runs(&self) -> bool {

@@ -16,6 +16,7 @@ use crate::evidence::hosts::{
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::advice::{HintChecker, assumed_remains};
 use crate::plan::diff::pair::fits;
+use crate::plan::recovery::retirement::Retirement;
 use crate::plan::request::PlanRequest;
 use crate::plan::start_obstacles::{FailureCause, has_urls};
 use crate::plan::unfinished::members::{JoiningMember, MemberListChange};
@@ -192,6 +193,16 @@ impl ProjectedCluster {
         let name = self.site(place)?.entry.take()?;
         self.file.members.retain(|entry| entry.name != name);
         Some(name)
+    }
+
+    /// Makes the edit of a retirement in the projected topology.
+    pub(super) fn after(mut self, retirement: &Retirement<'_>) -> Self {
+        self.file.topology =
+            Retirement { members: retirement.members.clone(), file: &self.file }.edited_file();
+        for site in &mut self.hosts.0 {
+            site.entry.take_if(|entry| retirement.members.contains(entry));
+        }
+        self
     }
 
     /// Sets `policy.allowEvenVoters` if the projected topology needs it, and returns the hint for that edit.

@@ -2,6 +2,7 @@
 
 mod by_hand;
 mod commands;
+mod last_resort;
 
 use serde::Serialize;
 
@@ -95,6 +96,7 @@ impl<'a> RemedyPlanner<'a> {
                 }
                 incident.finding.help = by_hand(&group);
                 self.add_commands(&mut incident.finding, &group);
+                self.add_last_resort(&mut incident.finding, &group);
                 self.add_way_back_from_join(&mut incident.finding, &group);
                 self.add_way_to_lost_writes(&mut incident.finding, &group);
             }
@@ -262,9 +264,7 @@ impl<'a> RemedyPlanner<'a> {
     /// refuses those that would elect no leader, or the wrong one.
     fn find_way_back(&self) -> QuorumRemedy {
         let startable: Vec<_> = self.startable().collect();
-        let is_of_recovery = |it: &Finding| it.is_any_of(Code::RECOVERY_REFUSALS);
-        let obstacles = || self.projected.obstacles(&apply(HintFlag::Restart, &startable));
-        if !startable.is_empty() && !obstacles().iter().any(is_of_recovery) {
+        if self.can_start(&startable) {
             return QuorumRemedy::Starts;
         }
 
@@ -276,6 +276,13 @@ impl<'a> RemedyPlanner<'a> {
         let healthy = self.outage.places.iter().filter(runs).count();
         let standing = Standing { healthy, ..self.projected.live.standing() };
         if standing.has_quorum() { QuorumRemedy::Repairs } else { QuorumRemedy::Recovery }
+    }
+
+    /// Whether starting these members would bring the quorum back.
+    fn can_start(&self, members: &[&(&DiagnosedHost<'_>, MemberFault)]) -> bool {
+        let is_of_recovery = |it: &Finding| it.is_any_of(Code::RECOVERY_REFUSALS);
+        let obstacles = || self.projected.obstacles(&apply(HintFlag::Restart, members));
+        !members.is_empty() && !obstacles().iter().any(is_of_recovery)
     }
 
     fn startable(&self) -> impl Iterator<Item = &'a (&'a DiagnosedHost<'a>, MemberFault)> {
@@ -303,7 +310,8 @@ fn has_data(place: &DiagnosedHost<'_>, fault: &MemberFault) -> bool {
 fn can_come_back(place: &DiagnosedHost<'_>, fault: &MemberFault) -> bool {
     match fault.cause {
         _ if fault.has_foreign_data() || place.member.is_none() || place.is_unstarted() => false,
-        FailureCause::UnseenHost | FailureCause::OtherAddress => false,
+        cause if cause.is_of_unread_host() => false,
+        FailureCause::OtherAddress => false,
         FailureCause::MissingData | FailureCause::DamagedData | FailureCause::Mount => {
             !fault.repairs.is_empty()
         }

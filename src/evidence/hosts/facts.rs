@@ -15,11 +15,12 @@ use crate::cluster::op::Op;
 use crate::cluster::survey::ListedMember;
 use crate::config::{HostConfigError, SettingName, SettingValues, StoredSettings};
 use crate::evidence::hosts::{
-    ApiServer, BootFacts, ContainerRecreation, CrashHistory, CrashLoop, EtcdStarter, GeneratedFile,
-    HostReadiness, ListeningSocket, Supervisor, UnsupportedContainer,
+    ApiServer, BootFacts, ContainerRecreation, CrashHistory, CrashLoop, EtcdStarter, FileState,
+    GeneratedFile, HostReadiness, ListeningSocket, ManifestState, Supervisor, UnsupportedContainer,
 };
 use crate::evidence::originals::{HostOriginal, HostSettings};
 use crate::evidence::restored_data::UnstartedRestore;
+use crate::topology::DriverKind;
 
 /// The installation and state of one member on one host, as a probe found them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -440,6 +441,27 @@ impl HostFacts {
         self.supervisor == Supervisor::Unknown
             && self.process.is_none()
             && self.data.state == DataState::Empty
+    }
+
+    /// Whether the member's data is not on this host, as opposed to being at a path that was not found.
+    pub(crate) fn has_no_data(&self, driver: DriverKind) -> bool {
+        let is_bare = self.has_no_trace_of_etcd() && driver != DriverKind::Process;
+        let may_be_elsewhere = (self.data.is_guess && !is_bare)
+            || self.has_other_data
+            || self.supervisor_runs_other_data
+            || self.unsupported.is_some();
+        self.data.state == DataState::Empty && self.process.is_none() && !may_be_elsewhere
+    }
+
+    /// Whether a part of the member's installation was removed or masked, as when its host is retired.
+    pub(crate) fn is_dismantled(&self) -> bool {
+        let lacks_supervisor = match &self.supervisor {
+            Supervisor::Unknown => self.stored.is_none(),
+            Supervisor::Unit(unit) => unit.is_masked || unit.lacks_program,
+            Supervisor::Kubelet(pod) => pod.state == ManifestState::Absent || !pod.runs,
+            Supervisor::Engine(_) => false,
+        };
+        lacks_supervisor || self.readiness.files.values().any(|file| *file == FileState::Missing)
     }
 
     /// Whether a `wipe` only renames this data, because its member moves to another directory.

@@ -1,6 +1,7 @@
 //! Reads the data directory of a member by running `etcdplan inspect` on its host.
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::Hint;
 use crate::cluster::survey::DiskState;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::default_ids::{DEFAULT_IDS, rename_hints};
@@ -22,6 +23,7 @@ impl SshDriver {
         let name = || job.member.clone();
         let mut probed =
             self.probe(job).await.inspect_err(|_| states.unreachable.extend([name()]))?;
+        probed.find_orphaned_data().await?;
         probed.add_crashes().await?;
 
         states.crashing.extend(probed.facts.may_crash_again().then(name));
@@ -75,7 +77,8 @@ impl SshDriver {
             if data.is_guess && !probed.has_only_a_kubelet() && !probed.is_bare().await? {
                 return Err(cannot
                     .detail("cannot find the member's data directory")
-                    .help("set the member's `host.unit` or `host.dataDir` in the topology file"));
+                    .help("if its unit was deleted or masked, repair that first")
+                    .help(Hint::name_data_dir(None)));
             }
             return Ok(None);
         }

@@ -263,6 +263,7 @@ impl SshDriver {
             changes: &changes,
             peers: &[],
             awaits_install: false,
+            lacks_install_hook: false,
         };
 
         // The warnings were shown before the first step.

@@ -59,7 +59,7 @@ use inventory::HostInventory;
 use last_start::LastStartRelevance;
 use parse::DataAndWalDirs;
 use relocation::DisplacedMember;
-use session::ProbeSession;
+use session::{ProbeSession, question};
 
 pub(super) use boot::boot_id;
 pub(super) use credentials::{CredentialProbe, EtcdOnHost, kubeadm_certificates};
@@ -223,6 +223,34 @@ impl<'a> ProbedHost<'a> {
             .await
     }
 
+    /// Looks in the usual places for data whose unit was deleted or masked, so that nothing names its directory.
+    pub(super) async fn find_orphaned_data(&mut self) -> Result<(), Finding> {
+        let data = &self.facts.data;
+        let is_unknown = data.is_guess && data.state == DataState::Empty && data.aside.is_empty();
+        if !is_unknown || !self.facts.is_dismantled() || !self.inventory.processes.is_empty() {
+            return Ok(());
+        }
+
+        if let [path] = &Vec::from_iter(self.data_in_usual_places().await?)[..] {
+            self.found.directories.data.clone_from(path);
+            self.inventory.read_directories([self.found.directories.clone()]).await?;
+            self.facts = self.inventory.facts(&self.target, &self.found);
+        }
+        Ok(())
+    }
+
+    async fn data_in_usual_places(&self) -> Result<BTreeSet<String>, Finding> {
+        let other_data = question("other_data", [&self.facts.data.path]);
+        Ok(self
+            .inventory
+            .session
+            .ask_one(other_data)
+            .await?
+            .all("path")
+            .map(str::to_owned)
+            .collect())
+    }
+
     /// Reads the member's recent crashes from its supervisor, and adds them to the facts.
     pub(super) async fn add_crashes(&mut self) -> Result<(), Finding> {
         self.facts.crash_history = self.inventory.session.crash_history(&self.facts).await?;
@@ -240,14 +268,17 @@ impl<'a> ProbedHost<'a> {
         Ok(HostReport { site: self.target.site(Ok(self.facts)), last_start })
     }
 
-    /// Whether the host has nothing of etcd: no process, no supervisor and no server binary. A container engine that is down
-    /// may hide all of these.
+    /// Whether the host has nothing of etcd: no process, no supervisor, no server binary, and no data in the usual
+    /// places. A container engine that is down may hide all of these.
     pub(super) async fn is_bare(&self) -> Result<bool, Finding> {
         let HostInventory { processes, installations, engines, .. } = &self.inventory;
         let may_have_etcd = !processes.is_empty()
             || installations.iter().any(Installation::is_for_etcd)
             || engines.is_up.values().any(|is_up| !is_up);
-        Ok(!may_have_etcd && self.tools(&[]).await?.iter().all(|tool| tool.name != "etcd"))
+        if may_have_etcd || self.tools(&[]).await?.iter().any(|tool| tool.name == "etcd") {
+            return Ok(false);
+        }
+        Ok(self.data_in_usual_places().await?.is_empty())
     }
 
     /// Whether the host has a kubelet and no trace of a member.
@@ -362,6 +393,12 @@ impl FirstProbeRound<'_> {
         let mut found = inventory
             .find_member(target, model.as_ref().map(|model| &model.facts.supervisor))
             .unambiguous(&target.host)?;
+        if found.is_guess
+            && found.installation.is_none()
+            && let Some(directories) = self.data_at_path_of_peer(inventory, target).await?
+        {
+            (found.directories, found.is_guess) = (directories, false);
+        }
         inventory.read_directories([found.directories.clone()]).await?;
         let mut facts = inventory.facts(target, &found);
         let defaults = if is_first_pod
@@ -397,6 +434,28 @@ impl FirstProbeRound<'_> {
         let peers = self.peers_of(target);
         inventory.add_readiness(target, &mut facts, own, &wanted, &peers).await?;
         Ok(facts)
+    }
+
+    /// Looks for a member's data at the paths that its peers use. The data outlives the unit or package that named it.
+    async fn data_at_path_of_peer(
+        &self,
+        inventory: &mut HostInventory<'_>,
+        target: &ProbeTarget,
+    ) -> Result<Option<DataAndWalDirs>, Finding> {
+        if target.owners.is_empty() {
+            return Ok(None);
+        }
+
+        let of_peers = self.hosts.0.iter().filter_map(|site| Some(&site.facts().ok()?.data));
+        let paths: Vec<_> = of_peers
+            .filter(|data| data.owner.is_some())
+            .map(|data| DataAndWalDirs { data: data.path.clone(), wal: data.wal_dir.clone() })
+            .collect();
+        inventory.read_directories(paths.clone()).await?;
+        Ok(paths.into_iter().find(|paths| {
+            let owner = inventory.directories.get(paths).and_then(|found| found.data.owner);
+            owner.is_some_and(|owner| target.owners.contains(&owner.member))
+        }))
     }
 
     /// Checks the unit and directories that a member must move to on its host to match the topology file.

@@ -28,7 +28,9 @@ pub(crate) fn assumed_remains(
                 remains.hosts.unreachable.insert(name.clone());
                 continue;
             }
-            facts => facts.and_then(Result::ok).filter(|facts| !facts.data.is_guess),
+            facts => facts
+                .and_then(Result::ok)
+                .filter(|facts| !facts.data.is_guess || facts.has_no_data(topology.driver.kind)),
         };
         let disk = match facts {
             Some(facts) => as_probed(facts, member, live),

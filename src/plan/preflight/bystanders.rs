@@ -112,6 +112,7 @@ impl PreflightChecker<'_> {
             changes: &[],
             peers: &[],
             awaits_install: false,
+            lacks_install_hook: false,
         };
 
         // A peer that is down looks like a fault of the network.
@@ -162,7 +163,7 @@ impl PreflightChecker<'_> {
         if !drift.from_file.is_empty() && !is_started && !self.plan.is_refused() {
             let help = match facts.process {
                 Some(_) => Hint::new(
-                    "to restart the members that differ, apply the file by itself, with `policy.refresh` or `--refresh`",
+                    "to restart the members that differ, apply the file by itself, with `--refresh`",
                 ),
                 None => Hint::new("start the member with the file's settings")
                     .run(HintFlag::restart(name)),

@@ -65,7 +65,8 @@ impl PreflightChecker<'_> {
         if !has_data(source) && !has_data(target) {
             return Err(refusal
                 .detail(format!("`{}` on `{from}` does not have its data", source.data.path))
-                .help("mount the member's disk, or set the path of its data: `host.dataDir`, `host.walDir`")
+                .help("mount the member's disk")
+                .help(Hint::name_data_dir(stop.place().data_dir.as_deref()))
                 .help(Hint::replace_if_lost(member)));
         }
 

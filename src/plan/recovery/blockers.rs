@@ -5,12 +5,14 @@
 
 use crate::base::finding::{Code, Finding, permit};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::base::text::Text;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::quorum::Standing;
 use crate::cluster::survey::{Disk, DiskState, Flaw};
 use crate::evidence::remains::HalfDoneRestore;
 use crate::plan::recovery::restart;
+use crate::plan::recovery::retirement::Retirement;
 use crate::plan::recovery::roster::{Roster, RosterEntry, is_in_file};
 
 type RecoveryBlocker = fn(&Roster<'_>) -> Vec<Finding>;
@@ -126,22 +128,36 @@ fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
     let is_there =
         |entry: &&RosterEntry<'_>| entry.is_lost && (entry.health().may_run() || has_data(entry));
 
-    each(roster, is_there, |entry| {
+    let mut findings = each(roster, is_there, |entry| {
         let name = &entry.name;
-        let finding = |what| {
-            Code::MemberNotLost
-                .refusal(format!("`{name}` is not lost: {what}"))
-                .help(Hint::new(format!("leave out `--lost {name}`")).changes_flags())
-        };
+        let leave_out =
+            |repair| Hint::new(format!("{repair}leave out `--lost {name}`")).changes_flags();
+        let finding = |what| Code::MemberNotLost.refusal(format!("`{name}` is not lost: {what}"));
         match entry.health() {
-            Health::Unknown => finding("running members are connected to it").help(
+            Health::Unknown => finding("running members are connected to it").help(leave_out("")).help(
                 "if its host is gone permanently: stop the members that are still running, and run this again",
             ),
-            health if health.may_run() => finding("it runs"),
+            health if health.may_run() => finding("it runs").help(leave_out("")),
             _ => finding("its data still exists")
+                .help(leave_out("repair its host if necessary, and "))
                 .help("if etcd does not start on that data: move it to another place"),
         }
-    })
+    });
+
+    let refused = || roster.members.iter().filter(is_there);
+    let has_survivor = roster.survey.backup.is_some()
+        || roster.members.iter().any(|entry| !entry.is_lost && entry.data().is_some());
+    if has_survivor
+        && refused().all(|entry| !entry.health().may_run())
+        && let Some(last) = findings.last_mut()
+    {
+        let members = refused().map(|entry| entry.name.clone()).collect();
+        let retirement = Retirement { members, file: roster.topology };
+        let steps = retirement.steps_before_recovery(retirement.condition());
+        last.help
+            .extend(steps.into_iter().chain([Hint::new("run this again").next()]).map(Text::from));
+    }
+    findings
 }
 
 /// Refuses each member that is neither in the file nor declared lost. Its host is not inspected, and it may be part of
@@ -242,7 +258,7 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
             Code::FileDiffersFromDisks.refusal(message).help("correct its address in the file")
         } else if entry.is_seen() && entry.answers() {
             return Code::MemberMayBeAlive.refusal(format!("`{name}` is running, but its data is elsewhere"))
-                .help("set the path of the member's data: `host.dataDir`")
+                .help(Hint::name_data_dir(entry.spec.and_then(|spec| spec.host.data_dir.as_deref())))
                 .help(Hint::new("if the data was deleted: run `etcdctl snapshot save FILE`, stop the member, and use `--backup FILE`").changes_flags());
         } else if entry.is_seen() {
             let finding = Code::MemberMayBeAlive

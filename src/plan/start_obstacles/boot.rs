@@ -12,6 +12,7 @@ use crate::evidence::hosts::{
 use crate::plan::host_settings::{StartSettings, urls};
 use crate::plan::job::Job;
 use crate::plan::start_obstacles::StartContext;
+use crate::topology::Topology;
 
 pub(super) fn starts_etcd(start: &StartContext<'_>) -> Vec<Finding> {
     Vec::from_iter(would_not_start(start.job, start.facts))
@@ -22,7 +23,7 @@ pub(super) fn starts_etcd(start: &StartContext<'_>) -> Vec<Finding> {
 pub(super) fn keeps_version(start: &StartContext<'_>) -> Vec<Finding> {
     let image = start.facts.stored.as_ref().and_then(|stored| stored.get(&SettingName::IMAGE));
     let next = image.and_then(image_version);
-    Vec::from_iter(next.and_then(|next| would_change_version(start.job, next)))
+    Vec::from_iter(next.and_then(|next| would_change_version(start.job, start.topology, next)))
 }
 
 pub(super) fn keeps_settings(&StartContext { job, facts, .. }: &StartContext<'_>) -> Vec<Finding> {
@@ -68,12 +69,14 @@ fn would_not_start(job: &Job, facts: &HostFacts) -> Option<Finding> {
     })
 }
 
-pub(crate) fn would_change_version(job: &Job, next: Version) -> Option<Finding> {
+pub(crate) fn would_change_version(job: &Job, file: &Topology, next: Version) -> Option<Finding> {
     let planned = job.op().started_version(None).filter(|planned| *planned != next)?;
-    refusal(job, &format!("would run etcd {next} instead of {planned}"))
-        .help(format!("install etcd {planned} there"))
-        .help(format!("to plan that upgrade: `cluster.version: \"{next}\"`"))
-        .into()
+    let refusal = refusal(job, &format!("would run etcd {next} instead of {planned}"))
+        .help(format!("install etcd {planned} there"));
+    if file.cluster.version == Some(next) {
+        return Some(refusal);
+    }
+    Some(refusal.help(format!("to plan that upgrade: `cluster.version: \"{next}\"`")))
 }
 
 /// Refuses a reboot that would activate stored settings that differ from the file. Values that the member already runs

@@ -47,8 +47,20 @@ pub(crate) enum FailureCause {
     Split,
     /// The member serves, but another directory has the same ids, and writes that the member lacks.
     UnusedData,
+    /// The member's host does not answer, and may be off.
     UnseenHost,
+    /// The member's host has another ssh key than the known one, as after a reinstallation.
+    ChangedHostKey,
+    /// The member's host cannot be read for another reason, such as a rejected login.
+    UnreadHost,
     Unknown,
     /// etcdplan cannot inspect or manage this setup, although etcd may run fine.
     Unsupported,
+}
+
+impl FailureCause {
+    /// Whether the real cause is unknown, because the member's host was not read.
+    pub(crate) const fn is_of_unread_host(self) -> bool {
+        matches!(self, Self::UnseenHost | Self::ChangedHostKey | Self::UnreadHost)
+    }
 }

@@ -30,12 +30,21 @@ pub(super) fn are_configured(start: &StartContext<'_>) -> Vec<Finding> {
     });
 
     let findings = lacking.map(|(_, certificate, _)| {
+        let member = &start.job.member;
+        let in_file = start.topology.member(member).and_then(|it| it.host.env.get(certificate));
+        let help = match in_file {
+            Some(path) if !path.is_empty() => {
+                format!(
+                    "give the host the TLS settings of the file, such as `{certificate}={path}`"
+                )
+            }
+            _ => {
+                "write the paths of its certificate, its key and the CA into `host.env`".to_owned()
+            }
+        };
         start
-            .refusal(format!(
-                "{} would listen on https, but has no `{certificate}`",
-                start.job.member
-            ))
-            .help("write the paths of its certificate, its key and the CA into `host.env`")
+            .refusal(format!("{member} would listen on https, but has no `{certificate}`"))
+            .help(help)
     });
     findings.collect()
 }

@@ -12,7 +12,7 @@ use crate::plan::job::Job;
 use crate::plan::start_obstacles::{StartContext, StartTrigger};
 
 const ELSEWHERE_HELP: &str = "set etcd up in another way on a spare host, and replace this member with that host in the file";
-const EXEC_HELP: &str = "start etcd with your own programs: `driver: { kind: exec }`";
+pub(super) const EXEC_HELP: &str = "start etcd with your own programs: `driver: { kind: exec }`";
 
 /// Refuses a container setup in which etcdplan cannot start the member at all, so that no other check makes sense.
 pub(super) fn obstacle_to_start(start: &StartContext<'_>) -> Option<Finding> {

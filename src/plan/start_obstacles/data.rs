@@ -4,6 +4,7 @@ use std::path::Path;
 
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintFlag, HintMembers};
+use crate::base::text::Text;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::LiveMember;
 use crate::config::SettingName;
@@ -11,7 +12,7 @@ use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::hosts::{Container, DataState, HostFacts, SupervisingUnit, WalOwner};
 use crate::plan::host_settings::data_dir;
 use crate::plan::progress::stale::disks::another_recovery;
-use crate::plan::start_obstacles::{StartContext, StartTrigger};
+use crate::plan::start_obstacles::{StartContext, StartTrigger, missing_data};
 use crate::safety::{NextQuota, QuotaSituation};
 
 /// Checks that etcd will use the directory that was probed. The other checks and the guards of the scripts
@@ -42,7 +43,12 @@ pub(super) fn directory_matches_settings(start: &StartContext<'_>) -> Vec<Findin
                 "{member} would start with the data directory `{next}` instead of `{}`",
                 data.path
             ))
-            .help(format!("set the correct directory in the file: `dataDir: {}`", data.path))
+            .help(match &start.job.place().data_dir {
+                Some(named) if is_same_path(named, &data.path) => {
+                    format!("set `ETCD_DATA_DIR` to `{}` in its settings on the host", data.path)
+                }
+                _ => format!("set the correct directory in the file: `dataDir: {}`", data.path),
+            })
             .into(),
         None => start
             .refusal(format!(
@@ -144,7 +150,7 @@ pub(super) fn belongs_to_member(start: &StartContext<'_>) -> Vec<Finding> {
         {
             start
                 .refusal(format!("{member} is running, but `{path}` does not have its data"))
-                .help("set the path of the member's data: `host.dataDir`")
+                .help(Hint::name_data_dir(job.place().data_dir.as_deref()))
                 .help(Hint::replace_if_lost(member))
                 .into()
         }
@@ -153,12 +159,20 @@ pub(super) fn belongs_to_member(start: &StartContext<'_>) -> Vec<Finding> {
             .help("empty the directory, or choose another directory: `host.dataDir`")
             .into(),
         DataState::Unreadable => Vec::new(),
-        state => start
-            .refusal(format!("{member} has lost its data, including the record of its raft votes"))
-            .detail(format!("`{path}` has {state}"))
-            .help("mount the member's disk, or set the path of its data: `host.dataDir`, `host.walDir`")
-            .help(Hint::replace_if_lost(member))
-            .into(),
+        state => {
+            let mut refusal = missing_data::lost(start);
+            refusal.help = missing_data::ways_to_find_data(start.host(), start.facts);
+            let place = job.place();
+            let path = match state {
+                DataState::Empty => Some(Hint::name_data_dir(place.data_dir.as_deref())),
+                DataState::WithoutLog if place.wal_dir.is_none() => {
+                    Some(Hint::when("if its WAL is at another path").say("set `host.walDir`"))
+                }
+                _ => None,
+            };
+            refusal.help.extend(path.map(Text::from));
+            refusal.help(Hint::replace_if_lost(member)).into()
+        }
     }
 }
 

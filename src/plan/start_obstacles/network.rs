@@ -41,7 +41,7 @@ pub(super) fn can_listen(start: &StartContext<'_>) -> Vec<Finding> {
                 let problem = format!("`{key}` has `{url}`, which is not an address of this host");
                 let mut advertised = start.job.live.iter().flat_map(|live| &live.peer_urls);
                 let help = if start.occasion == StartTrigger::AsPlanned {
-                    "set the addresses to listen on: `host.listenPeerURLs`, `host.listenClientURLs`"
+                    name_listeners(start, url)
                 } else if advertised.any(|it| it.host() == url.host()) {
                     "give the host its old address back, or write the member's new URLs into the topology file"
                 } else {
@@ -93,6 +93,15 @@ pub(super) fn can_share_client_port(start: &StartContext<'_>) -> Vec<Finding> {
     }))
 }
 
+/// Asks for addresses to listen on, in place of `wrong`.
+fn name_listeners(start: &StartContext<'_>, wrong: &Url) -> &'static str {
+    let mut in_file = start.job.entry.iter().flat_map(MemberSpec::own_listeners);
+    if in_file.any(|(_, urls)| urls.contains(wrong)) {
+        return "correct that URL in `host.listenPeerURLs` or `host.listenClientURLs`";
+    }
+    "set the addresses to listen on: `host.listenPeerURLs`, `host.listenClientURLs`"
+}
+
 /// Checks the URLs of a container that has its own network. It cannot listen on the host's addresses, and is reachable
 /// only at its published ports.
 pub(super) fn is_reachable_in_container(start: &StartContext<'_>) -> Vec<Finding> {
@@ -108,7 +117,7 @@ pub(super) fn is_reachable_in_container(start: &StartContext<'_>) -> Vec<Finding
     let unbound = listeners.filter(is_of_host).map(|url| {
         start
             .refusal(format!("the container has its own network, so etcd cannot listen on `{url}`"))
-            .help("set the addresses to listen on: `host.listenPeerURLs`, `host.listenClientURLs`")
+            .help(name_listeners(start, &url))
     });
 
     let advertised =

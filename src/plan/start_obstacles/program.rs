@@ -50,7 +50,10 @@ pub(super) fn image_is_present(start: &StartContext<'_>) -> Vec<Finding> {
         Some(images) if images.iter().any(|listed| is_same_image(listed, image)) => Vec::new(),
         Some(_) => start
             .refusal(format!("the image `{image}` is missing"))
-            .details(is_upgrade.then_some("an `install` hook in the file lets `apply` pull it"))
+            .details(
+                (is_upgrade && start.lacks_install_hook)
+                    .then_some("an `install` hook in the file lets `apply` pull it"),
+            )
             .help(format!("pull it there first: `sudo {tool} pull {image}`"))
             .into(),
         None if is_upgrade => start
@@ -113,7 +116,12 @@ pub(super) fn has_no_removed_settings(start: &StartContext<'_>) -> Vec<Finding> 
     let owner = format!("`{}`: {}", start.host(), start.job.member);
     let runs = start.job.live.as_ref().and_then(|live| live.version);
     let findings = start.values.keys().filter_map(|key| {
-        removed(start, key)?.finding(&owner, is_passed_as_flag(start, key)?, runs)
+        let env = start.topology.member(&start.job.member).map(|entry| &entry.host.env);
+        env.into_iter().fold(removed(start, key)?, UnsupportedSetting::given).finding(
+            &owner,
+            is_passed_as_flag(start, key)?,
+            runs,
+        )
     });
     findings.collect()
 }
@@ -189,7 +197,9 @@ pub(super) fn version_fits(start: &StartContext<'_>) -> Vec<Finding> {
     if let Some(planned) = planned.filter(|planned| installed != *planned) {
         let problem = format!("{member} must run etcd {planned}, but {installed} is installed");
         let mut refusal = needs_install(start, &problem, planned);
-        if runs.is_none_or(|runs| runs.is_beside(installed)) {
+        if runs.is_none_or(|runs| runs.is_beside(installed))
+            && start.topology.cluster.version != Some(installed)
+        {
             refusal =
                 refusal.help(format!("to plan that upgrade: `cluster.version: \"{installed}\"`"));
         }
@@ -237,7 +247,11 @@ fn needs_install(start: &StartContext<'_>, problem: &str, version: Version) -> F
         return refusal;
     }
     refusal
-        .detail("an `install` hook in the file lets `apply` install it, one host at a time")
+        .details(
+            start.lacks_install_hook.then_some(
+                "an `install` hook in the file lets `apply` install it, one host at a time",
+            ),
+        )
         .help("dpkg and apt restart etcd at once, without any check: see `etcdplan explain E0512`")
 }
 

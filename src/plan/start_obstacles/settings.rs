@@ -6,6 +6,7 @@ use crate::config::{HostConfigError, SettingMistake, SettingName, SettingSyntax,
 use crate::evidence::hosts::{HostFacts, RejectedSettings, SettingChange};
 use crate::evidence::secret_values;
 use crate::plan::host_settings::{CLUSTER_STATE, LISTENERS, SettingsSource};
+use crate::plan::start_obstacles::container::EXEC_HELP;
 use crate::plan::start_obstacles::setting_rules::{self, proven};
 use crate::plan::start_obstacles::{StartContext, StartTrigger, program};
 use crate::topology::SettingsPolicy;
@@ -29,7 +30,7 @@ pub(super) fn are_understood(start: &StartContext<'_>) -> Vec<Finding> {
             .refusal(format!("`{host}`: cannot read the settings of {member}"))
             .detail(format!("`{}`: {}", why.file, why.why))
             .help("manage the member's settings yourself, and set `host: { settings: check }`")
-            .help("start etcd with your own programs: `driver: { kind: exec }`")
+            .help(EXEC_HELP)
             .into();
     }
 

@@ -5,12 +5,15 @@ use crate::base::help::Hint;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{
-    DataState, EtcdStarter, HostFacts, Kubelet, SupervisingUnit, Supervisor,
+    DataState, EtcdStarter, HostFacts, Kubelet, ManifestState, SupervisingUnit, Supervisor,
 };
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::start_obstacles::{StartContext, StartTrigger, as_warning, container};
-use crate::topology::DriverKind;
+use crate::topology::{DataPolicy, DriverKind};
+
+pub(crate) const PUT_MANIFEST_BACK: &str =
+    "put that manifest back, and any certificate that was deleted with it";
 
 /// Checks that the host has a supervisor for etcd, and the user that it runs etcd as. `can_start` includes this.
 pub(super) fn exists(start: &StartContext<'_>) -> Vec<Finding> {
@@ -21,9 +24,35 @@ pub(super) fn exists(start: &StartContext<'_>) -> Vec<Finding> {
         Supervisor::Unknown if start.topology.driver.kind == DriverKind::Process => Vec::new(),
         Supervisor::Unknown => start
             .refusal("no systemd unit, static pod or container for etcd was found")
-            .help("install etcd as on the other members, or name its unit: `host.unit`")
+            .help(format!("install etcd as on the other members, or {}", name_the_unit(start)))
             .into(),
     }
+}
+
+/// Asks for the name of a unit that was not found.
+pub(super) fn name_the_unit(start: &StartContext<'_>) -> String {
+    let of_entry = start.job.entry.as_ref().and_then(|entry| entry.host.unit.as_ref());
+    match of_entry.or(start.topology.host.unit.as_ref()) {
+        Some(unit) => format!("correct `host.unit`, which is `{unit}`"),
+        None => "name its unit: `host.unit`".to_owned(),
+    }
+}
+
+/// Refuses to start an existing member whose static pod has no manifest. Only a member that is new on its host gets a
+/// copy of a peer's.
+pub(super) fn missing_manifest(start: &StartContext<'_>) -> Option<Finding> {
+    let StartContext { job, facts, .. } = *start;
+    let Supervisor::Kubelet(Kubelet { manifest, state: ManifestState::Absent, .. }) =
+        &facts.supervisor
+    else {
+        return None;
+    };
+    let moves = job.entry.as_ref().is_some_and(|entry| entry.data == DataPolicy::Copy);
+    (!job.arrives() && !moves).then(|| {
+        start
+            .refusal(format!("`{manifest}`, the manifest of {}, is missing", job.member))
+            .help(PUT_MANIFEST_BACK)
+    })
 }
 
 pub(super) fn can_start(start: &StartContext<'_>) -> Vec<Finding> {
@@ -145,6 +174,19 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: PlanPurpose) -> 
         return None;
     }
 
+    // The host was reinstalled. `--destroy` needs proof, because it also stops members that no peer has seen die.
+    if job.targets_dead_member() && facts.has_no_trace_of_etcd() && purpose != PlanPurpose::Destroy
+    {
+        return (data.is_guess && matches!(job.op(), Op::Wipe { .. })).then(|| {
+            Code::CheckSkipped
+                .warning(format!("`{host}`: no data of {member} was found, so none is deleted"))
+                .detail(format!(
+                    "the host has no supervisor for etcd, and `{}` has no data",
+                    data.path
+                ))
+        });
+    }
+
     let runs = job.live.as_ref().is_some_and(|live| live.health.may_run());
     let is_needed = runs || job.stop_before().is_some() || purpose == PlanPurpose::Destroy;
     if let Some(obstacle) =
@@ -213,7 +255,7 @@ fn not_found(job: &Job, facts: &HostFacts, purpose: PlanPurpose) -> Option<Findi
                 "it is not in `{}`, so etcdplan could neither stop the member nor delete its data",
                 data.path
             ))
-            .help("set the path of the member's data: `host.dataDir`")
+            .help(Hint::name_data_dir(job.origin().data_dir.as_deref()))
     })
 }
 

@@ -230,7 +230,10 @@ impl NewHost<'_> {
             .help("set all of that up on the host, and do not start etcd")
             .help(USE_THE_HOOK);
         if !self.has_supervisor() {
-            refusal = refusal.help("if etcd is installed there, name its unit: `host.unit`");
+            refusal = refusal.help(format!(
+                "if etcd is installed there, {}",
+                supervisor::name_the_unit(&self.start)
+            ));
         }
         refusal
     }

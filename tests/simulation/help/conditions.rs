@@ -24,6 +24,8 @@ const NOT_NOW: &[&str] = &[
     "if that is not intended",
     "to see how to ",
     "run this command again",
+    "if a mount brings its data back",
+    "retired for good",
     "to compare both sides",
     "to stop the member and copy its data instead",
     "to let every plan apply changed settings",
@@ -42,6 +44,9 @@ const NEVER: &[&str] = &[
     "correct the `host.address`",
     "correct `host.address`",
     "correct that on the host",
+    "is the wrong directory",
+    "if its WAL is at another path",
+    "if only its settings are lost",
 ];
 
 /// The operator has the time to wait, and accepts what the help says that it costs.

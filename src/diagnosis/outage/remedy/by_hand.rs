@@ -5,19 +5,43 @@ use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
 use crate::evidence::hosts::EtcdStarter;
-use crate::plan::start_obstacles::FailureCause;
+use crate::plan::start_obstacles::{FailureCause, ways_to_find_data};
 
 /// Returns the hints for the manual work that the faults need, without duplicates. Each command names its host.
 pub(super) fn by_hand(faults: &HostFaultSlice<'_>) -> Vec<Text> {
     let mut helps = Vec::new();
     for (place, fault) in faults {
-        let own = keep_down(place, fault).into_iter().chain(fault.repairs.iter().cloned());
-        for help in own.chain(place.end_of_force()) {
+        let own = [look_first(place, fault), keep_down(place, fault), fault.repairs.clone()];
+        for help in own.into_iter().flatten().chain(place.end_of_force()) {
             let help = help.hint().at(format!("`{}`", place.site.host));
             helps.extend(Some(Text::from(help)).filter(|help| !helps.contains(help)));
         }
     }
     helps
+}
+
+/// Returns the hints that may still bring a member's data to light. They precede any step that gives the data up.
+fn look_first(place: &DiagnosedHost<'_>, fault: &MemberFault) -> Vec<Text> {
+    let facts = match place.site.facts() {
+        Ok(facts) => facts,
+        Err(why)
+            if matches!(fault.cause, FailureCause::ChangedHostKey | FailureCause::UnreadHost) =>
+        {
+            return why.help.clone();
+        }
+        Err(_) => return Vec::new(),
+    };
+
+    let lacks_data = match fault.cause {
+        FailureCause::MissingData => fault.repairs.is_empty(),
+        FailureCause::EmptyData => true,
+        // A freshly installed package has started its own etcd.
+        FailureCause::OtherCluster => {
+            facts.data.is_unconfigured() && place.site.has_no_write() && place.member.is_some()
+        }
+        _ => false,
+    };
+    if lacks_data { ways_to_find_data(&place.site.host, facts) } else { Vec::new() }
 }
 
 /// Returns the hints to stop etcd on a host with foreign data, and to rename that data if necessary.

@@ -67,22 +67,7 @@ impl RemedyPlanner<'_> {
             _ if self.would_join_without_tls(place) => {
                 self.add_removal(finding, group, Hint::when("because its peer URL lacks TLS"));
             }
-            _ if place.probed.is_none() => {
-                let is_last = self.is_last_change(group);
-                if is_last {
-                    finding.help.extend(self.hosts_of_joins());
-                }
-                let edit = "power the host on; if it is gone permanently, put a new host into its entry in `members`";
-                let hint = if is_last {
-                    // Only the operator knows the new host.
-                    Hint::new(format!("{edit}, and apply the file{once}"))
-                        .run(HintSubcommand::Apply)
-                        .unchecked()
-                } else {
-                    Hint::new(format!("{edit}, and apply the file{once} with {BELOW}")).edits_file()
-                };
-                then(finding, &later, hint);
-            }
+            _ if place.probed.is_none() => self.add_new_host(finding, &later, group, once),
             _ if !is_serving
                 && first.cause == FailureCause::MissingData
                 && group.iter().all(|(place, _)| self.is_moved(place)) =>
@@ -101,6 +86,40 @@ impl RemedyPlanner<'_> {
                 self.add_change(finding, &mut later, group, &step);
             }
         }
+    }
+
+    /// Adds the hints for hosts that were not read: bring them back, or else replace them.
+    fn add_new_host(
+        &self,
+        finding: &mut Finding,
+        later: &ProjectedCluster,
+        group: &HostFaultSlice<'_>,
+        once: &str,
+    ) {
+        let is_last = self.is_last_change(group);
+        if is_last {
+            finding.help.extend(self.hosts_of_joins());
+        }
+
+        let is_in_file = group.iter().any(|(place, _)| place.site.entry.is_some());
+        let needs_edit = is_in_file || !self.outage.file.exists;
+        let edit = if needs_edit { "put a new host into its entry in `members`, and " } else { "" };
+        let below = if is_last { String::new() } else { format!(" with {BELOW}") };
+        let words = format!("{edit}apply the file{once}{below}");
+        let finish = |hint: Hint| {
+            // Only the operator knows the new host.
+            if is_last { hint.run(HintSubcommand::Apply).unchecked() } else { hint.edits_file() }
+        };
+
+        if group.iter().all(|(_, fault)| fault.cause == FailureCause::UnseenHost) {
+            let hint = Hint::new(format!("power the host on; if it is gone permanently, {words}"));
+            return then(finding, later, finish(hint));
+        }
+        then(finding, later, Hint::new("run this command again"));
+        later.offer(
+            finding,
+            finish(Hint::alternative("if the host is gone permanently").say(words)),
+        );
     }
 
     /// Adds the hint for a membership change. No member can join while a voter is dead, so one command makes all
@@ -224,7 +243,7 @@ impl RemedyPlanner<'_> {
         }
 
         if self.projected.obstacles(&HintSubcommand::Recover.into()).is_empty()
-            && first.cause != FailureCause::UnseenHost
+            && !first.cause.is_of_unread_host()
         {
             return then(
                 finding,
@@ -235,15 +254,28 @@ impl RemedyPlanner<'_> {
 
         let command =
             HintSubcommand::Recover.with(self.projected.without_data().iter().map(HintFlag::lost));
-        let unseen = self.all.iter().filter(|(_, fault)| fault.cause == FailureCause::UnseenHost);
-        let unseen: Vec<_> = unseen.map(|(place, _)| &place.name).collect();
-        if unseen.is_empty() {
+        let unread: Vec<_> =
+            self.all.iter().filter(|(_, it)| it.cause.is_of_unread_host()).collect();
+        if unread.is_empty() {
             let hint = Hint::new("plan the recovery, without the members whose data was not found");
             return then(finding, &self.projected, hint.run(command));
         }
 
-        finding.help.push(format!("power the host of {} on, if you can", listed(&unseen)).into());
-        let hint = Hint::when(format!("only if you have lost {} permanently", them(&unseen)));
+        if matches!(first.cause, FailureCause::ChangedHostKey | FailureCause::UnreadHost) {
+            finding.help.push(Hint::new("run this command again").next().into());
+        }
+        let off = unread.iter().filter(|(_, fault)| fault.cause == FailureCause::UnseenHost);
+        let off: Vec<_> = off.map(|(place, _)| &place.name).collect();
+        if !off.is_empty() {
+            finding.help.push(format!("power the host of {} on, if you can", listed(&off)).into());
+        }
+
+        let lost = if off.len() == unread.len() {
+            them(&off).to_owned()
+        } else {
+            listed(unread.iter().map(|(place, _)| &place.name))
+        };
+        let hint = Hint::when(format!("only if you have lost {lost} permanently"));
         self.projected.offer(finding, hint.say("plan a recovery").run(command));
     }
 
@@ -343,7 +375,7 @@ impl RemedyPlanner<'_> {
     }
 
     /// Returns the members' names for a hint, or "it" or "them" if they are all the members with a fault.
-    fn them(&self, members: &[&(&DiagnosedHost<'_>, MemberFault)]) -> String {
+    pub(super) fn them(&self, members: &[&(&DiagnosedHost<'_>, MemberFault)]) -> String {
         if members.len() == self.all.len() {
             return them(members).to_owned();
         }

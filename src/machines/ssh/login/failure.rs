@@ -2,6 +2,8 @@
 
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding};
+use crate::base::help::StockHint;
+use crate::base::text::Text;
 use crate::machines::ssh::login::SshDestination;
 use crate::machines::ssh::shell::{SSH_FAILED, ShellFailure};
 
@@ -9,11 +11,11 @@ use crate::machines::ssh::shell::{SSH_FAILED, ShellFailure};
 struct KnownLoginFailure {
     signs: &'static [&'static str],
     problem: &'static str,
-    help: fn(login: &str) -> String,
+    help: fn(login: &str) -> Text,
 }
 
 /// The known failures of ssh. The first match wins.
-const OF_SSH: [KnownLoginFailure; 8] = [
+const OF_SSH: [KnownLoginFailure; 7] = [
     KnownLoginFailure {
         signs: &["Can't open user config file"],
         problem: "ssh cannot read its configuration file",
@@ -22,16 +24,9 @@ const OF_SSH: [KnownLoginFailure; 8] = [
         },
     },
     KnownLoginFailure {
-        signs: &["Offending "],
-        problem: "its host key has changed",
-        help: |_| {
-            "if the host was reinstalled, delete that line of `known_hosts`; otherwise suspect a man-in-the-middle attack".into()
-        },
-    },
-    KnownLoginFailure {
         signs: &["Host key verification failed"],
         problem: "its host key is unknown",
-        help: |login| format!("compare the key and accept it once: `ssh {login}`"),
+        help: |login| format!("compare the key and accept it once: `ssh {login}`").into(),
     },
     KnownLoginFailure {
         signs: &["Could not resolve hostname"],
@@ -43,14 +38,12 @@ const OF_SSH: [KnownLoginFailure; 8] = [
     KnownLoginFailure {
         signs: &["Connection refused"],
         problem: "nothing listens on its ssh port",
-        help: |login| format!("check whether sshd is running: `ssh -v {login}`"),
+        help: |login| format!("check whether sshd is running: `ssh -v {login}`").into(),
     },
     KnownLoginFailure {
         signs: &["timed out", "No route to host"],
         problem: "it does not answer",
-        help: |_| {
-            "check that the host is up and that no firewall blocks ssh; if the host is only slow, raise `ConnectTimeout`".into()
-        },
+        help: |_| StockHint::CheckHostIsUp.into(),
     },
     KnownLoginFailure {
         signs: &["Network is unreachable"],
@@ -58,7 +51,7 @@ const OF_SSH: [KnownLoginFailure; 8] = [
         help: |login| {
             format!(
                 "if it is behind a jump host, give it a `ProxyJump` in your ssh configuration, and try `ssh {login}`"
-            )
+            ).into()
         },
     },
     KnownLoginFailure {
@@ -67,7 +60,7 @@ const OF_SSH: [KnownLoginFailure; 8] = [
         help: |login| {
             format!(
                 "try to log in manually: `ssh -v {login}`; if ssh prompts for input, use ssh-agent or keep a `ControlMaster` open"
-            )
+            ).into()
         },
     },
 ];
@@ -170,7 +163,8 @@ impl SshDestination {
                     ""
                 };
                 return no_shell("it does not answer")
-                    .detail(format!("waited for {}{through}", TimeSpan::rounded(limit)));
+                    .detail(format!("waited for {}{through}", TimeSpan::rounded(limit)))
+                    .help(StockHint::CheckHostIsUp);
             }
         };
 
@@ -180,7 +174,14 @@ impl SshDestination {
         {
             let problem = format!("its jump host `{jump}` failed, or cannot reach the host");
             let help = format!("try to log in manually: `ssh -v {login}`");
-            return cannot_work(host, &problem).details(stderr).help(help);
+            let failure = cannot_work(host, &problem).details(stderr);
+            return failure.help(help).help(StockHint::CheckHostIsUp);
+        }
+
+        if status == SSH_FAILED
+            && let Some(changed) = changed_host_key(host, &login, &stderr)
+        {
+            return changed;
         }
 
         let known = if status == SSH_FAILED { OF_SSH.as_slice() } else { OF_SUDO.as_slice() };
@@ -197,6 +198,64 @@ impl SshDestination {
     }
 }
 
+/// Recognizes a host key that differs from the known one. The host may have been reinstalled, or another machine may
+/// answer at its address, and only the operator can tell which.
+fn changed_host_key(host: &str, login: &str, stderr: &[String]) -> Option<Finding> {
+    let known = line_with(stderr, &["Offending "])?;
+    let fingerprint = stderr.iter().find(|line| line.starts_with("SHA256:"));
+    let fingerprint =
+        fingerprint.map(|it| format!("the new key is `{}`", it.trim_end_matches('.')));
+
+    let file = known.split_once(" in ").and_then(|(_, place)| Some(place.rsplit_once(':')?.0));
+    let name = stderr
+        .iter()
+        .find_map(|line| Some(line.split_once("ost key for ")?.1.split_once(" has changed")?.0));
+    let forget = match file.zip(name) {
+        Some((file, name)) => {
+            format!(
+                "delete the old key: `{}`",
+                shell_words::join(["ssh-keygen", "-f", file, "-R", name])
+            )
+        }
+        None => "delete that line of `known_hosts`".to_owned(),
+    };
+
+    Some(
+        cannot_work(host, "its host key has changed")
+            .details(fingerprint)
+            .detail(known)
+            .detail("the host was reinstalled, another machine has its address, or the connection is being intercepted")
+            .help(StockHint::VerifyHostKey)
+            .help(format!("only if the key is right, {forget}"))
+            .help(format!("then accept the new key: `ssh {login} true`")),
+    )
+}
+
 fn line_with<'a>(stderr: &'a [String], signs: &[&str]) -> Option<&'a String> {
     stderr.iter().find(|line| signs.iter().any(|sign| line.contains(sign)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_changed_host_key_is_verified_before_it_is_replaced() {
+        let stderr = [
+            "The fingerprint for the ED25519 key sent by the remote host is",
+            "SHA256:4Fq0.",
+            "Offending ED25519 key in /home/my ops/known_hosts:3",
+            "Host key for [h3]:2222 has changed and you have requested strict checking.",
+            "Host key verification failed.",
+        ];
+        let told = changed_host_key("h3", "-l ops h3", &stderr.map(str::to_owned)).unwrap();
+        let told = told.to_string();
+        let steps = [
+            "the new key is `SHA256:4Fq0`",
+            "verify the new key",
+            "`ssh-keygen -f '/home/my ops/known_hosts' -R '[h3]:2222'`",
+            "`ssh -l ops h3 true`",
+        ];
+        assert!(steps.map(|words| told.find(words).expect(&told)).is_sorted(), "{told}");
+    }
 }
