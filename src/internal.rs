@@ -2,7 +2,7 @@
 
 pub use crate::apply::run::{Run, RunObservation};
 pub use crate::apply::run_loop::{RunEnvironment, run_plan};
-pub use crate::diagnosis::outage::{HostEvidence, host_problems};
+pub use crate::diagnosis::outage::{HostEvidence, host_findings, host_problems};
 pub use crate::diagnosis::unfinished::{LocalRun, UnfinishedApply};
 pub use crate::diagnosis::{diagnose, large_wal, members_differ};
 pub use crate::etcd::lock::LOCK_IS_LOST;

@@ -268,6 +268,13 @@ impl Machines {
         reports.into_iter().map(|report| self.without_secrets(report)).collect()
     }
 
+    /// Like `examine`, but checks each host with its own settings, and not with those that a plan would write.
+    pub(crate) async fn diagnose(&self, live: &Observation) -> Vec<HostReport> {
+        let HostDriver::Ssh(ssh) = &self.driver else { return self.examine(live).await };
+        let reports = Box::pin(ssh.diagnose(live)).await;
+        reports.into_iter().map(|report| self.without_secrets(report)).collect()
+    }
+
     /// Reports the current state of the host on which a job has started a member, if the driver can see it.
     pub(crate) async fn report(&self, start: &HostJob, live: &Observation) -> Option<HostReport> {
         let report = match &self.driver {

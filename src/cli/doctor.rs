@@ -24,6 +24,7 @@ use crate::diagnosis::{
 };
 use crate::etcd::{Cluster, backup_source, with_needed_role};
 use crate::evidence::examination::Examination;
+use crate::evidence::hosts::unchecked;
 use crate::evidence::keyspace::Keyspace;
 use crate::evidence::recording::Evidence;
 use crate::gather::look::{START, explain_silence, look_and_tell};
@@ -88,7 +89,7 @@ async fn of_cluster(args: &DoctorArgs, console: Console) -> Result<DoctorReport,
                 ));
             }
 
-            let examined = source.examine(None).await?;
+            let examined = source.examine_unanswered(cluster.as_ref().ok(), &why).await?;
             let apply = unfinished::on_hosts(wanted, &examined);
             let (mut verdict, evidence) =
                 (examined.verdict(&Evidence::default()), examined.evidence);
@@ -101,7 +102,13 @@ async fn of_cluster(args: &DoctorArgs, console: Console) -> Result<DoctorReport,
 
             let is_seen = evidence.reports.iter().any(|report| report.last_start.is_some());
             if !is_seen || !(verdict.has_a_cause || apply.exists()) {
-                return Err(unfinished::explain(why, wanted));
+                // The hosts show no cause, but what they do show may still lead to it.
+                let failures = evidence.reports.iter().filter_map(|it| it.site.facts().err());
+                let risks = verdict.risks.into_iter().map(Finding::into_warning);
+                let mut notes: Vec<_> =
+                    if is_seen { risks.collect() } else { failures.map(unchecked).collect() };
+                notes.retain(|note| !note.is_among(&why) && (is_seen || login.hosts));
+                return Err([unfinished::explain(why, wanted), notes].concat());
             }
 
             apply.overrule(&mut verdict);

@@ -2,9 +2,11 @@
 //! members run on this machine.
 
 use std::collections::BTreeSet;
+use std::env;
 use std::path::{Path, absolute};
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::StockHint;
 use crate::base::url::{Url, Urls};
 use crate::cli::args::HostLoginFlags;
 use crate::cli::console::Console;
@@ -12,7 +14,8 @@ use crate::cli::file::{self, LoadedTopology};
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::diagnosis::outage::{HostEvidence, HostVerdict, RemedyPlanInput};
-use crate::evidence::hosts::{MemberSite, MemberSites, StoredCluster};
+use crate::etcd::Cluster;
+use crate::evidence::hosts::{MemberSite, MemberSites, RejectedClient, StoredCluster};
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::settings_record::SettingsBase;
 use crate::machines::{DiscoveredRoute, Machines};
@@ -45,15 +48,36 @@ pub(super) struct ExaminedHosts {
 
 impl ExaminedHosts {
     pub(super) fn verdict(&self, evidence: &Evidence) -> HostVerdict {
-        self.evidence.verdict(RemedyPlanInput {
-            topology: &self.topology,
-            exists: self.has_file,
-            evidence,
-        })
+        let file = RemedyPlanInput { topology: &self.topology, exists: self.has_file, evidence };
+        let mut verdict = self.evidence.verdict(file);
+        if env::var_os("ETCDPLAN_HOST_PROGRAM").is_some_and(|program| !program.is_empty()) {
+            verdict.risks.retain(|risk| !risk.is(Code::HostCannotRunEtcdplan));
+        }
+        verdict
     }
 }
 
 impl HostSource<'_> {
+    /// Reads the hosts of a cluster in which no member answers. `why` has the errors of the connections.
+    pub(super) async fn examine_unanswered(
+        self,
+        cluster: Option<&Cluster>,
+        why: &[Finding],
+    ) -> Result<ExaminedHosts, Finding> {
+        let mut examined = self.examine(None).await?;
+        let mut hints = why.iter().flat_map(|finding| &finding.help).map(StockHint::stored_as);
+        if hints.any(|hint| hint == Some(StockHint::NameTrustedCertificate)) {
+            // There is no client if etcd has rejected every certificate that was read from a host.
+            examined.evidence.rejected_client = match cluster {
+                Some(cluster) => {
+                    cluster.client_certificate().map(|it| RejectedClient::Own(it.into()))
+                }
+                None => Some(RejectedClient::OfHosts),
+            };
+        }
+        Ok(examined)
+    }
+
     /// Reads the hosts. Without a topology file, also derives the topology that `adopt` would write.
     pub(super) async fn examine(
         self,
@@ -62,8 +86,11 @@ impl HostSource<'_> {
         let mut known = self.known_members(live);
         let read = async |known: &Observation| {
             let (topology, machines) = self.machines(live, known)?;
-            let reports = machines.examine(live.unwrap_or(&Observation::default())).await;
-            Ok::<_, Finding>((topology, HostEvidence { live: live.cloned(), reports }))
+            let reports = machines.diagnose(live.unwrap_or(&Observation::default())).await;
+            Ok::<_, Finding>((
+                topology,
+                HostEvidence { live: live.cloned(), reports, rejected_client: None },
+            ))
         };
         let (mut probed, mut evidence) = Box::pin(read(&known)).await?;
 
@@ -132,9 +159,10 @@ impl HostSource<'_> {
             });
         }
 
-        // The hosts are judged by their own settings, and not by those that a plan would write.
-        topology.members.iter_mut().for_each(|entry| entry.host.env.clear());
-        if topology.driver.kind != DriverKind::Process {
+        if topology.driver.kind == DriverKind::Process {
+            // The members are judged by their own settings, and not by those that a plan would write.
+            topology.members.iter_mut().for_each(|entry| entry.host.env.clear());
+        } else {
             let ssh = Some(ssh_settings(self.login, &topology)?);
             topology.driver = Driver { kind: DriverKind::Ssh, ssh, exec: None, process: None };
         }

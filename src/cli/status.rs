@@ -1,6 +1,5 @@
 //! `etcdplan status`: members, health, and how many more may fail.
 
-use std::env;
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
@@ -63,7 +62,8 @@ pub(super) fn run(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec
         };
         let mut status = match examined {
             Err(mut why) if login.hosts && why.iter().all(hosts::may_be_outage) => {
-                let examined = source.examine(None).await?;
+                let examined =
+                    source.examine_unanswered(cluster.as_ref().ok().copied(), &why).await?;
                 let apply = unfinished::on_hosts(wanted, &examined);
                 let (mut verdict, evidence) =
                     (examined.verdict(&Evidence::default()), examined.evidence);
@@ -261,9 +261,6 @@ fn warn_of_hosts(hosts: &[HostStatus], risks: Vec<Finding>, console: Console) {
     let mut warnings = HostStatus::warnings(hosts);
     let risks = risks.into_iter().map(Finding::into_warning);
     warnings.extend(risks.filter(|risk| !warnings.contains(risk)).collect::<Vec<_>>());
-    if env::var_os("ETCDPLAN_HOST_PROGRAM").is_some_and(|program| !program.is_empty()) {
-        warnings.retain(|warning| !warning.is(Code::HostCannotRunEtcdplan));
-    }
     console.report(&warnings);
 }
 

@@ -4,6 +4,7 @@
 mod callers;
 mod crash;
 mod crash_loop;
+mod differences;
 mod fault;
 mod last_words;
 mod log_patterns;
@@ -13,6 +14,7 @@ mod next_start;
 mod place;
 mod projected_cluster;
 mod remedy;
+mod replaced_ca;
 mod split;
 mod unfinished_change;
 mod unused_data;
@@ -23,7 +25,8 @@ use crate::base::finding::{Code, Finding, Severity};
 use crate::cluster::member::{ClusterId, Health, MemberId};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::hosts::{
-    EtcdProcessState, HostReport, MemberSite, MemberSites, SiteProbeResult, WalOwner,
+    EtcdProcessState, HostReport, MemberSite, MemberSites, RejectedClient, SiteProbeResult,
+    WalOwner,
 };
 use crate::evidence::recording::Evidence;
 use crate::plan::job::Job;
@@ -42,6 +45,9 @@ pub struct HostEvidence {
     /// The observation, or `None` if there is none, as when no member answers.
     pub(crate) live: Option<Observation>,
     pub(crate) reports: Vec<HostReport>,
+    /// The certificate of this client, if no member answers and some reject it.
+    #[serde(default, rename = "rejectedClient", skip_serializing_if = "Option::is_none")]
+    pub(crate) rejected_client: Option<RejectedClient>,
 }
 
 /// The diagnosis of the hosts: current incidents, and future risks.
@@ -76,6 +82,7 @@ struct OutageContext<'a> {
     file: RemedyPlanInput<'a>,
     reports: &'a [HostReport],
     live: Option<&'a Observation>,
+    rejected_client: Option<&'a RejectedClient>,
     cluster: Option<ClusterId>,
     /// The reference host: its data counts as the cluster's, and all other data is compared with it.
     anchor: Option<&'a MemberSite>,
@@ -95,8 +102,16 @@ impl HostEvidence {
     pub(crate) fn verdict(&self, file: RemedyPlanInput<'_>) -> HostVerdict {
         let evidence = self.with_unread_joins(file.topology).without_copies();
         let outage = OutageContext::new(&evidence, file);
-        let (mut faults, waiting) = outage.faults();
+        let (mut faults, mut waiting) = outage.faults();
         let crash_loops = outage.report_crash_loops(&mut faults);
+
+        // A replaced CA also explains why the members that have already loaded it do not serve, and keeps out any
+        // member that is started.
+        let replaced_ca = outage.replaced_ca(&faults);
+        let is_ca_outage = replaced_ca.is_some() && !faults.is_empty();
+        if is_ca_outage {
+            waiting.extend(faults.extract_if(.., |(_, fault)| fault.is_vague()));
+        }
 
         let known =
             faults.iter().filter(|(_, fault)| !fault.runs || fault.cause != FailureCause::Unknown);
@@ -104,8 +119,9 @@ impl HostEvidence {
             .chain(&waiting)
             .filter_map(|(place, _)| Some(place.member.as_ref()?.id))
             .collect();
-        let has_a_cause =
-            !crash_loops.is_empty() || faults.iter().any(|(_, fault)| !fault.is_vague());
+        let has_a_cause = is_ca_outage
+            || !crash_loops.is_empty()
+            || faults.iter().any(|(_, fault)| !fault.is_vague());
 
         let stopped = self.sites().stopped_api_servers().into_iter();
         let mut risks: Vec<_> = stopped
@@ -118,8 +134,11 @@ impl HostEvidence {
             return HostVerdict { incidents: vec![split], has_a_cause, explained, risks };
         }
 
-        let is_quiet =
-            |place: &&DiagnosedHost<'_>| faults.iter().all(|(other, _)| other.site != place.site);
+        // If no member answers and no cause is known, the fault may well be this client's.
+        let is_quiet = |place: &&DiagnosedHost<'_>| {
+            (outage.live.is_none() && !has_a_cause)
+                || faults.iter().all(|(other, _)| other.site != place.site)
+        };
         risks.extend(outage.risks(&outage.places.iter().filter(is_quiet).collect::<Vec<_>>()));
         risks.extend(outage.missing_member());
         risks.extend(outage.never_clustered());
@@ -128,7 +147,16 @@ impl HostEvidence {
         risks.extend(outage.rejected_clients());
 
         let mut incidents = outage.incidents(faults);
+        match replaced_ca {
+            Some(found) if is_ca_outage => incidents.insert(0, found.into_incident()),
+            Some(found) => risks.insert(0, found.finding),
+            None => {}
+        }
         incidents.splice(0..0, outage.unused_data());
+
+        let is_calm = incidents.is_empty() && !risks.iter().any(super::needs_action);
+        risks.extend(outage.differences(is_calm));
+        risks.extend(outage.missing_programs());
         HostVerdict { incidents, has_a_cause, explained, risks }
     }
 
@@ -177,15 +205,19 @@ impl HostEvidence {
                 last_start: None,
             }
         });
-        Self {
-            live: self.live.clone(),
-            reports: self.reports.iter().cloned().chain(reports).collect(),
-        }
+        let mut all = self.clone();
+        all.reports.extend(reports);
+        all
     }
 }
 
 /// Returns the incidents and certain risks that `doctor --hosts` finds on the hosts. Used by tests.
 pub fn host_problems(evidence: &HostEvidence, topology: &Topology) -> Vec<Finding> {
+    host_findings(evidence, topology).into_iter().filter(super::needs_action).collect()
+}
+
+/// Returns all that `doctor --hosts` finds on the hosts, including the notes. Used by tests.
+pub fn host_findings(evidence: &HostEvidence, topology: &Topology) -> Vec<Finding> {
     let file = RemedyPlanInput {
         topology: &topology.clone().into(),
         exists: true,
@@ -193,9 +225,8 @@ pub fn host_problems(evidence: &HostEvidence, topology: &Topology) -> Vec<Findin
     };
 
     let HostVerdict { incidents, risks, .. } = evidence.verdict(file);
-    let certain = risks.into_iter().filter(super::needs_action);
     let mut all: Vec<_> =
-        incidents.into_iter().map(|incident| incident.finding).chain(certain).collect();
+        incidents.into_iter().map(|incident| incident.finding).chain(risks).collect();
     evidence.sites().adapt_help(&mut all);
     all
 }
@@ -254,7 +285,12 @@ impl<'a> OutageContext<'a> {
                 && answering.all(|site| anchor.is_some_and(|it| it.is_apart_from(site, &[])))
         };
         let live = live.filter(|live| Some(live.cluster_id) == cluster && !is_stale(live));
-        Self { is_contested, ..Self::of_cluster(&evidence.reports, file, live, cluster, anchor) }
+        let rejected_client = evidence.rejected_client.as_ref();
+        Self {
+            is_contested,
+            rejected_client,
+            ..Self::of_cluster(&evidence.reports, file, live, cluster, anchor)
+        }
     }
 
     /// Returns a view of the same hosts in which the data on `anchor` counts as the cluster's.
@@ -302,7 +338,17 @@ impl<'a> OutageContext<'a> {
         }
         members.sort_by_key(|member| member.id);
 
-        Self { file, reports, live, cluster, anchor, is_contested: false, places, members }
+        Self {
+            file,
+            reports,
+            live,
+            rejected_client: None,
+            cluster,
+            anchor,
+            is_contested: false,
+            places,
+            members,
+        }
     }
 
     fn has_quorum(&self) -> bool {

@@ -37,6 +37,13 @@ const WAIT: (Duration, Duration) = (Duration::from_millis(3), timeouts::CONNECT)
 const MAX_AGE: Duration = Duration::from_secs(60);
 
 impl Cluster {
+    /// Returns the certificate that this client shows, followed by the CAs in its file.
+    pub(crate) fn client_certificate(&self) -> Option<Certificate> {
+        let connector = self.connector();
+        let (own, following) = connector.tls.own.split_first()?;
+        Some(Certificate { following: following.to_vec(), ..own.clone() })
+    }
+
     /// Collects the certificates of a cluster. `took` is the duration of the last observation, and sets the
     /// connection timeout: an observation takes at least five round trips, and a connection needs one.
     pub(crate) async fn certificates(

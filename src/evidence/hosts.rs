@@ -5,9 +5,11 @@ mod api_certificate;
 mod api_server;
 mod boot;
 mod certificate;
+mod changed_files;
 mod changes;
 mod container;
 mod crashes;
+mod differences;
 mod disks;
 mod drift;
 mod facts;
@@ -18,6 +20,7 @@ mod last_start;
 mod own_writes;
 mod readiness;
 mod relocation;
+mod restore_tools;
 mod selinux;
 mod stored_members;
 mod supervisor;
@@ -34,11 +37,13 @@ use crate::cluster::member::{MemberId, Name};
 pub use api_server::{ApiReadiness, ApiServer, ControlPlane};
 pub(crate) use boot::BootFacts;
 pub(crate) use certificate::{Certificate, CertificateParty};
+pub(crate) use changed_files::{RejectedClient, UntrustedAuthority, read_only_at_start};
 pub(crate) use changes::{MemberChanges, SettingChange};
 pub(crate) use container::{
     ComposeServiceRef, Container, ContainerRecreation, StandaloneContainer, UnsupportedContainer,
 };
 pub(crate) use crashes::{CRASH_WINDOW, Crash, CrashHistory, CrashLoop, ExitReason};
+pub(crate) use differences::HostDifference;
 pub(crate) use disks::{FileSystem, ListedMount, MountAtBoot};
 pub(crate) use drift::{MemberDrift, covers, has_other_scheme, listeners_of, variables};
 pub(crate) use facts::{
@@ -50,9 +55,10 @@ pub(crate) use kubespray::{KubesprayFile, MemberCertificate};
 pub use last_start::HostReport;
 pub(crate) use last_start::{EtcdProcessState, LastStart, OpenFiles, UnusedData};
 pub(crate) use readiness::{
-    CheckedKeyPair, FileState, HostReadiness, ListeningSocket, PeerReachability, RejectedSettings,
-    image_version,
+    ChangedFile, CheckedKeyPair, EtcdTool, EtcdTools, FileChange, FileState, HostReadiness,
+    ListeningSocket, PeerReachability, RejectedSettings, image_version,
 };
+pub(crate) use restore_tools::RestoreNeeds;
 pub(crate) use selinux::{FileAccess, Selinux, SelinuxDenial};
 pub(crate) use stored_members::{StoredCluster, StoredMembers, advertised_client_urls};
 pub(crate) use supervisor::{EtcdStarter, Kubelet, ManifestState, SupervisingUnit, Supervisor};

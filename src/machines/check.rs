@@ -127,6 +127,9 @@ impl Machines {
             && ready.iter().any(Job::starts)
         {
             findings.extend(process.check_etcd().err());
+            for job in &ready {
+                findings.extend(process.check_restore(job, None).await.err());
+            }
         }
         findings.extend(check_key_pairs(plan, &ready));
         if let HostDriver::Process(process) = &self.driver {

@@ -193,7 +193,12 @@ impl SshDriver {
 
     /// Reports on the hosts of all members in the cluster or in the file, including each member's last start.
     pub(super) async fn examine(&self, live: &Observation) -> Vec<HostReport> {
-        probe::examine(&self.client, &self.topology, live).await
+        probe::examine(&self.client, &self.topology, live, ProbeDepth::LastStarts).await
+    }
+
+    /// Like `examine`, but checks each host with its own settings, and not with those that a plan would write.
+    pub(super) async fn diagnose(&self, live: &Observation) -> Vec<HostReport> {
+        probe::examine(&self.client, &self.topology, live, ProbeDepth::Diagnosis).await
     }
 
     /// Probes the host of one job afresh, and reports on it and on its member's last start.

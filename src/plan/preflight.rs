@@ -15,6 +15,7 @@ mod new_hosts;
 mod peers;
 pub(crate) mod reboots;
 mod removed_data;
+mod restore;
 mod retired_hosts;
 pub(crate) mod set_aside;
 mod side_effects;
@@ -200,6 +201,7 @@ pub(crate) fn review(
     }
 
     review.findings.extend(reviewer.of_moves(&review));
+    review.findings.extend(reviewer.of_restore(&review));
     review.findings.extend(review.setting_problems.findings(invalid_settings::warning));
     review.findings.extend(reviewer.of_installer(&review.settings));
     review.findings.extend(reviewer.of_generated_files(&review.settings));

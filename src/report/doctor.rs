@@ -232,9 +232,9 @@ impl DoctorReport {
         blocks.extend(self.problems().map(|problem| text::finding("Problem: ", problem)));
         match depth {
             Depth::Normal => {
-                let (apply, notes): (Vec<_>, Vec<_>) =
-                    self.warnings.iter().partition(|it| is_apply(it));
-                blocks.extend(apply.iter().map(|note| text::finding("Note: ", note)));
+                let (in_full, notes): (Vec<_>, Vec<_>) =
+                    self.warnings.iter().partition(|it| is_apply(it) || is_host_difference(it));
+                blocks.extend(in_full.iter().map(|note| text::finding("Note: ", note)));
                 blocks.push(notes.iter().map(|note| in_one_line("Note: ", note)).collect());
             }
             Depth::Verbose => {
@@ -294,8 +294,10 @@ impl DoctorReport {
         };
         let (related, others): (Vec<_>, Vec<_>) =
             self.problems().skip(self.incidents()).partition(is_about_outage);
-        let (related_notes, notes): (Vec<_>, Vec<_>) =
-            self.warnings.iter().partition(is_about_outage);
+        let (related_notes, notes): (Vec<_>, Vec<_>) = self.warnings.iter().partition(|note| {
+            // The remedy for the outage also applies the file's settings.
+            is_about_outage(note) && !note.is(Code::SettingsDifferFromFile)
+        });
         blocks.extend(related.into_iter().map(|problem| text::finding("Problem: ", problem)));
         blocks.extend(related_notes.into_iter().map(|note| text::finding("Note: ", note)));
 
@@ -328,6 +330,9 @@ impl DoctorReport {
                 .any(|why| why.is(Code::EndpointsSpanClusters)) =>
             {
                 return " The members answer as different clusters.".to_owned();
+            }
+            None if self.hosts.iter().any(|hosts| hosts.rejected_client.is_some()) => {
+                return " No member accepts this client.".to_owned();
             }
             None if self.unanswered.is_some() => return " No members are responding.".to_owned(),
             None => return String::new(),
@@ -376,6 +381,15 @@ impl DoctorReport {
 
 fn is_apply(finding: &Finding) -> bool {
     finding.is(Code::UnfinishedApply)
+}
+
+/// Whether a note says how a host differs from the file or from its process. Only its details say what differs.
+fn is_host_difference(note: &Finding) -> bool {
+    note.is_any_of(&[
+        Code::SettingsDifferFromFile,
+        Code::SettingsPendingRestart,
+        Code::FileNotLoaded,
+    ])
 }
 
 fn joined(blocks: &[Vec<String>]) -> String {

@@ -32,6 +32,7 @@ mod familiar;
 mod flags;
 mod fleet;
 mod format1;
+mod host_differences;
 mod host_settings;
 mod laws;
 mod layers;

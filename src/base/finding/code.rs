@@ -395,6 +395,7 @@ codes! {
         "W0527" JoinStartsUnplannedUpgrade: Other,
         "W0528" JoinMayMissUpgrade: Other,
         "W0529" InstalledVersionDiffers: Other,
+        "W0530" FileNotLoaded: Other,
         "W0542" NewMemberUrlTaken: Other,
         "W0544" MayBeWrongCluster: Data,
         "W0550" HostKeyNotChecked: Other,
@@ -474,6 +475,7 @@ impl Code {
         Self::ForceNewClusterPending,
         Self::SettingsDifferFromFile,
         Self::SettingsPendingRestart,
+        Self::FileNotLoaded,
         Self::NextStartMayFail,
         Self::InstalledVersionDiffers,
     ];

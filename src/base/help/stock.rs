@@ -29,6 +29,7 @@ pub(crate) enum StockHint {
     Recover,
     LookElsewhere,
     NameKeyPair,
+    NameTrustedCertificate,
     RenewInPlace,
     RenewOnHost,
     RenewOnMember,
@@ -56,6 +57,9 @@ impl From<StockHint> for Text {
                 "if only this machine cannot reach the members: run the command elsewhere, or pass `--endpoints`",
             ).changes_flags(),
             StockHint::NameKeyPair => Hint::new("name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`"),
+            StockHint::NameTrustedCertificate => Hint::new(
+                "use a client certificate signed by a CA in the server's --trusted-ca-file: `--cert` and `--key`",
+            ),
             StockHint::RenewInPlace => Hint::new("renew the certificate at the same path: etcd reloads it at each TLS handshake"),
             StockHint::RenewOnHost => Hint::new("renew the certificate; if it is new, check the clock of the host"),
             StockHint::RenewOnMember => Hint::new("renew it on that member; if it should be valid, check this machine's clock"),

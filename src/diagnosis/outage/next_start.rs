@@ -37,9 +37,13 @@ impl OutageContext<'_> {
             }
             let Some(member) = self.on_host(place) else { continue };
             let lacking = member.lack_of_room();
-            for obstacle in
-                member.obstacles_to_a_boot().into_iter().chain(self.installed_version(place))
-            {
+            let mut obstacles = member.obstacles_to_a_boot();
+            obstacles.extend(self.installed_version(place));
+            if obstacles.iter().all(|obstacle| obstacle.cause != FailureCause::Program) {
+                findings.extend(Self::replaced_binary(place));
+            }
+
+            for obstacle in obstacles {
                 match obstacle.cause {
                     FailureCause::FullDisk if lacking.is_some() => {}
                     FailureCause::Network if has_crash_loop => {}

@@ -52,7 +52,7 @@ impl Tls {
         let refusal = |problem: &str| {
             Code::ClientCertificateRequired.error(format!("`{endpoint}` {problem}"))
         };
-        let help = "use a client certificate signed by a CA in the server's --trusted-ca-file: `--cert` and `--key`";
+        let help = StockHint::NameTrustedCertificate;
         let Some(own) = self.own.first() else {
             return refusal("requires a client certificate").help(help);
         };

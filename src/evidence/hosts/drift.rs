@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use crate::base::url::{Url, Urls};
-use crate::cluster::member::Name;
 use crate::config::{SettingName, SettingValues, StoredSettings};
 use crate::evidence::hosts::HostFacts;
 use crate::evidence::secret_values;
@@ -69,20 +68,13 @@ impl MemberDrift {
             from_file.extend(how.map(|how| (key, and_the_file(&how, &listeners.to_string()))));
         }
 
-        let edits =
-            stored.as_ref().zip(facts.running()).map(|(stored, running)| edits(stored, running));
         let mut pending = Vec::new();
-        for PendingSettingEdit { key, now, next } in edits.into_iter().flatten() {
+        for edit @ PendingSettingEdit { key, next, .. } in edits(facts) {
             if let Some(value) = own_field(entry, key).filter(|it| !key.is_same(Some(it), next)) {
                 let how = format!("its next start will use {}", shown(next));
                 from_file.insert(key.clone(), and_the_file(&how, &value));
-            } else if !wanted.contains_key(key)
-                && !from_file.contains_key(key)
-                && !is_only_for_joining(key)
-            {
-                let (now, next) = (shown(now), shown(next));
-                pending
-                    .push(format!("{key}: it runs with {now}, and its next start will use {next}"));
+            } else if !wanted.contains_key(key) && !from_file.contains_key(key) {
+                pending.push(edit.line());
             }
         }
 
@@ -99,7 +91,7 @@ impl MemberDrift {
             }
         }
 
-        if lines.len() < self.from_file.len() {
+        if self.has_unverified() {
             lines.push(
                 "the config file is newer than the process, so its settings are unverified"
                     .to_owned(),
@@ -108,8 +100,12 @@ impl MemberDrift {
         lines.into_iter()
     }
 
+    pub(super) fn has_unverified(&self) -> bool {
+        self.from_file.values().any(|drift| *drift == SettingDrift::Unverified)
+    }
+
     /// Returns the message of a finding about these differences.
-    pub(crate) fn headline(&self, member: &Name) -> String {
+    pub(crate) fn headline(&self, member: &str) -> String {
         let is_certain = self.from_file.values().any(|drift| *drift != SettingDrift::Unverified);
         let verb = if is_certain { "differ" } else { "may differ" };
         format!("the settings of {member} {verb} from the file")
@@ -198,22 +194,36 @@ pub(crate) fn has_other_scheme(present: &Url, wanted: &Urls) -> bool {
 }
 
 /// A stored setting that has changed since the process started.
+#[derive(Clone, Copy)]
 struct PendingSettingEdit<'a> {
     key: &'a SettingName,
     now: Option<&'a str>,
     next: Option<&'a str>,
 }
 
-/// Returns the etcd settings whose stored value differs from the running one.
-fn edits<'a>(
-    stored: &'a SettingValues,
-    running: &'a SettingValues,
-) -> impl Iterator<Item = PendingSettingEdit<'a>> {
-    let only_running = running.keys().filter(|key| !stored.contains_key(*key));
-    stored.keys().chain(only_running).filter(|key| key.flag().is_some()).filter_map(move |key| {
-        let [next, now] = [stored, running].map(|values| values.get(key).map(String::as_str));
-        (!key.is_same(now, next)).then_some(PendingSettingEdit { key, now, next })
-    })
+impl PendingSettingEdit<'_> {
+    fn line(self) -> String {
+        let (key, now, next) = (self.key, shown(self.now), shown(self.next));
+        format!("{key}: it runs with {now}, and its next start will use {next}")
+    }
+}
+
+/// Returns a line for each difference between the stored and the running settings.
+pub(super) fn pending_edits(facts: &HostFacts) -> Vec<String> {
+    edits(facts).into_iter().map(PendingSettingEdit::line).collect()
+}
+
+/// Returns the etcd settings whose stored value differs from the running one, and would take effect at a restart.
+fn edits(facts: &HostFacts) -> Vec<PendingSettingEdit<'_>> {
+    let Some((stored, running)) = facts.stored.as_ref().zip(facts.running()) else {
+        return Vec::new();
+    };
+    let only_running = running.keys().filter(|key| !stored.settings.contains_key(*key));
+    let keys = stored.settings.keys().chain(only_running);
+    let edits = keys.filter(|key| key.flag().is_some() && !is_only_for_joining(key)).map(|key| {
+        PendingSettingEdit { key, now: running.get(key).map(String::as_str), next: stored.get(key) }
+    });
+    edits.filter(|edit| !edit.key.is_same(edit.now, edit.next)).collect()
 }
 
 /// Whether etcd ignores a setting once its member has data. Installers rewrite these whenever their inventory changes.

@@ -1,7 +1,6 @@
 //! How a member is installed on its host, and how a step changes that.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::env::consts::{ARCH, OS};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -9,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::base::json::is_default;
-use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::op::Op;
 use crate::cluster::survey::ListedMember;
@@ -493,28 +491,6 @@ impl HostFacts {
         let Some(container) = self.supervisor.container() else { return false };
         let is_active = self.process.is_some() || is_restarting;
         is_active && container.published_ports.contains(&listener.port)
-    }
-
-    /// Warns before an outage that the host lacks the `etcdutl` that a restore needs. Up to 3.5, etcdctl can restore
-    /// too.
-    pub(crate) fn lacks_etcdutl(&self, host: &str) -> Option<Finding> {
-        let is_needed = self.readiness.version >= Some(Version::new(3, 6, 0));
-        (is_needed && self.readiness.lacks_etcdutl).then(|| {
-            Code::HostLacksEtcdutl
-                .warning(format!("`{host}` has no `etcdutl`, which a recovery needs"))
-                .help("install it in `/usr/local/bin` on that host, in the same version as etcd")
-        })
-    }
-
-    /// Warns that a recovery could not run this etcdplan on the host.
-    pub(crate) fn lacks_host_program(&self, host: &str) -> Option<Finding> {
-        let needed = self.readiness.helper_architecture.as_deref()?;
-        (OS != "linux" || ARCH != needed).then(|| {
-            let message = format!("this etcdplan cannot run on `{host}`, which a recovery needs");
-            Code::HostCannotRunEtcdplan.warning(message)
-                .detail(format!("it was built for {OS} on {ARCH}, and the host runs linux on {needed}"))
-                .help("get a build for that host before an outage, and name it in `ETCDPLAN_HOST_PROGRAM` or with `recover --host-program FILE`")
-        })
     }
 
     /// Returns the stored settings, or else those of the process.

@@ -40,6 +40,9 @@ pub(crate) struct HostReadiness {
     /// Whether no etcdutl was found for the etcd that runs.
     #[serde(skip_serializing_if = "is_default")]
     pub lacks_etcdutl: bool,
+    /// The programs that a restore can choose from. Absent unless a unit runs etcd without a container.
+    #[serde(skip_serializing_if = "is_default")]
+    pub tools: Option<EtcdTools>,
     /// The CPU that an uploaded etcdplan must be built for, as `uname -m` names it. Absent if the host has its own
     /// etcdplan.
     #[serde(skip_serializing_if = "is_default")]
@@ -88,6 +91,9 @@ pub(crate) struct HostReadiness {
     pub selinux: Selinux,
     /// The files that etcd reads, by their paths on the host.
     pub files: BTreeMap<String, FileState>,
+    /// The files that have changed since the running etcd read them, by their paths on the host.
+    #[serde(skip_serializing_if = "is_default")]
+    pub changed_files: BTreeMap<String, ChangedFile>,
     /// Whether each certificate matches its private key. Pairs that could not be checked are left out.
     #[serde(skip_serializing_if = "is_default")]
     pub key_pairs: Vec<CheckedKeyPair>,
@@ -159,6 +165,41 @@ pub(crate) enum FileState {
     /// The file is readable, and begins with this certificate.
     Certificate(Certificate),
 }
+
+/// A file that has changed since the member's process started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ChangedFile {
+    pub change: FileChange,
+    /// When the process started, in seconds since 1970.
+    pub process_start: i64,
+}
+
+/// The evidence that a file has changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum FileChange {
+    /// Only the file's inode is newer than the process, as after `mv` or `cp -p`, but also after `chown`.
+    Inode,
+    /// The file was written after the process started, possibly with the same content.
+    Written,
+    /// The process sees a copy with different content: a systemd credential, or a single file that is mounted into its
+    /// container.
+    OldCopy,
+}
+
+/// An etcd program found on a host, such as `etcd` or `etcdutl`.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct EtcdTool {
+    pub name: String,
+    pub path: String,
+    /// The version, or `None` if the program is a script or does not run.
+    pub version: Option<Version>,
+}
+
+/// etcd's programs on a host, in the order of preference.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct EtcdTools(pub Vec<EtcdTool>);
 
 /// A certificate and the key that etcd will load with it, by their paths on the host.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]

@@ -33,6 +33,9 @@ pub(crate) struct SupervisingUnit {
     /// Whether systemd refused to load the unit.
     #[serde(skip_serializing_if = "is_default")]
     pub is_rejected: bool,
+    /// Whether the unit was edited while etcd ran, and systemd has not read it since.
+    #[serde(skip_serializing_if = "is_default")]
+    pub needs_reload: bool,
     /// An environment file that the unit requires, and that does not exist.
     #[serde(skip_serializing_if = "is_default")]
     pub missing_file: Option<String>,

@@ -9,6 +9,7 @@
 
 mod api_server;
 mod boot;
+mod changed_files;
 mod containers;
 mod crashes;
 mod credentials;
@@ -65,7 +66,6 @@ pub(super) use boot::boot_id;
 pub(super) use credentials::{CredentialProbe, EtcdOnHost, kubeadm_certificates};
 pub(super) use installation::InstallationTemplate;
 pub(super) use peer_connections::peers_have_connected;
-pub(super) use recovery_questions::EtcdTool;
 pub(super) use target::ProbeTarget;
 
 /// The result of probing all hosts.
@@ -83,8 +83,10 @@ pub(super) enum ProbeDepth {
     Plan,
     /// For an apply: waits for every host.
     Run,
-    /// For a diagnosis: also reads how each member's last start went, and its recent crashes.
+    /// For a restore: also reads how each member's last start went, and its recent crashes.
     LastStarts,
+    /// For a diagnosis: like `LastStarts`, but checks each host with its own settings, without those in `host.env`.
+    Diagnosis,
 }
 
 /// How long to wait for a host that no step needs, after all needed hosts have answered.
@@ -117,8 +119,9 @@ pub(super) async fn examine(
     ssh: &SshClient,
     topology: &Topology,
     live: &Observation,
+    depth: ProbeDepth,
 ) -> Vec<HostReport> {
-    probe_all(ssh, topology, live, ProbeDepth::LastStarts).await.0
+    probe_all(ssh, topology, live, depth).await.0
 }
 
 async fn probe_all(
@@ -136,11 +139,12 @@ async fn probe_all(
     })
     .await;
 
-    let reads_last_starts = depth == ProbeDepth::LastStarts;
+    let reads_last_starts = matches!(depth, ProbeDepth::LastStarts | ProbeDepth::Diagnosis);
     let mut first_round = FirstProbeRound {
         topology,
         live,
         tries_clients: reads_last_starts,
+        ignores_env: depth == ProbeDepth::Diagnosis,
         hosts: MemberSites::default(),
         inheritable: BTreeMap::new(),
     };
@@ -275,7 +279,7 @@ impl<'a> ProbedHost<'a> {
         let may_have_etcd = !processes.is_empty()
             || installations.iter().any(Installation::is_for_etcd)
             || engines.is_up.values().any(|is_up| !is_up);
-        if may_have_etcd || self.tools(&[]).await?.iter().any(|tool| tool.name == "etcd") {
+        if may_have_etcd || self.tools(&[]).await?.0.iter().any(|tool| tool.name == "etcd") {
             return Ok(false);
         }
         Ok(self.data_in_usual_places().await?.is_empty())
@@ -343,6 +347,8 @@ struct FirstProbeRound<'a> {
     live: &'a Observation,
     /// Whether each host also connects to the client ports of the others.
     tries_clients: bool,
+    /// Whether the hosts are checked without the settings in `host.env`. The facts still show how those differ.
+    ignores_env: bool,
     hosts: MemberSites,
     /// The pod manifests and compose files that a new member can inherit, by host and supervisor name.
     inheritable: BTreeMap<(String, String), InstallationTemplate>,
@@ -411,7 +417,10 @@ impl FirstProbeRound<'_> {
         };
         facts.defaults.clone_from(&defaults);
 
-        let job = target.job(&facts, self.live);
+        let mut job = target.job(&facts, self.live);
+        if self.ignores_env {
+            job.entry.iter_mut().for_each(|entry| entry.host.env.clear());
+        }
         let wanted = StartSettings::new(&job, &facts, model.as_ref());
         let values = wanted.effective(&facts);
         // A host without any etcd may still have data in the directory that it inherits.

@@ -10,11 +10,11 @@ use crate::base::version::Version;
 use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
 use crate::config::SettingName;
-use crate::evidence::hosts::{DataState, Supervisor, WalOwner, image_version};
+use crate::evidence::hosts::{EtcdTools, RestoreNeeds, image_version};
 use crate::machines::data_owner::{self, WAL_SPACE};
 use crate::machines::script::ScriptInputs;
 use crate::machines::ssh::SshDriver;
-use crate::machines::ssh::probe::{EtcdTool, ProbedHost};
+use crate::machines::ssh::probe::ProbedHost;
 use crate::machines::ssh::script_runner::SshClient;
 use crate::machines::ssh::upload::{Upload, private_folder};
 use crate::plan::job::Job;
@@ -61,38 +61,21 @@ impl SshDriver {
         say: &mut Say<'_>,
     ) -> Result<ScriptInputs, Finding> {
         let mut host = ScriptInputs::probed(job, &probed.facts);
-        let (restored, from) = match job.op() {
-            Op::Restore { cluster, new_member, from, .. } => {
-                (Some(WalOwner { member: new_member, cluster }), from)
-            }
-            Op::ForceNewCluster { .. } => (None, &Origin::Log),
-            _ => return Ok(host),
-        };
-
-        let (data, in_place) = (&probed.facts.data, restored.is_none());
         let backup = BackupUpload::of_job(job, probed);
         host.backup = backup.as_ref().map(|backup| backup.to.clone());
-        if !in_place && data.state == DataState::Whole && data.owner == restored {
-            return Ok(host);
-        }
+        let Some(needs) = RestoreNeeds::of(job.op(), &probed.facts.data) else { return Ok(host) };
 
         let tools = self.tools(job, probed).await?;
-        let etcd = tools.iter().find(|tool| tool.name == "etcd" && tool.version.is_some());
-        if !in_place {
-            let found =
-                restorer(&tools, etcd).ok_or_else(|| missing_tool(probed, "etcdutl", &tools))?;
-            host.etcdutl = Some(found.path.clone());
-        }
-        if *from == Origin::Log {
-            host.etcd =
-                Some(etcd.ok_or_else(|| missing_tool(probed, "etcd", &tools))?.path.clone());
+        let programs = tools.select(needs, probed.host(), &probed.facts.supervisor)?;
+        (host.etcdutl, host.etcd) = (programs.restorer, programs.etcd);
+        if needs.etcd {
             host.etcdplan = Some(self.uploads.program(&self.client, probed).await?);
         }
 
         self.uploads.drain_notices().into_iter().for_each(&mut *say);
         if let Some(backup) = backup {
-            backup.send(&self.client, probed, etcd.and_then(|etcd| etcd.version), say).await?;
-        } else if !in_place {
+            backup.send(&self.client, probed, tools.etcd_version(), say).await?;
+        } else if needs.restorer {
             // The replay makes one copy of the database, and the restore makes another.
             let room = probed.room("").await?;
             check_free_space(probed, room.free, 2 * room.database + WAL_SPACE, say)?;
@@ -102,13 +85,9 @@ impl SshDriver {
     }
 
     /// Lists etcd's programs on the host. Those beside the unit's etcd, or from its image, come first.
-    async fn tools(&self, job: &Job, probed: &ProbedHost<'_>) -> Result<Vec<EtcdTool>, Finding> {
-        if let Some(unit) = probed.facts.supervisor.plain_unit()
-            && let Some(program) = unit.program.clone()
-        {
-            let real = probed.run(&["readlink", "-f", &program]).await?.unwrap_or_default();
-            let folders = [&program, &real].map(|path| path.rsplit_once('/').unwrap_or_default().0);
-            return probed.tools(&folders).await;
+    async fn tools(&self, job: &Job, probed: &ProbedHost<'_>) -> Result<EtcdTools, Finding> {
+        if let Some(tools) = probed.tools_of_unit().await? {
+            return Ok(tools);
         }
 
         let folder = private_folder(&self.client, probed.host(), 0).await?;
@@ -126,7 +105,7 @@ impl SshDriver {
         let minor =
             |version: Option<Version>| version.map(|version| (version.major, version.minor));
         let wanted = minor(image_version(&image));
-        tools.retain(|tool| {
+        tools.0.retain(|tool| {
             tool.name != "etcd" || wanted.is_none() || minor(tool.version) == wanted
         });
         Ok(tools)
@@ -187,50 +166,6 @@ impl<'a> BackupUpload<'a> {
     }
 }
 
-/// Chooses the program that restores a snapshot for this etcd: etcdctl up to 3.5, and etcdutl from 3.5 on. The
-/// programs of 3.4 and 3.5 write the same format.
-fn restorer<'t>(tools: &'t [EtcdTool], etcd: Option<&EtcdTool>) -> Option<&'t EtcdTool> {
-    let format = |version: Version| (version.major, version.minor.max(5));
-    let wanted = etcd.and_then(|etcd| etcd.version);
-    let fits = |tool: &&EtcdTool| {
-        let Some(version) = tool.version else { return false };
-        let restores =
-            tool.name == "etcdutl" || (tool.name == "etcdctl" && format(version) == (3, 5));
-        restores && wanted.is_none_or(|wanted| format(wanted) == format(version))
-    };
-
-    let is_other = |tool: &EtcdTool| {
-        tool.version.map(|version| version.minor) != wanted.map(|version| version.minor)
-    };
-    tools.iter().filter(fits).min_by_key(|tool| is_other(tool))
-}
-
-fn missing_tool(probed: &ProbedHost<'_>, program: &str, tools: &[EtcdTool]) -> Finding {
-    let found = tools.iter().map(|EtcdTool { path, version, .. }| match version {
-        Some(version) => format!("found: `{path}`, version {version}"),
-        None => format!("found: `{path}`, which is a script or does not run"),
-    });
-    let mut found: Vec<_> = found.collect();
-    found.dedup();
-
-    // A wrapper of that name must stay where it is.
-    let is_taken = tools
-        .iter()
-        .any(|tool| tool.version.is_none() && tool.path == format!("/usr/local/bin/{program}"));
-    let folder = if is_taken { "/opt/bin" } else { "/usr/local/bin" };
-    let places = match probed.facts.supervisor {
-        Supervisor::Kubelet(_) => "in its running container, in its image with `ctr`",
-        _ if probed.facts.supervisor.container().is_some() => "in its image",
-        _ => "beside its etcd",
-    };
-
-    Code::NotReadyForRestore
-        .refusal(format!("`{}` has no `{program}` for the restore", probed.host()))
-        .detail(format!("searched {places}, on `PATH` and in `/usr/local/bin`"))
-        .details(found)
-        .help(format!("install it in `{folder}` on that host, in the same version as etcd"))
-}
-
 fn check_free_space(
     probed: &ProbedHost<'_>,
     free: Option<u64>,
@@ -244,25 +179,4 @@ fn check_free_space(
         return Ok(());
     };
     data_owner::check_room_for_restore(host, path, free, needed)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_restorer_fits_etcd() {
-        let chosen = |found: &str| {
-            let tools = found.split(' ').map(|word| {
-                let (name, version) = word.split_once('@').unwrap();
-                EtcdTool { name: name.into(), path: word.into(), version: version.parse().ok() }
-            });
-            let tools: Vec<_> = tools.collect();
-            restorer(&tools, tools.first()).map(|tool| tool.path.clone()).unwrap_or_default()
-        };
-        assert_eq!(chosen("etcd@3.4.23 etcdutl@3.5.30 etcdctl@3.4.23"), "etcdctl@3.4.23");
-        assert_eq!(chosen("etcd@3.5.30 etcdutl@3.5.16 etcdctl@3.5.30"), "etcdutl@3.5.16");
-        assert_eq!(chosen("etcd@3.5.30 etcdutl@3.6.16 etcdctl@3.5.30"), "etcdctl@3.5.30");
-        assert_eq!(chosen("etcd@3.6.16 etcdutl@broken etcdutl@3.5.30 etcdctl@3.6.16"), "");
-    }
 }

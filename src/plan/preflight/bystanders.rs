@@ -1,13 +1,14 @@
 //! Checks of the hosts beyond the plan's steps: drift from the file, and anything that would break a member's next
 //! start.
 
+use std::slice;
+
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
-use crate::base::url::Urls;
 use crate::cluster::action::DataLocation;
 use crate::cluster::observation::LiveMember;
 use crate::config::SettingEffect;
-use crate::evidence::hosts::{HostFacts, MemberDrift, MemberSite, unchecked};
+use crate::evidence::hosts::{HostDifference, HostFacts, MemberSite, unchecked};
 use crate::plan::invalid_settings::ProblemsByMember;
 use crate::plan::job::Job;
 use crate::plan::preflight::PreflightChecker;
@@ -46,9 +47,11 @@ impl PreflightChecker<'_> {
                 findings.extend(self.of_next_boot(entry, live, site, facts));
                 findings.extend(self.of_installed_version(live, site, facts));
             }
-            findings.extend(facts.lacks_etcdutl(&site.host));
+            if live.health.may_run() && self.plan.new_cluster().is_none() {
+                findings.extend(facts.lacks_restorer(&site.host));
+            }
             if !facts.awaits_kubeadm {
-                findings.extend(self.of_drift(
+                findings.extend(self.of_differences(
                     entry,
                     facts,
                     is_started && !self.plan.reboots_hosts(),
@@ -147,44 +150,38 @@ impl PreflightChecker<'_> {
         (!plan.is_refused()).then_some(finding)
     }
 
-    /// Warns if a host's settings differ from the file, were changed after etcd started, or could not be compared.
-    fn of_drift(&self, entry: &MemberSpec, facts: &HostFacts, is_started: bool) -> Vec<Finding> {
+    /// Warns of the differences on a member's host that the plan does not resolve, or that its start makes effective.
+    fn of_differences(
+        &self,
+        entry: &MemberSpec,
+        facts: &HostFacts,
+        is_started: bool,
+    ) -> Vec<Finding> {
         let name = &entry.name;
-        if !is_started && let Some(relocation) = &facts.relocation {
-            return as_warning(
-                Code::SettingsDifferFromFile,
-                relocation.refusal(name, &self.plan.base),
-            )
-            .into();
-        }
-
-        let drift = MemberDrift::between(entry, &Urls::default(), facts);
-        let mut findings = Vec::new();
-        if !drift.from_file.is_empty() && !is_started && !self.plan.is_refused() {
-            let help = match facts.process {
-                Some(_) => Hint::new(
-                    "to restart the members that differ, apply the file by itself, with `--refresh`",
-                ),
-                None => Hint::new("start the member with the file's settings")
-                    .run(HintFlag::restart(name)),
-            };
-            let message = drift.headline(name);
-            findings.push(
-                Code::SettingsDifferFromFile.warning(message).details(drift.lines()).help(help),
-            );
-        }
-
-        if !drift.pending.is_empty() {
-            let message = format!("the settings of {name} were changed after it started");
-            findings.push(Code::SettingsPendingRestart.warning(message).details(drift.pending));
-        }
-
-        if facts.settings().is_none() && !entry.host.env.is_empty() && !is_started {
-            let message = format!("the settings of {name} were not compared");
-            findings.push(Code::CheckSkipped.warning(message).detail(
-                "etcdplan found neither stored settings nor a running process for this member",
-            ));
-        }
-        findings
+        let warning = |difference: HostDifference<'_>| {
+            let warning = difference.warning(slice::from_ref(name), &self.plan.base);
+            match difference {
+                HostDifference::Pending(_) => Some(warning),
+                HostDifference::File(file)
+                    if facts.untrusted_peer_authority().is_some_and(|it| file.is_at(&it.path)) =>
+                {
+                    let effect = "the members may reject each other until all of them have restarted";
+                    Some(warning.detail(effect).help(Hint::ask_doctor("to see how to restart them")))
+                }
+                _ if is_started => None,
+                HostDifference::FromFile(_) if self.plan.is_refused() => None,
+                HostDifference::FromFile(_) => Some(warning.help(match facts.process {
+                    Some(_) => Hint::new(
+                        "to restart the members that differ, apply the file by itself, with `--refresh`",
+                    ),
+                    None => Hint::new("start the member with the file's settings")
+                        .run(HintFlag::restart(name)),
+                })),
+                HostDifference::Location(_) | HostDifference::NotCompared | HostDifference::File(_) => {
+                    Some(warning)
+                }
+            }
+        };
+        facts.differences(Some(entry)).into_iter().filter_map(warning).collect()
     }
 }

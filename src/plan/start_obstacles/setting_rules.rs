@@ -44,7 +44,7 @@ pub(crate) fn current_problems(
     entry: Option<&MemberSpec>,
     running_version: Option<Version>,
 ) -> Option<Vec<SettingProblem>> {
-    let values = facts.running().cloned().or_else(|| facts.settings())?;
+    let values = facts.settings_in_use()?;
     let version = running_version.or(facts.readiness.version);
     Some(host_settings(facts, entry, values, version).problems())
 }

@@ -35,9 +35,6 @@ pub(crate) struct HostStatus {
     /// Why the host could not be read.
     #[serde(skip_serializing_if = "Option::is_none")]
     failure: Option<Finding>,
-    /// Warnings about missing programs that a recovery would need.
-    #[serde(skip)]
-    warnings: Vec<Finding>,
 }
 
 impl HostStatus {
@@ -57,7 +54,7 @@ impl HostStatus {
     }
 
     pub(crate) fn warnings(hosts: &[Self]) -> Vec<Finding> {
-        hosts.iter().flat_map(|host| host.failure.iter().chain(&host.warnings)).cloned().collect()
+        hosts.iter().filter_map(|host| host.failure.clone()).collect()
     }
 
     /// The report of a cluster that does not answer.
@@ -82,9 +79,6 @@ impl HostStatus {
                 supervisor: facts.supervisor.name().map(str::to_owned),
                 is_running: Some(facts.process.is_some()),
                 is_crash_looping: facts.crash_loop().is_some(),
-                warnings: (facts.lacks_etcdutl(&site.host).into_iter())
-                    .chain(facts.lacks_host_program(&site.host))
-                    .collect(),
                 installed_version: facts.readiness.version,
                 data_dir: (!facts.data.is_guess).then(|| facts.data.path.clone()),
                 free_bytes: facts.readiness.free_kib.map(|free| free * 1024),

@@ -97,7 +97,7 @@ originals() {
 }
 
 units() {
-  systemctl show --property Id,Names,LoadState,ActiveState,UnitFileState,MainPID,WantedBy,RequiredBy -- "$@"
+  systemctl show --property Id,Names,LoadState,ActiveState,UnitFileState,MainPID,WantedBy,RequiredBy,NeedDaemonReload -- "$@"
 }
 
 # A file that holds a private key is not sent. A unit's file comes up under several names, and is read once.
@@ -228,6 +228,20 @@ readable() {
   fi
 }
 
+# file_times FILE: when a file or the link to it was last written, and when its inode last changed.
+file_times() {
+  [ -f "$1" ] || return
+  printf 'path %s\n' "$1"
+  find -L "$1" -maxdepth 0 -printf 'written %T@\ninode %C@\n'
+  find "$1" -maxdepth 0 -type l -printf 'written %T@\n'
+}
+
+# old_copy FILE COPY: whether a file differs from what a process finds in its place. No digest leaves the host.
+old_copy() {
+  [ -f "$1" ] && [ -f "$2" ] && own=$(sha256sum <"$1") && seen=$(sha256sum <"$2") || return
+  [ "$own" = "$seen" ] || printf 'old-copy %s\n' "$1"
+}
+
 # public_key FILE: only the public half of a private key. A host without openssl has ssh-keygen, which reads most keys
 # too. It refuses a file that others may read, hence the pipe.
 public_key() {
@@ -280,11 +294,13 @@ images() {
   timeout 10 crictl images --digests --no-trunc | sed 's/^/row /'
 }
 
-# restorer PID: whether there is an etcdutl beside this process's program, in its container or on PATH.
+# restorer PID DATA-DIR: whether there is an etcdutl in any place where a restore looks for one.
 restorer() {
   program=$(readlink "/proc/$1/exe") || return
-  for file in "/proc/$1/root${program%/*}/etcdutl" "/proc/$1/root/usr/local/bin/etcdutl" "$(command -v etcdutl)"; do
-    [ ! -e "$file" ] && [ ! -L "$file" ] || return 0
+  ! command -v etcdutl >/dev/null || return 0
+  root=/proc/$1/root
+  for folder in "$root${program%/*}" "$root/usr/local/bin" "$root/usr/bin" "$root/bin" "$root" /opt/bin "$2/restore-tools"; do
+    [ ! -e "$folder/etcdutl" ] && [ ! -L "$folder/etcdutl" ] || return 0
   done
   echo missing
 }

@@ -46,11 +46,23 @@ tools() {
       asked=$folder
       printf 'name %s\npath %s\nversion ' $name "$folder/$name"
       if [ $name = etcd ]; then ask=--version; else ask=version; fi
-      ! is_binary "$folder/$name" || ETCDCTL_API=3 timeout 10 "$folder/$name" $ask | sed -n '1s/.*: //p'
+      ! is_binary "$folder/$name" || ask_tool "$folder/$name" $ask | sed -n '1s/.*: //p'
       echo
     done
   done
 }
+
+# tools_beside PROGRAM: `tools`, beginning in the folder of a program, and in that of its target if it is a link.
+tools_beside() {
+  real=$(readlink -f "$1")
+  tools "${1%/*}" "${real%/*}"
+}
+
+# ask_tool PROGRAM ARGUMENT: after `account`, it runs as etcd's user if it can, because that user may own the file.
+ask_tool() (
+  export ETCDCTL_API=3
+  if command -v as_etcd >/dev/null && etcd_may -x "$1"; then as_etcd timeout 10 "$@"; else timeout 10 "$@"; fi
+)
 
 is_binary() {
   head -c 4 "$1" | grep -q ELF

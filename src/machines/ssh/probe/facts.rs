@@ -131,15 +131,18 @@ impl HostInventory<'_> {
         facts.has_other_data = has_other_data;
 
         facts.supervisor = own.supervisor();
-        let has_process = self.process_on(data).is_some_and(|process| own.has(process));
-        let owns_data = has_process
+        let process = self.process_on(data).filter(|process| own.has(process));
+        let owns_data = process.is_some()
             || is_its_data
             || self.has_mounted(own, data)
             || self.hides(own, data)
             || (is_named && !own.is_understood() && !runs_another)
             || (facts.data.is_guess && self.advertises(own, target));
         match &mut facts.supervisor {
-            Supervisor::Unit(unit) => unit.owns_data = owns_data,
+            Supervisor::Unit(unit) => {
+                unit.owns_data = owns_data;
+                unit.needs_reload = process.is_some_and(|process| self.needs_reload(own, process));
+            }
             Supervisor::Engine(standalone) => standalone.owns_data = owns_data && !own.is_absent(),
             Supervisor::Kubelet(kubelet) => {
                 kubelet.runs = !self.kubelets.is_empty();

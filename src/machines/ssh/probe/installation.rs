@@ -267,6 +267,7 @@ impl Installation {
                     name: self.name().to_owned(),
                     is_masked: (state.is_masked && !is_quadlet) || service.is_none(),
                     is_rejected: state.is_rejected,
+                    needs_reload: false,
                     missing_file: service.and_then(|service| service.missing_file.clone()),
                     is_quadlet,
                     container: container.as_ref().map(|container| container.facts.clone().into()),

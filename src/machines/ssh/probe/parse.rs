@@ -36,6 +36,8 @@ pub(super) struct UnitState {
     pub names: Vec<String>,
     pub is_masked: bool,
     pub is_rejected: bool,
+    /// Whether systemd asks for a `daemon-reload`.
+    pub needs_reload: bool,
     /// Whether the unit is running, is waiting for its restart, or starts at boot.
     pub is_in_use: bool,
     pub main_pid: Option<u32>,
@@ -121,6 +123,7 @@ pub(super) fn units(answer: &ProbeAnswer) -> Vec<UnitState> {
             names: [get("Id")].into_iter().chain(aliases).map(str::to_owned).collect(),
             is_masked: get("LoadState") == "masked",
             is_rejected: ["bad-setting", "error"].contains(&get("LoadState")),
+            needs_reload: get("NeedDaemonReload") == "yes",
             is_in_use: (is_wanted && get("LoadState") != "masked")
                 || get("UnitFileState").starts_with("enabled")
                 || !["inactive", "failed"].contains(&get("ActiveState")),

@@ -6,8 +6,8 @@ use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::config::{SettingName, SettingValues};
 use crate::evidence::hosts::{
-    Certificate, CheckedKeyPair, FileState, HostFacts, HostReadiness, ListeningSocket,
-    PeerReachability, RunningEtcd, Supervisor, image_version,
+    Certificate, CheckedKeyPair, EtcdTool, EtcdTools, FileState, HostFacts, HostReadiness,
+    ListeningSocket, PeerReachability, RunningEtcd, Supervisor, image_version,
 };
 use crate::evidence::secret_values;
 use crate::machines::script::guard_variables;
@@ -15,7 +15,7 @@ use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::HostInventory;
 use crate::machines::ssh::probe::session::{ProbeAnswer, question};
 use crate::machines::ssh::probe::target::ProbeTarget;
-use crate::machines::ssh::probe::{boot, disks, key_pair, parse, selinux};
+use crate::machines::ssh::probe::{boot, changed_files, disks, key_pair, parse, selinux};
 use crate::machines::trial_start;
 use crate::plan::host_settings::{LISTENERS, StartSettings, files, is_flag, key_pairs, urls};
 use crate::storage::first_index;
@@ -34,11 +34,13 @@ enum ReadinessQuestion {
     Doubt,
     Mentions,
     Restorer,
+    Tools,
     Dependents,
     Links,
     Architecture,
     NextBoot,
     Selinux,
+    ChangedFiles,
     File(String),
     PublicKey(String),
 }
@@ -47,7 +49,7 @@ impl ReadinessQuestion {
     /// Whether a cached answer must not be used. Another tool may replace the certificates or etcd during a rolling
     /// restart.
     const fn must_be_fresh(&self) -> bool {
-        matches!(self, Self::File(_) | Self::PublicKey(_) | Self::Version)
+        matches!(self, Self::File(_) | Self::PublicKey(_) | Self::Version | Self::ChangedFiles)
     }
 }
 
@@ -64,7 +66,7 @@ impl HostInventory<'_> {
     ) -> Result<(), Finding> {
         use ReadinessQuestion::{
             Account, Architecture, Dependents, Doubt, FileSystems, Images, Links, Mentions,
-            NextBoot, PublicKey, Reach, Restorer, Space, TrialStart, Validation,
+            NextBoot, PublicKey, Reach, Restorer, Space, Tools, TrialStart, Validation,
         };
 
         let values = wanted.effective(facts);
@@ -132,6 +134,7 @@ impl HostInventory<'_> {
             images: listed(answer(Images), &values),
             helper_architecture: answer(Architecture).0.lines().next().map(str::to_owned),
             lacks_etcdutl: answer(Restorer).get("missing").is_some(),
+            tools: tools_of_unit(facts).map(|_| tools(answer(Tools))),
             dependents: answer(Dependents)
                 .0
                 .lines()
@@ -151,6 +154,7 @@ impl HostInventory<'_> {
             missing_folder: space.get("missing").map(str::to_owned),
             closed_folder: space.get("closed").map(str::to_owned),
             selinux: selinux::parse(answer(ReadinessQuestion::Selinux)),
+            changed_files: self.changed_files(facts, answer(ReadinessQuestion::ChangedFiles)),
             key_pairs: compared.collect(),
             files: paths
                 .into_keys()
@@ -263,8 +267,12 @@ fn questions(
         (ReadinessQuestion::Mentions, mentions(own)),
         (
             ReadinessQuestion::Restorer,
-            facts.process.as_ref().map(|process| format!("restorer {}", process.pid)),
+            facts
+                .process
+                .as_ref()
+                .map(|it| question("restorer", [&it.pid.to_string(), &data.path])),
         ),
+        (ReadinessQuestion::Tools, tools_of_unit(facts)),
         (
             ReadinessQuestion::Dependents,
             facts.unit_to_stop().map(|unit| question("dependents", [unit])),
@@ -274,6 +282,7 @@ fn questions(
             sandbox
                 .map(|sandbox| question("links", sandbox.folders().chain(data.wal_dir.as_deref()))),
         ),
+        (ReadinessQuestion::ChangedFiles, changed_files::of_process(facts)),
         (ReadinessQuestion::Architecture, Some("architecture".to_owned())),
         (ReadinessQuestion::NextBoot, Some(boot::next_boot(facts))),
     ])
@@ -382,6 +391,19 @@ pub(super) fn installed(answer: &ProbeAnswer, image_of_pod: Option<&String>) -> 
         answer.0.lines().find_map(|line| line.strip_prefix("etcd Version: ")?.parse().ok());
     let of_image = image_of_pod.and_then(|image| image_version(image));
     printed.or(of_image)
+}
+
+/// Builds the question for etcd's programs, if a unit runs etcd without a container.
+pub(super) fn tools_of_unit(facts: &HostFacts) -> Option<String> {
+    Some(question("tools_beside", [facts.supervisor.plain_unit()?.program.as_ref()?]))
+}
+
+pub(super) fn tools(answer: &ProbeAnswer) -> EtcdTools {
+    let tool = |record: &ProbeAnswer| {
+        let (name, path) = (record.get("name")?.to_owned(), record.get("path")?.to_owned());
+        Some(EtcdTool { name, path, version: record.get("version")?.parse().ok() })
+    };
+    EtcdTools(answer.parse("name", tool))
 }
 
 fn link(record: &ProbeAnswer) -> Option<(String, String)> {

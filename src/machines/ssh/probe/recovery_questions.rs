@@ -3,12 +3,12 @@
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::base::version::Version;
-use crate::evidence::hosts::PeerReachability;
+use crate::evidence::hosts::{EtcdTools, PeerReachability};
 use crate::machines::script::UNLIMITED;
 use crate::machines::ssh::probe::ProbedHost;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::readiness;
-use crate::machines::ssh::probe::readiness::reached;
+use crate::machines::ssh::probe::readiness::{reached, tools, tools_of_unit};
 use crate::machines::ssh::probe::session::{ProbeAnswer, question};
 
 /// The etcdplan on a host's `PATH`.
@@ -18,15 +18,6 @@ pub(in crate::machines::ssh) struct InstalledEtcdplan {
     pub sha256: String,
     /// The output of `etcdplan --version`.
     pub version: String,
-}
-
-/// An etcd program found on a host, such as `etcd` or `etcdutl`.
-#[derive(Debug)]
-pub(in crate::machines::ssh) struct EtcdTool {
-    pub name: String,
-    pub path: String,
-    /// The version, or `None` if the program is a script or does not run.
-    pub version: Option<Version>,
 }
 
 /// The free space and contents of a data directory before a restore. Sizes are in bytes.
@@ -115,13 +106,16 @@ impl ProbedHost<'_> {
     pub(in crate::machines::ssh) async fn tools(
         &self,
         folders: &[&str],
-    ) -> Result<Vec<EtcdTool>, Finding> {
-        let answer = self.ask(question("tools", folders)).await?;
-        let tool = |record: &ProbeAnswer| {
-            let (name, path) = (record.get("name")?.to_owned(), record.get("path")?.to_owned());
-            Some(EtcdTool { name, path, version: record.get("version")?.parse().ok() })
-        };
-        Ok(answer.parse("name", tool))
+    ) -> Result<EtcdTools, Finding> {
+        Ok(tools(&self.ask(question("tools", folders)).await?))
+    }
+
+    /// Lists etcd's programs, beginning with those beside the unit's etcd. Returns `None` if no unit runs etcd itself.
+    pub(in crate::machines::ssh) async fn tools_of_unit(
+        &self,
+    ) -> Result<Option<EtcdTools>, Finding> {
+        let Some(question) = tools_of_unit(&self.facts) else { return Ok(None) };
+        Ok(Some(tools(&self.ask(question).await?)))
     }
 
     /// Copies etcd's programs into `folder`, from the image or from the member's running container.

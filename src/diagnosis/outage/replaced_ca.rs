@@ -1,0 +1,112 @@
+//! Diagnoses members whose CA and certificates were replaced while they ran. They show the new certificates at once,
+//! but trust the old CA until they restart. Open connections keep working, so the cluster may look healthy.
+
+use super::{DiagnosedHost, HostFaults, Incident, IncidentRemedy, OutageContext};
+use crate::base::finding::{Code, Finding};
+use crate::base::help::Hint;
+use crate::base::text::listed;
+use crate::evidence::hosts::UntrustedAuthority;
+use crate::plan::start_obstacles::FailureCause;
+
+/// The members that only need a restart to trust the CA on their hosts.
+pub(super) struct ReplacedCa<'a> {
+    pub places: Vec<&'a DiagnosedHost<'a>>,
+    pub finding: Finding,
+}
+
+impl<'a> OutageContext<'a> {
+    /// Finds the members with a replaced CA. Those that have another established fault are left out, because a restart
+    /// is not their remedy.
+    pub(super) fn replaced_ca(&'a self, faults: &HostFaults<'_>) -> Option<ReplacedCa<'a>> {
+        let has_fault = |place: &DiagnosedHost<'_>| {
+            faults.iter().any(|(other, fault)| other.site == place.site && !fault.is_vague())
+        };
+        let found = self.places.iter().filter(|place| !has_fault(place));
+        let (places, authorities): (Vec<_>, Vec<_>) =
+            found.filter_map(|place| Some((place, self.untrusted_authority(place)?))).unzip();
+
+        let (names, they) = match places.as_slice() {
+            [] => return None,
+            [one] => (one.name.to_string(), "it"),
+            all => (listed(all.iter().map(|place| &place.name)), "they"),
+        };
+        let mut finding = Code::FileNotLoaded
+            .problem(format!("the CA file of {names} was replaced after {they} started"));
+        for UntrustedAuthority { path, name } in authorities {
+            let line =
+                format!("`{path}` now has `{name}`, which has signed the certificates in use");
+            finding
+                .details
+                .extend(Some(line.into()).filter(|line| !finding.details.contains(line)));
+        }
+
+        let effect = if self.rejected_client.is_some() {
+            "etcd trusts the old CA until it restarts, so it rejects those certificates"
+        } else {
+            "etcd trusts the old CA until it restarts, so new connections fail unless both CAs have the same key"
+        };
+        finding = finding.detail(effect);
+        finding.help.extend(self.restart_hints(&places).into_iter().map(Into::into));
+        let way_back = Hint::alternative("to avoid a restart")
+            .say("put the old CA and its certificates back on all hosts");
+        Some(ReplacedCa { places, finding: finding.help(way_back) })
+    }
+
+    /// Returns the CA that the member on a host must trust, but has not loaded.
+    pub(super) fn untrusted_authority(
+        &self,
+        place: &DiagnosedHost<'_>,
+    ) -> Option<UntrustedAuthority> {
+        let (facts, _) = place.probed.filter(|_| place.member.is_some() && place.runs())?;
+        let of_client = self.rejected_client.and_then(|it| facts.untrusted_client_authority(it));
+        of_client.or_else(|| facts.untrusted_peer_authority())
+    }
+
+    /// Returns the manual restarts, one hint for each distinct command. `apply` would wait for the first member, which
+    /// the others reject until they have restarted too.
+    fn restart_hints(&self, places: &[&DiagnosedHost<'a>]) -> Vec<Hint> {
+        let mut hosts = Vec::<(Option<String>, Vec<String>)>::new();
+        for place in places {
+            let command = place.probed.and_then(|(facts, _)| facts.supervisor.restart_command());
+            let host = format!("`{}`", place.site.host);
+            match hosts.iter_mut().find(|(other, _)| *other == command) {
+                Some((_, alike)) => alike.push(host),
+                None => hosts.push((command, vec![host])),
+            }
+        }
+
+        let members = places.iter().filter_map(|place| self.on_host(place));
+        let is_blocked = members.flat_map(|member| member.certain_obstacles()).next().is_some();
+        let lead = if is_blocked {
+            Hint::when("once the other problems are fixed")
+        } else {
+            Hint::default()
+        };
+        let lead = lead.say(if places.len() > 1 {
+            "restart etcd at the same time"
+        } else {
+            "restart etcd"
+        });
+        let hints = hosts.into_iter().map(|(command, hosts)| {
+            let hint = lead.clone();
+            match command {
+                Some(command) => hint.run_on_host(command),
+                None => hint.on_host(),
+            }
+            .at(listed(hosts))
+        });
+        hints.collect()
+    }
+}
+
+impl ReplacedCa<'_> {
+    pub(super) fn into_incident(self) -> Incident {
+        Incident {
+            members: self.places.iter().map(|place| place.name.clone()).collect(),
+            cause: FailureCause::Certificates,
+            remedy: IncidentRemedy::Repair,
+            evidence: self.finding.details.clone(),
+            finding: self.finding,
+        }
+    }
+}
