@@ -15,6 +15,7 @@ mod open_access;
 pub(crate) mod outage;
 mod process;
 mod retention;
+mod settings_on_hosts;
 mod slow_disk;
 mod slow_links;
 pub(crate) mod unfinished;
@@ -32,10 +33,10 @@ use crate::evidence::histogram::Histogram;
 
 pub(crate) use client_settings::client_setting_notes;
 pub use growing_wal::large_wal;
-pub(crate) use harmful_settings::add_setting_problems;
 pub(crate) use load::{read_limit, read_severity};
 pub use members_and_file::members_differ;
 pub(crate) use process::unserved_connections;
+pub(crate) use settings_on_hosts::add_settings_on_hosts;
 pub(crate) use slow_disk::DiskOperation;
 pub(crate) use slow_links::links;
 

@@ -20,7 +20,7 @@ use crate::cli::{Exit, activity, block_on, unfinished};
 use crate::cluster::member::Health;
 use crate::cluster::observation::Observation;
 use crate::diagnosis::{
-    add_setting_problems, client_setting_notes, large_wal, unserved_connections,
+    add_settings_on_hosts, client_setting_notes, large_wal, unserved_connections,
 };
 use crate::etcd::{Cluster, backup_source, with_needed_role};
 use crate::evidence::examination::Examination;
@@ -187,6 +187,11 @@ async fn measure(
     };
     let on_hosts = on_hosts.map(|examined| (examined.verdict(&status.evidence()), examined));
 
+    if let Some((_, examined)) = &on_hosts {
+        add_settings_on_hosts(&mut examination, &examined.evidence, topology);
+    }
+    examination.name_unknown_settings();
+
     let is_outage = on_hosts.as_ref().is_some_and(|(verdict, _)| !verdict.explained.is_empty());
     if !is_outage {
         status.add_problems_before_window(&before);
@@ -223,11 +228,8 @@ async fn measure(
     };
 
     apply.overrule(&mut verdict);
-    add_setting_problems(&mut examination, &examined.evidence, topology);
     verdict.risks.extend(large_wal(&examined.evidence, &examination, topology));
-    let is_compared =
-        |name: &str| examination.members.iter().all(|it| it.settings.shared.contains_key(name));
-    verdict.risks.extend(client_setting_notes(&live, &examined.evidence.sites(), is_compared));
+    verdict.risks.extend(client_setting_notes(&live, &examined.evidence.sites()));
 
     // Without `--hosts`, host problems are only warnings, so that they do not change a script's exit code. The
     // exception is members that never formed one cluster.

@@ -9,8 +9,8 @@ use crate::config::{SettingName, SettingValues, UnsupportedSetting};
 use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::plan::host_settings::urls;
 
-/// The settings that clients notice, each with etcd's default.
-const CLIENT_FACING: [(&str, &str); 13] = [
+/// The settings that clients notice, each with etcd's default. `differing_settings.rs` compares the limits of a request.
+const CLIENT_FACING: [(&str, &str); 11] = [
     ("ETCD_AUTH_TOKEN", "simple"),
     ("ETCD_CIPHER_SUITES", "the default"),
     ("ETCD_CLIENT_CERT_ALLOWED_HOSTNAME", "any"),
@@ -20,8 +20,6 @@ const CLIENT_FACING: [(&str, &str); 13] = [
     ("ETCD_ENABLE_V2", "false"),
     ("ETCD_GRPC_KEEPALIVE_MIN_TIME", "5s"),
     ("ETCD_MAX_CONCURRENT_STREAMS", "4294967295"),
-    ("ETCD_MAX_REQUEST_BYTES", "1572864"),
-    ("ETCD_MAX_TXN_OPS", "128"),
     ("ETCD_TLS_MAX_VERSION", "TLS1.3"),
     ("ETCD_TLS_MIN_VERSION", "TLS1.2"),
 ];
@@ -34,13 +32,7 @@ struct ServingMember<'a> {
 }
 
 /// Compares the healthy members' client-facing settings, and checks their listeners against their certificates.
-///
-/// `is_compared` selects the settings to skip, because `differing_settings.rs` has compared them without the hosts.
-pub(crate) fn client_setting_notes(
-    live: &Observation,
-    hosts: &MemberSites,
-    is_compared: impl Fn(&str) -> bool,
-) -> Vec<Finding> {
+pub(crate) fn client_setting_notes(live: &Observation, hosts: &MemberSites) -> Vec<Finding> {
     let mut members = Vec::new();
     for member in live.members.iter().filter(|member| member.health == Health::Healthy) {
         if let Some(facts) = hosts.facts_of_member(member.id)
@@ -52,7 +44,7 @@ pub(crate) fn client_setting_notes(
     members.sort_by_key(|it| it.member.to_string());
 
     let mut notes = Vec::new();
-    for (name, default) in CLIENT_FACING.into_iter().filter(|(name, _)| !is_compared(name)) {
+    for (name, default) in CLIENT_FACING {
         notes.extend(compare(&SettingName::named(name), default, &members));
     }
     notes.extend(members.iter().filter_map(ServingMember::check_listeners));

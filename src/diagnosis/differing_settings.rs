@@ -8,7 +8,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::text::listed;
 use crate::config::SettingName;
-use crate::evidence::examination::Examination;
+use crate::evidence::examination::{Examination, ExaminedSettingsSource};
 
 pub(super) const DEFAULT_HEARTBEAT_MILLISECONDS: u64 = 100;
 
@@ -42,7 +42,7 @@ pub(super) fn findings(examination: &Examination) -> Vec<Finding> {
             Some((value, format!("{member}{doubt}")))
         });
         let finding = difference(&format!("`{name}`"), values);
-        Some(finding?.detail(SETTING_SOURCES))
+        Some(finding?.details(caveat(examination)))
     });
 
     [
@@ -56,6 +56,20 @@ pub(super) fn findings(examination: &Examination) -> Vec<Finding> {
     .chain(differences)
     .flatten()
     .collect()
+}
+
+/// Says where the compared values come from, unless all were read on the hosts.
+fn caveat(examination: &Examination) -> Option<String> {
+    let all = &examination.members;
+    let inferred: Vec<_> = all
+        .iter()
+        .filter(|it| it.settings.source == ExaminedSettingsSource::FlagsAndFile)
+        .collect();
+    match inferred.len() {
+        0 => None,
+        count if count == all.len() => Some(SETTING_SOURCES.to_owned()),
+        _ => Some(format!("for {}, {SETTING_SOURCES}", listed(inferred))),
+    }
 }
 
 /// Warns if the members have different values for `what`. `values` yields pairs of a value and a member's name.
@@ -114,7 +128,7 @@ fn early_elections(examination: &Examination) -> Option<Finding> {
     (patience / HEARTBEATS < interval).then(|| {
         Code::SettingsDifferAcrossMembers.problem(format!("the election timeout of {waiters} is too short for the heartbeat interval of {sender}"))
             .detail(format!("as the leader, {sender} sends a heartbeat every {interval} ms, and an election starts after {patience} ms"))
-            .detail(SETTING_SOURCES)
+            .details(caveat(examination))
             .detail(format!("limit: {HEARTBEATS} heartbeats in an election timeout (etcd's own rule)"))
             .help(same_values_hint())
     })

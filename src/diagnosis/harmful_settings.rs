@@ -1,32 +1,10 @@
 //! Applies the rules of `config/rules.rs` to the settings that the members run with.
 
 use super::SETTING_SOURCES;
-use super::outage::HostEvidence;
 use crate::base::finding::Finding;
 use crate::config::{MemberSettings, SettingEffect, SettingName, SettingProblem, SettingValues};
 use crate::evidence::examination::{Examination, ExaminedMember};
 use crate::plan::invalid_settings::{ProblemsByMember, warning};
-use crate::plan::start_obstacles::current_problems;
-use crate::topology::Topology;
-
-/// Judges each member's settings as its host shows them, and adds the result to the examination.
-pub(crate) fn add_setting_problems(
-    examination: &mut Examination,
-    hosts: &HostEvidence,
-    topology: Option<&Topology>,
-) {
-    let sites = hosts.sites();
-    for member in &examination.members {
-        let Some(site) = sites.of_member(member.id) else { continue };
-        let Ok(facts) = site.facts() else { continue };
-
-        let entry = site.entry.as_ref().and_then(|name| topology?.member(name));
-        let version = hosts.live.as_ref().and_then(|live| live.member(member.id)?.version);
-        if let Some(problems) = current_problems(facts, entry, version) {
-            examination.setting_problems.insert(member.id, problems);
-        }
-    }
-}
 
 pub(super) fn findings(examination: &Examination) -> Vec<Finding> {
     let (mut on_hosts, mut inferred) = (ProblemsByMember::default(), ProblemsByMember::default());

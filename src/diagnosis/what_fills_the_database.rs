@@ -124,26 +124,24 @@ fn uncompacted(examination: &Examination) -> Option<Finding> {
         return None;
     }
 
+    let is_seen = examination.sees_compaction_setting();
     if let Some(retention) = examination.auto_compaction()
         && !retention::is_overdue(examination)
     {
         let message = "auto-compaction is configured, and has not compacted this history yet";
-        let setting = format!(
-            "its retention is `{}`, if the leader runs with the file's settings",
-            retention.as_str()
-        );
+        let doubt = if is_seen { "" } else { ", if the leader runs with the file's settings" };
+        let setting = format!("its retention is `{}`{doubt}", retention.as_str());
         let finding =
             Code::HistoryTooLarge.warning(message).details([history.evidence, last, setting]);
         return Some(finding.help(free_space_hint()));
     }
 
     let unused = examination.auto_compaction().map(|retention| {
-        format!(
-            "the retention `{}` has had no effect, so the leader may run without it",
-            retention.as_str()
-        )
+        let doubt = if is_seen { "" } else { ", so the leader may run without it" };
+        format!("the retention `{}` has had no effect{doubt}", retention.as_str())
     });
     let unseen = match idle {
+        _ if is_seen => Some("the leader runs without auto-compaction".to_owned()),
         Some(idle) if idle > COMPACTION_PERIOD => None,
         Some(idle) => Some(format!(
             "etcd has run for only {}, so a retention in its environment or configuration file may yet take effect",

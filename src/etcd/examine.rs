@@ -113,7 +113,6 @@ impl Cluster {
         for member in sorted {
             name_what_is_missing(&mut examination, member);
         }
-        name_unknown_settings(&mut examination);
         name_idle_measures(&mut examination);
         examination
     }
@@ -332,19 +331,6 @@ fn name_what_is_missing(examination: &mut Examination, member: &LiveMember) {
             Role::Learner => examination.skip_as_usual(reads, "a learner does not serve them"),
             Role::Voter => examination.skip(reads, "the member did not serve any"),
         }
-    }
-}
-
-fn name_unknown_settings(examination: &mut Examination) {
-    let members = examination.speeds().map(|(member, _)| member);
-    let unknown = members.filter(|member| !settings::are_all_known(&member.settings));
-    let names: Vec<_> = unknown.map(ToString::to_string).collect();
-    if !names.is_empty() {
-        let what = format!("some settings of {}", names.join(", "));
-        examination.skip(
-            what,
-            "doctor sees flags and `host.env`, but not etcd's environment or configuration file",
-        );
     }
 }
 

@@ -8,10 +8,22 @@ use serde::{Deserialize, Serialize};
 use crate::base::text::Text;
 use crate::base::url::Url;
 use crate::cluster::member::MemberId;
-use crate::config::SettingProblem;
+use crate::config::{SettingName, SettingProblem, SettingValues};
 use crate::evidence::histogram::Histogram;
 use crate::evidence::keyspace::Keyspace;
 use crate::evidence::speed::{Latency, ProcessMetrics, ReadLatencies, SpeedMetrics};
+
+/// The settings that all members should share, each with its default.
+const SHARED: [(&str, &str); 7] = [
+    ("ETCD_AUTO_COMPACTION_MODE", "periodic"),
+    ("ETCD_AUTO_COMPACTION_RETENTION", "0"),
+    ("ETCD_ELECTION_TIMEOUT", "1000"),
+    ("ETCD_HEARTBEAT_INTERVAL", "100"),
+    ("ETCD_MAX_REQUEST_BYTES", "1572864"),
+    ("ETCD_MAX_TXN_OPS", "128"),
+    // Its default depends on the version.
+    ("ETCD_SNAPSHOT_COUNT", "the default"),
+];
 
 /// The measurements of a live cluster, or of a backup.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -82,7 +94,7 @@ pub(crate) struct ExaminedMember {
     pub process: Option<ProcessMetrics>,
 }
 
-/// Settings that no metric shows. They are known only from etcd's command line or the topology file.
+/// Settings that no metric shows. No other setting is kept, because it may hold a secret.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ExaminedSettings {
@@ -97,6 +109,63 @@ pub(crate) struct ExaminedSettings {
     /// environment may set them.
     #[serde(default)]
     pub assumed: BTreeSet<String>,
+    #[serde(skip)]
+    pub source: ExaminedSettingsSource,
+}
+
+/// Where the settings of a member were read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum ExaminedSettingsSource {
+    /// etcd's command line and the topology file. Its environment and its configuration file may have other settings.
+    #[default]
+    FlagsAndFile,
+    /// The process on its host, which shows all of them.
+    Process,
+    /// The host, where the configuration file has changed since the process read it. No value is known.
+    ChangedConfigFile,
+}
+
+/// What is known about the settings that a source lacks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AbsentSettings {
+    Default,
+    AssumedDefault,
+    Unknown,
+}
+
+impl ExaminedSettings {
+    pub(crate) fn new(values: &SettingValues, absent: AbsentSettings) -> Self {
+        let setting = |name: &str| values.get(name).map(String::as_str).filter(|it| !it.is_empty());
+        let number = |name| SettingName::number(setting(name)?);
+        let shared = SHARED.into_iter().filter_map(|(name, default)| {
+            let default = (absent != AbsentSettings::Unknown).then_some(default);
+            Some((name.to_owned(), setting(name).or(default)?.into()))
+        });
+        let is_assumed =
+            |name: &&str| absent == AbsentSettings::AssumedDefault && setting(name).is_none();
+
+        Self {
+            heartbeat_milliseconds: number("ETCD_HEARTBEAT_INTERVAL"),
+            election_timeout_milliseconds: number("ETCD_ELECTION_TIMEOUT"),
+            // `0`, `0s` and `0h` turn it off.
+            auto_compaction_retention: setting("ETCD_AUTO_COMPACTION_RETENTION")
+                .filter(|value| value.contains(|digit| ('1'..='9').contains(&digit)))
+                .map(Into::into),
+            auto_compaction_mode: setting("ETCD_AUTO_COMPACTION_MODE").map(Into::into),
+            shared: shared.collect(),
+            assumed: SHARED
+                .into_iter()
+                .map(|(name, _)| name)
+                .filter(is_assumed)
+                .map(Into::into)
+                .collect(),
+            source: ExaminedSettingsSource::FlagsAndFile,
+        }
+    }
+
+    pub(crate) fn are_all_known(&self) -> bool {
+        self.shared.len() == SHARED.len()
+    }
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -164,6 +233,34 @@ impl Examination {
     /// of the first member.
     pub(crate) fn auto_compaction(&self) -> Option<&Text> {
         self.leader().or(self.members.first())?.settings.auto_compaction_retention.as_ref()
+    }
+
+    /// Whether `auto_compaction` was read from the process on its host.
+    pub(crate) fn sees_compaction_setting(&self) -> bool {
+        let member = self.leader().or(self.members.first());
+        member.is_some_and(|it| it.settings.source == ExaminedSettingsSource::Process)
+    }
+
+    /// Records the measured members of which some settings are unknown, with the reason.
+    pub(crate) fn name_unknown_settings(&mut self) {
+        for (source, reason) in [
+            (
+                ExaminedSettingsSource::FlagsAndFile,
+                "doctor sees flags and `host.env`, but not etcd's environment or configuration file",
+            ),
+            (
+                ExaminedSettingsSource::ChangedConfigFile,
+                "the configuration file has changed since etcd read it",
+            ),
+        ] {
+            let members = self.speeds().map(|(member, _)| member);
+            let unknown =
+                members.filter(|it| it.settings.source == source && !it.settings.are_all_known());
+            let names: Vec<_> = unknown.map(ToString::to_string).collect();
+            if !names.is_empty() {
+                self.skip(format!("some settings of {}", names.join(", ")), reason);
+            }
+        }
     }
 
     pub(crate) fn set_keyspace(&mut self, keys: Keyspace) {

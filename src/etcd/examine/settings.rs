@@ -4,19 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::base::url::Url;
 use crate::config::{SettingName, SettingValues, of_process};
-use crate::evidence::examination::ExaminedSettings;
-
-/// The settings that all members should share, each with its default.
-const SHARED: [(&str, &str); 7] = [
-    ("ETCD_AUTO_COMPACTION_MODE", "periodic"),
-    ("ETCD_AUTO_COMPACTION_RETENTION", "0"),
-    ("ETCD_ELECTION_TIMEOUT", "1000"),
-    ("ETCD_HEARTBEAT_INTERVAL", "100"),
-    ("ETCD_MAX_REQUEST_BYTES", "1572864"),
-    ("ETCD_MAX_TXN_OPS", "128"),
-    // Its default depends on the version.
-    ("ETCD_SNAPSHOT_COUNT", "the default"),
-];
+use crate::evidence::examination::{AbsentSettings, ExaminedSettings};
 
 /// Collects a member's tuning settings from etcd's command line, or else from the topology file.
 pub(super) fn tuning(
@@ -25,39 +13,20 @@ pub(super) fn tuning(
     file_has_all_settings: bool,
 ) -> ExaminedSettings {
     let flags = of_process(arguments, &BTreeMap::new(), |_| false);
-    let setting = |name| {
-        let key = SettingName::named(name);
-        flags.get(&key).or(of_file.get(&key)).map(String::as_str).filter(|value| !value.is_empty())
-    };
-    let number = |name| SettingName::number(setting(name)?);
-
     // If even the member's URLs are passed as flags, assume that all settings are.
     let uses_flags = flags.contains_key(&SettingName::named("ETCD_ADVERTISE_CLIENT_URLS"));
     let sees_all = file_has_all_settings
         && !arguments.is_empty()
         && !flags.contains_key(&SettingName::CONFIG_FILE);
-    let has_defaults = uses_flags || sees_all;
+    let defaults = match (sees_all, uses_flags) {
+        (true, _) => AbsentSettings::Default,
+        (false, true) => AbsentSettings::AssumedDefault,
+        (false, false) => AbsentSettings::Unknown,
+    };
 
-    let absent = SHARED.into_iter().map(|(name, _)| name).filter(|name| setting(name).is_none());
-    let shared = SHARED.into_iter().filter_map(|(name, default)| {
-        Some((name.to_owned(), setting(name).or(has_defaults.then_some(default))?.into()))
-    });
-
-    ExaminedSettings {
-        heartbeat_milliseconds: number("ETCD_HEARTBEAT_INTERVAL"),
-        election_timeout_milliseconds: number("ETCD_ELECTION_TIMEOUT"),
-        // `0`, `0s` and `0h` turn it off.
-        auto_compaction_retention: setting("ETCD_AUTO_COMPACTION_RETENTION")
-            .filter(|value| value.contains(|digit| ('1'..='9').contains(&digit)))
-            .map(Into::into),
-        auto_compaction_mode: setting("ETCD_AUTO_COMPACTION_MODE").map(Into::into),
-        shared: shared.collect(),
-        assumed: if uses_flags && !sees_all { absent.map(Into::into).collect() } else { [].into() },
-    }
-}
-
-pub(super) fn are_all_known(settings: &ExaminedSettings) -> bool {
-    settings.shared.len() == SHARED.len()
+    let mut values = of_file.clone();
+    values.extend(flags);
+    ExaminedSettings::new(&values, defaults)
 }
 
 /// Returns the other URLs at which the member at `endpoint` may serve its metrics, according to the topology file.
@@ -107,7 +76,7 @@ mod tests {
     fn a_setting_that_may_come_from_elsewhere_is_not_the_default() {
         let are_known = |line: &str| {
             let arguments: Vec<_> = line.split(' ').map(Into::into).collect();
-            are_all_known(&tuning(&arguments, &SettingValues::new(), false))
+            tuning(&arguments, &SettingValues::new(), false).are_all_known()
         };
         assert!(are_known("etcd --advertise-client-urls http://m1:2379"));
         let flags = ["etcd", "--advertise-client-urls=http://m1:2379", "--max-txn-ops=128"];
