@@ -26,8 +26,10 @@ pub struct DiskInspections {
 /// The state of the members' hosts, apart from their data directories. Most of it needs the `ssh` driver.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HostStates {
-    /// The members whose hosts do not answer, or could not be probed for another reason.
+    /// The members whose hosts ssh cannot connect to.
     pub unreachable: BTreeSet<Name>,
+    /// The members whose hosts are up, but could not be probed, as when sudo fails or a disk hangs.
+    pub unreadable: BTreeSet<Name>,
     /// The members whose etcd a unit, a kubelet or a container engine may start at any moment.
     pub supervised: BTreeSet<Name>,
     /// The members whose etcd runs, but cannot work with its listed peers, as when its host can connect to none of
@@ -62,7 +64,7 @@ impl DiskInspections {
         self.hosts.api_servers.insert(member, server);
     }
 
-    /// Records that the `ssh` driver cannot probe a member's host.
+    /// Records that the `ssh` driver cannot connect to a member's host.
     pub fn add_unreachable(&mut self, member: Name) {
         self.hosts.unreachable.insert(member);
     }

@@ -38,6 +38,7 @@ pub(super) fn collect(
     let mut all = DiskInspections::default();
     for (name, inspected, states) in results {
         all.hosts.unreachable.extend(states.unreachable);
+        all.hosts.unreadable.extend(states.unreadable);
         all.hosts.supervised.extend(states.supervised);
         all.hosts.cut_off.extend(states.cut_off);
         all.hosts.settings.extend(states.settings);

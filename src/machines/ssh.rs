@@ -41,7 +41,7 @@ use crate::topology::{MemberSpec, SshAccess, Topology};
 
 use host_program::HostProgramUploads;
 use login::SshLogin;
-use probe::{ProbeDepth, ProbeResults, ProbeTarget, ProbedHost};
+use probe::{ProbeDepth, ProbeFailure, ProbeResults, ProbeTarget, ProbedHost};
 use script_runner::SshClient;
 use transfer::DigestCache;
 
@@ -215,6 +215,11 @@ impl SshDriver {
 
     /// Probes the host of a job, and finds the job's member there.
     async fn probe(&self, job: &Job) -> Result<ProbedHost<'_>, Finding> {
+        self.try_probe(job).await.map_err(|failure| failure.why)
+    }
+
+    /// Like `probe`, but a failure also has what was found before it.
+    async fn try_probe(&self, job: &Job) -> Result<ProbedHost<'_>, ProbeFailure> {
         let found = self.gathered.hosts.facts_of(job);
         let arrives = job.starts() || matches!(job.op(), Op::Restore { .. });
         let template = if arrives { self.gathered.templates.get(&job.member) } else { None };

@@ -7,6 +7,8 @@
 //! An API server that runs through a restore keeps objects in its cache that no longer exist. It also hangs without etcd,
 //! and the kubelet waits for its answer before it starts etcd's pod.
 
+use std::collections::BTreeSet;
+
 use crate::base::finding::Code;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::model::ClusterModel;
@@ -28,22 +30,32 @@ pub(crate) struct PausedApiServer<'p> {
     pub starts_after: usize,
 }
 
-/// Records the API servers that `apply` must stop for a restore, and warns of unreachable hosts. A plan that only
-/// starts members stops none.
+/// Records the API servers that `apply` must stop for a restore, and warns of hosts that were not read. A plan that
+/// only starts members stops none.
 pub(super) fn require(draft: &mut PlanDraft, hosts: &HostStates) {
     if draft.first_start_of_restored().is_none() || hosts.api_servers.is_empty() {
         return;
     }
     draft.requires.api_servers.clone_from(&hosts.api_servers);
 
-    let skipped = hosts.unreachable.iter().filter_map(|name| draft.topology.member(name));
-    let skipped: Vec<_> = skipped.map(|entry| format!("`{}`", entry.address())).collect();
-    if !skipped.is_empty() {
-        let message = format!("no API server is stopped on {}", skipped.join(", "));
-        draft.add([Code::ApiServerNotStopped.warning(message).detail(
+    let skipped = |members: &BTreeSet<Name>| {
+        let names = members.iter().filter(|name| !hosts.api_servers.contains_key(*name));
+        let entries = names.filter_map(|name| draft.topology.member(name));
+        let addresses: Vec<_> = entries.map(|entry| format!("`{}`", entry.address())).collect();
+        let message = format!("no API server is stopped on {}", addresses.join(", "));
+        (!addresses.is_empty()).then(|| Code::ApiServerNotStopped.warning(message))
+    };
+    let unreachable = skipped(&hosts.unreachable).map(|warning| {
+        warning.detail(
             "ssh cannot connect; if an API server is still running, it serves outdated objects",
-        )]);
-    }
+        )
+    });
+    let unreadable = skipped(&hosts.unreadable).map(|warning| {
+        warning
+            .detail("the host is up, but could not be inspected; an API server there would serve outdated objects")
+            .help("before the recovery, move that API server's manifest out of the kubelet's directory")
+    });
+    draft.add(unreachable.into_iter().chain(unreadable));
 }
 
 /// Records the API servers that an unfinished recovery left stopped, so that `apply` starts them. Applies only to a

@@ -583,6 +583,8 @@ mod new_host_tests;
 #[cfg(test)]
 mod reboot_tests;
 #[cfg(test)]
+mod recovery_tests;
+#[cfg(test)]
 mod refresh_tests;
 #[cfg(test)]
 mod relocation_tests;

@@ -10,7 +10,7 @@ use crate::evidence::hosts::DataState;
 use crate::evidence::v2::Inspection;
 use crate::machines::data_owner::InspectedData;
 use crate::machines::ssh::SshDriver;
-use crate::machines::ssh::probe::ProbedHost;
+use crate::machines::ssh::probe::{ProbeFailure, ProbedHost};
 use crate::plan::job::Job;
 
 impl SshDriver {
@@ -21,15 +21,22 @@ impl SshDriver {
         states: &mut HostStates,
     ) -> Result<InspectedData, Finding> {
         let name = || job.member.clone();
-        let mut probed =
-            self.probe(job).await.inspect_err(|_| states.unreachable.extend([name()]))?;
+        let mut probed = match self.try_probe(job).await {
+            Ok(probed) => probed,
+            Err(ProbeFailure { why, api_server }) => {
+                let is_up = self.client.is_up_despite(&job.place().host, &why);
+                if is_up { &mut states.unreadable } else { &mut states.unreachable }.insert(name());
+                states.api_servers.extend(api_server.map(|server| (name(), *server)));
+                return Err(why);
+            }
+        };
+        states.api_servers.extend(probed.facts.api_server.clone().map(|server| (name(), server)));
         probed.find_orphaned_data().await?;
         probed.add_crashes().await?;
 
         states.crashing.extend(probed.facts.may_crash_again().then(name));
         states.supervised.extend(probed.is_supervised().then(name));
         states.settings.extend(probed.facts.host_settings().map(|settings| (name(), settings)));
-        states.api_servers.extend(probed.facts.api_server.clone().map(|server| (name(), server)));
         if probed.facts.awaits_kubeadm && probed.has_only_a_kubelet() {
             states.awaiting_kubeadm.insert(name());
         }

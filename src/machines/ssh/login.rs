@@ -25,7 +25,7 @@ use crate::machines::ssh::shell::{
 use crate::machines::subprocess::without_password;
 use crate::topology::Ssh;
 
-use failure::{cannot_work, needs_password, rejects_password};
+use failure::{cannot_work, has_answered, needs_password, rejects_password};
 use password::{PASSWORD, SudoPassword};
 use ssh_options::SshHostConfig;
 
@@ -78,6 +78,13 @@ pub(super) struct PendingLogin {
     shell: RootShell,
 }
 
+/// Why a login gave no root shell.
+pub(super) struct NoRootShell {
+    pub why: Finding,
+    /// Whether the host's sshd or sudo has answered, which proves that the host is up.
+    pub has_answered: bool,
+}
+
 impl SshLogin {
     /// Creates a login from the file's ssh settings. `folder` is the directory of the topology file.
     pub(super) fn new(settings: Ssh, folder: &Path) -> Self {
@@ -101,16 +108,24 @@ impl SshLogin {
         &self,
         host: &str,
         begun: Option<PendingLogin>,
-    ) -> Result<RootShell, Finding> {
-        let PendingLogin { to, mut shell } = match begun {
-            Some(begun) => begun,
-            None => self.destination(host).await?.begin()?,
+    ) -> Result<RootShell, NoRootShell> {
+        let begun = match begun {
+            Some(begun) => Ok(begun),
+            None => self.destination(host).await.and_then(SshDestination::begin),
         };
+        let PendingLogin { to, mut shell } =
+            begun.map_err(|why| NoRootShell { why, has_answered: false })?;
 
         let shell = match shell.greeting(to.limit()).await {
             Ok(LoginGreeting::Ready) => shell,
-            Err(broken) if !needs_password(&broken) => return Err(to.explain(broken)),
-            Ok(LoginGreeting::AsksForPassword) | Err(_) => self.open_with_password(&to).await?,
+            Err(broken) if !needs_password(&broken) => {
+                let has_answered = has_answered(&broken, &to);
+                return Err(NoRootShell { why: to.explain(broken), has_answered });
+            }
+            Ok(LoginGreeting::AsksForPassword) | Err(_) => {
+                let shell = self.open_with_password(&to).await;
+                shell.map_err(|why| NoRootShell { why, has_answered: true })?
+            }
         };
 
         self.warn_of_unchecked_key(&to);

@@ -48,7 +48,9 @@ use crate::base::url::Url;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::SettingName;
-use crate::evidence::hosts::{DataState, HostFacts, HostReport, MemberSites, Relocation};
+use crate::evidence::hosts::{
+    ApiServer, DataState, HostFacts, HostReport, MemberSites, Relocation,
+};
 use crate::machines::ssh::script_runner::SshClient;
 use crate::plan::host_settings::{SettingsSource, StartSettings, data_dir, wal_dir};
 use crate::storage::add_histories;
@@ -98,6 +100,13 @@ pub(super) struct ProbedHost<'a> {
     target: ProbeTarget,
     found: FoundMember,
     inventory: HostInventory<'a>,
+}
+
+/// Why a member could not be found on its host.
+pub(super) struct ProbeFailure {
+    pub why: Finding,
+    /// The member's API server, if the host's static pods were read. A recovery can stop it although a data disk hangs.
+    pub api_server: Option<Box<ApiServer>>,
 }
 
 /// Probes the hosts of all live members and all entries. `topology` must have its secrets revealed.
@@ -207,15 +216,33 @@ impl<'a> ProbedHost<'a> {
         ssh: &'a SshClient,
         target: ProbeTarget,
         template: Option<&InstallationTemplate>,
-    ) -> Result<Self, Finding> {
-        let mut inventory = read(ssh, &target.host, std::slice::from_ref(&target)).await?;
-        if let Some(template) = template {
-            inventory.add_template(template.clone()).await?;
-        }
+    ) -> Result<Self, ProbeFailure> {
+        let targets = std::slice::from_ref(&target);
+        let inventory = take_inventory(ssh, &target.host, targets).await;
+        let mut inventory = inventory.map_err(|why| ProbeFailure { why, api_server: None })?;
 
-        let found = inventory.find_member(&target, None).unambiguous(&target.host)?;
-        inventory.read_directories([found.directories.clone()]).await?;
-        Ok(Self { facts: inventory.facts(&target, &found), target, found, inventory })
+        let found = async {
+            read_data_directories(&mut inventory, targets).await?;
+            if let Some(template) = template {
+                inventory.add_template(template.clone()).await?;
+            }
+            let found = inventory.find_member(&target, None).unambiguous(&target.host)?;
+            inventory.read_directories([found.directories.clone()]).await?;
+            Ok(found)
+        };
+        match found.await {
+            Ok(found) => {
+                Ok(Self { facts: inventory.facts(&target, &found), target, found, inventory })
+            }
+            Err(why) => {
+                let facts =
+                    HostFacts { machine: inventory.machine.clone(), ..HostFacts::default() };
+                Err(ProbeFailure {
+                    why,
+                    api_server: inventory.api_server(&target, &facts).map(Box::new),
+                })
+            }
+        }
     }
 
     /// Checks whether this host is ready for a start with these settings, and adds that to the facts. Contacts no
@@ -312,7 +339,7 @@ async fn read_all<'a>(
         };
         tokio::select! {
             inventory = Box::pin(read(ssh, host, targets)) => inventory,
-            () = patience => Err(Code::SshAccessFailed.error(format!("`{host}` did not answer in time, and no step needs it"))),
+            () = patience => Err(Code::SshAccessFailed.error(format!("`{host}` was not read in time, and no step needs it"))),
         }
     });
     join_all(reads).await
@@ -324,21 +351,35 @@ async fn read<'a>(
     host: &str,
     targets: &[ProbeTarget],
 ) -> Result<HostInventory<'a>, Finding> {
+    let mut inventory = take_inventory(ssh, host, targets).await?;
+    read_data_directories(&mut inventory, targets).await?;
+    Ok(inventory)
+}
+
+async fn take_inventory<'a>(
+    ssh: &'a SshClient,
+    host: &str,
+    targets: &[ProbeTarget],
+) -> Result<HostInventory<'a>, Finding> {
     // The names of manifests and containers have characters that no unit has.
     let units = targets
         .iter()
         .filter_map(|target| target.supervisor.as_deref())
         .filter(|name| !name.contains(['/', ' ']));
     let session = ProbeSession { ssh, host: host.to_owned() };
-    let mut inventory = HostInventory::take(session, units.collect()).await?;
+    HostInventory::take(session, units.collect()).await
+}
 
+async fn read_data_directories(
+    inventory: &mut HostInventory<'_>,
+    targets: &[ProbeTarget],
+) -> Result<(), Finding> {
     let mut all: Vec<_> =
         inventory.installations.iter().flat_map(Installation::directories).collect();
     all.extend(inventory.installations.iter().flat_map(Installation::present_directories));
     all.extend(targets.iter().flat_map(|target| inventory.candidates(target)));
     all.extend(targets.iter().flat_map(|target| inventory.other_places(target)));
-    inventory.read_directories(all).await?;
-    Ok(inventory)
+    inventory.read_directories(all).await
 }
 
 /// The result of the first round: the installations on all hosts, from which new members inherit settings.

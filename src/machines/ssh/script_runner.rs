@@ -1,6 +1,6 @@
 //! Runs scripts on hosts, over one connection to each, so that a command logs in once and sudo asks once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use crate::base::amount::TimeSpan;
 use crate::base::awaited::AwaitedGuard;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::evidence::debug_log::{self, LoggedOperation};
 use crate::machines::script::{Script, UNLIMITED, probe_functions, quote, with_stderr};
-use crate::machines::ssh::login::{PendingLogin, SshLogin, lost_connection};
+use crate::machines::ssh::login::{NoRootShell, PendingLogin, SshLogin, lost_connection};
 use crate::machines::ssh::recent_answers::RecentAnswers;
 use crate::machines::ssh::shell::{RootShell, SSH_FAILED, ShellFailure};
 
@@ -29,6 +29,8 @@ pub(super) struct SshClient {
     shells: std::sync::Mutex<BTreeMap<String, Arc<Mutex<Option<RootShell>>>>>,
     /// The logins that were begun before a script needed them.
     begun: Mutex<BTreeMap<String, PendingLogin>>,
+    /// The hosts that answered their last login, but gave no root shell.
+    refusing: std::sync::Mutex<BTreeSet<String>>,
 }
 
 /// A script that runs on a host. If it is dropped before its end, the connection is closed.
@@ -52,6 +54,7 @@ impl SshClient {
             recent: RecentAnswers::default(),
             shells: std::sync::Mutex::default(),
             begun: Mutex::default(),
+            refusing: std::sync::Mutex::default(),
         }
     }
 
@@ -131,7 +134,13 @@ impl SshClient {
 
         let mut login = LoggedOperation::begin(format!("ssh: log in to `{host}`"));
         let begun = self.begun.lock().await.remove(&host);
-        let shell = Box::pin(self.login.open(&host, begun)).await;
+        self.refusing().remove(&host);
+        let shell = Box::pin(self.login.open(&host, begun)).await.map_err(
+            |NoRootShell { why, has_answered }| {
+                self.refusing().extend(has_answered.then(|| host.clone()));
+                why
+            },
+        );
         let shell = shell.inspect_err(|why| login.end(debug_log::reason(why)))?;
         login.end_with(&shell.stderr, "ok");
 
@@ -142,6 +151,15 @@ impl SshClient {
             Ok(()) => Ok(call),
             Err(broken) => Err(call.explain(broken)),
         }
+    }
+
+    /// Whether a host is known to be up, although its last script has failed with `why`.
+    pub(super) fn is_up_despite(&self, host: &str, why: &Finding) -> bool {
+        !why.is(Code::SshAccessFailed) || self.refusing().contains(host)
+    }
+
+    fn refusing(&self) -> std::sync::MutexGuard<'_, BTreeSet<String>> {
+        self.refusing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn slot(&self, host: &str) -> Arc<Mutex<Option<RootShell>>> {

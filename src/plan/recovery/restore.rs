@@ -182,6 +182,12 @@ fn leave_out(topology: &mut Topology, roster: &Roster<'_>, first: &Name) -> Vec<
             let help =
                 Hint::new("after the recovery, repair each lost host or replace its entry in the file, then").run(HintSubcommand::Plan);
             warnings.push((name.clone(), because("its host cannot be reached").help(help)));
+        } else if roster.hosts.unreadable.contains(name) {
+            let warning = because("its host is up, but could not be inspected")
+                .detail("etcdplan does not stop the etcd on that host, which has the old cluster's data")
+                .help("before the recovery, stop and disable that etcd yourself");
+            let help = Hint::new("after the recovery, repair that host, then").run(HintSubcommand::Plan);
+            warnings.push((name.clone(), warning.help(help)));
         } else if roster.hosts.awaiting_kubeadm.contains(name) {
             let help = Hint::new("after the recovery, this prints the commands for that").run(HintSubcommand::Apply);
             warnings.push((name.clone(), because("its host needs `kubeadm join`").help(help)));

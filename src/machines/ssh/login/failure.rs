@@ -131,6 +131,20 @@ pub(super) fn is_rejected(broken: &ShellFailure) -> bool {
     }
 }
 
+/// Whether the host itself has taken part in a failed login.
+pub(super) fn has_answered(broken: &ShellFailure, to: &SshDestination) -> bool {
+    match broken {
+        ShellFailure::Ended { status: SSH_FAILED, stderr } => {
+            line_with(stderr, &["Permission denied (", "Host key verification failed"]).is_some()
+                && line_with(stderr, &PROXY_FAILS).is_none()
+        }
+        ShellFailure::Ended { .. } => true,
+        // ssh gives up by itself if no sshd greets it, unless it goes through a master.
+        ShellFailure::Stalled(_) => !to.config.has_master() && to.config.jump_host().is_none(),
+        ShellFailure::Asks => false,
+    }
+}
+
 pub(super) fn needs_password(broken: &ShellFailure) -> bool {
     matches!(broken, ShellFailure::Ended { stderr, .. } if line_with(stderr, &NEEDS_PASSWORD).is_some())
 }

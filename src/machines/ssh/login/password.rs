@@ -49,7 +49,7 @@ impl SudoPassword {
         match self {
             // A second line would be a second attempt, or a command.
             Self::Given(password) if password.0.contains(['\n', '\r']) => {
-                Err(asks.detail(format!("`{SUDO_PASSWORD}` has more than one line")))
+                Err(asks.detail(format!("`{SUDO_PASSWORD}` has more than one line")).help("set it to the password alone"))
             }
             Self::Given(password) => Ok(password.clone()),
             Self::Unasked | Self::Missing | Self::Needed => {
@@ -58,7 +58,7 @@ impl SudoPassword {
             Self::Rejected(by) if by == host => Err(rejected(host)),
             Self::Unconfirmed(by) => Err(asks.detail(format!(
                 "no password is sent, because the connection to `{by}` was lost while sudo was checking the password"
-            ))),
+            )).help("run the same command again")),
             Self::Rejected(by) => Err(asks
                 .detail(format!("no password is sent, because `{by}` rejected it"))
                 .help("run the same command again with the correct password")),

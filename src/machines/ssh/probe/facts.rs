@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::config::{self, SettingName, SettingSyntax, SettingValues, StoredSettings};
 use crate::evidence::hosts::{
-    GeneratedFile, HostFacts, ManifestState, RunningEtcd, Supervisor, UnsupportedContainer,
+    ApiServer, GeneratedFile, HostFacts, ManifestState, RunningEtcd, Supervisor,
+    UnsupportedContainer,
 };
 use crate::evidence::{debug_log, secret_values};
 use crate::machines::ssh::probe::find_supervisor_and_data::FoundMember;
@@ -75,10 +76,7 @@ impl HostInventory<'_> {
             is_supervised: own.is_some_and(|own| own.supervises(process)),
         });
 
-        let mut client_urls: Vec<_> = target.entry.iter().flat_map(|it| &it.client_urls).collect();
-        client_urls.extend(target.member.iter().flat_map(|member| &member.client_urls));
-        let manifests = kubelet::manifests(&self.kubelets, &self.files);
-        facts.api_server = api_server::find(&manifests, &facts, &client_urls);
+        facts.api_server = self.api_server(target, &facts);
 
         if facts.stored.is_some() {
             let file = self.originals_of(&facts);
@@ -89,6 +87,13 @@ impl HostInventory<'_> {
             facts.stored.iter().flat_map(|it| self.generated_files(it)).collect();
         redact(&mut facts, &wanted);
         facts
+    }
+
+    /// Finds the API server on this host that uses a target's member.
+    pub(super) fn api_server(&self, target: &ProbeTarget, facts: &HostFacts) -> Option<ApiServer> {
+        let mut client_urls: Vec<_> = target.entry.iter().flat_map(|it| &it.client_urls).collect();
+        client_urls.extend(target.member.iter().flat_map(|member| &member.client_urls));
+        api_server::find(&kubelet::manifests(&self.kubelets, &self.files), facts, &client_urls)
     }
 
     /// Finds the files that a setting could be written to, and that a configuration tool manages.

@@ -167,6 +167,7 @@ impl ProbeSession<'_> {
 
     pub(super) fn cannot_look(&self) -> Finding {
         Code::HostTaskFailed.error(format!("cannot inspect `{}`", self.host))
+            .help("ssh reaches that host: log in, and look for a full or hung disk, a lack of memory, or a hung systemd")
     }
 }
 
