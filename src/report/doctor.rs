@@ -195,7 +195,7 @@ impl DoctorReport {
                 HintChecker {
                     file,
                     recording,
-                    request: &PlanRequest::default(),
+                    request: &PlanRequest::without_flags(file),
                     is_refused: false,
                 },
                 &self.causes,

@@ -158,7 +158,7 @@ impl ClusterStatus {
                 HintChecker {
                     file,
                     recording,
-                    request: &PlanRequest::default(),
+                    request: &PlanRequest::without_flags(file),
                     is_refused: false,
                 },
                 incidents.unwrap_or_default(),

@@ -252,7 +252,7 @@ impl ProjectedCluster {
         question(HintChecker {
             file,
             recording: &Recording { live: live.clone(), evidence },
-            request: &PlanRequest::default(),
+            request: &PlanRequest::without_flags(file),
             is_refused: false,
         })
     }
