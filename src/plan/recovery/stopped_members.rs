@@ -29,8 +29,11 @@ pub(in crate::plan) fn plan(
     permit(asked.unknown(&draft.topology).collect())?;
     if remains.survey.disks.is_empty() {
         let message = "without a quorum, a member is started only after its disk was read";
-        let detail =
-            "no disk was read: that needs the `ssh` or `process` driver, or `driver.exec.check`";
+        let detail = if draft.topology.driver.reads_disks() {
+            "no disk could be read"
+        } else {
+            "no disk was read: that needs the `ssh` or `process` driver, or `driver.exec.check`"
+        };
         return Err(Code::RestartCannotRestoreQuorum
             .refusal(message)
             .detail(detail)
