@@ -29,6 +29,8 @@ enum Thing {
     Misdeed(Misdeed),
     /// A saved plan or an advised command was tried on a copy of the life.
     TriedAdvice,
+    /// The remedies that `status --hosts` prints were compared.
+    ComparedRemedies,
     Alternative(Alternative),
     Pair(Errand, Errand),
     Exemption(Exemption),
@@ -79,6 +81,10 @@ impl Coverage {
 
     pub fn count_tried_advice(&mut self) {
         self.count(Thing::TriedAdvice, 1);
+    }
+
+    pub fn count_screen(&mut self) {
+        self.count(Thing::ComparedRemedies, 1);
     }
 
     pub fn count_alternative(&mut self, alternative: Alternative) {
@@ -137,7 +143,7 @@ fn singles() -> impl Iterator<Item = Thing> {
         .chain([Change, Recovery, RollBack, Bootstrap].map(Thing::Prepare))
         .chain([CtrlC, CtrlCTwice, Kill, Fail, Hang].map(Thing::AccidentInPrepare))
         .chain(Misdeed::iter().map(Thing::Misdeed))
-        .chain([Thing::TriedAdvice])
+        .chain([Thing::TriedAdvice, Thing::ComparedRemedies])
         .chain(
             PoisonSource::iter()
                 .flat_map(|source| Symptom::iter().map(move |it| Thing::Poison(source, it))),

@@ -48,6 +48,8 @@ pub enum Law {
     TheFileConverges,
     /// While nothing has changed, `apply` accepts each plan that was saved, and each command that was advised.
     AdviceIsAccepted,
+    /// The remedies on one screen lead to the same members, unless they are offered as alternatives.
+    OneRemedy,
 }
 
 /// A broken law. The text names no member, so that a shorter story can be seen to break it in the same way.

@@ -183,6 +183,12 @@ impl Life {
         if mishap.is_none() {
             self.check_acceptance(command, &output);
         }
+        if *command == Command::Doctor
+            || (output.has_acted && !output.is_complete)
+            || output.exit.is_none()
+        {
+            self.check_one_remedy();
+        }
         self.do_what_was_left_to_the_operator(&output);
         if output.has_acted || output.exit.is_none() {
             // No help means that the operator should go on destroying the cluster.

@@ -2,6 +2,8 @@
 //!
 //! Each command is tried on a copy of the life, so nothing has changed since it was saved or advised.
 
+use std::collections::BTreeSet;
+
 use etcdplan::finding::{Finding, Severity};
 use etcdplan::text::Text;
 
@@ -10,6 +12,7 @@ use crate::help::reading::{Reader, clauses};
 use crate::laws::Law;
 use crate::operator::{Life, Output};
 use crate::story::{Command, Switch};
+use crate::world::SECOND;
 
 impl Life {
     /// Judges what a command has just saved or advised. Only a command that has read the hosts answers for them.
@@ -39,6 +42,36 @@ impl Life {
                 self.check_remedies(command, refusals, &output.findings, "a refusal");
             }
             _ => {}
+        }
+    }
+
+    /// Judges what `status --hosts` prints now.
+    pub fn check_one_remedy(&mut self) {
+        if self.judge.breach.is_some() {
+            return;
+        }
+
+        let mut later = self.clone();
+        // The lock of a killed run expires.
+        later.world.pass(20 * SECOND);
+        let findings = later.all_remedies();
+        let mut member_lists = BTreeSet::new();
+        for finding in &findings {
+            let first_way = remedies(finding).into_iter().take_while(|it| !is_alternative(it));
+            for remedy in first_way.filter(|it| !has_condition(it)) {
+                let steps = later.read_remedy(finding, &remedy, &Command::Status);
+                let last = steps.iter().flatten().last().filter(|it| it.command != Command::Status);
+                member_lists.extend(last.map(|step| {
+                    let members = step.file.members.iter();
+                    members.map(|entry| (entry.number, entry.host)).collect::<BTreeSet<_>>()
+                }));
+            }
+        }
+
+        self.judge.coverage.count_screen();
+        if member_lists.len() > 1 {
+            self.tell(|| findings.iter().map(|it| format!("{it}\n")).collect());
+            self.judge.require(false, Law::OneRemedy, "two remedies lead to different members");
         }
     }
 
