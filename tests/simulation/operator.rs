@@ -67,6 +67,8 @@ pub struct Life {
     review: Option<Rc<review::Review>>,
     before_edit: Option<revert::Snapshot>,
     journals: Journals,
+    /// Whether `apply` ends once its plan has passed all checks.
+    stops_before_steps: bool,
 }
 
 /// What the journals on one operator's machine say.
@@ -103,6 +105,7 @@ impl Life {
             review: None,
             before_edit: None,
             journals: Journals::default(),
+            stops_before_steps: false,
         }
     }
 
@@ -183,10 +186,8 @@ impl Life {
         if mishap.is_none() {
             self.check_acceptance(command, &output);
         }
-        if *command == Command::Doctor
-            || (output.has_acted && !output.is_complete)
-            || output.exit.is_none()
-        {
+        let is_unfinished = output.exit.is_none() || (output.has_acted && !output.is_complete);
+        if *command == Command::Doctor || (is_unfinished && self.site.refreshes()) {
             self.check_one_remedy();
         }
         self.do_what_was_left_to_the_operator(&output);
@@ -212,8 +213,9 @@ impl Life {
         self.last = Some((command.clone(), output));
     }
 
-    /// Runs a command, and judges neither its result nor its advice.
+    /// Runs a command until its first step. Nothing judges its result or its advice.
     pub fn try_out(&mut self, command: &Command) -> Output {
+        self.stops_before_steps = true;
         self.judge.begin_command(&self.world);
         let (shown, output) = self.play(command, None);
         self.tell(|| output.describe(shown.as_deref()));
@@ -449,6 +451,11 @@ impl Life {
         let age = if task.is_some() { PlanAge::Fresh } else { PlanAge::Saved };
         check_before_first_step(&plan, age, &*cluster, &mut hosts, output).await?;
         let disks = prepare_recovery(&plan, &mut options, &*cluster, &hosts, output).await?;
+        if self.stops_before_steps {
+            output.is_complete = true;
+            return Ok(Exit::Done);
+        }
+
         let mut flags =
             SessionFlags { lock_timeout: Some(30 * SECOND), disks, ..SessionFlags::default() };
         if let Some(PlanTask::Change(change)) = task {

@@ -128,7 +128,7 @@ impl Life {
         let is_new = |it: &&Finding| {
             it.severity > Severity::Warning && known.iter().all(|other| other.code != it.code)
         };
-        if (output.is_plan_refused || !(output.has_acted || output.is_complete))
+        if (output.is_plan_refused || !output.is_complete)
             && let Some(refusal) = output.findings.iter().find(is_new)
         {
             self.tell(|| format!("  on a copy:\n{}", copy.transcript.unwrap().join("\n")));

@@ -27,6 +27,7 @@ impl Life {
 
         let own = self.unfinished_apply();
         self.change_machines();
+        self.check_one_remedy();
         let shared = self.unfinished_apply();
         let is_same = own.as_ref().map(|it| &it.help) == shared.as_ref().map(|it| &it.help);
         self.judge.require(is_same, Law::SameForEveryone, "two operators get different remedies");
