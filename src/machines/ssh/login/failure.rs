@@ -163,6 +163,7 @@ impl SshDestination {
             cannot_work(host, problem).help(help)
         };
 
+        let is_up = has_answered(&broken, self);
         let (status, stderr) = match broken {
             ShellFailure::Ended { status, stderr } => (status, stderr),
             ShellFailure::Asks => {
@@ -176,9 +177,9 @@ impl SshDestination {
                 } else {
                     ""
                 };
-                return no_shell("it does not answer")
-                    .detail(format!("waited for {}{through}", TimeSpan::rounded(limit)))
-                    .help(StockHint::CheckHostIsUp);
+                let failure = no_shell("it does not answer")
+                    .detail(format!("waited for {}{through}", TimeSpan::rounded(limit)));
+                return if is_up { failure } else { failure.help(StockHint::CheckHostIsUp) };
             }
         };
 
