@@ -173,7 +173,10 @@ impl HintChecker<'_> {
 
         if new.is_empty() {
             // Several refusals of one plan are fixed together. Anywhere else, the known obstacle has its own hint.
-            if known.is_empty() || self.is_refused {
+            // A plain `recover` would only repeat the refusals that are shown.
+            let is_plain_recovery =
+                hint.order == HintOrder::Independent && *command == HintSubcommand::Recover.into();
+            if known.is_empty() || (self.is_refused && !is_plain_recovery) {
                 for effect in surprises(&plan, command, &offer) {
                     add_once(&mut finding.details, effect);
                 }
