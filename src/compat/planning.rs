@@ -14,8 +14,9 @@ use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::v2::{V2Keys, V2KeysReport};
 use crate::plan::diff::{self, Change, Requests};
 use crate::plan::document::PlanDocument;
-use crate::plan::make::{Planner, make};
+use crate::plan::make::{make, make_with};
 use crate::plan::order::what_comes_first::{Graph, Order};
+use crate::plan::planner::Planner;
 use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
 use crate::plan::summary::AffectedMembers;
 use crate::plan::{Plan, Source, Step, cluster_identity, order, saved};
@@ -86,7 +87,7 @@ pub(super) fn plan_change(
 ) -> PlanDocument {
     let task = PlanTask::Change(ChangeRequest { members, ..ChangeRequest::default() });
     let request = PlanRequest { task, allow_outage, ..PlanRequest::default() };
-    Planner::new(file, &live.into(), &request).without_disarm().make()
+    make_with(Planner::new(file, &live.into(), &request).without_disarm())
 }
 
 /// Compares the topology with the live cluster, and returns a change for every member, sorted by name.

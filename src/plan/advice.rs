@@ -18,7 +18,8 @@ use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::diff::ChangeKind;
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
-use crate::plan::make::{Planner, make};
+use crate::plan::make::{make, make_with};
+use crate::plan::planner::Planner;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::repairs;
 use crate::plan::request::{PlanRequest, PlanTask};
@@ -54,7 +55,7 @@ pub fn make_with_advice(
     // This is not part of `make`, because a diagnosis calls `make` for a cluster whose crashes it assumes to be over.
     let recording = &*repairs::with_crash_loops_down(file, recording, request);
     let planner = Planner::new(file, recording, request);
-    with_checked_hints(planner.make(), planner)
+    with_checked_hints(make_with(planner), planner)
 }
 
 /// Checks the hints of a plan's refusals, on the evidence that the plan was made from.

@@ -3,9 +3,6 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
-use crate::cluster::action::Origin;
-use crate::cluster::op::Op;
-use crate::plan::document::PlanDocument;
 
 /// A property of a plan that the planner sets when it adds the warning about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -31,20 +28,5 @@ impl Caveat {
         ];
         let is_there = |codes| findings.iter().any(|finding| finding.is_any_of(codes));
         warnings.into_iter().filter(|(_, codes)| is_there(codes)).map(|(it, _)| it).collect()
-    }
-}
-
-impl PlanDocument {
-    pub(crate) fn has(&self, caveat: Caveat) -> bool {
-        self.caveats.contains(&caveat)
-    }
-
-    /// Returns the path of the backup that the plan restores, if the restore loses writes.
-    pub(crate) fn lossy_backup(&self) -> Option<&str> {
-        let path = self.steps.iter().find_map(|step| match step.op() {
-            Op::Restore { from: Origin::Backup { path, .. }, .. } => Some(path.as_str()),
-            _ => None,
-        });
-        path.filter(|_| self.has(Caveat::DiscardsWrites))
     }
 }

@@ -8,16 +8,14 @@ pub(super) mod manual_restarts;
 mod repeated_replace;
 mod work_left;
 
-use std::collections::BTreeSet;
-
 use crate::base::finding::Finding;
-use crate::cluster::member::{Health, Name};
+use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
 use crate::evidence::intent::{Intent, Restarted};
 use crate::evidence::recording::Recording;
 use crate::plan::diff::pair::{as_member, fits};
 use crate::plan::draft::PlanDraft;
-use crate::plan::make::Planner;
+use crate::plan::planner::{BegunRestarts, Planner};
 use crate::plan::request::ChangeRequest;
 use crate::topology::Topology;
 
@@ -29,14 +27,6 @@ pub(super) enum EarlierApply {
     IsContinued(Finding),
     /// The plan is a new one, and leaves out some work of that apply.
     HasWorkLeft(Finding),
-}
-
-/// The restarts of an interrupted apply, for rebuilding its plan from the same file. The hosts have changed since, and
-/// no longer show them.
-pub(super) struct BegunRestarts {
-    pub members: BTreeSet<Name>,
-    /// All members with a step, in the order of their steps.
-    pub order: Vec<Name>,
 }
 
 /// Plans the operator's file for a cluster, with these flags.

@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::Severity;
 use crate::base::json;
+use crate::cluster::action::Origin;
 use crate::cluster::member::Name;
+use crate::cluster::op::Op;
 use crate::evidence::comparison::Divergence;
 use crate::evidence::hosts::{ApiServer, HostSection, MemberChanges, MemberSites};
 use crate::evidence::intent::{Intent, Restarted, is_upkeep};
@@ -193,6 +195,19 @@ impl PlanDocument {
         !self.steps.is_empty()
             || self.hooks().programs().next().is_some()
             || !self.requires.start_api_servers.is_empty()
+    }
+
+    pub(crate) fn has(&self, caveat: Caveat) -> bool {
+        self.caveats.contains(&caveat)
+    }
+
+    /// Returns the path of the backup that the plan restores, if the restore loses writes.
+    pub(crate) fn lossy_backup(&self) -> Option<&str> {
+        let path = self.steps.iter().find_map(|step| match step.op() {
+            Op::Restore { from: Origin::Backup { path, .. }, .. } => Some(path.as_str()),
+            _ => None,
+        });
+        path.filter(|_| self.has(Caveat::DiscardsWrites))
     }
 
     /// Sets the document's format version, and sets its id to the digest of all other fields.

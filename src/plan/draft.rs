@@ -9,7 +9,7 @@ use crate::evidence::hosts::HostSection;
 use crate::evidence::secret_values;
 use crate::plan::caveats::Caveat;
 use crate::plan::document::{PlanDocument, RebootMethod, Requirements};
-use crate::plan::make::Planner;
+use crate::plan::planner::Planner;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::situation::Situation;
 use crate::plan::{Plan, Step, invalid_settings, restart_outage};

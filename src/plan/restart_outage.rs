@@ -2,7 +2,7 @@
 
 use crate::cluster::op::Op;
 use crate::plan::Plan;
-use crate::plan::make::Planner;
+use crate::plan::planner::Planner;
 
 /// Whether `policy.allowOutage` applies to this request.
 ///

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use super::DraftFor;
 use super::repeated_replace::has_failed;
-use super::{BegunRestarts, DraftFor};
 use crate::base::finding::{Code, Finding};
 use crate::base::json;
 use crate::cluster::action::Action;
@@ -17,6 +17,7 @@ use crate::plan::Step;
 use crate::plan::diff::pair::fits;
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
+use crate::plan::planner::BegunRestarts;
 use crate::plan::progress::Progress;
 use crate::plan::progress::interrupted_move::is_between_hosts;
 use crate::plan::progress::stale::health::matches_file;

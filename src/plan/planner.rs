@@ -1,0 +1,64 @@
+//! The inputs of a plan. `make.rs` chooses its scope, and `stages.rs` builds it.
+
+use std::collections::BTreeSet;
+
+use crate::cluster::member::Name;
+use crate::evidence::recording::Recording;
+use crate::plan::host_settings::sync::HostComparison;
+use crate::plan::request::{ChangeRequest, PlanRequest};
+use crate::plan::situation::Situation;
+use crate::topology::TopologyFile;
+
+/// What is asked, and the evidence that it is planned from.
+#[derive(Clone, Copy)]
+pub(crate) struct Planner<'a> {
+    pub file: &'a TopologyFile,
+    pub recording: &'a Recording,
+    pub request: &'a PlanRequest,
+    pub situation: Situation<'a>,
+    /// Whether the plan may have a `disarm` step.
+    pub(super) may_disarm: bool,
+}
+
+/// How much of the request a plan covers.
+#[derive(Clone, Copy)]
+pub(super) struct PlanScope<'a> {
+    /// The drift to correct.
+    pub drift: &'a HostComparison,
+    /// Whether only the members that `--restart` names get the file's settings.
+    pub only_repairs: bool,
+}
+
+/// The restarts of an interrupted apply, for rebuilding its plan from the same file. The hosts have changed since, and
+/// no longer show them.
+pub(super) struct BegunRestarts {
+    pub members: BTreeSet<Name>,
+    /// All members with a step, in the order of their steps.
+    pub order: Vec<Name>,
+}
+
+impl<'a> Planner<'a> {
+    pub(crate) fn new(
+        file: &'a TopologyFile,
+        recording: &'a Recording,
+        request: &'a PlanRequest,
+    ) -> Self {
+        let situation = Situation::of(request, recording);
+        Self { file, recording, request, situation, may_disarm: true }
+    }
+
+    /// Leaves out the `disarm` step, which formats 1 and 2 lack. The removal of a corrupt member then disarms its alarm.
+    pub(crate) const fn without_disarm(self) -> Self {
+        Self { may_disarm: false, ..self }
+    }
+
+    /// Returns the planner for a variant of this change: with adapted flags, or for the cluster as it was earlier. Only
+    /// the operator's own flags make it a start in an outage.
+    pub(super) fn for_change(self, recording: &'a Recording, asked: &'a ChangeRequest) -> Self {
+        let situation = match Situation::of(self.request, recording) {
+            start @ Situation::StartInOutage(_) => start,
+            _ => Situation::Change(asked),
+        };
+        Self { recording, situation, ..self }
+    }
+}

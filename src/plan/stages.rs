@@ -1,0 +1,217 @@
+//! The stages of one plan, of any kind. Each adds to a [`PlanDraft`], which is sealed once.
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::Finding;
+use crate::cluster::member::Name;
+use crate::evidence::installs::InstallRecords;
+use crate::evidence::unread_keys::UnreadKeys;
+use crate::plan::caveats::Caveat;
+use crate::plan::change::{ImplicitRestarts, corruption};
+use crate::plan::continuation::{self, EarlierApply};
+use crate::plan::document::PlanDocument;
+use crate::plan::draft::{PlanDraft, ProposedSteps};
+use crate::plan::host_settings::sync::HostComparison;
+use crate::plan::host_settings::{recorded, reverts};
+use crate::plan::planner::{BegunRestarts, PlanScope, Planner};
+use crate::plan::progress::interrupted_move;
+use crate::plan::purpose::PlanPurpose;
+use crate::plan::recovery::{RecoveryMethod, stopped_members};
+use crate::plan::request::ChangeRequest;
+use crate::plan::situation::Situation;
+use crate::plan::{
+    api_servers, bootstrap, change, cluster_identity, defragment_and_compact, destroy, divergence,
+    failed_joins, hooks, install_hook, kubespray, less_tls, preflight, recovery, repairs,
+    restart_outage, upgrade, warnings,
+};
+use crate::topology::Hook;
+
+impl Planner<'_> {
+    /// Compares each member's host with the file, if the plan is a change and the hosts were read.
+    pub(super) fn compare_hosts(self) -> HostComparison {
+        let Some(asked) = self.situation.change() else { return HostComparison::default() };
+        let record = recorded::record(self).unwrap_or_default();
+        HostComparison::new(self.file, self.recording, &record, asked, self.request.drift)
+    }
+
+    /// Makes one complete plan.
+    pub(super) fn plan(self, scope: PlanScope<'_>) -> PlanDocument {
+        let (mut draft, earlier) = self.draft(scope);
+        reverts::decide_in_outage(&mut draft, self.recording, self.file);
+
+        // The plan's id covers the order of its findings, and so the order of these phases.
+        self.warn(&mut draft);
+        self.add_requirements(&mut draft);
+        self.add_notices(&mut draft, earlier);
+        self.check_steps_and_hosts(&mut draft, scope.drift);
+        draft.seal()
+    }
+
+    /// Returns a draft that has its steps, or the refusals that leave it without any, and what it means for an
+    /// unfinished apply.
+    fn draft(self, scope: PlanScope<'_>) -> (PlanDraft, Option<EarlierApply>) {
+        let may_stop_writes = restart_outage::is_allowed(self);
+        let draft_of = |planner: Planner<'_>, begun: Option<&BegunRestarts>| {
+            let mut draft = PlanDraft::for_situation(planner);
+            draft.requires.restart_outage = may_stop_writes;
+            if let Err(refusals) = planner.find_steps(&mut draft, scope, begun) {
+                draft.refuse(refusals);
+            }
+            draft
+        };
+
+        match self.situation {
+            Situation::Continuation(asked) | Situation::StartInOutage(asked) => {
+                continuation::choose(self, asked, &|cluster, asked, begun| {
+                    draft_of(self.for_change(cluster, asked), begun)
+                })
+            }
+            _ => (draft_of(self, None), None),
+        }
+    }
+
+    /// Runs the stages that decide the steps, and sets the steps in the draft.
+    fn find_steps(
+        self,
+        draft: &mut PlanDraft,
+        scope: PlanScope<'_>,
+        begun: Option<&BegunRestarts>,
+    ) -> Result<(), Vec<Finding>> {
+        let (evidence, situation) = (&self.recording.evidence, self.situation);
+        draft.requires.sync_settings = recorded::record(self);
+
+        let proposal = match situation {
+            Situation::Change(asked) | Situation::Continuation(asked) => {
+                divergence::choose_trusted_data(draft, &evidence.data, asked.trust.as_deref())?;
+                cluster_identity::check_for_change(draft, asked)?;
+                let drifted = recorded::drifted(draft, self, scope.drift, begun)?;
+                self.propose_change(draft, asked, drifted, scope, begun)?
+            }
+            Situation::StartInOutage(asked) => {
+                let reverted = repairs::reverted(draft, self.recording, self.file);
+                stopped_members::plan(draft, &evidence.remains, &asked.members, &reverted)?
+            }
+            Situation::Bootstrap => {
+                cluster_identity::is_not_pinned(self.file)?;
+                bootstrap::propose(draft)?
+            }
+            Situation::Upkeep(asked) => {
+                divergence::choose_trusted_data(draft, &evidence.data, None)?;
+                cluster_identity::check_for_upkeep(draft)?;
+                defragment_and_compact::propose(draft, evidence, asked)?
+            }
+            // In these two, the disks say which cluster is meant.
+            Situation::Destroy => destroy::propose(draft, &evidence.remains.survey.disks)?,
+            Situation::Recovery { in_place } => {
+                recovery::propose(draft, &evidence.remains, RecoveryMethod::Any { in_place })?
+            }
+        };
+
+        draft.set_steps(proposal.purpose, proposal.steps)?;
+        draft.add(cluster_identity::warning(draft, situation));
+        draft.add(proposal.warnings);
+        draft.caveats.extend(proposal.caveats);
+        draft.add(divergence::warning(draft));
+        Ok(())
+    }
+
+    /// Proposes the steps that make the members match the file. `drifted` are those whose settings differ from it.
+    fn propose_change(
+        self,
+        draft: &mut PlanDraft,
+        asked: &ChangeRequest,
+        mut drifted: BTreeSet<Name>,
+        scope: PlanScope<'_>,
+        begun: Option<&BegunRestarts>,
+    ) -> Result<ProposedSteps, Vec<Finding>> {
+        let Self { file, recording, .. } = self;
+        if scope.only_repairs {
+            if let Some(warning) = repairs::postponed(&(&drifted - &asked.members.restart)) {
+                draft.add_caveat(Caveat::OnlyRepairs, warning);
+            }
+            drifted.clear();
+        }
+
+        let has_hook = file.hooks.program(Hook::Install).is_some();
+        let none = InstallRecords::default();
+        let untried = if has_hook { &recording.evidence.installs } else { &none };
+        let first = &repairs::first_to_restart(file, recording, begun);
+        let restarts = ImplicitRestarts { drifted: &drifted, untried, first };
+
+        let mut proposal = change::propose(draft, recording, asked, restarts)?;
+        if self.may_disarm {
+            corruption::disarm(&mut proposal, draft, &recording.evidence.removed_corrupt);
+        }
+        cluster_identity::check_changes(draft, asked)?;
+        Ok(proposal)
+    }
+
+    fn warn(self, draft: &mut PlanDraft) {
+        let Self { recording, .. } = self;
+        let hosts = recording.evidence.hosts.as_ref();
+        draft.warn(warnings::of_plan(draft, hosts.is_some()));
+        draft.warn(less_tls::in_file(draft, &recording.evidence.settings, hosts));
+        draft.add(reverts::tls_warning(draft));
+        draft.add(interrupted_move::check_is_not_moved_twice(draft, recording));
+        interrupted_move::offer_to_continue(&mut draft.plan.findings, recording);
+    }
+
+    /// Records what `apply` must do besides the steps: remove failed joins, run hooks, and stop or start API servers.
+    fn add_requirements(self, draft: &mut PlanDraft) {
+        let Self { file, recording, .. } = self;
+        failed_joins::require_removal(draft, file);
+        hooks::require(draft, &file.hooks, &recording.evidence);
+        install_hook::require(draft, &recording.evidence.installs);
+        api_servers::require(draft, &recording.evidence.remains.hosts);
+        api_servers::require_starts(draft, recording);
+    }
+
+    fn add_notices(self, draft: &mut PlanDraft, earlier: Option<EarlierApply>) {
+        let Self { file, recording, situation, .. } = self;
+        // An unfinished apply cannot be finished before the quorum is back.
+        match earlier.filter(|_| draft.purpose() != PlanPurpose::Recovery) {
+            Some(EarlierApply::IsContinued(notice)) => draft.add([notice]),
+            Some(EarlierApply::HasWorkLeft(warning)) => {
+                draft.add_caveat(Caveat::LeavesEarlierWork, warning);
+            }
+            None => {}
+        }
+
+        draft.add(repairs::crash_loop_warnings(draft, recording));
+        draft.add(recorded::left_out(draft));
+        draft.add(kubespray::from_record(draft, &recording.evidence));
+
+        let is_change = situation.change().is_some();
+        if is_change && !file.extra_policy.syncs_settings {
+            draft.add(reverts::without_policy(draft, recording));
+        }
+        // With `policy.syncSettings`, a change has already been refused for the unread keys.
+        if !(is_change && file.extra_policy.syncs_settings) {
+            draft.add(recording.evidence.unread_keys.as_ref().and_then(UnreadKeys::warning));
+        }
+        draft.add(recording.evidence.certificates.warnings(&recording.live));
+    }
+
+    /// Checks the steps against the rule book and the hosts.
+    fn check_steps_and_hosts(self, draft: &mut PlanDraft, drift: &HostComparison) {
+        let Self { recording, situation, .. } = self;
+        let hosts = recording.evidence.hosts.clone();
+        let review = hosts
+            .as_ref()
+            .map(|hosts| preflight::review(&draft.left_to_check(recording), hosts, None));
+        let mut for_rules = recording.clone();
+        for_rules.evidence.quotas_on_hosts.extend(review.iter().flat_map(|it| it.quotas.clone()));
+        draft.add(draft.judge_remaining_steps(&for_rules));
+
+        draft.add(upgrade::findings(draft, &recording.evidence));
+        draft.add(cluster_identity::ports_in_use(draft, situation, &recording.evidence.listening));
+        if let Some((hosts, review)) = hosts.zip(review) {
+            preflight::add_to(draft, hosts, review, drift);
+        }
+
+        // The driver has reviewed the same facts, so its findings may be duplicates.
+        let is_new = |check: &&Finding| !check.is_among(&draft.findings);
+        let checks: Vec<_> = recording.evidence.checks.iter().filter(is_new).cloned().collect();
+        draft.add(checks);
+    }
+}
