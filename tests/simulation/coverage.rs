@@ -143,7 +143,6 @@ fn singles() -> impl Iterator<Item = Thing> {
         .chain([Change, Recovery, RollBack, Bootstrap].map(Thing::Prepare))
         .chain([CtrlC, CtrlCTwice, Kill, Fail, Hang].map(Thing::AccidentInPrepare))
         .chain(Misdeed::iter().map(Thing::Misdeed))
-        .chain([Thing::TriedAdvice, Thing::ComparedRemedies])
         .chain(
             PoisonSource::iter()
                 .flat_map(|source| Symptom::iter().map(move |it| Thing::Poison(source, it))),
@@ -152,11 +151,15 @@ fn singles() -> impl Iterator<Item = Thing> {
 
 impl fmt::Display for Coverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let others = self
-            .0
-            .keys()
-            .copied()
-            .filter(|thing| matches!(thing, Thing::Alternative(_) | Thing::WayOut(_)));
+        let others = self.0.keys().copied().filter(|thing| {
+            matches!(
+                thing,
+                Thing::TriedAdvice
+                    | Thing::ComparedRemedies
+                    | Thing::Alternative(_)
+                    | Thing::WayOut(_)
+            )
+        });
         for thing in singles().chain(others).chain(Exemption::iter().map(Thing::Exemption)) {
             writeln!(f, "{:>9}  {thing:?}", self.times(thing))?;
         }

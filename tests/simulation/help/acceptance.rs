@@ -24,7 +24,8 @@ impl Life {
             Command::Recover(_) | Command::Doctor => true,
             Command::ApplySaved(_) | Command::Backup | Command::Status | Command::Help => false,
         };
-        if !has_host_facts || output.has_acted || self.judge.breach.is_some() {
+        if !self.judges_advice || !has_host_facts || output.has_acted || self.judge.breach.is_some()
+        {
             return;
         }
 
@@ -47,7 +48,7 @@ impl Life {
 
     /// Judges what `status --hosts` prints now.
     pub fn check_one_remedy(&mut self) {
-        if self.judge.breach.is_some() {
+        if !self.judges_advice || self.judge.breach.is_some() {
             return;
         }
 
@@ -156,9 +157,9 @@ fn remedies(finding: &Finding) -> Vec<Vec<&str>> {
     all
 }
 
-/// Whether `next` continues a `remedy` that so far only has unconditional work by hand.
+/// Whether `next` is more work by hand, for a `remedy` that so far only has unconditional work by hand.
 fn is_manual_work(remedy: &[&str], next: &str) -> bool {
-    !remedy.iter().any(|step| names_command(step))
+    !remedy.iter().chain([&next]).any(|step| names_command(step))
         && !has_condition(remedy)
         && !is_alternative(&[next])
 }
@@ -169,8 +170,9 @@ fn names_command(help: &str) -> bool {
         .any(|words| help.contains(words))
 }
 
+/// No check can know which backup the operator will choose.
 fn names_checked_command(help: &str) -> bool {
-    names_command(help) && !help.contains("(unchecked)")
+    names_command(help) && !help.contains("(unchecked)") && !help.contains("--backup ")
 }
 
 fn is_alternative(remedy: &[&str]) -> bool {
