@@ -23,7 +23,7 @@ use crate::plan::request::{PlanRequest, PlanTask};
 use crate::plan::situation::Situation;
 use crate::topology::TopologyFile;
 
-/// Observes the cluster once, fetches whatever else the request needs, and returns its plan.
+/// Observes the cluster, fetches whatever else the request needs, and returns its plan.
 pub async fn plan_live(
     file: &TopologyFile,
     request: &PlanRequest,
@@ -144,7 +144,7 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
         let (file, cluster, hosts) = (self.file, self.cluster, &*self.hosts);
         let recording = &mut self.gathered.recording;
 
-        // A quorum that comes and goes with a crash loop is an outage too.
+        // A quorum that comes and goes with a crash loop is an outage too. That must outlast the facts that show it.
         *recording = repairs::with_crash_loops_down(file, recording, request).into_owned();
         // The members' facts were read for a cluster that serves. In an outage, the disks take their place.
         let fetched = &self.gathered.fetched;

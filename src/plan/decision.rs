@@ -32,7 +32,8 @@ pub struct EvidenceFlags {
     pub skips_hashes: bool,
 }
 
-/// Evidence beyond one observation of the cluster. Each kind is fetched at most once for a request.
+/// Evidence beyond one observation of the cluster. Each kind is fetched once. Only the checks are repeated, if
+/// crashes or another request change the plan.
 #[derive(Debug, EnumDiscriminants)]
 #[strum_discriminants(name(EvidenceKind), vis(pub(crate)), derive(PartialOrd, Ord))]
 pub(crate) enum MissingEvidence {

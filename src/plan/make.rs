@@ -13,7 +13,8 @@ use crate::plan::repairs;
 use crate::plan::request::PlanRequest;
 use crate::topology::TopologyFile;
 
-/// A plan that may answer a request: the whole one, or a narrower one.
+/// A plan that may answer a request: the whole one, or a narrower one. Only a refresh may leave drift out, and
+/// `--sync-settings` never does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Candidate {
     /// Corrects drift only on the members that an unfinished apply of this file restarts.
@@ -60,7 +61,7 @@ pub(crate) fn first_accepted<'a>(
         let narrower = match candidate {
             Candidate::BegunDrift => begun_restarts(planner.file, planner.recording)
                 .and_then(|members| plan_with_drift_on(members, planner)),
-            Candidate::Whole if whole.applyable => break,
+            Candidate::Whole if whole.applyable => return (candidate, whole),
             Candidate::Whole => None,
             Candidate::WithoutDrift => plan_with_drift_on(BTreeSet::new(), planner),
             Candidate::Repairs => plan_of_repairs(planner),
