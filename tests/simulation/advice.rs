@@ -2,6 +2,7 @@
 
 use etcdplan::internal::Exit;
 
+use crate::guards::last_output;
 use crate::operator::Life;
 use crate::story::Story;
 
@@ -70,4 +71,12 @@ fn each_help_leads_on() {
             && life.judge.breach.is_none();
         assert!(was_advised && is_well, "{help}\n{}", life.transcript.unwrap().join("\n"));
     }
+}
+
+#[test]
+fn a_refused_start_does_not_point_to_a_recovery_with_the_same_refusal() {
+    let story = "cluster m1 m2 m3 version=3.6 driver=process policy=refresh\n\
+                 file m4 m2 m3 version=3.6\ncrash 1\ncrash 2\ncrash 3\napply --restart all";
+    let printed = last_output(story);
+    assert!(printed.contains("E0486") && !printed.contains("to see how else"), "{printed}");
 }

@@ -164,13 +164,14 @@ fn all_advice_is_accepted() {
 #[test]
 fn stories_keep_the_laws() {
     let other = env::var("STORY").ok().map(|file| std::fs::read_to_string(file).unwrap());
+    let laws = if other.is_some() { Laws::WithAdvice } else { Laws::Usual };
     for text in other.as_deref().unwrap_or(include_str!("stories.txt")).trim().split("\n\n") {
         let story: Story = text.parse().unwrap_or_else(|why| panic!("{why}:\n{text}"));
         if other.is_some() {
-            println!("{}", transcript(&story, Laws::WithAdvice));
+            println!("{}", transcript(&story, laws));
         }
-        if let Some(breach) = live(&story, Laws::WithAdvice, None).judge.breach {
-            panic!("{breach}\n{text}\n\nWhat happened:\n{}", transcript(&story, Laws::WithAdvice));
+        if let Some(breach) = live(&story, laws, None).judge.breach {
+            panic!("{breach}\n{text}\n\nWhat happened:\n{}", transcript(&story, laws));
         }
     }
 }

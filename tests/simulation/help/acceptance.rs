@@ -58,7 +58,8 @@ impl Life {
         let findings = later.all_remedies();
         let mut member_lists = BTreeSet::new();
         for finding in &findings {
-            let first_way = remedies(finding).into_iter().take_while(|it| !is_alternative(it));
+            let first_way =
+                remedies(finding, true).into_iter().take_while(|it| !is_alternative(it));
             for remedy in first_way.filter(|it| !has_condition(it)) {
                 let steps = later.read_remedy(finding, &remedy, &Command::Status);
                 let last = steps.iter().flatten().last().filter(|it| it.command != Command::Status);
@@ -87,7 +88,7 @@ impl Life {
     ) {
         for finding in findings {
             let others: Vec<_> = screen.iter().filter(|it| *it != finding).collect();
-            for remedy in remedies(finding) {
+            for remedy in remedies(finding, *command == Command::Doctor) {
                 if remedy.last().is_some_and(|last| names_checked_command(last))
                     && let Some(steps) = self.read_remedy(finding, &remedy, command)
                 {
@@ -140,13 +141,15 @@ impl Life {
 }
 
 /// Splits the hints of a finding into remedies. A remedy is a hint, and those that follow it with "then", up to its
-/// first command. Work by hand also belongs to the remedy after it.
-fn remedies(finding: &Finding) -> Vec<Vec<&str>> {
+/// first command. If the finding `is_diagnosis`, work by hand also belongs to the remedy after it.
+fn remedies(finding: &Finding, is_diagnosis: bool) -> Vec<Vec<&str>> {
     let mut all: Vec<Vec<&str>> = Vec::new();
     let helps: Vec<_> = finding.help.iter().map(Text::as_str).collect();
     for help in helps {
         match all.last_mut() {
-            Some(remedy) if help.starts_with("then ") || is_manual_work(remedy, help) => {
+            Some(remedy)
+                if help.starts_with("then ") || (is_diagnosis && is_manual_work(remedy, help)) =>
+            {
                 if !remedy.iter().any(|step| names_command(step)) {
                     remedy.push(help);
                 }
@@ -157,9 +160,9 @@ fn remedies(finding: &Finding) -> Vec<Vec<&str>> {
     all
 }
 
-/// Whether `next` is more work by hand, for a `remedy` that so far only has unconditional work by hand.
+/// Whether `next` continues a `remedy` that so far only has unconditional work by hand.
 fn is_manual_work(remedy: &[&str], next: &str) -> bool {
-    !remedy.iter().chain([&next]).any(|step| names_command(step))
+    !remedy.iter().any(|step| names_command(step))
         && !has_condition(remedy)
         && !is_alternative(&[next])
 }
