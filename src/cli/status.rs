@@ -194,7 +194,7 @@ async fn examine_file(
         Ok(with_checked_advice(status, Some(wanted)))
     };
 
-    let status = examining.await;
+    let status = Box::pin(examining).await;
     let name = file.wanted().ok().map(|wanted| wanted.topology.cluster.name.clone());
     FleetClusterStatus { file: file.path.display().to_string(), name, status, alarms }
 }

@@ -287,8 +287,8 @@ impl<'a> OutageContext<'a> {
         let live = live.filter(|live| Some(live.cluster_id) == cluster && !is_stale(live));
         let rejected_client = evidence.rejected_client.as_ref();
         Self {
-            is_contested,
             rejected_client,
+            is_contested,
             ..Self::of_cluster(&evidence.reports, file, live, cluster, anchor)
         }
     }

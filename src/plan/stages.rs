@@ -193,7 +193,7 @@ impl Planner<'_> {
     }
 
     /// Checks the steps against the rule book and the hosts.
-    fn check_steps_and_hosts(self, draft: &mut PlanDraft, drift: &HostComparison) {
+    fn check_steps_and_hosts(self, draft: &mut PlanDraft, on_hosts: &HostComparison) {
         let Self { recording, situation, .. } = self;
         let hosts = recording.evidence.hosts.clone();
         let review = hosts
@@ -206,7 +206,7 @@ impl Planner<'_> {
         draft.add(upgrade::findings(draft, &recording.evidence));
         draft.add(cluster_identity::ports_in_use(draft, situation, &recording.evidence.listening));
         if let Some((hosts, review)) = hosts.zip(review) {
-            preflight::add_to(draft, hosts, review, drift);
+            preflight::add_to(draft, hosts, review, on_hosts);
         }
 
         // The driver has reviewed the same facts, so its findings may be duplicates.

@@ -191,7 +191,9 @@ pub(crate) fn obstacles(start: &StartContext<'_>) -> Vec<StartObstacle> {
     // `doctor` also reads the hosts of a file that has that driver.
     if start.topology.driver.kind == DriverKind::Exec {
         let exec = Text::from(container::EXEC_HELP);
-        found.iter_mut().for_each(|it| it.finding.help.retain(|help| *help != exec));
+        for obstacle in &mut found {
+            obstacle.finding.help.retain(|help| *help != exec);
+        }
     }
 
     // If all settings are lost, that is said first.

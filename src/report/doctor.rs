@@ -136,7 +136,7 @@ impl DoctorReport {
         findings.extend(diagnose(&judged).into_iter().chain(bugs));
 
         let subject =
-            file.map_or_else(|| live.cluster_id.to_string(), |it| it.cluster.name.to_string());
+            file.map_or_else(|| live.cluster_id.to_string(), |it| it.cluster.name.clone());
         Self {
             cluster_id: Some(live.cluster_id),
 

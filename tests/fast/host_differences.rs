@@ -28,7 +28,9 @@ impl Cluster {
 
     fn on_all(mut self, edit: impl Fn(&mut Value)) -> Self {
         let reports = self.recorded["evidence"]["reports"].as_array_mut().unwrap();
-        reports.iter_mut().for_each(|report| edit(&mut report["facts"]));
+        for report in reports {
+            edit(&mut report["facts"]);
+        }
         self
     }
 
@@ -67,7 +69,7 @@ impl Cluster {
         let topology = load("bed.yaml", file.to_string().as_bytes()).unwrap().topology;
         let evidence = serde_json::from_value(self.recorded["evidence"].clone()).unwrap();
         let findings = host_findings(&evidence, &topology);
-        findings.iter().map(|finding| format!("{:?} {finding}\n", finding.severity)).collect()
+        findings.iter().map(|finding| format!("{:?} {finding}", finding.severity) + "\n").collect()
     }
 
     #[track_caller]

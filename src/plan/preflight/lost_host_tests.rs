@@ -46,7 +46,7 @@ impl Bed {
             PlanRequest { task: PlanTask::Recover { in_place: false }, ..PlanRequest::default() };
         let plan = make_with_advice(&self.topology, &seen, &request);
         let refusals = plan.findings.iter().filter(|it| it.code.starts_with('E'));
-        refusals.map(|it| format!("{it}\n")).collect()
+        refusals.map(|it| it.to_string() + "\n").collect()
     }
 }
 
@@ -88,7 +88,7 @@ fn a_plan_that_has_read_the_hosts_advises_no_start_without_data() {
     let mut bed = Bed::new("m1 m2 m3");
     bed.reinstall(3);
     let plan = bed.refreshed(&GivenSettings::default());
-    let told: String = plan.findings.iter().map(|it| format!("{it}\n")).collect();
+    let told: String = plan.findings.iter().map(|it| it.to_string() + "\n").collect();
     let steps = ["check that its disk is mounted", "`--replace m3`"];
     assert!(steps.map(|words| told.find(words).expect(&told)).is_sorted(), "{told}");
     assert!(!told.contains("--restart"), "{told}");

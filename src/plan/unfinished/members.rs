@@ -45,7 +45,7 @@ impl Intent {
             match step.op() {
                 Op::Remove => change.leaving.extend(old),
                 Op::AddLearner { peer_urls } => {
-                    change.joining.push(joins(peer_urls, Role::Learner))
+                    change.joining.push(joins(peer_urls, Role::Learner));
                 }
                 Op::UpdatePeerUrls { peer_urls } => change.new_addresses.push(peer_urls),
                 // An earlier run may have added the member.

@@ -72,7 +72,7 @@ impl Life {
 
         self.judge.coverage.count_screen();
         if member_lists.len() > 1 {
-            self.tell(|| findings.iter().map(|it| format!("{it}\n")).collect());
+            self.tell(|| findings.iter().map(|it| it.to_string() + "\n").collect());
             self.judge.require(false, Law::OneRemedy, "two remedies lead to different members");
         }
     }
@@ -123,7 +123,9 @@ impl Life {
         let Some(last) = steps.last() else { return };
         let mut copy = self.clone();
         copy.transcript = self.transcript.as_ref().map(|_| Vec::new());
-        steps.iter().for_each(|step| copy.prepare(step));
+        for step in steps {
+            copy.prepare(step);
+        }
         let output = copy.try_out(&last.command);
         self.judge.coverage.count_tried_advice();
 

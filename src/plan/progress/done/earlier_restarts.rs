@@ -74,7 +74,7 @@ impl ProcessComparison {
                 && changes.iter().all(|change| change.key == SettingName::named(QUOTA));
 
             let entry = &before.with_reverts(member.id, entry);
-            let runs_here = evidence.local_settings.get(&member.id).is_some_and(|local| {
+            let matches_locally = evidence.local_settings.get(&member.id).is_some_and(|local| {
                 let has = |key| local.current.get(key).map(String::as_str);
                 let wanted = &settings_of(entry);
                 wanted.iter().all(|(key, value)| key.is_same(has(key), Some(value)))
@@ -84,10 +84,10 @@ impl ProcessComparison {
                 facts.running().is_some()
                     && MemberDrift::between(entry, &closed, facts).from_file.is_empty()
             };
-            let runs_there =
+            let has_matching_host =
                 hosts.and_then(|it| it.facts_of_member(member.id)).is_some_and(has_no_drift);
 
-            if reports_all || runs_here || runs_there {
+            if reports_all || matches_locally || has_matching_host {
                 seen.matching.insert(member.id);
             }
         }
@@ -207,9 +207,8 @@ impl Intent {
         }
 
         let mut own = self.steps.iter().filter(|step| step.member == restart.member);
-        let new_peer_urls = own.find_map(|step| match step.op() {
-            Op::UpdatePeerUrls { peer_urls } => Some(peer_urls),
-            _ => None,
+        let new_peer_urls = own.find_map(|step| {
+            if let Op::UpdatePeerUrls { peer_urls } = step.op() { Some(peer_urls) } else { None }
         });
         let has_new_client_urls = before.client_urls != now.client_urls;
         // A member can be healthy without listening on its new peer URLs, so only its client URLs show the new address.
