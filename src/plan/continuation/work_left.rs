@@ -17,7 +17,9 @@ pub(super) fn work_left(
     seen: &ProcessComparison,
 ) -> Option<Finding> {
     let (now, hosts) = (&recording.live, recording.evidence.hosts.as_ref());
-    let restarted = intent.finished_restarts(now, seen, PlainRestart::NeedsNewProcess);
+    let mut restarted = intent.finished_restarts(now, seen, PlainRestart::NeedsNewProcess);
+    // A member that the run has restarted has the new settings on its host, whichever process runs there now.
+    restarted.extend(intent.restarted.done.keys());
     let mut left = Vec::new();
     for step in intent.steps.iter().filter(|step| step.op().interrupts()) {
         let is_its = |old: &&LiveMember| {
