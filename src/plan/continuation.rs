@@ -9,6 +9,7 @@ mod repeated_replace;
 mod work_left;
 
 use crate::base::finding::Finding;
+use crate::cluster::action::Action;
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
 use crate::evidence::intent::{Intent, Restarted};
@@ -144,4 +145,9 @@ fn intent_behind_alarm(
     then.evidence.settings = now.evidence.settings.clone();
     then.evidence.originals = now.evidence.originals.clone();
     Some(draft_for(&then, asked, None).intent(Restarted::default()))
+}
+
+/// Whether a step changes a member or the cluster version. Leadership moves whenever a step needs it.
+fn is_work(step: &Action) -> bool {
+    !step.op().is_upkeep() || step.op().controls_downgrade()
 }

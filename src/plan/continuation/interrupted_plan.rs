@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::DraftFor;
 use super::repeated_replace::has_failed;
+use super::{DraftFor, is_work};
 use crate::base::finding::{Code, Finding};
 use crate::base::json;
 use crate::cluster::action::Action;
@@ -301,10 +301,8 @@ fn begun_restarts(intent: &Intent) -> BegunRestarts {
     BegunRestarts { members: intent.restarts(), order: work.map(|it| it.member.clone()).collect() }
 }
 
-/// The steps that change a member or the cluster version. Leadership moves whenever a step needs it.
 fn work(steps: &[Step]) -> impl Iterator<Item = &Action> {
-    let actions = steps.iter().map(|step| &step.action);
-    actions.filter(|action| !action.op().is_upkeep() || action.op().controls_downgrade())
+    steps.iter().map(|step| &step.action).filter(|action| is_work(action))
 }
 
 /// Whether a completed step may have started a member with settings that differ from the edited file.

@@ -5,8 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::DraftFor;
-use crate::cluster::action::Action;
+use super::{DraftFor, is_work};
 use crate::cluster::member::MemberId;
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Recording;
@@ -41,8 +40,7 @@ pub(super) fn plan_the_rest(
     members.find(|member| intent.was_restarted_otherwise(member))?;
 
     let remaining = intent.remaining(&now.live, seen);
-    let is_work = |action: &&Action| !action.op().is_upkeep();
-    let left: Vec<_> = remaining.iter().map(|step| step.action).filter(is_work).collect();
+    let left: Vec<_> = remaining.iter().map(|step| step.action).filter(|it| is_work(it)).collect();
 
     let mut plan = draft_for(now, asked, None);
     // Neither the file nor the record shows a restart that is only repeated for lack of evidence.
@@ -55,7 +53,8 @@ pub(super) fn plan_the_rest(
         plan = draft_for(now, &flags, None);
     }
 
-    let planned: Vec<_> = plan.steps.iter().map(|step| &step.action).filter(is_work).collect();
+    let planned: Vec<_> =
+        plan.steps.iter().map(|step| &step.action).filter(|it| is_work(it)).collect();
     let is_the_rest = planned.len() == left.len() && planned.iter().all(|it| left.contains(it));
     (is_the_rest && !plan.is_refused()).then_some(plan)
 }
