@@ -389,7 +389,7 @@ fn hosts_that_the_quorum_needs_are_repaired_or_retired() {
     evidence["evidence"]["reports"][2]["facts"]["supervisor"]["unit"]["isMasked"] = true.into();
     let told = problems(&evidence);
     let recovery = "`etcdplan recover -f FILE --lost h2 --lost h3`";
-    let edit = "take h2 and h3 out of `members`\n";
+    let edit = "take the entries of h2 and h3 out of `members`\n";
     assert_in_order(
         &told,
         ["install etcd", "systemctl unmask", "a second cluster", edit, recovery],

@@ -137,12 +137,13 @@ fn a_recovery_names_each_repair_and_then_one_way_out() {
     E0512: `10.0.0.3`: `/pods/etcd.yaml`, the manifest of m3, is missing
       help: put that manifest back, and any certificate that was deleted with it
       help: or, if m2 and m3 are retired for good: make sure that etcd never starts on their hosts again, because the old data could form a second cluster
-      help: then take m2 and m3 out of `members`
+      help: then take the entries of m2 and m3 out of `members`
       help: then plan a recovery, which may lose the latest writes: `etcdplan recover -f FILE --lost m2 --lost m3` (unchecked)
     ");
 
     let told = bed.recovery(&["m2", "m3"]);
-    let steps = ["repair its host", "a second cluster", "take m2 and m3 out of `members`"];
+    let steps =
+        ["repair its host", "a second cluster", "take the entries of m2 and m3 out of `members`"];
     assert!(steps.map(|words| told.find(words).expect(&told)).is_sorted(), "{told}");
 }
 
@@ -152,7 +153,7 @@ fn the_way_out_names_every_edit_that_the_smaller_file_needs() {
     bed.topology.policy.min_can_lose = crate::topology::MinCanLose::Floor(1);
     bed.delete_unit(3);
     let told = bed.recovery(&[]);
-    let edit = "take m3 out of `members`, and set `policy.allowEvenVoters: true`, and set `policy.minCanLose: auto`";
+    let edit = "take the entry of m3 out of `members`, and set `policy.allowEvenVoters: true`, and set `policy.minCanLose: auto`";
     assert!(told.contains(edit) && told.contains("recover -f FILE --lost m3`"), "{told}");
 }
 

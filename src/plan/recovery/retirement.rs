@@ -46,7 +46,8 @@ impl Retirement<'_> {
         }
 
         let (before, edited) = (&self.file.policy, self.edited_file());
-        let mut edits = vec![format!("take {} out of `members`", listed(entries))];
+        let noun = if entries.len() == 1 { "entry" } else { "entries" };
+        let mut edits = vec![format!("take the {noun} of {} out of `members`", listed(entries))];
         if edited.policy.allow_even_voters != before.allow_even_voters {
             edits.push("set `policy.allowEvenVoters: true`".to_owned());
         }
