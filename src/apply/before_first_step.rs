@@ -262,27 +262,7 @@ async fn check_is_alone(plan: &PlanDocument, cluster: &impl Etcd) -> Result<(), 
 
 /// Refuses a user whom etcd would refuse at some step, perhaps after a member has stopped.
 async fn check_rights(plan: &PlanDocument, cluster: &impl Etcd) -> Result<(), Finding> {
-    let running = plan.base.members.iter().filter_map(|member| member.version);
-    let started = plan.steps.iter().filter_map(|step| step.op().started_version(None));
-    let guards_leader = running.chain(started).any(only_root_moves_leader);
-
-    let needs_root = |step: &&Step| {
-        let op = step.op();
-        let changes_members =
-            op.channel() == StepChannel::Membership && (guards_leader || !op.is_upkeep());
-        changes_members
-            || matches!(
-                op,
-                Op::Backup { .. }
-                    | Op::Defragment { .. }
-                    | Op::EnableDowngrade { .. }
-                    | Op::CancelDowngrade
-            )
-    };
-
-    // The steps of the other plans need the rights of a cluster that does not exist yet.
-    let has_cluster = matches!(plan.purpose(), PlanPurpose::Change | PlanPurpose::Upkeep);
-    if !has_cluster || !plan.steps.iter().any(|step| needs_root(&step)) {
+    if !plan.steps.iter().any(|step| plan.needs_root(step)) {
         return Ok(());
     }
 
@@ -291,11 +271,37 @@ async fn check_rights(plan: &PlanDocument, cluster: &impl Etcd) -> Result<(), Fi
         Ok(now) => plan.rest(&now),
         Err(_) => plan.clone(),
     };
-    let Some(Step { action, .. }) = left.steps.iter().find(needs_root) else { return Ok(()) };
+    let Some(Step { action, .. }) = left.steps.iter().find(|step| plan.needs_root(step)) else {
+        return Ok(());
+    };
     Err(Code::PermissionDenied
         .refusal(format!("etcd would refuse a step to this user: {}", action.doing()))
         .detail(denial)
         .help("log in as a user with the `root` role"))
+}
+
+impl PlanDocument {
+    /// Whether etcd allows this step only to a user with the `root` role.
+    pub(crate) fn needs_root(&self, step: &Step) -> bool {
+        let running = self.base.members.iter().filter_map(|member| member.version);
+        let started = self.steps.iter().filter_map(|step| step.op().started_version(None));
+        let guards_leader = running.chain(started).any(only_root_moves_leader);
+
+        let op = step.op();
+        let changes_members =
+            op.channel() == StepChannel::Membership && (guards_leader || !op.is_upkeep());
+        let is_maintenance = matches!(
+            op,
+            Op::Backup { .. }
+                | Op::Defragment { .. }
+                | Op::EnableDowngrade { .. }
+                | Op::CancelDowngrade
+        );
+
+        // The steps of the other plans need the rights of a cluster that does not exist yet.
+        matches!(self.purpose(), PlanPurpose::Change | PlanPurpose::Upkeep)
+            && (changes_members || is_maintenance)
+    }
 }
 
 /// Whether this etcd version requires the `root` role to move leadership. Earlier releases allow any user.

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::text::listed;
 use crate::cli::args::{self, ChangeRequestFlags, HostFlags, PlanOutputFormat};
 use crate::cli::connection::ConnectionFlags;
 use crate::cli::console::Console;
@@ -20,8 +21,10 @@ use crate::plan::cluster_identity::offer_bootstrap;
 use crate::plan::decision::EvidenceFlags;
 use crate::plan::diff;
 use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
 use crate::plan::request::{ChangeRequest, DriftMode, PlanRequest, PlanTask};
 use crate::report::{self, PlanView, failure, github, html, markdown, outage};
+use crate::topology::DriverKind;
 
 pub(super) fn run(args: &args::PlanArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let fleet = match Fleet::in_order(&args.file, args.recursive) {
@@ -262,12 +265,33 @@ impl<'a> FilePlanner<'a> {
                 console.note(words);
             }
         } else if args.output.format == PlanOutputFormat::Text {
+            let unchecked = self.left_to_apply(plan);
+            if !unchecked.is_empty() {
+                console.note(format!("Not checked until `apply`: {}.", listed(unchecked)));
+            }
             let command = self.apply_command(saved.as_deref(), console);
             console.note(format!("To apply it: `{command}`"));
         }
 
         let has_work = plan.needs_run() || plan.has(Caveat::LeavesEarlierWork);
         Ok(if args.detailed_exitcode && has_work { Exit::Changes } else { Exit::Done })
+    }
+
+    /// Names what `apply` checks before its first step, and this command has not.
+    fn left_to_apply(self, plan: &PlanDocument) -> Vec<&'static str> {
+        let (Ok(wanted), None) = (self.file.wanted(), &self.args.live) else { return Vec::new() };
+        let request = request(wanted, &self.args.requests, self.args.hosts);
+        let is_checked = self.args.hosts.check_hosts
+            || request.drift.reads_hosts()
+            || plan.purpose() == PlanPurpose::Bootstrap;
+        let logs_in = self.args.connection.has_user() || wanted.topology.connect.user.is_some();
+
+        let checks = [
+            (!is_checked && wanted.driver.kind != DriverKind::Manual, "the hosts"),
+            (!is_checked && plan.hooks().programs().next().is_some(), "the hooks"),
+            (logs_in && plan.steps.iter().any(|it| plan.needs_root(it)), "the user's `root` role"),
+        ];
+        checks.into_iter().filter_map(|(is_left, name)| is_left.then_some(name)).collect()
     }
 
     /// Builds the command that applies the `saved` plan, or the topology file if no plan was saved.
