@@ -101,7 +101,7 @@ impl HostSource<'_> {
             };
             return Ok(ExaminedHosts {
                 evidence,
-                topology: file_for_advice(wanted),
+                topology: wanted.file.for_advice(),
                 move_of_only_voter,
                 has_file: true,
             });
@@ -215,16 +215,8 @@ pub(super) fn with_file_for_advice(
     let drafted =
         file.is_none().then(|| adopted(live, &DiscoveredRoute::default(), Some(reached))).flatten();
     if let Some(wanted) = file.or(drafted.as_ref()) {
-        check(&file_for_advice(wanted));
+        check(&wanted.file.for_advice());
     }
-}
-
-/// Copies a topology file for checking suggested commands. It turns off `policy.syncSettings`, because those checks do
-/// not have the cluster's record of its settings.
-fn file_for_advice(wanted: &LoadedTopology) -> TopologyFile {
-    let mut file = wanted.file.clone();
-    file.extra_policy.syncs_settings = false;
-    file
 }
 
 /// Returns the name in the `adopted` topology of the member on `site`, which was read using the `probed` topology.

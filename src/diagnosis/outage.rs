@@ -212,22 +212,18 @@ impl HostEvidence {
 }
 
 /// Returns the incidents and certain risks that `doctor --hosts` finds on the hosts. Used by tests.
-pub fn host_problems(evidence: &HostEvidence, topology: &Topology) -> Vec<Finding> {
-    host_findings(evidence, topology).into_iter().filter(super::needs_action).collect()
+pub fn host_problems(hosts: &HostEvidence, file: &TopologyFile) -> Vec<Finding> {
+    host_findings(hosts, file).into_iter().filter(super::needs_action).collect()
 }
 
 /// Returns all that `doctor --hosts` finds on the hosts, including the notes. Used by tests.
-pub fn host_findings(evidence: &HostEvidence, topology: &Topology) -> Vec<Finding> {
-    let file = RemedyPlanInput {
-        topology: &topology.clone().into(),
-        exists: true,
-        evidence: &Evidence::default(),
-    };
-
-    let HostVerdict { incidents, risks, .. } = evidence.verdict(file);
+pub fn host_findings(hosts: &HostEvidence, file: &TopologyFile) -> Vec<Finding> {
+    let (topology, evidence) = (&file.for_advice(), &Evidence::default());
+    let file = RemedyPlanInput { topology, exists: true, evidence };
+    let HostVerdict { incidents, risks, .. } = hosts.verdict(file);
     let mut all: Vec<_> =
         incidents.into_iter().map(|incident| incident.finding).chain(risks).collect();
-    evidence.sites().adapt_help(&mut all);
+    hosts.sites().adapt_help(&mut all);
     all
 }
 

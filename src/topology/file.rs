@@ -38,6 +38,14 @@ pub struct Source {
 }
 
 impl TopologyFile {
+    /// Returns the file from which a diagnosis plans its commands. `policy.syncSettings` is off, because a diagnosis
+    /// does not have the cluster's record of its settings.
+    pub(crate) fn for_advice(&self) -> Self {
+        let mut file = self.clone();
+        file.extra_policy.syncs_settings = false;
+        file
+    }
+
     /// Returns a digest of the hooks, `onFailedJoin`, `syncSettings` and ssh access, or `None` if all have their
     /// defaults.
     pub(crate) fn extras_digest(&self) -> Option<String> {

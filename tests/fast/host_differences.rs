@@ -68,7 +68,7 @@ impl Cluster {
         });
         let topology = load("bed.yaml", file.to_string().as_bytes()).unwrap().topology;
         let evidence = serde_json::from_value(self.recorded["evidence"].clone()).unwrap();
-        let findings = host_findings(&evidence, &topology);
+        let findings = host_findings(&evidence, &topology.clone().into());
         findings.iter().map(|finding| format!("{:?} {finding}", finding.severity) + "\n").collect()
     }
 

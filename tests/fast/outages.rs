@@ -25,7 +25,10 @@ fn problems(recorded: &Value) -> String {
     });
     let topology = load("bed.yaml", file.to_string().as_bytes()).unwrap().topology;
     let evidence = serde_json::from_value(recorded["evidence"].clone()).unwrap();
-    host_problems(&evidence, &topology).iter().map(|problem| format!("{problem}\n")).collect()
+    host_problems(&evidence, &topology.into())
+        .iter()
+        .map(|problem| format!("{problem}\n"))
+        .collect()
 }
 
 /// The evidence of one incident, with the host of a member as it was in another.

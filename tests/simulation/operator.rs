@@ -322,7 +322,7 @@ impl Life {
         let is_meant = |live: &Observation| self.cluster_id.is_none_or(|id| id == live.cluster_id);
         let live = look(&cluster).await.ok().filter(is_meant);
         let evidence = scene.with(|state| state.world.host_evidence(&topology, live.as_ref()));
-        let problems = host_problems(&evidence, &topology);
+        let problems = host_problems(&evidence, &self.file_of(&topology));
         if !problems.is_empty() {
             return problems;
         }

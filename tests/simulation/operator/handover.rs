@@ -73,7 +73,7 @@ impl Life {
         let Some(apply) = self.read_unfinished() else { return Vec::new() };
         let topology = load_over_ssh(&self.file, &self.site);
         let hosts = self.world.host_evidence(&topology, apply.work.live.as_ref());
-        apply.with_host_problems(&hosts, &topology.into())
+        apply.with_host_problems(&hosts, &self.file_of(&topology))
     }
 
     fn read_unfinished(&self) -> Option<UnfinishedApply> {
