@@ -92,7 +92,7 @@ fn missing_metrics(examination: &Examination) -> Option<Finding> {
     let finding = Code::MetricsNotFound.problem(message)
         .detail("the client URL does not serve the member's `/metrics`, as with a proxy or `--listen-client-http-urls`")
         .detail("or the link from this machine is too slow for that page; to rule that out, run doctor closer to the cluster")
-        .help("pass a topology file whose `host.env` has the member's `ETCD_LISTEN_CLIENT_HTTP_URLS` or `ETCD_LISTEN_METRICS_URLS`, such as `http://0.0.0.0:2381`");
+        .help("doctor also tries `ETCD_LISTEN_CLIENT_HTTP_URLS` and `ETCD_LISTEN_METRICS_URLS` from the file's `host.env`: one of them must be reachable from this machine");
     Some(finding)
 }
 

@@ -57,10 +57,13 @@ pub fn large_wal(
     let names = listed(all.iter().map(|wal| &wal.name));
     let message = format!("the WAL takes {size} on {names}, because of {cause}");
 
-    let count = count.map(|count| format!("`{COUNT}: \"{count}\"`"));
-    let files = all.iter().any(|wal| wal.keeps_more_files);
-    let files = files.then(|| format!("`ETCD_MAX_WALS: \"{KEPT_FILES}\"`"));
-    let settings = listed(count.into_iter().chain(files));
+    let mut hint = Hint::when("to let etcd delete the old files");
+    if let Some(count) = count {
+        hint = hint.set(COUNT, count.to_string());
+    }
+    if all.iter().any(|wal| wal.keeps_more_files) {
+        hint = hint.set("ETCD_MAX_WALS", KEPT_FILES.to_string());
+    }
     let voters = live.map_or(sites.len(), |live| live.standing().voters);
     let flags =
         [HintFlag::RESTART_ALL].into_iter().chain((voters <= 2).then_some(HintFlag::AllowOutage));
@@ -68,7 +71,7 @@ pub fn large_wal(
     finding(all.iter().any(|wal| wal.lacks_room), Code::WalTooLarge, message)
         .details(all.iter().map(|wal| &wal.evidence))
         .detail("etcd keeps every write since its last raft snapshot, and at least `--max-wals` files; never delete one manually")
-        .help(Hint::when("to let etcd delete the old files").say(format!("write {settings} into `host.env`")).run(HintSubcommand::Apply.with(flags)))
+        .help(hint.run(HintSubcommand::Apply.with(flags)))
         .into()
 }
 

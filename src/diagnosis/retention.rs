@@ -2,7 +2,7 @@
 
 use super::{FlaggedMembers, finding, harmful_settings};
 use crate::base::finding::{Code, Finding};
-use crate::base::help::Hint;
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::text::Text;
 use crate::config::{CompactionRetention, SettingEffect};
 use crate::evidence::examination::{Examination, ExaminedSettings};
@@ -10,8 +10,12 @@ use crate::evidence::examination::{Examination, ExaminedSettings};
 /// The interval between auto-compactions in `revision` mode.
 const REVISION_PERIOD_SECONDS: u64 = 5 * 60;
 
-pub(super) const COMPACT_HELP: &str = "unless kube-apiserver compacts, write `ETCD_AUTO_COMPACTION_MODE: periodic` and \
-    `ETCD_AUTO_COMPACTION_RETENTION: 1h` into `host.env`";
+pub(super) fn compaction_hint() -> Hint {
+    Hint::when("unless kube-apiserver compacts")
+        .set("ETCD_AUTO_COMPACTION_MODE", "periodic")
+        .set("ETCD_AUTO_COMPACTION_RETENTION", "1h")
+        .run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL]))
+}
 
 fn retention(settings: &ExaminedSettings) -> Option<CompactionRetention> {
     let mode = settings.auto_compaction_mode.as_ref().map(Text::as_str);
@@ -39,7 +43,7 @@ pub(super) fn endless(examination: &Examination, is_urgent: bool) -> Option<Find
     Some(
         finding(is_urgent, Code::HistoryTooLarge, message)
             .details(evidence)
-            .help(Hint::new_settings(COMPACT_HELP)),
+            .help(compaction_hint()),
     )
 }
 

@@ -1,7 +1,7 @@
 //! Finds what fills the database: history, one prefix, leases, or free pages.
 
 use super::finding;
-use super::retention::{self, COMPACT_HELP};
+use super::retention;
 use crate::base::amount::{Size, age};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
@@ -161,7 +161,7 @@ fn uncompacted(examination: &Examination) -> Option<Finding> {
             "limit: {MANY_REVISIONS} old revisions, or a history that is larger than both {} and the current values (etcdplan's own)",
             Size(NOTABLE)
         ))
-        .help(Hint::new_settings(COMPACT_HELP));
+        .help(retention::compaction_hint());
     Some(finding.help(free_space_hint()))
 }
 

@@ -24,7 +24,7 @@ use crate::plan::purpose::PlanPurpose;
 use crate::plan::repairs;
 use crate::plan::request::{PlanRequest, PlanTask};
 use crate::plan::situation::Situation;
-use crate::topology::TopologyFile;
+use crate::topology::{MemberSpec, TopologyFile};
 
 pub(crate) use assumed_disks::assumed_remains;
 use offer::HintRequest;
@@ -151,6 +151,7 @@ impl HintChecker<'_> {
     /// details, and their remedies are checked recursively, up to `depth` levels.
     fn add_checked(self, finding: &mut Finding, hint: Hint, shown: &[Finding], depth: usize) {
         let is_addition = hint.command().is_some_and(|command| command.verb.is_none());
+        let hint = hint.without_settings(|name, value| self.file_has(name, value));
         let hint = hint.fitted(|flags| self.is_refused && offer::accepts(self.request, flags));
         if hint.check != HintCheckStatus::Pending {
             return add_once(&mut finding.help, hint);
@@ -172,11 +173,16 @@ impl HintChecker<'_> {
             return;
         }
 
+        let is_plain_recovery =
+            hint.order == HintOrder::Independent && *command == HintSubcommand::Recover.into();
+        if self.is_refused && is_plain_recovery && new.len() > 1 {
+            // In one list, the remedies of several refusals would not show which member each is for.
+            return add_once(&mut finding.help, hint.unchecked());
+        }
+
         if new.is_empty() {
             // Several refusals of one plan are fixed together. Anywhere else, the known obstacle has its own hint.
             // A plain `recover` would only repeat the refusals that are shown.
-            let is_plain_recovery =
-                hint.order == HintOrder::Independent && *command == HintSubcommand::Recover.into();
             if known.is_empty() || (self.is_refused && !is_plain_recovery) {
                 for effect in surprises(&plan, command, &offer) {
                     add_once(&mut finding.details, effect);
@@ -275,6 +281,12 @@ impl HintChecker<'_> {
     fn refusals(self, plan: &PlanDocument) -> Vec<Finding> {
         let all = plan.findings.iter().filter(|finding| is_refusal(finding));
         all.filter(|refusal| !self.is_for_lack_of_evidence(refusal)).cloned().collect()
+    }
+
+    /// Whether the file gives every member this setting.
+    fn file_has(self, name: &str, value: &str) -> bool {
+        let has_it = |entry: &MemberSpec| entry.host.env.get(name).is_some_and(|it| it == value);
+        !self.file.members.is_empty() && self.file.members.iter().all(has_it)
     }
 
     fn lacks_disks(self) -> bool {

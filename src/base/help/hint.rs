@@ -10,6 +10,8 @@ pub(crate) struct Hint {
     pub title: Option<String>,
     pub conditions: Vec<String>,
     pub words: Option<String>,
+    /// The names and values to write into `host.env` before the step.
+    pub settings: Vec<(&'static str, String)>,
     pub step: HintStep,
     pub check: HintCheckStatus,
 }
@@ -80,6 +82,21 @@ impl Hint {
 
     pub(crate) fn say(self, words: impl Into<String>) -> Self {
         Self { words: Some(words.into()), ..self }
+    }
+
+    pub(crate) fn set(mut self, name: &'static str, value: impl Into<String>) -> Self {
+        self.settings.push((name, value.into()));
+        self
+    }
+
+    /// Drops the settings that the topology file already `has`.
+    pub(crate) fn without_settings(mut self, has: impl Fn(&str, &str) -> bool) -> Self {
+        let has_any = !self.settings.is_empty();
+        self.settings.retain(|(name, value)| !has(name, value));
+        if has_any && self.settings.is_empty() {
+            return self.say("give the members the file's settings");
+        }
+        self
     }
 
     pub(crate) fn run(self, command: impl Into<HintCommand>) -> Self {
@@ -163,8 +180,8 @@ impl Hint {
             HintOrder::Alternative => "or, ",
         };
 
-        let clauses =
-            self.conditions.iter().chain(&self.words).cloned().collect::<Vec<_>>().join(", ");
+        let clauses = self.conditions.iter().chain(&self.words).cloned();
+        let clauses = clauses.chain(self.edit_of_settings()).collect::<Vec<_>>().join(", ");
         let sentence = match &self.step {
             HintStep::Manual | HintStep::ChangeFlags | HintStep::Edit => clauses,
             HintStep::Run(command) if self.check == HintCheckStatus::Unchecked => {
@@ -185,6 +202,15 @@ impl Hint {
         let title = self.title.as_ref().map(|title| format!("{title}: ")).unwrap_or_default();
         format!("{order}{title}{}", sentence.trim_start())
     }
+
+    fn edit_of_settings(&self) -> Option<String> {
+        let lines = self.settings.iter().map(|(name, value)| {
+            let quote = if value.parse::<u64>().is_ok() { "\"" } else { "" };
+            format!("`{name}: {quote}{value}{quote}`")
+        });
+        let lines: Vec<_> = lines.collect();
+        (!lines.is_empty()).then(|| format!("write {} into `host.env`", lines.join(" and ")))
+    }
 }
 
 impl InspectionSubject {
@@ -201,5 +227,19 @@ impl InspectionSubject {
                 format!("`sudo grep -A6 resources: {file}`, `vmstat 1 5`")
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hint_asks_only_for_the_settings_that_the_file_lacks() {
+        let hint = || Hint::default().set("A", "1").set("B", "1h");
+        assert_eq!(hint().render(), "write `A: \"1\"` and `B: 1h` into `host.env`");
+        let lacking = hint().without_settings(|name, _| name == "A");
+        assert_eq!(lacking.render(), "write `B: 1h` into `host.env`");
+        assert!(!hint().without_settings(|_, _| true).render().contains("host.env"));
     }
 }

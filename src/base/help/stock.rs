@@ -107,11 +107,6 @@ impl Hint {
     pub(crate) fn ask_doctor(purpose: &str) -> Self {
         Self::when(purpose).run(HintSubcommand::Doctor.with([HintFlag::Hosts]))
     }
-
-    /// Suggests an edit of `host.env`, and the restart that applies it.
-    pub(crate) fn new_settings(edit: impl Into<String>) -> Self {
-        Self::new(edit).run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL]))
-    }
 }
 
 #[cfg(test)]

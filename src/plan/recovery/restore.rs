@@ -22,7 +22,7 @@ use crate::plan::recovery::warnings::{data_was_put_aside, v2_keys_are_lost, what
 use crate::plan::recovery::{
     FirstMemberRestore, changes, force_new_cluster, loss, roll_back, step, stop,
 };
-use crate::plan::{Step, assumed_health};
+use crate::plan::{Plan, Step, assumed_health};
 use crate::topology::{MemberSpec, MinCanLose, Topology};
 
 /// Plans a new cluster: one member restores the remaining data, and the others join as new members. `serving` is the
@@ -84,7 +84,7 @@ pub(super) fn propose(
     let FirstMemberRestore { restore, new_member, warning } = if in_place {
         force_new_cluster::beginning(seed, spec)?
     } else {
-        new_cluster(&plan.base, spec, &from, remains, continued)
+        new_cluster(plan, spec, &from, remains, continued)
     };
     let start = Op::Start { at: &spec.place() };
     let begin = [restore, start.on(&seed.name)]
@@ -139,7 +139,7 @@ fn end_of_downgrade(remains: &RecoveryEvidence, first: &Name) -> Option<Step> {
 
 /// Builds the `restore` step, and the warning about the new cluster id. A continued restore reuses its token.
 fn new_cluster(
-    lost: &Observation,
+    plan: &Plan,
     spec: &MemberSpec,
     from: &Origin,
     remains: &RecoveryEvidence,
@@ -149,6 +149,7 @@ fn new_cluster(
         (marker.token.clone(), marker.raise_revisions)
     } else {
         // etcd makes the ids from a token that is used once.
+        let lost = &plan.base;
         let time = lost.observed_at.replace(['-', ':'], "");
         let given_up = remains.revisions().map_or(0, Revisions::given_up);
         (format!("{}-{time}", lost.cluster_id), Revisions::BUMP.saturating_add(given_up))
@@ -161,12 +162,15 @@ fn new_cluster(
 
     let message = format!("the new cluster will have a different id: {cluster}");
     let help = format!("after the recovery, set `cluster.id` in the file to `{cluster}`");
-    let warning = Code::ClusterIdWillChange
-        .warning(message)
-        .details(remains.backup.is_none_or(|backup| backup.has_authentication).then_some(
+    let mut warning =
+        Code::ClusterIdWillChange
+            .warning(message)
+            .details(remains.backup.is_none_or(|backup| backup.has_authentication).then_some(
             "restart the clients that log in with a password: etcd may not answer their old tokens",
-        ))
-        .help(help);
+        ));
+    if plan.topology.cluster.id != Some(cluster) {
+        warning = warning.help(help);
+    }
     FirstMemberRestore { restore, new_member, warning }
 }
 

@@ -252,7 +252,9 @@ fn needs_install(start: &StartContext<'_>, problem: &str, version: Version) -> F
                 "an `install` hook in the file lets `apply` install it, one host at a time",
             ),
         )
-        .help("dpkg and apt restart etcd at once, without any check: see `etcdplan explain E0512`")
+        .detail(
+            "dpkg and apt restart etcd at once, without any check: see `etcdplan explain E0512`",
+        )
 }
 
 /// Lists the checks of the binary or image that could not be made, each with the reason.
