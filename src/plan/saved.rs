@@ -119,7 +119,7 @@ impl PlanDocument {
     pub(crate) fn check_safe_now(&self) -> Result<Vec<Finding>, Vec<Finding>> {
         let mut today = PlanDraft::reopen(self);
         today.set_steps(self.purpose, self.steps.clone())?;
-        today.warn(warnings::of_plan(&today, self.hosts.is_some()));
+        today.warn(warnings::of_plan(&today, self.sites()));
         let is_new = |found: &&Finding| self.findings.iter().all(|saved| saved.code != found.code);
         Ok(today.findings.iter().filter(is_new).cloned().collect())
     }

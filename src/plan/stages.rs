@@ -149,7 +149,7 @@ impl Planner<'_> {
     fn warn(self, draft: &mut PlanDraft) {
         let Self { recording, .. } = self;
         let hosts = recording.evidence.hosts.as_ref();
-        draft.warn(warnings::of_plan(draft, hosts.is_some()));
+        draft.warn(warnings::of_plan(draft, hosts));
         draft.warn(less_tls::in_file(draft, &recording.evidence.settings, hosts));
         draft.add(reverts::tls_warning(draft));
         draft.add(interrupted_move::check_is_not_moved_twice(draft, recording));

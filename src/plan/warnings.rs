@@ -9,6 +9,7 @@ use crate::cluster::member::Health;
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
+use crate::evidence::hosts::MemberSites;
 use crate::plan::change::downgrade::members_first;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::PlanDocument;
@@ -17,17 +18,17 @@ use crate::plan::{Plan, Step, invalid_settings, quotas};
 use crate::safety::{known_bugs_of_target, troubles, unfinished_apply};
 use crate::topology::DataPolicy;
 
-/// The warnings that do not belong to a single step. If the plan `has_hosts`, the host checks judge the quota and the
+/// The warnings that do not belong to a single step. If the `hosts` were read, the host checks judge the quota and the
 /// other settings.
-pub(super) fn of_plan(plan: &PlanDocument, has_hosts: bool) -> Vec<Finding> {
-    let mut warnings = of_cluster(plan, has_hosts);
-    if !has_hosts {
+pub(super) fn of_plan(plan: &PlanDocument, hosts: Option<&MemberSites>) -> Vec<Finding> {
+    let mut warnings = of_cluster(plan, hosts);
+    if hosts.is_none() {
         warnings.extend(invalid_settings::warnings(plan));
     }
     warnings
 }
 
-fn of_cluster(plan: &PlanDocument, has_hosts: bool) -> Vec<Finding> {
+fn of_cluster(plan: &PlanDocument, hosts: Option<&MemberSites>) -> Vec<Finding> {
     let is_recovery = !plan.steps.is_empty() || plan.limits.allow_outage;
     if (is_recovery || plan.base.members.is_empty()) && plan.first_stage().lost_quorum().is_some() {
         // A recovery has its own warnings about what may be lost, and a new cluster has no quorum to lose.
@@ -40,7 +41,7 @@ fn of_cluster(plan: &PlanDocument, has_hosts: bool) -> Vec<Finding> {
     warnings.extend(unfinished_apply(&plan.base));
     warnings.extend(programs_run_unchecked(plan));
     warnings.extend(bugs_of_next_version(plan));
-    if !has_hosts {
+    if hosts.is_none() {
         warnings.extend(quotas::differ_from_file(plan));
     }
     if !plan.is_refused() {
@@ -48,7 +49,9 @@ fn of_cluster(plan: &PlanDocument, has_hosts: bool) -> Vec<Finding> {
     }
 
     for change in &plan.changes {
-        warnings.extend(a_member_is_down(plan, change).or_else(|| data_is_sent_anew(plan, change)));
+        warnings.extend(
+            a_member_is_down(plan, change, hosts).or_else(|| data_is_sent_anew(plan, change)),
+        );
     }
     warnings.extend(plan.changes.iter().filter_map(|change| no_certificate(plan, change)));
     warnings.extend(plan.changes.iter().filter_map(|change| listens_wider(plan, change)));
@@ -154,13 +157,20 @@ fn programs_run_unchecked(plan: &Plan) -> Option<Finding> {
 /// it may be working.
 ///
 /// A plan starts an unchanged member only on request. The disk of a dead member may be gone.
-fn a_member_is_down(plan: &PlanDocument, change: &Change) -> Option<Finding> {
+fn a_member_is_down(
+    plan: &PlanDocument,
+    change: &Change,
+    hosts: Option<&MemberSites>,
+) -> Option<Finding> {
     let (live, Change { kind, member, .. }) = (plan.live(change)?, change);
     let is_well = matches!(live.health, Health::Healthy | Health::Behind);
     let is_kept = *kind == ChangeKind::Keep;
+    let is_read = hosts.is_some_and(|hosts| hosts.facts_of_member(live.id).is_some());
     let so = match live.health {
         _ if is_kept && !is_well => "the plan does not change that",
-        Health::Dead if !kind.removes() && !plan.reboots_hosts() => "its disk has not been checked",
+        Health::Dead if !kind.removes() && !plan.reboots_hosts() && !is_read => {
+            "its disk has not been checked"
+        }
         Health::Unknown if kind.removes() && live.is_heard_of() => {
             "the plan removes it although it may be working"
         }
