@@ -8,7 +8,7 @@ use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::survey::{Disk, DiskState};
-use crate::evidence::hosts::ApiServer;
+use crate::evidence::hosts::{ApiServer, ListedMount};
 use crate::evidence::originals::HostSettings;
 use crate::evidence::v2::{Inspection, V2Keys};
 use crate::topology::Topology;
@@ -37,6 +37,8 @@ pub(crate) struct HostStates {
     pub cut_off: BTreeSet<Name>,
     /// The members that have just crashed, and that their supervisor restarts. They may be up at any moment.
     pub crashing: BTreeSet<Name>,
+    /// The disk that each host lists for its data, if that disk is not mounted.
+    pub unmounted: BTreeMap<Name, ListedMount>,
     /// The quota in the settings of each host that has data.
     pub quotas: BTreeMap<Name, Size>,
     /// The settings on each member's host, and the values that they had before the topology file set them. The

@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::base::finding::Finding;
+use crate::base::help::Hint;
 use crate::base::json::is_default;
 
 /// The file system that a path is on, or would be made on.
@@ -38,6 +40,26 @@ pub(crate) struct ListedMount {
     /// Whether anything is currently mounted at the mount point.
     pub is_mounted: bool,
     pub at_boot: MountAtBoot,
+}
+
+impl ListedMount {
+    /// Whether the disk is on the host, and only has to be mounted.
+    pub(crate) fn awaits_mount(&self) -> bool {
+        !self.is_mounted && self.at_boot != MountAtBoot::Missing
+    }
+
+    pub(crate) fn hint_to_mount(&self) -> Hint {
+        Hint::new("mount it").run_on_host(format!("sudo mount {}", shell_words::quote(&self.point)))
+    }
+
+    /// Adds this mount to a finding about missing data, as its likely cause and its remedy.
+    pub(crate) fn explain(&self, finding: Finding, host: &str) -> Finding {
+        let Self { point, file, source, .. } = self;
+        finding
+            .detail(format!("`{file}` has `{source}` for `{point}`, which is not mounted"))
+            .help(self.hint_to_mount().at(format!("`{host}`")))
+            .help(Hint::new("run this again").next())
+    }
 }
 
 /// What the next boot does with a listed mount.

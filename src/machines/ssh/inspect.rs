@@ -37,6 +37,8 @@ impl SshDriver {
         states.crashing.extend(probed.facts.may_crash_again().then(name));
         states.supervised.extend(probed.is_supervised().then(name));
         states.settings.extend(probed.facts.host_settings().map(|settings| (name(), settings)));
+        let unmounted = probed.facts.boot.mounts.iter().find(|mount| mount.awaits_mount());
+        states.unmounted.extend(unmounted.map(|mount| (name(), mount.clone())));
         if probed.facts.awaits_kubeadm && probed.has_only_a_kubelet() {
             states.awaiting_kubeadm.insert(name());
         }

@@ -1,7 +1,8 @@
 //! Disks that are full, read-only or not mounted.
 
 use super::fixture::{Bed, FILE, codes};
-use crate::evidence::hosts::{FileSystem, ListedMount, MountAtBoot};
+use crate::cluster::member::Health;
+use crate::evidence::hosts::{DataState, FileSystem, ListedMount, MountAtBoot};
 
 fn disk(bed: &mut Bed, host: usize, path: &str, free: u64, is_read_only: bool) {
     let found = FileSystem {
@@ -62,4 +63,20 @@ fn a_member_joins_on_the_disk_of_the_next_boot() {
         bed.host(4).boot.mounts.push(ListedMount { point, file, source, is_mounted, at_boot });
         assert_eq!(bed.review().findings.first().map(|finding| &*finding.code), code);
     }
+}
+
+#[test]
+fn an_unmounted_disk_is_no_reason_to_replace_its_member() {
+    let mut bed = Bed::restart();
+    bed.live.members[2].health = Health::Dead;
+    bed.live.members[2].endpoint = None;
+    let [point, file, source] = ["/data", "/etc/fstab", "/dev/sdb"].map(str::to_owned);
+    let host = bed.host(3);
+    (host.data.state, host.data.owner, host.process) = (DataState::Empty, None, None);
+    let at_boot = MountAtBoot::Mounts;
+    host.boot.mounts.push(ListedMount { point, file, source, is_mounted: false, at_boot });
+
+    bed.assert_finds("the disk of m3 is not mounted");
+    bed.assert_finds("`sudo mount /data`");
+    assert!(!bed.findings().contains("--replace"), "{}", bed.findings());
 }

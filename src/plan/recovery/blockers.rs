@@ -260,6 +260,9 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
             return Code::MemberMayBeAlive.refusal(format!("`{name}` is running, but its data is elsewhere"))
                 .help(Hint::name_data_dir(entry.spec.and_then(|spec| spec.host.data_dir.as_deref())))
                 .help(Hint::new("if the data was deleted: run `etcdctl snapshot save FILE`, stop the member, and use `--backup FILE`").changes_flags());
+        } else if let Some((mount, spec)) = roster.hosts.unmounted.get(name).zip(entry.spec) {
+            let message = format!("the disk of `{name}` is not mounted");
+            mount.explain(Code::MemberMayBeAlive.refusal(message), spec.address())
         } else if entry.is_seen() {
             let finding = Code::MemberMayBeAlive
                 .refusal(format!("`{name}` has no data"))

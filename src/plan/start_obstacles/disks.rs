@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::Hint;
 use crate::evidence::hosts::{FileSystem, HostFacts, ListedMount, MountAtBoot};
 use crate::plan::job::Job;
 use crate::plan::start_obstacles::{StartContext, StartTrigger, boot};
@@ -198,10 +197,7 @@ pub(super) fn survive_a_boot(start: &StartContext<'_>) -> Vec<Finding> {
             .detail(format!("`{file}` has `{source}` for `{point}`"))
             .detail(format!("`{point}` {evidence}"));
         Some(if !is_mounted && start.facts.data.owner.is_none() {
-            finding.help(
-                Hint::new("mount it")
-                    .run_on_host(format!("sudo mount {}", shell_words::quote(point))),
-            )
+            finding.help(mount.hint_to_mount())
         } else {
             finding
                 .help(format!("correct `{file}`, so that a boot mounts the disk that has the data"))

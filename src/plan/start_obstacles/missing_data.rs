@@ -18,6 +18,13 @@ pub(super) fn refusal(start: &StartContext<'_>) -> Option<Finding> {
         return None;
     }
 
+    if let Some(mount) = facts.boot.mounts.iter().find(|mount| mount.awaits_mount()) {
+        let refusal = start.refusal(format!("the disk of {} is not mounted", job.member));
+        let new_disk = Hint::alternative("if that disk is lost")
+            .say("mount an empty one there, and run this again");
+        return Some(mount.explain(refusal, start.host()).help(new_disk));
+    }
+
     let lacks_etcd = facts.supervisor == Supervisor::Unknown && facts.stored.is_none();
     let mut refusal = lost(start).details(
         lacks_etcd.then_some("the host has no unit, static pod or container for etcd either"),
