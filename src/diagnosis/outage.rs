@@ -104,6 +104,7 @@ impl HostEvidence {
         let outage = OutageContext::new(&evidence, file);
         let (mut faults, mut waiting) = outage.faults();
         let crash_loops = outage.report_crash_loops(&mut faults);
+        replaced_ca::name_changed_ca(&mut faults);
 
         // A replaced CA also explains why the members that have already loaded it do not serve, and keeps out any
         // member that is started.

@@ -39,8 +39,12 @@ impl OutageContext<'_> {
             let lacking = member.lack_of_room();
             let mut obstacles = member.obstacles_to_a_boot();
             obstacles.extend(self.installed_version(place));
+            // That finding is about a plan, and names no member.
+            let is_bug = |obstacle: &mut StartObstacle| obstacle.finding.is(Code::KnownEtcdBug);
+            let has_bugs = obstacles.extract_if(.., is_bug).count() > 0;
             if obstacles.iter().all(|obstacle| obstacle.cause != FailureCause::Program) {
-                findings.extend(Self::replaced_binary(place));
+                let bugs = has_bugs.then_some("that version has known bugs");
+                findings.extend(Self::replaced_binary(place).map(|it| it.details(bugs)));
             }
 
             for obstacle in obstacles {

@@ -99,6 +99,28 @@ impl<'a> OutageContext<'a> {
     }
 }
 
+/// Adds a changed CA file to the certificate fault of each running member that has one. The process still has the old
+/// file, so a restart may make things worse.
+pub(super) fn name_changed_ca(faults: &mut HostFaults<'_>) {
+    for (place, fault) in faults {
+        let is_about_certificates =
+            fault.cause == FailureCause::Certificates && fault.is_from_facts;
+        let Some((facts, _)) = place.probed.filter(|_| is_about_certificates && place.runs())
+        else {
+            continue;
+        };
+        if let Some(path) = facts.unloaded_authority() {
+            let line = format!(
+                "the CA file `{path}` was changed after etcd started, and is not loaded yet"
+            );
+            fault.evidence.insert(0, line.into());
+            let undo = Hint::when("if that change was a mistake")
+                .say("put the previous CA file and certificates back before any restart");
+            fault.repairs.insert(0, undo.into());
+        }
+    }
+}
+
 impl ReplacedCa<'_> {
     pub(super) fn into_incident(self) -> Incident {
         Incident {

@@ -69,17 +69,25 @@ impl HostFacts {
         let authorities = [CLIENT_CA, PEER_CA].map(|key| self.file_in_use(key));
         let files = self.readiness.changed_files.iter().filter_map(|(path, changed)| {
             let is_ca = authorities.iter().flatten().any(|ca| ca == path);
+            let is_bundle = self.certificate_at(path).is_some_and(|it| it.all().count() > 1);
             let mut all = self.certificate_at(path).into_iter().flat_map(Certificate::all);
             let evidence = match (all.find(|it| it.begins > changed.process_start), changed.change)
             {
                 (_, FileChange::OldCopy) => UnloadedEvidence::OldCopy,
                 (Some(new), _) => UnloadedEvidence::NewAuthority(new.subject.name.clone()),
                 (None, FileChange::Written) => UnloadedEvidence::Written,
+                // `rsync -a` keeps the dates, also of a bundle that has gained a CA.
+                (None, FileChange::Inode) if is_ca && is_bundle => UnloadedEvidence::Written,
                 (None, FileChange::Inode) => return None,
             };
             Some(UnloadedFile { path: path.clone(), is_ca, evidence })
         });
         files.collect()
+    }
+
+    /// Returns the path of a CA file that has changed since the process read it.
+    pub(crate) fn unloaded_authority(&self) -> Option<String> {
+        self.unloaded_files().into_iter().find(|file| file.is_ca).map(|file| file.path)
     }
 
     /// Returns the CA of the member's peer certificate, if both are younger than the process. The member then shows a
