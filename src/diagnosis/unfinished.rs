@@ -75,6 +75,13 @@ impl UnfinishedApply {
                     format!("{names} {verb} down because a restore has renamed the old data")
                         .into();
                 incident.finding.details.clear();
+            } else if incident.cause == FailureCause::MissingData
+                && let Some(moving) = self.work.moving_member()
+                && incident.members.iter().eq(&moving.name)
+            {
+                incident.finding.message =
+                    format!("{moving} is down in the middle of a move").into();
+                incident.finding.details = vec!["its data is no longer on its old host".into()];
             }
         }
 
@@ -158,12 +165,8 @@ impl UnfinishedApply {
     }
 
     /// Returns what `status --hosts` reports about this apply and the hosts. Used by tests.
-    pub fn with_host_problems(
-        &self,
-        hosts: &HostEvidence,
-        topology: &TopologyFile,
-    ) -> Vec<Finding> {
-        let evidence = &self.work.evidence;
+    pub fn with_host_problems(&self, hosts: &HostEvidence, file: &TopologyFile) -> Vec<Finding> {
+        let (topology, evidence) = (&file.for_advice(), &self.work.evidence);
         let mut verdict = hosts.verdict(RemedyPlanInput { topology, exists: true, evidence });
         self.overrule(&mut verdict);
 

@@ -53,11 +53,20 @@ impl UnfinishedWork {
             (Some(file), Some(live)) => {
                 // The hints for a restore have their own manual steps, which change the hosts.
                 let are_current = !self.sites.0.is_empty() && self.restore_stage().is_none();
-                let hosts = are_current.then_some(&self.sites);
+                let hosts = (are_current && self.has_read_targets()).then_some(&self.sites);
                 self.ask_planner(file, live, hosts, |advisor| advisor.offer(finding, hint, &[]));
             }
             _ => finding.help.push(hint.unchecked().into()),
         }
+    }
+
+    /// Whether the hosts that were read include the new host of each member that moves. If not, the checks would take
+    /// its old host for the new one.
+    fn has_read_targets(&self) -> bool {
+        self.intent().iter().flat_map(|intent| &intent.steps).all(|step| match step.op() {
+            Op::MoveData { to, .. } => self.sites.0.iter().any(|site| site.host == to.host),
+            _ => true,
+        })
     }
 
     /// Builds the `apply` command that continues the change, with only the flags that the remaining steps need.
