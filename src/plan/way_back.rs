@@ -15,7 +15,8 @@ use std::fmt;
 
 use crate::base::help::{HintFlag, HintMembers};
 use crate::base::version::Version;
-use crate::cluster::observation::Observation;
+use crate::cluster::member::MemberId;
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::intent::{FileUndo, Intent, SettingsUndo};
 use crate::plan::progress::done::earlier_restarts::ProcessComparison;
@@ -63,6 +64,8 @@ pub(crate) enum UndoTask {
         new: Version,
     },
     UndoOnHosts,
+    /// No revert undoes a setting that someone has written on a host: it has no saved original.
+    UndoManualEdits,
     UndoEarlierChange,
 }
 
@@ -98,17 +101,31 @@ impl Intent {
         if way.tasks.is_empty() {
             way.tasks.push(UndoTask::UndoOnHosts);
         }
+        let edited: Vec<_> = live
+            .members
+            .iter()
+            .filter(|it| self.may_have_manual_edit(it))
+            .map(|it| it.id)
+            .collect();
+        if !edited.is_empty() {
+            way.tasks.push(UndoTask::UndoManualEdits);
+        }
         if reach.members.iter().any(|it| it.extent == ChangeExtent::Earlier) {
             way.tasks.push(UndoTask::UndoEarlierChange);
         }
 
         if has_quorum {
-            way.flags.extend(self.restart_flag(reach, restarts_running));
+            way.flags.extend(self.restart_flag(reach, restarts_running, &edited));
             way.flags.extend(self.has_outage().then_some(HintFlag::AllowOutage));
         } else {
             way.flags.push(HintFlag::RESTART_ALL);
         }
         Ok(way)
+    }
+
+    /// Whether someone has restarted a member that was to get new settings, perhaps to finish the change by hand.
+    fn may_have_manual_edit(&self, member: &LiveMember) -> bool {
+        self.with_new_settings.contains(&member.id) && self.was_restarted_otherwise(member)
     }
 
     /// Whether the plan has a step without a quorum.
@@ -133,13 +150,18 @@ impl Intent {
         })
     }
 
-    /// Builds `--restart` for the members that the change has left down, or for all that it has touched.
-    fn restart_flag(&self, reach: &ChangeReach, restarts_running: bool) -> Option<HintFlag> {
+    /// Builds `--restart` for the members that the change has left down, or for all that it has touched. The
+    /// members that may be `edited` by hand are always among them.
+    fn restart_flag(
+        &self,
+        reach: &ChangeReach,
+        restarts_running: bool,
+        edited: &[MemberId],
+    ) -> Option<HintFlag> {
         let is_touched = |extent| matches!(extent, ChangeExtent::Changed | ChangeExtent::Begun);
-        let chosen = reach
-            .members
-            .iter()
-            .filter(|it| it.is_down || (restarts_running && is_touched(it.extent)));
+        let chosen = reach.members.iter().filter(|it| {
+            it.is_down || edited.contains(&it.id) || (restarts_running && is_touched(it.extent))
+        });
         // A member that has only just joined is removed again. The reverted file has the names from before a rename.
         let names: Vec<_> =
             chosen.filter_map(|it| self.base.member(it.id)?.name.as_ref()).collect();
@@ -182,6 +204,9 @@ impl fmt::Display for UndoTask {
             }
             Self::UndoOnHosts => {
                 f.write_str("undo what was changed on the hosts, such as a binary or a certificate")
+            }
+            Self::UndoManualEdits => {
+                f.write_str("undo any edit that was made by hand on the hosts")
             }
             Self::UndoEarlierChange => f.write_str("undo the earlier change too"),
         }

@@ -192,11 +192,17 @@ fn a_colleague_with_the_old_file_is_told_the_old_version() {
         with_new_file.contains("`cluster.version` to `3.6") && with_new_file.contains(reinstall),
         "{with_new_file}"
     );
-    let with_old_file = way_back(&format!("apply --until 1\ncrash 2\n{old}"));
-    assert!(
-        with_old_file.contains(reinstall) && !with_old_file.contains("`cluster.version`"),
-        "{with_old_file}"
-    );
+    // With that edit, the operator also installs the old version.
+    let mut reverted = lived(&format!("{site}\n{upgrade}\napply --until 1\ncrash 2\n{old}"));
+    for (installed, is_asked) in [(6, false), (7, true)] {
+        reverted.world.install_everywhere(installed);
+        let finding = reverted.unfinished_apply().unwrap();
+        let hint = finding.help.last().unwrap().as_str();
+        assert!(
+            hint.contains(reinstall) == is_asked && !hint.contains("`cluster.version`"),
+            "{hint}"
+        );
+    }
     let finished = way_back("apply --until 1\nstart 1\nstart 2\nstart 3");
     assert!(finished.contains("--downgrade"), "{finished}");
 }

@@ -20,6 +20,11 @@ pub(super) fn work_left(
     let mut restarted = intent.finished_restarts(now, seen, PlainRestart::NeedsNewProcess);
     // A member that the run has restarted has the new settings on its host, whichever process runs there now.
     restarted.extend(intent.restarted.done.keys());
+    let has_old_versions = plan.topology.cluster.version.is_none()
+        && now.members.iter().all(|member| {
+            intent.base.member(member.id).is_some_and(|old| old.version == member.version)
+        });
+
     let mut left = Vec::new();
     for step in intent.steps.iter().filter(|step| step.op().interrupts()) {
         let is_its = |old: &&LiveMember| {
@@ -28,9 +33,9 @@ pub(super) fn work_left(
         let Some(old) = intent.base.members.iter().find(is_its) else { continue };
         let takes_it_down = |own: &Step| own.member_id == Some(old.id) && own.op().takes_down();
         let is_planned = plan.reboot_of(old.id).is_none() && plan.steps.iter().any(takes_it_down);
-        // The file now asks for a lower version, which withdraws that upgrade.
+        // The file has withdrawn that upgrade: it has the old version, or none while no member has the new one.
         let is_withdrawn = matches!(step.op(), Op::Restart { version: Some(to), .. }
-            if Some(to) != old.version && plan.topology.cluster.version == old.version);
+            if Some(to) != old.version && (plan.topology.cluster.version == old.version || has_old_versions));
         // The record of the settings shows whether that restart is still needed.
         let is_compared =
             plan.settings_base().is_some() && intent.with_new_settings.contains(&old.id);

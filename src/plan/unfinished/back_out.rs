@@ -5,6 +5,7 @@ use crate::base::help::{Hint, HintSubcommand};
 use crate::base::json;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
+use crate::evidence::hosts::MemberSite;
 use crate::evidence::intent::Intent;
 use crate::plan::way_back::reach::{BegunStarts, ChangeReach};
 use crate::plan::way_back::{StoppedChange, UndoTask, WayBack};
@@ -54,7 +55,9 @@ impl UnfinishedWork {
     fn checked_way_back(&self, intent: &Intent, mut way: WayBack) -> Result<Hint, &'static str> {
         let command = HintSubcommand::Apply.with(way.flags.clone());
         let previous = self.file.as_ref().and_then(|file| previous_topology(file, intent, &way));
-        way.tasks.retain(|task| !self.file.iter().any(|file| has_edit(file, intent, *task)));
+        way.tasks.retain(|task| {
+            !self.file.iter().any(|file| has_edit(file, intent, *task)) && !self.is_undone(*task)
+        });
         let words = if way.tasks.is_empty() {
             "apply this file".to_owned()
         } else {
@@ -75,6 +78,24 @@ impl UnfinishedWork {
             None => "to back out, which loses no data".to_owned(),
         };
         Ok(Hint::alternative(title).say(words).run(command).planned())
+    }
+
+    /// Whether the members and their hosts show that someone has already done this task, or made it needless.
+    fn is_undone(&self, task: UndoTask) -> bool {
+        match task {
+            UndoTask::Reinstall { old, .. } => {
+                let has_old = |site: &MemberSite| {
+                    site.facts().is_ok_and(|facts| facts.readiness.version == Some(old))
+                };
+                !self.sites.0.is_empty() && self.sites.0.iter().all(has_old)
+            }
+            UndoTask::SetVersion(old) => {
+                let mut members = self.live.iter().flat_map(|live| &live.members);
+                self.file.iter().any(|file| file.cluster.version.is_none())
+                    && members.all(|member| member.version == Some(old))
+            }
+            _ => false,
+        }
     }
 }
 
@@ -107,6 +128,7 @@ fn has_edit(file: &TopologyFile, intent: &Intent, task: UndoTask) -> bool {
         UndoTask::NameOldValues
         | UndoTask::Reinstall { .. }
         | UndoTask::UndoOnHosts
+        | UndoTask::UndoManualEdits
         | UndoTask::UndoEarlierChange => false,
     }
 }
