@@ -302,6 +302,16 @@ impl Urls {
         texts.iter().map(|text| Url::observed(text.as_ref())).collect()
     }
 
+    /// Splits the value of one of etcd's settings at its commas, without validating the URLs. etcd trims each one.
+    pub(crate) fn from_setting(list: &str) -> Self {
+        list.split(',').map(str::trim).filter(|url| !url.is_empty()).map(Url::observed).collect()
+    }
+
+    /// Returns those of the URLs that are valid.
+    pub(crate) fn valid(&self) -> impl Iterator<Item = Url> {
+        self.iter().filter_map(|url| Url::parse(url.as_str()).ok())
+    }
+
     /// Returns the problems in user-supplied URLs, by index. If any URL has userinfo, none is quoted: a comma in the
     /// password may have split it across two URLs.
     pub fn problems(&self) -> impl Iterator<Item = (usize, String)> {

@@ -7,7 +7,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::url::Url;
+use crate::base::url::{Url, Urls};
 use crate::config::flag_types::{self, FlagType};
 
 /// The `ETCD_*` variables that do not stand for a flag. etcd ignores `ETCD_VERSION`, and reads the others directly.
@@ -75,7 +75,7 @@ impl SettingName {
             Some(FlagType::Number) => means_same(one, other, flag_types::number),
             Some(FlagType::Duration) => means_same(one, other, flag_types::nanoseconds),
             Some(FlagType::Directory) => one.trim_end_matches('/') == other.trim_end_matches('/'),
-            Some(FlagType::Urls) => urls(one) == urls(other),
+            Some(FlagType::Urls) => Urls::from_setting(one) == Urls::from_setting(other),
             _ if self.as_str() == "ETCD_INITIAL_CLUSTER" => means_same(one, other, peers),
             // The configuration file stores a duration as a number of nanoseconds.
             None if self.flag().is_some() => {
@@ -109,10 +109,6 @@ impl SettingName {
 
 fn means_same<'a, T: Eq>(one: &'a str, other: &'a str, read: fn(&'a str) -> Option<T>) -> bool {
     read(one).is_some_and(|one| read(other) == Some(one))
-}
-
-fn urls(list: &str) -> BTreeSet<Url> {
-    list.split(',').map(|url| Url::observed(url.trim())).collect()
 }
 
 fn peers(list: &str) -> Option<BTreeSet<(&str, Url)>> {

@@ -117,8 +117,7 @@ impl GivenSettings {
     /// Returns the URLs recorded under `key` that the entry no longer listens on.
     fn dropped(&self, id: Option<MemberId>, key: &SettingName, entry: &MemberSpec) -> Urls {
         let recorded = id.and_then(|id| self.get(id, key));
-        let recorded: Urls =
-            recorded.iter().flat_map(|it| it.split(',')).map(Url::observed).collect();
+        let recorded = Urls::from_setting(recorded.unwrap_or_default());
         let is_listed = |url| listeners_of(entry).iter().any(|(_, listed)| listed.contains(url));
         recorded.iter().filter(|url| !is_listed(url)).cloned().collect()
     }

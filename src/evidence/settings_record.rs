@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::json;
-use crate::base::url::Url;
+use crate::base::url::Urls;
 use crate::cluster::member::MemberId;
 use crate::config::{SettingName, SettingValues};
 use crate::evidence::databases::QUOTA;
@@ -195,7 +195,7 @@ impl SettingsBase {
         let mut entry = Cow::Borrowed(entry);
         for (key, value) in values {
             let host = &mut entry.to_mut().host;
-            let urls = || value.split(',').map(|url| Url::observed(url.trim())).collect();
+            let urls = || Urls::from_setting(&value);
             if key == SettingName::LISTEN_PEER_URLS {
                 host.listen_peer_urls = urls();
             } else if key == SettingName::LISTEN_CLIENT_URLS {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::url::Url;
+use crate::base::url::{Url, Urls};
 use crate::config::{SettingName, SettingValues, of_process};
 use crate::evidence::examination::{AbsentSettings, ExaminedSettings};
 
@@ -33,11 +33,11 @@ pub(super) fn tuning(
 pub(super) fn metrics_urls(endpoint: &Url, of_file: &SettingValues) -> Vec<Url> {
     let lists =
         ["ETCD_LISTEN_CLIENT_HTTP_URLS", "ETCD_LISTEN_METRICS_URLS"].map(SettingName::named);
-    let listeners =
-        lists.iter().filter_map(|key| of_file.get(key)).flat_map(|list| list.split(','));
+    let lists: Vec<_> =
+        lists.iter().filter_map(|key| of_file.get(key)).map(|it| Urls::from_setting(it)).collect();
 
     let mut urls = Vec::new();
-    for listener in listeners.filter_map(|url| Url::parse(url.trim()).ok()) {
+    for listener in lists.iter().flat_map(Urls::valid) {
         // From here, `localhost` is another machine than the member's.
         if listener.is_socket() || (listener.is_localhost() && !endpoint.is_localhost()) {
             continue;

@@ -132,7 +132,7 @@ fn and_the_file(how: &str, value: &str) -> SettingDrift {
 }
 
 fn listed(urls: Option<&str>) -> Urls {
-    urls.iter().flat_map(|urls| urls.split(',')).map(Url::observed).collect()
+    Urls::from_setting(urls.unwrap_or_default())
 }
 
 /// Returns the entry's value for a setting that has a dedicated field, such as `host.dataDir`.

@@ -102,11 +102,8 @@ impl MemberSites {
 
 /// Returns the valid client URLs in a member's settings.
 pub(crate) fn advertised_client_urls(settings: &SettingValues) -> Urls {
-    let all = settings
-        .get(&SettingName::ADVERTISE_CLIENT_URLS)
-        .into_iter()
-        .flat_map(|urls| urls.split(','));
-    all.filter_map(|url| Url::parse(url.trim()).ok()).collect()
+    let list = settings.get(&SettingName::ADVERTISE_CLIENT_URLS).map_or("", String::as_str);
+    Urls::from_setting(list).valid().collect()
 }
 
 impl StoredCluster {

@@ -19,8 +19,7 @@ pub(crate) const LISTENERS: [SettingName; 4] = [
 
 /// Parses the comma-separated URLs in a setting.
 pub(crate) fn urls(values: &SettingValues, key: &SettingName) -> Urls {
-    let list = values.get(key).map_or("", String::as_str).split(',').map(str::trim);
-    list.filter(|url| !url.is_empty()).map(Url::observed).collect()
+    Urls::from_setting(values.get(key).map_or("", String::as_str))
 }
 
 /// The peer and client listen URLs that the member of a job will start with.
@@ -90,7 +89,7 @@ fn displaced_by_closed_wildcard(
         !listed.contains(url)
             && listed.iter().any(|it| job.closes.contains(it) && collides(it, url))
     };
-    original.value.split(',').map(|url| Url::observed(url.trim())).filter(was_displaced).collect()
+    Urls::from_setting(&original.value).iter().filter(|url| was_displaced(url)).cloned().collect()
 }
 
 /// The inputs for computing one listen setting of a member: either its peer or its client listen URLs.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
-use crate::base::url::{Url, Urls};
+use crate::base::url::Urls;
 use crate::cluster::member::MemberId;
 use crate::config::SettingName;
 use crate::evidence::databases::{QUOTA, quota_setting};
@@ -292,9 +292,9 @@ impl MemberReverts<'_> {
             &host.listen_client_urls
         };
         needed.iter().all(|needed| {
-            original.split(',').map(|url| Url::observed(url.trim())).any(|url| {
+            Urls::from_setting(original).iter().any(|url| {
                 // A wildcard stands for the unknown address of a host name.
-                covers(&url, needed) || (covers(needed, &url) && !url.is_localhost())
+                covers(url, needed) || (covers(needed, url) && !url.is_localhost())
             })
         })
     }

@@ -76,8 +76,8 @@ pub(super) fn can_share_client_port(start: &StartContext<'_>) -> Vec<Finding> {
     let Some(version) = program::next_version(start) else { return Vec::new() };
     let fixed = if version.minor < 5 { Version::new(3, 4, 25) } else { Version::new(3, 5, 8) };
     let is_shared = |listed: &Option<String>| {
-        let all = || listed.iter().flat_map(|urls| urls.split(',')).map(Url::observed);
-        all().any(|url| all().any(|other| other.is_at(&url) && other.scheme() != url.scheme()))
+        let all = Urls::from_setting(listed.as_deref().unwrap_or_default());
+        all.iter().any(|url| all.iter().any(|it| it.is_at(url) && it.scheme() != url.scheme()))
     };
     let begins_to_share = start.changes.iter().any(|change| {
         change.key.as_str() == "ETCD_LISTEN_CLIENT_URLS"
@@ -154,8 +154,8 @@ pub(super) fn closes_listeners(start: &StartContext<'_>) -> Vec<Finding> {
 pub(super) fn listens_no_wider(start: &StartContext<'_>) -> Vec<Finding> {
     let guessed: Vec<_> = start.job.entry.iter().flat_map(MemberSpec::guessed_listeners).collect();
     let open_ports = |urls: &Option<String>| -> BTreeSet<_> {
-        let urls = urls.iter().flat_map(|urls| urls.split(',')).map(Url::observed);
-        urls.filter(Url::is_wildcard).map(|url| url.port()).collect()
+        let urls = Urls::from_setting(urls.as_deref().unwrap_or_default());
+        urls.iter().filter(|url| url.is_wildcard()).map(Url::port).collect()
     };
     // A new member is no wider than a peer that listens on all addresses at the same port.
     let of_peers = start.peers.iter().flat_map(|peer| &peer.listeners);

@@ -18,7 +18,7 @@ pub(super) fn find(
     let pods: Vec<_> = own.filter_map(|it| Some((it, ApiServerPod::read(it.text)?))).collect();
     let (first, ApiServerPod { arguments, mounts }) = pods.first()?;
 
-    let etcd_servers = urls(flag(arguments, "etcd-servers")?);
+    let etcd_servers = Urls::from_setting(flag(arguments, "etcd-servers")?);
     let bound = flag(arguments, "bind-address").and_then(|text| text.parse::<IpAddr>().ok());
     let address = bound.filter(|it| !it.is_unspecified()).unwrap_or(Ipv4Addr::LOCALHOST.into());
     let port = flag(arguments, "secure-port").and_then(|text| text.parse().ok()).unwrap_or(6443);
@@ -38,7 +38,8 @@ fn leads_to_member(url: &Url, facts: &HostFacts, client_urls: &[&Url]) -> bool {
     let settings = facts.settings().unwrap_or_default();
     let stored =
         [SettingName::named("ETCD_LISTEN_CLIENT_URLS"), SettingName::ADVERTISE_CLIENT_URLS];
-    let stored: Vec<_> = stored.iter().filter_map(|key| Some(urls(settings.get(key)?))).collect();
+    let stored: Vec<_> =
+        stored.iter().filter_map(|key| Some(Urls::from_setting(settings.get(key)?))).collect();
 
     let host = url.canonical_host();
     let is_here = url.is_localhost()
@@ -46,10 +47,6 @@ fn leads_to_member(url: &Url, facts: &HostFacts, client_urls: &[&Url]) -> bool {
         || facts.machine.addresses.values().flatten().any(|own| *own == host);
     let mut own = client_urls.iter().copied().chain(stored.iter().flatten());
     own.any(|own| own.is_at(url) || (is_here && own.port() == url.port()))
-}
-
-fn urls(list: &str) -> Urls {
-    list.split(',').map(Url::observed).collect()
 }
 
 #[cfg(test)]
