@@ -58,6 +58,20 @@ pub struct ManagedSettings {
 #[derive(Clone, Debug, Default)]
 pub struct StartOriginals(pub(crate) SettingValues);
 
+/// A start that replaces a host's `current` settings with `next`.
+#[derive(Clone, Copy)]
+pub(crate) struct SettingsWrite<'a> {
+    pub managed: &'a ManagedSettings,
+    pub originals: &'a StartOriginals,
+    pub current: &'a SettingValues,
+    pub next: &'a SettingValues,
+    /// Whether the member is new. It treats the values that a former member was given as the host's own.
+    pub is_new_member: bool,
+    /// Whether the host stores its settings. If not, the originals file must also keep the values that never changed,
+    /// because nothing else shows them while the member is down.
+    pub has_stored_settings: bool,
+}
+
 impl OriginalsFile {
     /// Parses a host's file of original settings. A damaged file counts as empty, so the settings that it covered are
     /// left alone.
@@ -110,15 +124,28 @@ impl OriginalsFile {
         }
     }
 
-    /// Returns the originals to save on the host before a start replaces the `current` settings with `next`. They stay
-    /// valid if that write is interrupted.
-    pub(crate) fn before_write(
-        &self,
-        managed: &ManagedSettings,
-        StartOriginals(originals): &StartOriginals,
-        current: &SettingValues,
-        next: &SettingValues,
-    ) -> Self {
+    /// Returns the originals to save before a write, and those to save after it.
+    pub(crate) fn around(&self, write: SettingsWrite<'_>) -> [Self; 2] {
+        let SettingsWrite { managed, next, .. } = write;
+        let mut before = self.before_write(write);
+        before.0.retain(|key, entry| {
+            let is_managed = managed.named.contains_key(key) || managed.dropped.contains(key);
+            (is_managed || !write.is_new_member)
+                && (entry.was_changed(key) || !write.has_stored_settings)
+        });
+
+        // The replaced values no longer count as written by etcdplan.
+        let mut after = before.clone();
+        for (key, entry) in after.0.iter_mut().filter(|(key, _)| managed.named.contains_key(*key)) {
+            entry.written.retain(|value| has_value(next, key, value));
+        }
+        [before, after]
+    }
+
+    /// Returns originals that stay valid if the write is interrupted.
+    fn before_write(&self, write: SettingsWrite<'_>) -> Self {
+        let SettingsWrite { managed, originals: StartOriginals(originals), current, next, .. } =
+            write;
         let mut file = self.clone();
         file.0.retain(|key, entry| {
             managed.dropped.contains(key)
@@ -145,30 +172,6 @@ impl OriginalsFile {
         file
     }
 
-    /// Returns the originals to save on the host once the `next` settings are written. The replaced values no longer
-    /// count as written by etcdplan.
-    pub(crate) fn after_write(mut self, managed: &ManagedSettings, next: &SettingValues) -> Self {
-        for (key, entry) in self.0.iter_mut().filter(|(key, _)| managed.named.contains_key(*key)) {
-            entry.written.retain(|value| has_value(next, key, value));
-        }
-        self
-    }
-
-    /// Drops the settings that etcdplan has never changed, such as those that `adopt` copied.
-    pub(crate) fn without_unchanged(mut self) -> Self {
-        self.0.retain(|key, OverriddenSetting { original, written }| {
-            written.iter().any(|value| !key.is_same(Some(value), Some(original)))
-        });
-        self
-    }
-
-    /// Drops the settings that only a former member on this host was given. A new member treats those values as the
-    /// host's own.
-    pub(crate) fn without_leftovers(mut self, managed: &ManagedSettings) -> Self {
-        self.0.retain(|key, _| managed.named.contains_key(key) || managed.dropped.contains(key));
-        self
-    }
-
     /// Forgets the originals that no longer need restoring: those restored by hand, and those of dropped settings that
     /// someone else has overwritten.
     ///
@@ -192,6 +195,11 @@ impl OriginalsFile {
 }
 
 impl OverriddenSetting {
+    /// Whether etcdplan has written a value other than the original. It has not for one that `adopt` copied.
+    fn was_changed(&self, key: &SettingName) -> bool {
+        self.written.iter().any(|value| !key.is_same(Some(value), Some(&self.original)))
+    }
+
     /// Whether these settings still have a value that etcdplan wrote.
     fn is_in(&self, key: &SettingName, values: &SettingValues) -> bool {
         self.written.iter().any(|written| has_value(values, key, written))

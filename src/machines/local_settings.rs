@@ -2,7 +2,7 @@
 
 use crate::config::{SettingName, SettingValues};
 use crate::evidence::hosts::variables;
-use crate::evidence::originals::{HostSettings, OriginalsFile};
+use crate::evidence::originals::{HostSettings, OriginalsFile, SettingsWrite};
 use crate::evidence::secret_values;
 use crate::plan::job::Job;
 
@@ -39,13 +39,14 @@ impl LocalSettings {
         let settings = start.settings().into_iter();
         let next =
             settings.map(|(name, value)| (SettingName::from_variable(&name), value)).collect();
-        let originals = self.without_secrets(start).originals_for(&start.managed);
-
-        let mut before = self.file.before_write(&start.managed, &originals, &self.current, &next);
-        if start.is_new() && !start.replaces_cluster() {
-            before = before.without_leftovers(&start.managed);
-        }
-        [before.clone(), before.after_write(&start.managed, &next)]
+        self.file.around(SettingsWrite {
+            managed: &start.managed,
+            originals: &self.without_secrets(start).originals_for(&start.managed),
+            current: &self.current,
+            next: &next,
+            is_new_member: start.joins_as_new(),
+            has_stored_settings: false,
+        })
     }
 
     /// Returns the job with the real values of the secret settings that it reverts.

@@ -226,6 +226,11 @@ impl Job {
         self.live.as_ref().is_none_or(|live| live.name.is_none())
     }
 
+    /// Whether the member is new, and does not merely take the place of its former self in a recovered cluster.
+    pub(crate) fn joins_as_new(&self) -> bool {
+        self.is_new() && !self.replaces_cluster()
+    }
+
     /// Whether the job's member is the first one of a bootstrap: it has never run, and there is no cluster to join.
     pub(crate) fn begins_a_cluster(&self) -> bool {
         self.is_new() && self.kind == JobKind::Bootstrap

@@ -171,7 +171,7 @@ impl SshDriver {
             // Rebuild the inputs, because the check may have added facts about a container.
             inputs = ScriptInputs::probed(job, &probed.facts);
             if let Some(originals) = self.originals.get(&job.member) {
-                inputs.originals = probed.originals_around(job, originals, &changes);
+                inputs.originals = probed.originals_for_start(job, originals, &changes);
             }
             inputs.files = probed.files_with(&changes).map_err(|why| {
                 let (member, host) = (&job.member, &job.place().host);

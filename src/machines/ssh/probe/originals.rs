@@ -2,7 +2,7 @@
 
 use crate::config::{SettingValues, StoredSettings};
 use crate::evidence::hosts::{HostFacts, SettingChange, variables};
-use crate::evidence::originals::{OriginalsFile, StartOriginals};
+use crate::evidence::originals::{OriginalsFile, SettingsWrite, StartOriginals};
 use crate::evidence::settings_record::is_listener;
 use crate::machines::script::OriginalsWrite;
 use crate::machines::ssh::probe::installation::Installation;
@@ -34,7 +34,7 @@ impl HostInventory<'_> {
 
 impl ProbedHost<'_> {
     /// Returns the originals file to store before and after a start writes these changes, or `None` if it is unchanged.
-    pub(in crate::machines::ssh) fn originals_around(
+    pub(in crate::machines::ssh) fn originals_for_start(
         &self,
         start: &Job,
         originals: &StartOriginals,
@@ -48,12 +48,14 @@ impl ProbedHost<'_> {
         }
 
         let stored = self.inventory.originals_of(&self.facts);
-        let mut before =
-            stored.before_write(&start.managed, originals, &current, &next).without_unchanged();
-        if start.is_new() && !start.replaces_cluster() {
-            before = before.without_leftovers(&start.managed);
-        }
-        let after = before.clone().after_write(&start.managed, &next);
+        let [before, after] = stored.around(SettingsWrite {
+            managed: &start.managed,
+            originals,
+            current: &current,
+            next: &next,
+            is_new_member: start.joins_as_new(),
+            has_stored_settings: true,
+        });
 
         let name = file_name(&self.facts)?;
         (before != stored || after != stored).then_some(OriginalsWrite { name, before, after })
