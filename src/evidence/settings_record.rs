@@ -64,6 +64,48 @@ pub(crate) enum WhyLeftAlone {
     Overwritten,
 }
 
+/// What a plan knows about one setting of one member.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct SettingState {
+    pub given: GivenValue,
+    /// The value that a revert restores. Without one, the setting is removed.
+    pub original: Option<String>,
+    /// Whether the host has contradicted the cluster's record.
+    pub is_corrected: bool,
+    pub left_alone: Option<WhyLeftAlone>,
+}
+
+/// The value that a member was last given.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) enum GivenValue {
+    /// The setting is not on record.
+    #[default]
+    Never,
+    Unknown,
+    /// An empty value means that the setting was removed.
+    Known(String),
+}
+
+impl GivenValue {
+    pub(crate) fn known(&self) -> Option<&str> {
+        if let Self::Known(value) = self { Some(value) } else { None }
+    }
+
+    /// Whether the setting is on record, and is not known to have been removed.
+    pub(crate) fn may_be_set(&self) -> bool {
+        *self != Self::Never && self.known() != Some("")
+    }
+}
+
+impl SettingState {
+    /// Whether the member was given this setting, and its entry no longer names it.
+    pub(crate) fn is_dropped(&self, key: &SettingName, entry: &MemberSpec) -> bool {
+        let needs_revert =
+            self.given.may_be_set() || (self.given != GivenValue::Never && self.original.is_some());
+        needs_revert && !is_named(entry, key) && (may_be_removed(key) || is_listener(key))
+    }
+}
+
 impl RecordedOriginals {
     pub(crate) fn get(&self, id: MemberId, key: &SettingName) -> Option<&str> {
         Some(self.0.get(&id)?.get(key)?)
@@ -105,9 +147,15 @@ impl SettingsRecord {
         }
     }
 
-    /// Forgets the dropped settings that a member was seen to run without.
+    /// Forgets the dropped settings that a member was seen to run without. A setting recorded as unset stays, because a
+    /// host that the member moves to may still have it.
     pub(crate) fn forget_reverted(&mut self, id: MemberId, dropped: &BTreeSet<SettingName>) {
-        forget_reverted(&mut self.given, &mut self.originals, id, dropped);
+        for key in dropped {
+            self.originals.remove(id, key);
+            if self.given.may_be_set(id, key) {
+                self.given.remove(id, key);
+            }
+        }
     }
 
     /// Updates the record with what a plan found on the hosts.
@@ -151,12 +199,7 @@ impl SettingsBase {
     pub(crate) fn dropped(&self, id: MemberId, entry: &MemberSpec) -> BTreeSet<SettingName> {
         let is_dropped = |key: &&SettingName| {
             let is_kept = key.as_str() == QUOTA && self.kept_quotas.contains_key(&id);
-            let needs_revert =
-                self.given.may_be_set(id, key) || self.originals.get(id, key).is_some();
-            !is_named(entry, key)
-                && !is_kept
-                && needs_revert
-                && (may_be_removed(key) || is_listener(key))
+            !is_kept && self.setting(id, key).is_dropped(key, entry)
         };
 
         self.given
@@ -245,34 +288,29 @@ impl SettingsBase {
         originals
     }
 
-    /// Records that a member already runs with the settings of its entry in the topology file.
-    pub(crate) fn mark_found(&mut self, id: MemberId, entry: &MemberSpec) {
-        let (dropped, entry) = (self.dropped(id, entry), self.with_reverts(id, entry));
-        self.given.confirm(id, &entry);
-        forget_reverted(&mut self.given, &mut self.originals, id, &dropped);
-        self.found.insert(id);
+    /// Returns the recorded value and the recorded original of one setting.
+    pub(crate) fn setting(&self, id: MemberId, key: &SettingName) -> SettingState {
+        let given = match self.given.0.get(&id).and_then(|given| given.get(key)) {
+            None => GivenValue::Never,
+            Some(None) => GivenValue::Unknown,
+            Some(Some(value)) => GivenValue::Known(value.clone()),
+        };
+        let original = self.originals.get(id, key).map(str::to_owned);
+        SettingState { given, original, ..SettingState::default() }
     }
 
-    /// Stops managing a dropped setting, without a revert.
-    pub(crate) fn leave_alone(&mut self, id: MemberId, key: &SettingName, why: WhyLeftAlone) {
-        self.given.remove(id, key);
-        self.originals.remove(id, key);
-        self.left_alone.entry(id).or_default().insert(key.clone(), why);
-    }
-}
-
-/// Removes the `dropped` settings and their originals from the cluster's record. A setting recorded as unset stays,
-/// because a host that the member moves to may still have it.
-fn forget_reverted(
-    given: &mut GivenSettings,
-    originals: &mut RecordedOriginals,
-    id: MemberId,
-    dropped: &BTreeSet<SettingName>,
-) {
-    for key in dropped {
-        originals.remove(id, key);
-        if given.may_be_set(id, key) {
-            given.remove(id, key);
+    pub(crate) fn insert(&mut self, id: MemberId, key: &SettingName, setting: &SettingState) {
+        match &setting.given {
+            GivenValue::Never => self.given.remove(id, key),
+            given => self.given.insert(id, key, given.known()),
+        }
+        match &setting.original {
+            Some(original) => self.originals.insert(id, key, original),
+            None => self.originals.remove(id, key),
+        }
+        self.corrected.extend(setting.is_corrected.then_some(id));
+        if let Some(why) = setting.left_alone {
+            self.left_alone.entry(id).or_default().insert(key.clone(), why);
         }
     }
 }

@@ -8,6 +8,7 @@ mod listeners;
 mod of_steps;
 pub(crate) mod recorded;
 mod renaming;
+mod resolution;
 pub(crate) mod reverts;
 pub(crate) mod sync;
 
@@ -28,6 +29,7 @@ use crate::plan::job::Job;
 pub(crate) use inheritance::SettingsSource;
 pub(crate) use listeners::{LISTENERS, urls};
 pub(crate) use renaming::HostRenaming;
+pub(crate) use resolution::keeps_originals;
 
 /// The membership settings that etcd reads only at a member's first start. `ETCD_INITIAL_ELECTION_TICK_ADVANCE` has the
 /// same prefix, but is read at every start.

@@ -38,6 +38,7 @@ use crate::evidence::hosts::{
 use crate::evidence::originals::StartOriginals;
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
+use crate::plan::host_settings::keeps_originals;
 use crate::plan::host_settings::sync::HostComparison;
 use crate::plan::host_settings::{SettingsSource, StartSettings, reverts};
 use crate::plan::invalid_settings::{self, ProblemsByMember};
@@ -418,7 +419,7 @@ impl PreflightChecker<'_> {
         let model = self.model_for(job);
         let mut wanted = StartSettings::new(job, facts, model.as_ref());
         wanted.restore_startup_probe(job, facts, hosts);
-        if reverts::keeps_originals(&plan.topology) {
+        if keeps_originals(&plan.topology) {
             let own = wanted.originals(job, facts, model.as_ref(), plan.settings_base());
             originals.insert(job.member.clone(), own);
         }

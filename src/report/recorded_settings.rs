@@ -8,7 +8,7 @@ use crate::evidence::secret_values::WITHHELD;
 use crate::evidence::settings_record::{SettingsBase, WhyLeftAlone, is_listener};
 use crate::plan::Step;
 use crate::plan::document::PlanDocument;
-use crate::plan::host_settings::reverts::keeps_originals;
+use crate::plan::host_settings::keeps_originals;
 use crate::report::{Row, Sign, code};
 
 /// Returns the diff of the recorded settings. Members with the same changes share one block of rows.

@@ -3,81 +3,114 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding};
-use crate::cluster::member::Name;
+use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
-use crate::config::SettingName;
-use crate::evidence::databases::{QUOTA, quota_setting};
-use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
 use crate::plan::continuation::manual_restarts;
 use crate::plan::diff::ChangeKind;
-use crate::plan::diff::pair::pair;
+use crate::plan::diff::pair::{fits, pair};
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
-use crate::plan::host_settings::reverts;
+use crate::plan::host_settings::keeps_originals;
+use crate::plan::host_settings::resolution::{ProcessSettings, ReportedQuota, SettingsEvidence};
+use crate::plan::host_settings::reverts::probed_settings;
 use crate::plan::host_settings::sync::HostComparison;
 use crate::plan::planner::{BegunRestarts, Planner};
 use crate::plan::repairs::may_be_down_for_its_settings;
 use crate::plan::request::DriftMode;
 use crate::plan::situation::Situation;
-use crate::topology::{Topology, TopologyFile};
+use crate::topology::Topology;
 
 /// Returns the settings last applied to each member, with the reverts decided. Returns `None` if `policy.syncSettings`
 /// is off, the task starts no member, or the record could not be read.
 pub(in crate::plan) fn record(planner: Planner<'_>) -> Option<SettingsBase> {
-    let Planner { file, recording, request, situation, .. } = planner;
+    let Planner { file, recording, situation, .. } = planner;
     let may_start = !matches!(situation, Situation::Upkeep(_) | Situation::Destroy);
-    if !file.extra_policy.syncs_settings || !may_start || recording.evidence.unread_keys.is_some() {
-        return None;
-    }
+    let is_compared = file.extra_policy.syncs_settings && recording.evidence.unread_keys.is_none();
+    (may_start && is_compared).then(|| resolve(planner, &BTreeMap::new()))
+}
+
+/// Resolves the settings of each live member. `processes` has the comparison with the file, by member.
+fn resolve(planner: Planner<'_>, processes: &BTreeMap<MemberId, ProcessSettings>) -> SettingsBase {
+    let Planner { file, recording, request, situation, .. } = planner;
+    let kept = pair(file, &recording.live).map(|pairing| pairing.kept).unwrap_or_default();
 
     let mut base = recording.evidence.recorded_settings();
-    if let Some((intent, pairing)) =
-        recording.evidence.intent.as_ref().zip(pair(file, &recording.live).ok())
-    {
-        for (entry, live) in pairing.kept {
+    if let Some(intent) = &recording.evidence.intent {
+        for (entry, live) in &kept {
             base.given.recall_listeners(live.id, entry, &intent.settings, &intent.listeners);
         }
     }
+    if !keeps_originals(file) {
+        base.originals.0.clear();
+    }
 
-    reverts::decide(&mut base, file, recording, request);
-    Some(base)
+    let sites = recording.evidence.hosts.as_ref().filter(|_| request.drift.reads_hosts());
+    let is_change = matches!(situation, Situation::Change(_) | Situation::Continuation(_));
+    for entry in &file.members {
+        for live in recording.live.members.iter().filter(|live| fits(entry, live)) {
+            let id = live.id;
+            let is_kept =
+                kept.iter().any(|(own, member)| own.name == entry.name && member.id == id);
+            let probed = sites.and_then(|sites| probed_settings(sites, id));
+            let evidence = SettingsEvidence {
+                id,
+                entry,
+                file,
+                host: probed.as_ref().or(recording.evidence.local_settings.get(&id)),
+                quota: reported_quota(live, recording).filter(|_| is_change && is_kept),
+                process: processes
+                    .get(&id)
+                    .filter(|_| is_kept)
+                    .unwrap_or(&ProcessSettings::AsRecorded),
+            };
+            evidence.resolve_all(&mut base);
+        }
+    }
+    base
+}
+
+fn reported_quota(live: &LiveMember, recording: &Recording) -> Option<ReportedQuota> {
+    if recording.evidence.databases.get(live).is_some_and(|database| database.has_no_quota) {
+        return Some(ReportedQuota::Unlimited);
+    }
+    live.quota.map(ReportedQuota::Limited)
 }
 
 /// Returns the members to restart because their settings differ from the file, according to the record or the hosts.
 pub(in crate::plan) fn drifted(
     draft: &mut PlanDraft,
-    Planner { file, recording, .. }: Planner<'_>,
+    planner: Planner<'_>,
     on_hosts: &HostComparison,
     begun: Option<&BegunRestarts>,
 ) -> Result<BTreeSet<Name>, Vec<Finding>> {
     if !on_hosts.mode.is_sync()
         && let Some(begun) = begun
     {
-        if on_hosts.mode == DriftMode::Refresh && !file.extra_policy.syncs_settings {
+        if on_hosts.mode == DriftMode::Refresh && !planner.file.extra_policy.syncs_settings {
             return Ok(begun.members.clone());
         }
 
         // The intent's record already includes what the hosts showed when that apply began.
-        let in_record = compare(draft, recording, file, &HostComparison::default())?;
+        let in_record = compare(draft, planner, &HostComparison::default())?;
         return Ok(&in_record & &begun.members);
     }
 
     // A new apply restarts each member whose record or host differs from the file.
-    let mut drifted = compare(draft, recording, file, on_hosts)?;
+    let mut drifted = compare(draft, planner, on_hosts)?;
     drifted.extend(on_hosts.restarts.keys().cloned());
     Ok(drifted)
 }
 
-/// Corrects the record with what the members and hosts report, and returns the members to restart because their record
-/// differs from the file.
+/// Resolves the record with what the processes show, and returns the members to restart because their record differs
+/// from the file.
 fn compare(
     draft: &mut PlanDraft,
-    recording: &Recording,
-    file: &TopologyFile,
+    planner: Planner<'_>,
     on_hosts: &HostComparison,
 ) -> Result<BTreeSet<Name>, Vec<Finding>> {
+    let Planner { file, recording, .. } = planner;
     let mut restarts = BTreeSet::new();
     if !file.extra_policy.syncs_settings {
         return Ok(restarts);
@@ -95,55 +128,40 @@ fn compare(
         return Ok(restarts);
     }
 
-    let mut base = draft.requires.sync_settings.take().unwrap_or_default();
+    let before = draft.requires.sync_settings.take().unwrap_or_default();
+    let kept = pair(&draft.topology, &recording.live)?.kept;
     let started_here = manual_restarts::on_this_machine(file, recording);
     let is_refresh = on_hosts.mode == DriftMode::Refresh;
-    for (entry, live) in pair(&draft.topology, &recording.live)?.kept {
-        let differs = |base: &SettingsBase| !base.changes(Some(live.id), entry).is_empty();
+
+    let mut processes = BTreeMap::new();
+    for (entry, live) in &kept {
+        let (id, changes) = (live.id, before.changes(Some(live.id), entry));
+        if (on_hosts.matching.contains(&id) || started_here.contains(&id)) && !changes.is_empty() {
+            let sites = recording.evidence.hosts.as_ref();
+            let host = sites.and_then(|sites| probed_settings(sites, id));
+            processes.insert(id, ProcessSettings::AsInFile(host));
+        } else if is_refresh && let Some(drifted) = on_hosts.restarts.get(&entry.name) {
+            let known = changes.into_iter().map(|change| change.key).collect();
+            processes.insert(id, ProcessSettings::Drifted(drifted - &known));
+        }
+    }
+
+    let base = if processes.is_empty() { before } else { resolve(planner, &processes) };
+    for (entry, live) in kept {
         // Without a record, only the host can show a difference.
-        let is_left_to_host = is_refresh && !base.given.0.contains_key(&live.id);
-
-        correct_quota(&mut base.given, live);
-        if recording.evidence.databases.get(live).is_some_and(|database| database.has_no_quota)
-            && entry.host.env.get(QUOTA).is_some_and(|it| quota_setting(Some(it)).is_some())
-        {
-            let key = &SettingName::named(QUOTA);
-            if reverts::keeps_originals(&draft.topology) && !base.given.contains(live.id, key) {
-                base.originals.insert(live.id, key, "-1");
-            }
-            base.given.insert(live.id, key, Some("-1"));
-        }
-
-        let is_matching = on_hosts.matching.contains(&live.id) || started_here.contains(&live.id);
-        if is_matching && differs(&base) {
-            reverts::add_found_originals(&mut base, live.id, entry, &draft.topology, recording);
-            base.mark_found(live.id, entry);
-        }
-        if is_refresh && let Some(drifted) = on_hosts.restarts.get(&entry.name) {
-            let entry = base.with_originals(live.id, entry);
-            base.given.disprove(live.id, &entry, drifted);
-        }
-
+        let has_record = recording.evidence.settings.0.contains_key(&live.id)
+            || base.corrected.contains(&live.id);
         let may_restart = live.health.may_run() || may_be_down_for_its_settings(live, recording);
-        if differs(&base) && !is_left_to_host && may_restart {
+        if !base.changes(Some(live.id), entry).is_empty()
+            && (has_record || !is_refresh)
+            && may_restart
+        {
             restarts.insert(entry.name.clone());
         }
     }
 
     draft.requires.sync_settings = Some(base);
     Ok(restarts)
-}
-
-/// Replaces the recorded quota with the one that etcd reports. A quota is often raised during an alarm, when nothing
-/// can be recorded.
-fn correct_quota(given: &mut GivenSettings, live: &LiveMember) {
-    let recorded =
-        given.0.get_mut(&live.id).and_then(|given| given.get_mut(&SettingName::named(QUOTA)));
-    if let (Some(Some(recorded)), Some(quota)) = (recorded, live.quota)
-        && SettingName::number(recorded).is_some_and(|bytes| bytes != 0 && bytes != quota.0)
-    {
-        *recorded = quota.0.to_string();
-    }
 }
 
 /// Returns a warning for each member that does not get the file's settings because it is down.

@@ -1,57 +1,26 @@
-//! Decides what becomes of each setting that the file has dropped: it gets its original back, is removed, or stays.
+//! Reverts of dropped settings: those of a recovery, their check against the hosts, and their warnings.
+//! `resolution.rs` decides each one.
 
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
-use crate::base::url::Urls;
 use crate::cluster::member::MemberId;
 use crate::config::SettingName;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::given_settings::settings_of;
-use crate::evidence::hosts::{MemberSites, covers};
-use crate::evidence::originals::{HostSettings, is_placeholder};
+use crate::evidence::hosts::MemberSites;
+use crate::evidence::originals::HostSettings;
 use crate::evidence::recording::Recording;
-use crate::evidence::secret_values::OTHER;
-use crate::evidence::settings_record::{SettingsBase, WhyLeftAlone, is_listener, is_named};
+use crate::evidence::settings_record::{SettingsBase, is_listener};
 use crate::plan::Step;
 use crate::plan::diff::pair::fits;
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
-use crate::plan::host_settings::{names_a_file, urls};
+use crate::plan::host_settings::resolution::{ProcessSettings, SettingsEvidence};
+use crate::plan::host_settings::{keeps_originals, names_a_file};
 use crate::plan::job::Job;
-use crate::plan::request::PlanRequest;
-use crate::topology::{MemberSpec, SettingsPolicy, Topology, TopologyFile};
-
-/// Whether the driver saves the original value of each setting that it overrides, so that it can be restored later.
-pub(crate) fn keeps_originals(topology: &Topology) -> bool {
-    let driver = topology.driver.capabilities();
-    driver.runs_locally || (driver.probes_hosts && topology.host.settings == SettingsPolicy::Write)
-}
-
-/// Decides how to revert each live member's settings that the file has dropped. The hosts' values correct the cluster's
-/// record only if the plan is made from the hosts.
-pub(super) fn decide(
-    base: &mut SettingsBase,
-    file: &TopologyFile,
-    recording: &Recording,
-    request: &PlanRequest,
-) {
-    if !keeps_originals(file) {
-        base.originals.0.clear();
-        return;
-    }
-
-    let reads_hosts = request.drift.reads_hosts();
-    let sites = if reads_hosts { recording.evidence.hosts.as_ref() } else { None };
-    for entry in &file.members {
-        for member in recording.live.members.iter().filter(|member| fits(entry, member)) {
-            let probed = sites.and_then(|sites| probed_settings(sites, member.id));
-            let host = probed.as_ref().or(recording.evidence.local_settings.get(&member.id));
-            MemberReverts { id: member.id, entry, file }.decide(base, host);
-        }
-    }
-}
+use crate::topology::TopologyFile;
 
 /// Decides how a recovery reverts the settings that the file has dropped. It relies on the hosts, because the record of
 /// settings is stored in the cluster that is down.
@@ -79,7 +48,9 @@ pub(in crate::plan) fn decide_in_outage(
         ) else {
             continue;
         };
-        MemberReverts { id, entry, file }.decide(&mut base, Some(host));
+        let process = &ProcessSettings::AsRecorded;
+        SettingsEvidence { id, entry, file, host: Some(host), quota: None, process }
+            .resolve_all(&mut base);
 
         // The checkout may only be stale, and a quota that is too small would stop all writes.
         let quota = &SettingName::named(QUOTA);
@@ -113,29 +84,6 @@ pub(in crate::plan) fn decide_in_outage(
             .warning(message)
             .details(kept)
             .help("check that your copy of the file is up to date")]);
-    }
-}
-
-/// Records in `base` the values that a later revert restores, for a member whose host already has the file's settings.
-pub(super) fn add_found_originals(
-    base: &mut SettingsBase,
-    id: MemberId,
-    entry: &MemberSpec,
-    topology: &Topology,
-    recording: &Recording,
-) {
-    if !keeps_originals(topology) {
-        return;
-    }
-    let Some(sites) = &recording.evidence.hosts else { return };
-    let Some(host) = probed_settings(sites, id) else { return };
-
-    let managed = base.managed(id, entry);
-    for (key, named) in &managed.named {
-        if !managed.recorded.contains_key(key) {
-            let kept = host.originals.get(key).filter(|original| !original.is_overwritten);
-            base.originals.insert(id, key, kept.map_or(named, |original| &original.value));
-        }
     }
 }
 
@@ -193,111 +141,8 @@ pub(in crate::plan) fn without_policy(
     })
 }
 
-fn probed_settings(sites: &MemberSites, id: MemberId) -> Option<HostSettings> {
+pub(super) fn probed_settings(sites: &MemberSites, id: MemberId) -> Option<HostSettings> {
     sites.of_member(id)?.facts().ok()?.host_settings()
-}
-
-/// The inputs for deciding which of one member's settings to revert.
-struct MemberReverts<'a> {
-    id: MemberId,
-    entry: &'a MemberSpec,
-    file: &'a TopologyFile,
-}
-
-impl MemberReverts<'_> {
-    fn decide(&self, base: &mut SettingsBase, host: Option<&HostSettings>) {
-        if let Some(host) = host {
-            self.add_unrecorded(base, host);
-        }
-
-        let id = self.id;
-        for key in &base.dropped(id, self.entry) {
-            let (original, given) = (base.originals.get(id, key), base.given.get(id, key));
-            let is_overwritten =
-                host.is_some_and(|host| host.value_to_restore(key, original, given).is_none());
-
-            if !self.may_restore(key, original.unwrap_or_default()) {
-                base.originals.remove(id, key);
-            } else if original.is_some() && given.is_some() && key.is_same(original, given) {
-                base.leave_alone(id, key, WhyLeftAlone::Original);
-            } else if is_overwritten {
-                base.leave_alone(id, key, WhyLeftAlone::Overwritten);
-                base.corrected.insert(id);
-            } else if original == Some(OTHER) {
-                // Both secrets would appear as the same placeholder.
-                base.given.insert(id, key, None);
-            }
-        }
-    }
-
-    /// Corrects the record with the original values stored on the host. The record misses starts made without a quorum,
-    /// and is lost in a restore.
-    fn add_unrecorded(&self, base: &mut SettingsBase, host: &HostSettings) {
-        let id = self.id;
-        for (key, original) in host.originals.iter().filter(|(_, it)| !it.is_overwritten) {
-            let (original, is_dropped) = (original.value.as_str(), !is_named(self.entry, key));
-            let is_restored = is_dropped && self.may_restore(key, original);
-            if is_listener(key) && !is_restored && !base.given.contains(id, key) {
-                // The file has listed the URLs that the original lacks, so a start closes those that it has dropped.
-                let own = urls(&[(key.clone(), original.to_owned())].into(), key);
-                let current = urls(&host.current, key);
-                let added: Urls =
-                    current.iter().filter(|url| !own.contains(url)).cloned().collect();
-                if !added.is_empty() {
-                    base.given.insert(id, key, Some(&added.to_string()));
-                }
-            }
-            if is_dropped && !is_restored {
-                continue;
-            }
-
-            let looks_reverted = !base.given.contains(id, key)
-                || base.given.get(id, key).is_some_and(|it| key.is_same(Some(it), Some(original)));
-            if is_dropped && looks_reverted {
-                let current = host.current.get(key).map_or("", String::as_str);
-                let is_known =
-                    !is_placeholder(current) && !key.is_same(Some(current), Some(original));
-                base.given.insert(id, key, is_known.then_some(current));
-            } else if !base.given.contains(id, key)
-                || key.is_same(base.originals.get(id, key), Some(original))
-            {
-                continue;
-            }
-            base.originals.insert(id, key, original);
-            base.corrected.insert(id);
-        }
-    }
-
-    /// Whether a dropped setting may get its original value back.
-    ///
-    /// Listen URLs may only if the file omits their field, and the original ones still serve the member's URLs.
-    /// Otherwise the URLs that the file has dropped are closed.
-    fn may_restore(&self, key: &SettingName, original: &str) -> bool {
-        if !is_listener(key) {
-            return true;
-        }
-        if self
-            .file
-            .extra_policy
-            .listed_listeners
-            .contains(&(self.entry.name.clone(), key.to_string()))
-        {
-            return false;
-        }
-
-        let host = &self.entry.host;
-        let needed = if *key == SettingName::LISTEN_PEER_URLS {
-            &host.listen_peer_urls
-        } else {
-            &host.listen_client_urls
-        };
-        needed.iter().all(|needed| {
-            Urls::from_setting(original).iter().any(|url| {
-                // A wildcard stands for the unknown address of a host name.
-                covers(url, needed) || (covers(needed, url) && !url.is_localhost())
-            })
-        })
-    }
 }
 
 /// Refuses a plan whose reverts contradict what the hosts have. This can happen to a saved plan, or to one made only

@@ -7,7 +7,7 @@ use crate::evidence::intent::{FileUndo, Intent, SettingsUndo};
 use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Step;
 use crate::plan::document::PlanDocument;
-use crate::plan::host_settings::reverts::keeps_originals;
+use crate::plan::host_settings::keeps_originals;
 
 /// The instruction for undoing new settings whose original values were not saved.
 pub(super) const NAME_OLD_VALUES: &str =

@@ -1,0 +1,254 @@
+//! Resolves each setting of a member from the file, the cluster's record, the host and its originals: which value the
+//! member has, and what a revert does.
+
+use std::collections::BTreeSet;
+
+use crate::base::amount::Size;
+use crate::base::url::{Url, Urls};
+use crate::cluster::member::MemberId;
+use crate::config::SettingName;
+use crate::evidence::databases::{QUOTA, quota_setting};
+use crate::evidence::given_settings::settings_of;
+use crate::evidence::hosts::covers;
+use crate::evidence::originals::{HostSettings, is_placeholder};
+use crate::evidence::secret_values::OTHER;
+use crate::evidence::settings_record::{
+    GivenValue, SettingState, SettingsBase, WhyLeftAlone, is_listener, is_named,
+};
+use crate::plan::host_settings::urls;
+use crate::topology::{MemberSpec, SettingsPolicy, Topology, TopologyFile};
+
+/// Whether the driver saves the original value of each setting that it overrides, so that it can be restored later.
+pub(crate) fn keeps_originals(topology: &Topology) -> bool {
+    let driver = topology.driver.capabilities();
+    driver.runs_locally || (driver.probes_hosts && topology.host.settings == SettingsPolicy::Write)
+}
+
+/// The evidence about one member's settings, apart from the cluster's record.
+pub(super) struct SettingsEvidence<'a> {
+    pub id: MemberId,
+    pub entry: &'a MemberSpec,
+    pub file: &'a TopologyFile,
+    /// The settings on its host, if the plan is made from the hosts.
+    pub host: Option<&'a HostSettings>,
+    pub quota: Option<ReportedQuota>,
+    pub process: &'a ProcessSettings,
+}
+
+/// The quota that etcd itself reports.
+#[derive(Clone, Copy)]
+pub(super) enum ReportedQuota {
+    Limited(Size),
+    Unlimited,
+}
+
+/// How a member's process contradicts the record.
+pub(super) enum ProcessSettings {
+    /// It does not, or it was not compared.
+    AsRecorded,
+    /// It already has the file's settings. This has its host's settings, if the `ssh` driver has read them.
+    AsInFile(Option<HostSettings>),
+    /// It differs from the file in these settings, although the record does not.
+    Drifted(BTreeSet<SettingName>),
+}
+
+impl SettingsEvidence<'_> {
+    /// Replaces each of the member's recorded settings with its resolution.
+    pub(super) fn resolve_all(&self, base: &mut SettingsBase) {
+        let named = settings_of(self.entry);
+        let recorded = base.given.0.get(&self.id).into_iter().flat_map(|given| given.keys());
+        let saved = self.host.iter().flat_map(|host| host.originals.keys());
+        let keys: BTreeSet<_> = named.keys().chain(recorded).chain(saved).cloned().collect();
+
+        for key in &keys {
+            let in_file = named.get(key).map(String::as_str);
+            let resolved = self.resolve(key, in_file, base.setting(self.id, key));
+            base.insert(self.id, key, &resolved);
+        }
+        if let ProcessSettings::AsInFile(_) = self.process {
+            base.found.insert(self.id);
+        }
+    }
+
+    /// Resolves one setting. The host outranks the record, and the process outranks both.
+    fn resolve(
+        &self,
+        key: &SettingName,
+        in_file: Option<&str>,
+        recorded: SettingState,
+    ) -> SettingState {
+        let mut setting = recorded;
+        if keeps_originals(self.file) {
+            setting = self.with_saved_original(key, setting);
+            if setting.is_dropped(key, self.entry) {
+                setting = self.with_revert(key, setting);
+            }
+        }
+        if key.as_str() == QUOTA {
+            setting = self.with_reported_quota(setting);
+        }
+
+        match self.process {
+            ProcessSettings::AsInFile(host) => self.as_found(key, in_file, host.as_ref(), setting),
+            ProcessSettings::Drifted(keys)
+                if keys.contains(key) && setting.given != GivenValue::Never =>
+            {
+                SettingState { given: GivenValue::Unknown, ..setting }
+            }
+            ProcessSettings::AsRecorded | ProcessSettings::Drifted(_) => setting,
+        }
+    }
+
+    /// Takes the original from the host. The record misses starts made without a quorum, and is lost in a restore.
+    fn with_saved_original(&self, key: &SettingName, mut setting: SettingState) -> SettingState {
+        let Some(host) = self.host else { return setting };
+        let Some(saved) = host.originals.get(key).filter(|saved| !saved.is_overwritten) else {
+            return setting;
+        };
+        let (original, is_dropped) = (saved.value.as_str(), !is_named(self.entry, key));
+        let is_restored = is_dropped && self.may_restore(key, original);
+
+        if is_listener(key) && !is_restored && setting.given == GivenValue::Never {
+            // The file has listed the URLs that the original lacks, so a start closes those that it has dropped.
+            let added = added_urls(&urls(&host.current, key), original);
+            if !added.is_empty() {
+                setting.given = GivenValue::Known(added.to_string());
+            }
+        }
+        if is_dropped && !is_restored {
+            return setting;
+        }
+
+        let is_original = |value: Option<&str>| key.is_same(value, Some(original));
+        let is_recorded = setting.given != GivenValue::Never;
+        let looks_reverted =
+            !is_recorded || setting.given.known().is_some_and(|it| is_original(Some(it)));
+        if is_dropped && looks_reverted {
+            let current = host.current.get(key).map_or("", String::as_str);
+            setting.given = if is_placeholder(current) || is_original(Some(current)) {
+                GivenValue::Unknown
+            } else {
+                GivenValue::Known(current.to_owned())
+            };
+        } else if !is_recorded || is_original(setting.original.as_deref()) {
+            return setting;
+        }
+        SettingState { original: Some(original.to_owned()), is_corrected: true, ..setting }
+    }
+
+    /// Decides what becomes of a dropped setting: it gets its original back, is removed, or stays.
+    fn with_revert(&self, key: &SettingName, setting: SettingState) -> SettingState {
+        let (original, given) = (setting.original.as_deref(), setting.given.known());
+        let stays = |why: WhyLeftAlone| SettingState {
+            is_corrected: setting.is_corrected || why != WhyLeftAlone::Original,
+            left_alone: Some(why),
+            ..SettingState::default()
+        };
+
+        if !self.may_restore(key, original.unwrap_or_default()) {
+            SettingState { original: None, ..setting }
+        } else if original.is_some() && given.is_some() && key.is_same(original, given) {
+            stays(WhyLeftAlone::Original)
+        } else if self
+            .host
+            .is_some_and(|host| host.value_to_restore(key, original, given).is_none())
+        {
+            stays(WhyLeftAlone::Overwritten)
+        } else if original == Some(OTHER) {
+            // Both secrets would appear as the same placeholder.
+            SettingState { given: GivenValue::Unknown, ..setting }
+        } else {
+            setting
+        }
+    }
+
+    /// Takes the quota from etcd. A quota is often raised during an alarm, when nothing can be recorded.
+    fn with_reported_quota(&self, mut setting: SettingState) -> SettingState {
+        let recorded = setting.given.known().and_then(SettingName::number);
+        match self.quota {
+            Some(ReportedQuota::Limited(Size(bytes)))
+                if recorded.is_some_and(|it| it != 0 && it != bytes) =>
+            {
+                setting.given = GivenValue::Known(bytes.to_string());
+            }
+            Some(ReportedQuota::Unlimited)
+                if quota_setting(self.entry.host.env.get(QUOTA)).is_some() =>
+            {
+                if keeps_originals(self.file) && setting.given == GivenValue::Never {
+                    setting.original = Some("-1".to_owned());
+                }
+                setting.given = GivenValue::Known("-1".to_owned());
+            }
+            _ => {}
+        }
+        setting
+    }
+
+    /// Returns the state of a setting whose process already matches the file.
+    fn as_found(
+        &self,
+        key: &SettingName,
+        in_file: Option<&str>,
+        host: Option<&HostSettings>,
+        mut setting: SettingState,
+    ) -> SettingState {
+        if let Some(value) = in_file {
+            let is_new = setting.original.is_none() && !setting.given.may_be_set();
+            if let Some(host) = host.filter(|_| is_new && keeps_originals(self.file)) {
+                let saved = host.originals.get(key).filter(|saved| !saved.is_overwritten);
+                setting.original = Some(saved.map_or(value, |saved| &saved.value).to_owned());
+            }
+            setting.given = GivenValue::Known(value.to_owned());
+        } else if setting.is_dropped(key, self.entry) {
+            // A removal stays on record, because a host that the member moves to may still have the setting.
+            let is_removed = setting.original.take().is_none_or(|original| original.is_empty());
+            setting.given = if is_removed && !is_listener(key) {
+                GivenValue::Known(String::new())
+            } else {
+                GivenValue::Never
+            };
+        } else if is_listener(key) {
+            setting.given = GivenValue::Never;
+        }
+        setting
+    }
+
+    /// Whether a dropped setting may get its original value back.
+    ///
+    /// Listen URLs may only if the file omits their field, and the original ones still serve the member's URLs.
+    /// Otherwise the URLs that the file has dropped are closed.
+    fn may_restore(&self, key: &SettingName, original: &str) -> bool {
+        if !is_listener(key) {
+            return true;
+        }
+
+        let host = &self.entry.host;
+        let needed = if *key == SettingName::LISTEN_PEER_URLS {
+            &host.listen_peer_urls
+        } else {
+            &host.listen_client_urls
+        };
+        let original = Urls::from_setting(original);
+        // A wildcard stands for the unknown address of a host name.
+        let is_served = |needed: &Url| {
+            original
+                .iter()
+                .any(|url| covers(url, needed) || (covers(needed, url) && !url.is_localhost()))
+        };
+        !self.lists_listeners(key) && needed.iter().all(is_served)
+    }
+
+    /// Whether the entry has the field for these listen URLs, even if it only repeats the default.
+    fn lists_listeners(&self, key: &SettingName) -> bool {
+        self.file
+            .extra_policy
+            .listed_listeners
+            .contains(&(self.entry.name.clone(), key.to_string()))
+    }
+}
+
+/// Returns those of the `urls` that the host's `original` list lacks.
+fn added_urls(urls: &Urls, original: &str) -> Urls {
+    let own = Urls::from_setting(original);
+    urls.iter().filter(|url| !own.contains(url)).cloned().collect()
+}
