@@ -146,7 +146,17 @@ impl SettingsEvidence<'_> {
         };
 
         if !self.may_restore(key, original.unwrap_or_default()) {
-            SettingState { original: None, ..setting }
+            // Deleting the whole field closes only the listeners that the file has added to the host's own.
+            let own = original.filter(|_| !self.lists_listeners(key));
+            match given.zip(own).map(|(given, own)| added_urls(&Urls::from_setting(given), own)) {
+                Some(added) if added.is_empty() => stays(WhyLeftAlone::Original),
+                Some(added) => SettingState {
+                    given: GivenValue::Known(added.to_string()),
+                    original: None,
+                    ..setting
+                },
+                None => SettingState { original: None, ..setting },
+            }
         } else if original.is_some() && given.is_some() && key.is_same(original, given) {
             stays(WhyLeftAlone::Original)
         } else if self
