@@ -13,6 +13,9 @@ use crate::base::json;
 use crate::config::{SettingName, SettingValues};
 use crate::evidence::secret_values::{self, OTHER, WITHHELD};
 
+/// The folder in which the `ssh` driver saves the originals.
+pub(crate) const ORIGINALS_FOLDER: &str = "/var/lib/etcdplan/originals";
+
 /// The values that one member's settings had before etcdplan wrote them, as stored on its host. They may be secret.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OriginalsFile(BTreeMap<SettingName, OverriddenSetting>);
@@ -40,6 +43,9 @@ pub(crate) struct HostOriginal {
 pub struct HostSettings {
     pub(crate) current: SettingValues,
     pub(crate) originals: BTreeMap<SettingName, HostOriginal>,
+    /// Whether the file of originals exists, but cannot be parsed. `originals` is empty then.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) has_damaged_originals: bool,
 }
 
 /// Which of a start's settings come from the topology file, and which go back to their originals.
@@ -58,6 +64,20 @@ pub struct ManagedSettings {
 #[derive(Clone, Debug, Default)]
 pub struct StartOriginals(pub(crate) SettingValues);
 
+/// Why deleting a line from the file does not change the setting.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum WhyLeftAlone {
+    /// The host had the same value before the file named the setting.
+    Original,
+    /// Someone else has changed the setting on the host.
+    Overwritten,
+    /// The host no longer has the original.
+    Lost,
+}
+
 /// A start that replaces a host's `current` settings with `next`.
 #[derive(Clone, Copy)]
 pub(crate) struct SettingsWrite<'a> {
@@ -73,10 +93,9 @@ pub(crate) struct SettingsWrite<'a> {
 }
 
 impl OriginalsFile {
-    /// Parses a host's file of original settings. A damaged file counts as empty, so the settings that it covered are
-    /// left alone.
-    pub(crate) fn parse(bytes: &[u8]) -> Self {
-        serde_json::from_slice(bytes).unwrap_or_default()
+    /// Parses a host's file of original settings. Returns `None` if it is damaged.
+    pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
+        serde_json::from_slice(bytes).ok()
     }
 
     /// Serializes the original settings for saving on the host. Returns `None` if there is nothing to store.
@@ -207,33 +226,46 @@ impl OverriddenSetting {
 }
 
 impl HostSettings {
-    /// Returns the value to restore when the file drops a setting, or `None` if someone else has changed the setting.
+    /// Returns the value to restore when the file drops a setting, or else why the setting stays.
     ///
     /// `recorded` is the original in the cluster's record, and `given` the last value there. Others can write that
-    /// record, so it never supplies a value that the host does not confirm.
+    /// record, so it supplies a value only if the host confirms it, or has damaged its own copy.
     pub(crate) fn value_to_restore<'a>(
         &'a self,
         key: &SettingName,
         recorded: Option<&'a str>,
         given: Option<&str>,
-    ) -> Option<&'a str> {
+    ) -> Result<&'a str, WhyLeftAlone> {
         if let Some(original) = self.originals.get(key) {
             // A fix on the host that was then copied into the file is the file's value.
             let is_given = given.is_some_and(|given| {
                 !is_placeholder(given) && has_value(&self.current, key, given)
             });
-            return (!original.is_overwritten || is_given).then_some(&original.value);
+            let is_restored = !original.is_overwritten || is_given;
+            return is_restored.then_some(&*original.value).ok_or(WhyLeftAlone::Overwritten);
         }
 
         // Releases before 0.6 kept no originals.
-        let Some(recorded) = recorded else { return Some("") };
+        let Some(recorded) = recorded else { return Ok("") };
 
         let is_current = |value: &str| {
             let is_secret = self.current.get(key).is_some_and(|current| is_placeholder(current));
             has_value(&self.current, key, value) || (is_secret && is_placeholder(value))
         };
-        let only_removes = recorded.is_empty() && given.is_none_or(is_current);
-        (is_current(recorded) || only_removes).then_some(recorded)
+        if is_current(recorded) && !(self.has_damaged_originals && is_placeholder(recorded)) {
+            Ok(recorded)
+        } else if !given.is_none_or(is_current) {
+            Err(WhyLeftAlone::Overwritten)
+        } else if recorded.is_empty() || self.trusts_record(recorded) {
+            Ok(recorded)
+        } else {
+            Err(WhyLeftAlone::Lost)
+        }
+    }
+
+    /// Whether the record's copy of an original stands in for the host's. It lacks the secrets.
+    fn trusts_record(&self, recorded: &str) -> bool {
+        self.has_damaged_originals && !is_placeholder(recorded)
     }
 
     /// Returns the value that a setting had before the file named it. `recorded` is the original in the cluster's
@@ -252,8 +284,9 @@ impl HostSettings {
         }
 
         // As in `value_to_restore`, the record is not trusted to supply a value of its own.
-        let is_harmless =
-            |value: &&String| value.is_empty() || (*value == named && named != WITHHELD);
+        let is_harmless = |value: &&String| {
+            value.is_empty() || (*value == named && named != WITHHELD) || self.trusts_record(value)
+        };
         recorded.filter(is_harmless).or(self.current.get(key)).cloned().unwrap_or_default()
     }
 

@@ -13,7 +13,7 @@ use crate::config::{SettingName, SettingValues};
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings, may_be_removed, settings_of};
 use crate::evidence::hosts::MemberSites;
-use crate::evidence::originals::{ManagedSettings, is_placeholder};
+use crate::evidence::originals::{ManagedSettings, WhyLeftAlone, is_placeholder};
 use crate::evidence::secret_values::WITHHELD;
 use crate::topology::MemberSpec;
 
@@ -50,18 +50,6 @@ pub struct SettingsBase {
     /// The quotas that a start in an outage keeps, although the file has dropped them.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) kept_quotas: BTreeMap<MemberId, String>,
-}
-
-/// Why deleting a line from the file does not change the setting.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(rename_all = "camelCase")]
-pub(crate) enum WhyLeftAlone {
-    /// The host had the same value before the file named the setting.
-    Original,
-    /// Someone else has changed the setting on the host.
-    Overwritten,
 }
 
 /// What a plan knows about one setting of one member.

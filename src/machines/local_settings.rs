@@ -11,6 +11,7 @@ use crate::plan::job::Job;
 pub struct LocalSettings {
     pub(super) current: SettingValues,
     pub(super) file: OriginalsFile,
+    pub(super) is_file_damaged: bool,
 }
 
 impl LocalSettings {
@@ -21,7 +22,7 @@ impl LocalSettings {
     ) -> Self {
         let current =
             variables.map(|(name, value)| (SettingName::from_variable(name), value)).collect();
-        Self { current, file }
+        Self { current, file, is_file_damaged: false }
     }
 
     /// Returns the settings with secrets redacted, so that a plan may contain them.
@@ -69,6 +70,10 @@ impl LocalSettings {
         for (key, value) in &mut current {
             *value = secret_values::redacted(key, value, wanted);
         }
-        HostSettings { current, originals: self.file.pending(&self.current, None) }
+        HostSettings {
+            current,
+            originals: self.file.pending(&self.current, None),
+            has_damaged_originals: self.is_file_damaged,
+        }
     }
 }

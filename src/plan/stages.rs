@@ -179,6 +179,7 @@ impl Planner<'_> {
 
         draft.add(repairs::crash_loop_warnings(draft, recording));
         draft.add(recorded::left_out(draft));
+        draft.add(reverts::lost_originals(draft, recording));
         draft.add(kubespray::from_record(draft, &recording.evidence));
 
         let is_change = situation.change().is_some();

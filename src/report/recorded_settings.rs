@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::text::Text;
 use crate::evidence::given_settings::{ChangedSetting, settings_of};
+use crate::evidence::originals::WhyLeftAlone;
 use crate::evidence::secret_values::WITHHELD;
-use crate::evidence::settings_record::{SettingsBase, WhyLeftAlone, is_listener};
+use crate::evidence::settings_record::{SettingsBase, is_listener};
 use crate::plan::Step;
 use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::keeps_originals;
@@ -121,6 +122,8 @@ fn left_alone(plan: &PlanDocument, base: &SettingsBase) -> Vec<String> {
         let reason = match why {
             WhyLeftAlone::Original => "the host had the same value before the file named it",
             WhyLeftAlone::Overwritten => "someone else has changed it on the host",
+            // That has a warning.
+            WhyLeftAlone::Lost => return None,
         };
         let removal = if is_listener(key) { "" } else { " To remove it, set it to `\"\"`." };
         let (key, members) = (code(key), list(members.into_iter())?);

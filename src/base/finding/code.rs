@@ -316,6 +316,7 @@ codes! {
         "W0308" QuotaNotReverted: Other,
         "W0311" LargeDatabaseTransfer: Other,
         "W0312" NewMemberLacksCertificate: Other,
+        "W0313" OriginalsLost: Other,
         "W0329" NextLeaderIsolatesMember: FaultTolerance,
         "W0338" DivergedDataExcluded: Data,
         "W0339" DataNotCompared: Other,

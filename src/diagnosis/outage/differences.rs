@@ -84,7 +84,9 @@ impl OutageContext<'_> {
 
 fn restart_hint(difference: &HostDifference<'_>, members: &[Name]) -> Option<Hint> {
     let hint = match difference {
-        HostDifference::Location(_) | HostDifference::NotCompared => return None,
+        HostDifference::Location(_)
+        | HostDifference::NotCompared
+        | HostDifference::DamagedOriginals(_) => return None,
         HostDifference::FromFile(_) => Hint::when("if the file is right").say("apply its settings"),
         HostDifference::Pending(_) | HostDifference::File(_) => {
             Hint::when("if the change is intended").say("restart etcd")

@@ -24,6 +24,8 @@ pub(crate) enum HostDifference<'a> {
     /// The next start will have other settings than the process. Each line names one change.
     Pending(Vec<String>),
     File(UnloadedFile),
+    /// The file of originals at this path cannot be parsed.
+    DamagedOriginals(&'a str),
 }
 
 impl HostFacts {
@@ -46,7 +48,8 @@ impl HostFacts {
         });
         let pending = (!pending.is_empty()).then_some(HostDifference::Pending(pending));
         let files = self.unloaded_files().into_iter().map(HostDifference::File);
-        of_entry.into_iter().chain(pending).chain(files).collect()
+        let damaged = self.damaged_originals.as_deref().map(HostDifference::DamagedOriginals);
+        of_entry.into_iter().chain(pending).chain(files).chain(damaged).collect()
     }
 
     /// Describes a configuration file that has changed since the process read it. Its old values are unknown.
@@ -87,6 +90,10 @@ impl HostDifference<'_> {
                 .warning(format!("the settings of {names} were changed after {they} started"))
                 .details(lines),
             Self::File(file) => file.warning(members),
+            Self::DamagedOriginals(path) => Code::OriginalsLost
+                .warning(format!("the saved originals of {names} are damaged"))
+                .detail(format!("`{path}` cannot be parsed"))
+                .detail("a revert uses the cluster's copy instead, which has no secrets and needs a quorum"),
         }
     }
 }

@@ -44,6 +44,9 @@ pub(crate) struct HostFacts {
     /// The host's original values of the settings that etcdplan has overridden.
     #[serde(skip_serializing_if = "is_default")]
     pub originals: BTreeMap<SettingName, HostOriginal>,
+    /// The path of the file of originals, if it cannot be parsed.
+    #[serde(skip_serializing_if = "is_default")]
+    pub damaged_originals: Option<String>,
     /// Why the stored settings cannot be read.
     #[serde(skip_serializing_if = "is_default")]
     pub not_understood: Option<HostConfigError>,
@@ -501,7 +504,11 @@ impl HostFacts {
     /// Returns the stored settings with their originals. Returns `None` if they cannot be read.
     pub(crate) fn host_settings(&self) -> Option<HostSettings> {
         let current = self.stored.as_ref()?.values();
-        Some(HostSettings { current, originals: self.originals.clone() })
+        Some(HostSettings {
+            current,
+            originals: self.originals.clone(),
+            has_damaged_originals: self.damaged_originals.is_some(),
+        })
     }
 
     /// Returns the settings of the process, if they are known.

@@ -21,11 +21,12 @@ impl ProcessDriver {
     pub(in crate::machines) fn settings(&self, job: &Job) -> LocalSettings {
         let mut folders = self.former_folder(job).into_iter().chain([self.folder_of(job.name())]);
         let bytes = folders.find_map(|folder| fs::read(folder.join(FILE_NAME)).ok());
-        let file = OriginalsFile::parse(&bytes.unwrap_or_default());
+        let parsed = bytes.map(|bytes| OriginalsFile::parse(&bytes));
+        let (is_file_damaged, file) = (parsed == Some(None), parsed.flatten().unwrap_or_default());
 
         let data = self.host(job).data_dir.unwrap_or_default();
         let current = running_settings(data.as_ref()).unwrap_or_else(|| file.written());
-        LocalSettings { current, file }
+        LocalSettings { current, file, is_file_damaged }
     }
 
     pub(in crate::machines) fn forget_obsolete_originals(&self, job: &Job) -> Result<(), Finding> {

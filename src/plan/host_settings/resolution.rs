@@ -10,10 +10,10 @@ use crate::config::SettingName;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::given_settings::settings_of;
 use crate::evidence::hosts::covers;
-use crate::evidence::originals::{HostSettings, is_placeholder};
+use crate::evidence::originals::{HostSettings, WhyLeftAlone, is_placeholder};
 use crate::evidence::secret_values::OTHER;
 use crate::evidence::settings_record::{
-    GivenValue, SettingState, SettingsBase, WhyLeftAlone, is_listener, is_named,
+    GivenValue, SettingState, SettingsBase, is_listener, is_named,
 };
 use crate::plan::host_settings::urls;
 use crate::topology::{MemberSpec, SettingsPolicy, Topology, TopologyFile};
@@ -159,11 +159,9 @@ impl SettingsEvidence<'_> {
             }
         } else if original.is_some() && given.is_some() && key.is_same(original, given) {
             stays(WhyLeftAlone::Original)
-        } else if self
-            .host
-            .is_some_and(|host| host.value_to_restore(key, original, given).is_none())
+        } else if let Some(Err(why)) = self.host.map(|it| it.value_to_restore(key, original, given))
         {
-            stays(WhyLeftAlone::Overwritten)
+            stays(why)
         } else if original == Some(OTHER) {
             // Both secrets would appear as the same placeholder.
             SettingState { given: GivenValue::Unknown, ..setting }
@@ -261,4 +259,62 @@ impl SettingsEvidence<'_> {
 fn added_urls(urls: &Urls, original: &str) -> Urls {
     let own = Urls::from_setting(original);
     urls.iter().filter(|url| !own.contains(url)).cloned().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OWN: &str = "http://10.0.0.1:2379";
+    const LOCAL: &str = "http://127.0.0.1:2379";
+
+    /// Resolves a setting that the file has dropped, on a host that has the `current` value and no saved original.
+    fn dropped(
+        name: &'static str,
+        [original, given, current]: [&str; 3],
+        is_damaged: bool,
+    ) -> SettingState {
+        let text = format!(
+            "apiVersion: etcdplan/v1\ncluster: {{name: t}}\ndriver: {{kind: ssh}}\n\
+             members: [{{name: m1, peerURLs: ['http://10.0.0.1:2380'], clientURLs: ['{OWN}']}}]"
+        );
+        let file =
+            TopologyFile::from(crate::topology::load("t.yaml", text.as_bytes()).unwrap().topology);
+        let key = SettingName::named(name);
+        let host = HostSettings {
+            current: [(key.clone(), current.to_owned())].into(),
+            has_damaged_originals: is_damaged,
+            ..HostSettings::default()
+        };
+        let evidence = SettingsEvidence {
+            id: MemberId(1),
+            entry: &file.members[0],
+            file: &file,
+            host: Some(&host),
+            quota: None,
+            process: &ProcessSettings::AsRecorded,
+        };
+        let (given, original) = (GivenValue::Known(given.to_owned()), Some(original.to_owned()));
+        evidence.resolve(&key, None, SettingState { given, original, ..SettingState::default() })
+    }
+
+    #[test]
+    fn deleting_a_field_closes_only_the_listeners_that_the_file_has_added() {
+        let (name, extra) = ("ETCD_LISTEN_CLIENT_URLS", "http://127.0.0.1:12379");
+        let kept = dropped(name, [LOCAL, LOCAL, &format!("{OWN},{LOCAL}")], false);
+        assert_eq!(kept.left_alone, Some(WhyLeftAlone::Original));
+
+        let both = format!("{LOCAL}, {extra}");
+        assert_eq!(dropped(name, [LOCAL, &both, &both], false).given.known(), Some(extra));
+    }
+
+    #[test]
+    fn the_record_replaces_damaged_originals_but_not_missing_ones() {
+        assert_eq!(dropped(QUOTA, ["4", "8", "8"], true).original.as_deref(), Some("4"));
+        assert_eq!(dropped(QUOTA, ["4", "8", "8"], false).left_alone, Some(WhyLeftAlone::Lost));
+        for is_damaged in [true, false] {
+            let edited = dropped(QUOTA, ["4", "8", "6"], is_damaged);
+            assert_eq!(edited.left_alone, Some(WhyLeftAlone::Overwritten));
+        }
+    }
 }

@@ -10,7 +10,7 @@ use crate::config::SettingName;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::given_settings::settings_of;
 use crate::evidence::hosts::MemberSites;
-use crate::evidence::originals::HostSettings;
+use crate::evidence::originals::{HostSettings, WhyLeftAlone, is_placeholder};
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::{SettingsBase, is_listener};
 use crate::plan::Step;
@@ -141,6 +141,32 @@ pub(in crate::plan) fn without_policy(
     })
 }
 
+/// Warns of the dropped settings that stay in effect, because their hosts have lost the originals.
+pub(in crate::plan) fn lost_originals(
+    plan: &PlanDocument,
+    recording: &Recording,
+) -> Option<Finding> {
+    let mut lines = Vec::new();
+    for (id, settings) in &plan.settings_base()?.left_alone {
+        let Some(member) = plan.base.member(*id) else { continue };
+        for (key, _) in settings.iter().filter(|(_, why)| **why == WhyLeftAlone::Lost) {
+            let copy = recording.evidence.originals.get(*id, key).filter(|it| !is_placeholder(it));
+            let copy =
+                copy.map(|value| format!("; the cluster has recorded `{value}` as its original"));
+            lines.push(format!("`{key}` stays on {member}{}", copy.unwrap_or_default()));
+        }
+    }
+
+    (!lines.is_empty()).then(|| {
+        Code::OriginalsLost
+            .warning(
+                "the saved originals are damaged or missing, so some settings are not reverted",
+            )
+            .details(lines)
+            .help("give each one its value in the file, or `\"\"` to remove it")
+    })
+}
+
 pub(super) fn probed_settings(sites: &MemberSites, id: MemberId) -> Option<HostSettings> {
     sites.of_member(id)?.facts().ok()?.host_settings()
 }
@@ -165,10 +191,13 @@ pub(in crate::plan) fn check_hosts(plan: &PlanDocument, sites: &MemberSites) -> 
             let planned = base.originals.get(id, key);
             match host.value_to_restore(key, planned, base.given.get(id, key)) {
                 _ if is_listener(key) && planned.is_none() => {}
-                Some(original) if key.is_same(Some(original), planned) => {}
-                Some(_) => differences
+                Ok(original) if key.is_same(Some(original), planned) => {}
+                Ok(_) => differences
                     .push(format!("{name}: the host has a different original of `{key}`")),
-                None => differences.push(format!("{name}: `{key}` was changed on the host")),
+                Err(WhyLeftAlone::Lost) => {
+                    differences.push(format!("{name}: the host has lost the original of `{key}`"))
+                }
+                Err(_) => differences.push(format!("{name}: `{key}` was changed on the host")),
             }
         }
     }

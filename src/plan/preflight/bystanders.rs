@@ -161,7 +161,7 @@ impl PreflightChecker<'_> {
         let warning = |difference: HostDifference<'_>| {
             let warning = difference.warning(slice::from_ref(name), &self.plan.base);
             match difference {
-                HostDifference::Pending(_) => Some(warning),
+                HostDifference::Pending(_) | HostDifference::DamagedOriginals(_) => Some(warning),
                 HostDifference::File(file)
                     if facts.untrusted_peer_authority().is_some_and(|it| file.is_at(&it.path)) =>
                 {

@@ -80,6 +80,7 @@ impl HostInventory<'_> {
 
         if facts.stored.is_some() {
             let file = self.originals_of(&facts);
+            facts.damaged_originals = self.damaged_originals(&facts);
             facts.originals = file.pending(&originals::stored_values(own), facts.running());
         }
 

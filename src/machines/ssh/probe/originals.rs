@@ -2,7 +2,7 @@
 
 use crate::config::{SettingValues, StoredSettings};
 use crate::evidence::hosts::{HostFacts, SettingChange, variables};
-use crate::evidence::originals::{OriginalsFile, SettingsWrite, StartOriginals};
+use crate::evidence::originals::{ORIGINALS_FOLDER, OriginalsFile, SettingsWrite, StartOriginals};
 use crate::evidence::settings_record::is_listener;
 use crate::machines::script::OriginalsWrite;
 use crate::machines::ssh::probe::installation::Installation;
@@ -13,7 +13,14 @@ use crate::plan::job::Job;
 impl HostInventory<'_> {
     pub(super) fn originals_of(&self, facts: &HostFacts) -> OriginalsFile {
         let bytes = file_name(facts).and_then(|name| self.originals.bytes(&name));
-        OriginalsFile::parse(&bytes.unwrap_or_default())
+        bytes.and_then(|bytes| OriginalsFile::parse(&bytes)).unwrap_or_default()
+    }
+
+    /// Returns the path of the file of originals, if it is damaged.
+    pub(super) fn damaged_originals(&self, facts: &HostFacts) -> Option<String> {
+        let name = file_name(facts)?;
+        let is_damaged = OriginalsFile::parse(&self.originals.bytes(&name)?).is_none();
+        is_damaged.then(|| format!("{ORIGINALS_FOLDER}/{name}"))
     }
 
     /// Returns the variables that a target should get, including secrets. One that its entry no longer sets gets its
@@ -58,7 +65,9 @@ impl ProbedHost<'_> {
         });
 
         let name = file_name(&self.facts)?;
-        (before != stored || after != stored).then_some(OriginalsWrite { name, before, after })
+        let is_changed =
+            before != stored || after != stored || self.facts.damaged_originals.is_some();
+        is_changed.then_some(OriginalsWrite { name, before, after })
     }
 
     /// Returns the write that drops the original values that a start has restored, or `None` if it restored none.
