@@ -34,6 +34,7 @@ pub(crate) mod invalid_settings;
 pub(crate) mod job;
 mod judge_steps;
 mod kubespray;
+pub(crate) mod leftovers;
 mod less_tls;
 pub(crate) mod make;
 mod new_cluster;

@@ -146,6 +146,7 @@ pub async fn run_session<B: Backend>(
         let is_observed = result.is_ok() || aftermath.standing.is_some();
         aftermath.change = session.partial_change(is_observed);
     }
+    aftermath.leftovers = session.leftovers();
     aftermath.warnings.append(&mut session.history.unverified);
     aftermath.warnings.extend(session.auxiliary.api_servers.left_to_do());
 

@@ -60,6 +60,9 @@ pub trait HostOperations {
     /// this driver does not probe hosts.
     fn checked(&self) -> Option<hosts::HostSection>;
 
+    /// Returns the data directory of a job's member, as far as the driver knows it after `check`.
+    fn data_directory(&self, job: &Job) -> Option<String>;
+
     /// Returns the quota that each member will start with, where `check` found one in the host's settings.
     fn next_quotas(&self) -> BTreeMap<Name, Size>;
 

@@ -173,9 +173,11 @@ impl Life {
         let had_no_leader = self.world.leader().is_none();
         self.judge.begin_command(&self.world);
         let could_record = self.world.takes_writes();
+        let serving = self.serving_hosts();
         let (shown, output) = self.play(command, mishap);
         self.tell(|| output.describe(shown.as_deref()));
         if let Some(plan) = shown {
+            self.check_leftovers(&serving, &plan, &output);
             let mut judge = std::mem::take(&mut self.judge);
             judge.check_settings(&plan, &output, &self.world, &self.site);
             judge.after_apply(&plan, &output, || self.clone().status(), &self.world);
@@ -480,6 +482,7 @@ impl Life {
         output.needs_replace = plan.still_needs_replace(output.done);
         let exit = ending.exit();
         output.standing = ending.aftermath.standing;
+        output.lines.extend(ending.aftermath.leftovers.iter().map(|it| it.as_str().to_owned()));
         output.findings.extend(ending.aftermath.warnings);
         output.at_the_end = ending.result.map_or_else(|why| why, |outcome| outcome.findings);
         output.findings.splice(0..0, output.at_the_end.clone());

@@ -2,14 +2,16 @@
 
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
-use crate::backend::{Backend, Etcd as _};
+use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::{Code, Finding};
+use crate::base::text::Text;
 use crate::cluster::member::Health;
 use crate::cluster::model::is_same_process;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::evidence::intent::Intent;
+use crate::plan::leftovers::FinishedWork;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::way_back::reach::{BegunStarts, ChangeExtent, ChangeReach};
 use crate::plan::way_back::{StoppedChange, WayBack};
@@ -24,6 +26,8 @@ pub struct Aftermath {
     /// Warnings for the operator, such as members that went down unexpectedly, failed ssh tunnels and stopped API
     /// servers.
     pub warnings: Vec<Finding>,
+    /// What the run has left on the hosts beyond what the file describes, as lines for the operator.
+    pub leftovers: Vec<Text>,
     /// `None` if the plan has no steps or is not a change, such as a recovery.
     pub(crate) change: Option<PartialChange>,
 }
@@ -62,9 +66,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
         if !has_stopped_early {
             return Aftermath {
-                standing: None,
                 warnings: Vec::from_iter(self.who_went_down()),
-                change: None,
+                ..Aftermath::default()
             };
         }
 
@@ -87,18 +90,14 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             Err(why) => {
                 let hidden = why.into_iter().find(|why| why.is(Code::NoSshTunnel));
                 let warning = hidden.map(Finding::into_warning);
-                return Aftermath {
-                    standing: None,
-                    warnings: Vec::from_iter(warning),
-                    change: None,
-                };
+                return Aftermath { warnings: Vec::from_iter(warning), ..Aftermath::default() };
             }
         };
 
         Aftermath {
             standing: Some(standing),
             warnings: Vec::from_iter(self.who_went_down()),
-            change: None,
+            ..Aftermath::default()
         }
     }
 
@@ -124,6 +123,18 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 .iter()
                 .any(|it| matches!(it.op(), Op::MoveData { .. })),
         })
+    }
+
+    pub(super) fn leftovers(&self) -> Vec<Text> {
+        let steps = self.plan.steps.iter().take(self.history.steps_done).map(|step| &step.action);
+        let mut done: Vec<_> = steps.collect();
+        let others: Vec<_> = self.progress.done.iter().filter(|it| !done.contains(it)).collect();
+        done.extend(others);
+
+        let (hosts, live) = (self.backend.hosts(), &self.progress.last_observation);
+        let checked = hosts.checked();
+        let work = FinishedWork { plan: self.plan, done: &done, live, hosts: checked.as_ref() };
+        work.leftovers(|job| hosts.data_directory(job))
     }
 
     /// Returns a warning about the members that went down or restarted although no step stops them.

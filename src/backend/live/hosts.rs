@@ -59,6 +59,10 @@ impl HostOperations for Machines {
         self.checked_hosts()
     }
 
+    fn data_directory(&self, job: &Job) -> Option<String> {
+        self.data_directory(job)
+    }
+
     fn next_quotas(&self) -> BTreeMap<Name, Size> {
         self.next_quotas.clone()
     }

@@ -317,6 +317,7 @@ codes! {
         "W0311" LargeDatabaseTransfer: Other,
         "W0312" NewMemberLacksCertificate: Other,
         "W0313" OriginalsLost: Other,
+        "W0314" LeftOnHosts: Other,
         "W0329" NextLeaderIsolatesMember: FaultTolerance,
         "W0338" DivergedDataExcluded: Data,
         "W0339" DataNotCompared: Other,

@@ -45,6 +45,7 @@ pub(super) fn conclude(
     }
 
     console.note("");
+    ending.aftermath.leftovers.iter().for_each(|line| console.note(line.clone()));
     // The cluster shows that a member has stopped, but only its host shows that it stays down.
     let is_by_hand = plan.steps.iter().any(|step| step.by == Performer::Hand);
     let if_destroyed = if is_by_hand {
@@ -81,6 +82,7 @@ fn report_stop(
         return;
     }
 
+    ending.aftermath.leftovers.iter().for_each(|line| console.note(line.clone()));
     say_how_to_continue(plan, progress, ending, args, console);
     if !ending.is_ended_by(Code::StoppedAsAsked) {
         say_how_to_back_out(plan, &ending.aftermath, console);

@@ -70,7 +70,7 @@ impl Intent {
     }
 
     /// Whether a step copies this member's data to another host.
-    pub(super) fn moves(&self, member: &Name) -> bool {
+    pub(crate) fn moves(&self, member: &Name) -> bool {
         self.steps.iter().any(|it| it.member == *member && matches!(it.op(), Op::MoveData { .. }))
     }
 

@@ -1,13 +1,13 @@
 //! A revert restores: whoever applies the previous file gives each member the settings that it had.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use etcdplan::internal::Exit;
+use etcdplan::internal::{Exit, PlanDocument, PlanPurpose};
 
 use crate::laws::Law;
-use crate::operator::Life;
+use crate::operator::{Life, Output};
 use crate::story::{Command, File, Flags, Switch};
-use crate::world::{HEARTBEAT, QUOTA, Settings};
+use crate::world::{Data, HEARTBEAT, NETWORK, QUOTA, Settings};
 
 /// A file, and the running and stored settings on each host that has a process.
 #[derive(Clone, PartialEq)]
@@ -46,6 +46,42 @@ impl Life {
         let (has_succeeded, is_restored) = (self.has_succeeded(), self.snapshot() == before);
         self.judge.require(has_succeeded, Law::ARevertRestores, "two commands are not enough");
         self.judge.require(is_restored, Law::ARevertRestores, "a member lacks its first settings");
+    }
+
+    /// The hosts on which a listed member runs.
+    pub(super) fn serving_hosts(&self) -> BTreeSet<u8> {
+        let members = self.world.newest().into_iter().flat_map(|replica| &replica.members);
+        let hosts = members.filter_map(|member| self.world.host_with_data_of(member.id));
+        hosts.filter(|number| self.world.hosts[number].process.is_some()).collect()
+    }
+
+    /// A change that takes a member off its host names the data that it leaves there.
+    pub(super) fn check_leftovers(
+        &mut self,
+        before: &BTreeSet<u8>,
+        plan: &PlanDocument,
+        output: &Output,
+    ) {
+        if plan.purpose() != PlanPurpose::Change || !output.is_complete || !output.has_acted {
+            return;
+        }
+        for number in before {
+            let is_in_file = self.file.members.iter().any(|entry| entry.host == *number);
+            let is_removed = |data: &Data| {
+                plan.base.member(data.member).is_some()
+                    && self
+                        .world
+                        .newest()
+                        .is_some_and(|it| it.members.iter().all(|member| member.id != data.member))
+            };
+            if output.is_from_file
+                && !is_in_file
+                && self.world.hosts[number].data.as_ref().is_some_and(is_removed)
+            {
+                let is_named = output.mentions(&format!("`{NETWORK}.{number}`"));
+                self.judge.require(is_named, Law::ARevertRestores, "leftover data is not named");
+            }
+        }
     }
 
     pub(super) fn has_succeeded(&self) -> bool {

@@ -576,6 +576,10 @@ impl HostOperations for Machines {
         permit(findings)
     }
 
+    fn data_directory(&self, job: &Job) -> Option<String> {
+        job.place().data_dir.clone()
+    }
+
     fn checked(&self) -> Option<HostSection> {
         self.0.with(|state| state.checked.clone())
     }

@@ -1,0 +1,236 @@
+//! What a change leaves on hosts beyond what the file describes. It is named, and never cleaned up: leftover data may be
+//! the last copy of something.
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::{Code, Finding};
+use crate::base::text::{Text, listed};
+use crate::cluster::action::{Action, DataLocation};
+use crate::cluster::observation::Observation;
+use crate::cluster::op::Op;
+use crate::config::SettingName;
+use crate::evidence::hosts::{DataState, HostFacts, HostSection, ManifestState, Supervisor};
+use crate::evidence::intent::Intent;
+use crate::evidence::originals::ORIGINALS_FOLDER;
+use crate::plan::Step;
+use crate::plan::document::PlanDocument;
+use crate::plan::job::Job;
+use crate::plan::purpose::PlanPurpose;
+use crate::topology::Hook;
+
+/// The work of a run on its hosts.
+pub(crate) struct FinishedWork<'a> {
+    pub plan: &'a PlanDocument,
+    /// The actions that are done, including those that undid a failed join.
+    pub done: &'a [&'a Action],
+    pub live: &'a Observation,
+    /// What the `ssh` driver found before the run.
+    pub hosts: Option<&'a HostSection>,
+}
+
+impl FinishedWork<'_> {
+    /// Returns a line for each host that a member has left, and one for etcdplan's own files. `data_directory` is the
+    /// one that the driver knows for a job.
+    pub(crate) fn leftovers(&self, data_directory: impl Fn(&Job) -> Option<String>) -> Vec<Text> {
+        if self.plan.purpose() != PlanPurpose::Change {
+            return Vec::new();
+        }
+
+        let (mut lines, mut hosts, mut files) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        for action in self.done {
+            let skipped = skipped_stop(self.plan, action);
+            let is_stopped = skipped.is_none();
+            let Some(job) = skipped.or_else(|| Job::for_action(self.plan, action, self.live))
+            else {
+                continue;
+            };
+            let facts = self.hosts.and_then(|hosts| hosts.sites.of_job(&job)?.facts().ok());
+            let has_left = self.has_left(&job);
+            if has_left {
+                let data = self.data(&job, facts, data_directory(&job));
+                let parts: Vec<_> = data
+                    .into_iter()
+                    .chain(facts.into_iter().flat_map(|it| installation(it, is_stopped)))
+                    .collect();
+                if !parts.is_empty() {
+                    lines.push(format!("Left on `{}`: {}.", job.place().host, listed(parts)));
+                }
+            }
+            if let Some(facts) = facts.filter(|_| has_left || job.starts()) {
+                hosts.insert(format!("`{}`", job.place().host));
+                files.extend(self.own_files(&job, facts, has_left));
+            }
+        }
+
+        if !files.is_empty() {
+            let files = listed(files.iter().map(|path| format!("`{path}`")));
+            lines.push(format!(
+                "etcdplan may have left its own files on {}: {files}.",
+                listed(hosts)
+            ));
+        }
+        lines.into_iter().map(Text::from).collect()
+    }
+
+    /// Whether a job has stopped a member at a place where the cluster no longer lists any.
+    fn has_left(&self, job: &Job) -> bool {
+        if !matches!(job.op(), Op::Stop { .. }) {
+            return false;
+        }
+        let old = job.live.as_ref().and_then(|live| self.plan.base.member(live.id));
+        let urls = old.map(|old| &old.peer_urls).or(job.entry.as_ref().map(|it| &it.peer_urls));
+        let is_listed = self.live.members.iter().any(|member| Some(&member.peer_urls) == urls);
+        // A plan that only pauses has yet to start a member there.
+        let is_reused = old.is_some()
+            && self
+                .plan
+                .steps
+                .iter()
+                .any(|step| matches!(step.op(), Op::Start { at } if at == job.place()));
+        !is_listed && !is_reused
+    }
+
+    /// Describes the data of a stopped member. The steps that wipe or move it say themselves what they keep.
+    fn data(
+        &self,
+        job: &Job,
+        facts: Option<&HostFacts>,
+        directory: Option<String>,
+    ) -> Option<String> {
+        let takes_data = |op: Op<'_>| match op {
+            Op::Wipe { at } | Op::PutAside { at, .. } | Op::MoveData { from: at, .. } => {
+                at == job.place()
+            }
+            _ => false,
+        };
+        if self.done.iter().any(|action| takes_data(action.op())) {
+            return None;
+        }
+
+        let is_certain = facts.map_or(!job.is_new() && !job.targets_dead_member(), |facts| {
+            facts.data.state != DataState::Empty
+        });
+        let data = format!("{} data of {}", if is_certain { "the" } else { "any" }, job.member);
+        let wal = facts.and_then(|facts| facts.data.wal_dir.clone());
+        let directories: Vec<_> =
+            directory.into_iter().chain(wal).map(|it| format!("`{it}`")).collect();
+        Some(if directories.is_empty() {
+            data
+        } else {
+            format!("{data} in {}", listed(directories))
+        })
+    }
+
+    /// Returns the paths that a start creates besides the settings. A host that `has_left` may have those of any
+    /// earlier start.
+    fn own_files(&self, job: &Job, facts: &HostFacts, has_left: bool) -> Vec<String> {
+        let written = self.hosts.iter().flat_map(|hosts| &hosts.settings);
+        let written = written.filter(|own| own.member == job.member).flat_map(|own| &own.changes);
+        let mut edited: BTreeSet<_> = written.map(|change| change.place.file.as_str()).collect();
+        edited.extend(settings_file(facts).filter(|_| has_left));
+
+        let backups = edited.into_iter().filter_map(|path| {
+            let (folder, name) = path.rsplit_once('/')?;
+            Some(format!("{folder}/.{}.old", name.strip_prefix('.').unwrap_or(name)))
+        });
+        let mut files: Vec<_> = backups.collect();
+        if let Supervisor::Unit(unit) = &facts.supervisor {
+            files.push(format!("/run/systemd/system/{}.d/zz-long-start.conf", unit.name));
+        }
+        if has_left
+            && (!facts.originals.is_empty() || !job.managed.named.is_empty() || job.is_new())
+        {
+            files.push(ORIGINALS_FOLDER.to_owned());
+        }
+        files
+    }
+}
+
+/// Returns the stop that a removal does without, because its member is down already.
+fn skipped_stop(plan: &PlanDocument, action: &Action) -> Option<Job> {
+    let step = plan.steps.iter().find(|step| step.action == *action && step.op() == Op::Remove)?;
+    let is_stop = |it: &Step| it.member_id == step.member_id && matches!(it.op(), Op::Stop { .. });
+    if plan.steps.iter().any(is_stop) {
+        return None;
+    }
+
+    let at = &plan.topology.place_of(plan.base.member(step.member_id?)?);
+    let skipped = Step { action: Op::Stop { at }.on(&action.member), ..step.clone() };
+    Job::for_step(plan, &skipped, &plan.base)
+}
+
+/// Describes the settings and the supervisor of a member that has left. `is_stopped` says whether a step has stopped it.
+fn installation(facts: &HostFacts, is_stopped: bool) -> Vec<String> {
+    let settings = settings_file(facts).map(|file| format!("its settings in `{file}`"));
+    let supervisor = match &facts.supervisor {
+        _ if !facts.supervisor.owns_data() => None,
+        supervisor if !is_stopped => {
+            supervisor.name().map(|name| format!("`{name}`, which this plan has not disabled"))
+        }
+        Supervisor::Unit(unit) => Some(format!(
+            "the {} unit `{}`",
+            if unit.is_quadlet { "masked" } else { "disabled" },
+            unit.name
+        )),
+        Supervisor::Kubelet(kubelet) => {
+            return vec![format!("its manifest as `{}`", ManifestState::parked(&kubelet.manifest))];
+        }
+        Supervisor::Engine(container) => {
+            Some(format!("the stopped container `{}`", container.name))
+        }
+        Supervisor::Unknown => None,
+    };
+    settings.into_iter().chain(supervisor).collect()
+}
+
+fn settings_file(facts: &HostFacts) -> Option<&str> {
+    let file = &facts.stored.as_ref()?.place_of(&SettingName::ADVERTISE_CLIENT_URLS, None).file;
+    file.starts_with('/').then_some(file)
+}
+
+/// Warns of the hosts that an unfinished apply was to give a member, and that this plan no longer looks at.
+pub(super) fn of_abandoned_change(plan: &PlanDocument, intent: &Intent) -> Option<Finding> {
+    if plan.purpose() != PlanPurpose::Change || plan.is_refused() {
+        return None;
+    }
+    let is_in_use = |at: &DataLocation| {
+        let skipped = plan.steps.iter().filter_map(|step| skipped_stop(plan, &step.action));
+        let has_step = Job::all(plan).into_iter().chain(skipped).any(|job| job.place() == at);
+        has_step || plan.topology.members.iter().any(|entry| entry.place() == *at)
+    };
+
+    let mut lines = Vec::new();
+    for step in &intent.steps {
+        let member = &step.member;
+        match step.op() {
+            Op::MoveData { to, .. } if !is_in_use(to) => {
+                let directory = to
+                    .data_dir
+                    .as_ref()
+                    .map_or("its data directory".to_owned(), |it| format!("`{it}`"));
+                let names = "`member.partial` or `member`";
+                lines.push(format!(
+                    "`{}` may have a copy of the data of {member}, as {names} in {directory}",
+                    to.host
+                ));
+            }
+            Op::Start { at } if !is_in_use(at) && !intent.moves(member) => {
+                lines
+                    .push(format!("`{}` may have the settings and some data of {member}", at.host));
+            }
+            _ => {}
+        }
+    }
+
+    let hook = plan
+        .hooks()
+        .program(Hook::Prepare)
+        .map(|_| "whatever the `prepare` hook has installed stays too");
+    (!lines.is_empty()).then(|| {
+        Code::LeftOnHosts
+            .warning("the unfinished apply may have left data behind, which this plan does not clean up")
+            .details(lines)
+            .details(hook)
+            .help("once the cluster is healthy, check that etcd is stopped there, and delete that data")
+    })
+}
