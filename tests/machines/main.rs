@@ -54,6 +54,7 @@ mod starts;
 mod stories;
 mod supervisors;
 mod tunnels;
+mod undos;
 mod unusual_hosts;
 mod upgrades;
 mod userlands;
@@ -117,6 +118,7 @@ const STORIES: &[Story] = &[
         by_default: &[STATIC_PODS],
         by_name: &[CONFIG_FILE, KUBESPRAY, DEBIAN, HARD_WAY, RPM, AUTOBASE],
     },
+    Story { name: "undos", run: undos::run, by_default: &[], by_name: &[DEBIAN] },
     Story { name: "reverts", run: reverts::run, by_default: &[DEBIAN], by_name: &[] },
     Story {
         name: "kubernetes-restore",
