@@ -63,8 +63,10 @@ fn allow_part(mapping: &mut Value) {
 
 fn allow_null(property: &mut Value) {
     let Value::Object(property) = property else { return };
-    if let Some(kind @ Value::String(_)) = property.get_mut("type") {
-        *kind = json!([kind, "null"]);
+    match property.get_mut("type") {
+        Some(kind @ Value::String(_)) => *kind = json!([kind, "null"]),
+        Some(Value::Array(kinds)) if !kinds.contains(&json!("null")) => kinds.push(json!("null")),
+        _ => {}
     }
     if let Some(Value::Array(words)) = property.get_mut("enum") {
         words.push(Value::Null);

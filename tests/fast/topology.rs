@@ -152,6 +152,17 @@ fn schemas() {
     }
 }
 
+/// `null` removes an inherited variable.
+#[test]
+fn the_schema_accepts_null_for_a_shared_variable() {
+    let schema = etcdplan::internal::file_schema();
+    for field in ["env", "vars"] {
+        let at = format!("/$defs/HostDefaults/properties/{field}/additionalProperties/type");
+        let kinds = schema.pointer(&at).unwrap().as_array().unwrap();
+        assert!(kinds.contains(&"null".into()), "{field}: {kinds:?}");
+    }
+}
+
 #[test]
 fn unquoted_variables_are_taken_as_written() {
     let file = include_str!("bad/W0207-wrong-type.yaml")
