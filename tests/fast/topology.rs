@@ -214,6 +214,11 @@ fn settings_must_fit_each_other() {
             "FEATURE_GATES=LeaseCheckpointPersist=true,LeaseCheckpoint=true",
             false,
         ),
+        (
+            "FEATURE_GATES=LeaseCheckpoint=false,AllAlpha=true",
+            "FEATURE_GATES=AllAlpha=true,LeaseCheckpointPersist=true",
+            false,
+        ),
         ("LOG_OUTPUTS=default,etcd.log", "LOG_OUTPUTS=stderr,etcd.log", false),
         ("CIPHER_SUITES=AES128-SHA", "CIPHER_SUITES=TLS_RSA_WITH_AES_128_CBC_SHA", false),
         ("AUTH_TOKEN=jwt", "AUTH_TOKEN=jwt,pub-key=a,priv-key=b,sign-method=RS256", false),

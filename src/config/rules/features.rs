@@ -20,11 +20,11 @@ pub(super) fn problems(settings: &MemberSettings) -> Vec<SettingProblem> {
 /// Checks that lease checkpoints are enabled if their persistence is. etcd 3.6 accepts both flags and feature gates for
 /// these settings.
 fn lease_checkpoints(settings: &MemberSettings) -> Option<SettingProblem> {
-    if settings.is_on(CHECKPOINTS) || has_gate(settings, "LeaseCheckpoint") {
+    if settings.is_on(CHECKPOINTS) || has_alpha_gate(settings, "LeaseCheckpoint") {
         return None;
     }
 
-    let (partner, remedy) = if has_gate(settings, "LeaseCheckpointPersist") {
+    let (partner, remedy) = if has_alpha_gate(settings, "LeaseCheckpointPersist") {
         (GATES, format!("add `LeaseCheckpoint=true` to `{GATES}`"))
     } else if settings.is_on(PERSIST) {
         (CHECKPOINTS, format!("set `{CHECKPOINTS}` to `true`"))
@@ -35,11 +35,17 @@ fn lease_checkpoints(settings: &MemberSettings) -> Option<SettingProblem> {
     Some(SettingProblem::new(Exits, problem, remedy).assuming_defaults(settings, &[partner]))
 }
 
-fn has_gate(settings: &MemberSettings, wanted: &str) -> bool {
+/// Whether an alpha feature gate is on. `AllAlpha` decides for each one that is not named, wherever it stands in the
+/// list (`setUnsetAlphaGates` in etcd's `feature_gate.go`).
+fn has_alpha_gate(settings: &MemberSettings, wanted: &str) -> bool {
+    gate(settings, wanted).or_else(|| gate(settings, "AllAlpha")).unwrap_or(false)
+}
+
+/// Returns the last value that the settings give to a feature gate.
+fn gate(settings: &MemberSettings, wanted: &str) -> Option<bool> {
     let mut gates = settings.list(GATES).into_iter().filter_map(|gate| gate.split_once('='));
-    gates
-        .rfind(|(name, _)| name.trim() == wanted)
-        .is_some_and(|(_, value)| SettingName::is_true(value.trim()))
+    let (_, value) = gates.rfind(|(name, _)| name.trim() == wanted)?;
+    Some(SettingName::is_true(value.trim()))
 }
 
 /// Checks that log rotation has one log file, as `setupLogRotation` in `embed/config_logging.go` requires.
