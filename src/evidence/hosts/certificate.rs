@@ -181,22 +181,37 @@ impl Certificate {
     /// Whether the certificate is valid for this IP address or host name.
     pub(crate) fn is_for(&self, host: &str) -> bool {
         let host = canonical_host(host);
-        let any = host.split_once('.').map(|(_, domain)| format!("*.{domain}"));
+        let domain = host.split_once('.').filter(|_| !is_address(&host));
+        let any = domain.map(|(_, domain)| format!("*.{domain}"));
         let mut names = self.names.iter().map(|name| canonical_host(name));
         names.any(|name| name == host || Some(name) == any)
+    }
+
+    /// Whether this IP address was issued as a DNS name, which is a common mistake with openssl.
+    pub(crate) fn has_as_dns_name(&self, address: &str) -> bool {
+        let der = BASE64_STANDARD.decode(&self.der).unwrap_or_default();
+        let Ok((_, certificate)) = parse_x509_certificate(&der) else { return false };
+        let Ok(Some(names)) = certificate.subject_alternative_name() else { return false };
+        is_address(address) && names.value.general_names.contains(&GeneralName::DNSName(address))
     }
 }
 
 /// Returns a subject alternative name as text, if it is a DNS name or an IP address.
+///
+/// An address that was issued as a DNS name is left out, because Go compares an address only with names of type `IP`.
 fn name(name: &GeneralName<'_>) -> Option<String> {
     if let GeneralName::DNSName(name) = name {
-        return Some((*name).to_owned());
+        return (!is_address(name)).then(|| (*name).to_owned());
     }
 
     let GeneralName::IPAddress(bytes) = name else { return None };
     let v4 = <[u8; 4]>::try_from(*bytes).map(IpAddr::from);
     let address = v4.or_else(|_| <[u8; 16]>::try_from(*bytes).map(IpAddr::from));
     address.ok().map(|address| address.to_string())
+}
+
+fn is_address(host: &str) -> bool {
+    canonical_host(host).parse::<IpAddr>().is_ok()
 }
 
 #[cfg(test)]
@@ -231,5 +246,18 @@ mod tests {
             assert_eq!(algorithm == Some(KeyAlgorithm::Rsa), kind.starts_with("rsa"), "{kind}");
             assert_eq!(algorithm == Some(KeyAlgorithm::Ecdsa), kind.starts_with("ec"), "{kind}");
         }
+    }
+
+    #[test]
+    fn an_address_needs_a_name_of_type_ip() {
+        let folder = tempfile::tempdir().unwrap();
+        let pem = Pki::new(folder.path()).run(
+            "openssl req -config /dev/null -nodes -x509 -newkey ed25519 -keyout own.key -subj /CN=m \
+             -addext 'subjectAltName=DNS:10.0.0.1,IP:10.0.0.2,DNS:*.0.0.3,DNS:*.example.org'",
+        );
+        let own = Certificate::from_pem(&pem).unwrap();
+        let hosts = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "m.example.org"];
+        assert_eq!(hosts.map(|host| own.is_for(host)), [false, true, false, true]);
+        assert_eq!(hosts.map(|host| own.has_as_dns_name(host)), [true, false, false, false]);
     }
 }

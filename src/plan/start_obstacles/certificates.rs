@@ -206,9 +206,17 @@ fn check_host_name(start: &StartContext<'_>, setting: &str, urls: &Urls) -> Opti
     let host = urls.iter().find(|url| url.is_https())?.host();
     (!certificate.is_for(host)).then(|| {
         let help = format!("issue a certificate with `{host}` among its subject alternative names");
+        let is_misfiled = certificate.has_as_dns_name(host);
         start
             .refusal(format!("the certificate `{path}` is not for `{host}`"))
-            .detail(format!("it is for {}", certificate.names.join(", ")))
+            .details(
+                (!certificate.names.is_empty())
+                    .then(|| format!("it is for {}", certificate.names.join(", "))),
+            )
+            .details(
+                is_misfiled
+                    .then(|| format!("it has `DNS:{host}`, but an address needs `IP:{host}`")),
+            )
             .help(help)
     })
 }
