@@ -133,6 +133,17 @@ impl Certificate {
         }
     }
 
+    /// Whether both certificates are known to have the same public key.
+    pub(crate) fn has_key_of(&self, other: &Self) -> bool {
+        self.public_key().is_some_and(|own| other.public_key() == Some(own))
+    }
+
+    fn public_key(&self) -> Option<Vec<u8>> {
+        let der = BASE64_STANDARD.decode(&self.der).ok()?;
+        let (_, certificate) = parse_x509_certificate(&der).ok()?;
+        Some(certificate.public_key().raw.to_vec())
+    }
+
     /// Returns this certificate and those that follow it in its file.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Self> {
         [self].into_iter().chain(&self.following)

@@ -134,6 +134,10 @@ impl TlsFiles {
         &'a self,
         file: &'a CertificateFile,
     ) -> Option<(CertificatePurpose, &'a str)> {
+        if self.has_key_of_authority(file) {
+            return None;
+        }
+
         for (purpose, pair) in
             [(CertificatePurpose::Server, &self.server), (CertificatePurpose::Peer, &self.peer)]
         {
@@ -142,11 +146,7 @@ impl TlsFiles {
             }
         }
 
-        let Certificate { subject, issuer, names, .. } = &file.certificate;
-        if file.is_authority || subject.name == issuer.name {
-            return None;
-        }
-
+        let Certificate { subject, names, .. } = &file.certificate;
         let key = file.key.as_deref()?;
         if subject.common_name() == Some("root") {
             return Some((CertificatePurpose::Root, key));
@@ -155,6 +155,17 @@ impl TlsFiles {
         let name = file.path.rsplit('/').next()?;
         (names.is_empty() || CLIENT_WORDS.iter().any(|word| name.contains(word)))
             .then_some((CertificatePurpose::Client, key))
+    }
+
+    /// Whether a certificate's key can issue certificates: it is that of a CA, or of a self-signed certificate.
+    fn has_key_of_authority(&self, file: &CertificateFile) -> bool {
+        let is_self_signed = |it: &Certificate| it.subject.name == it.issuer.name;
+        let shares_key = |other: &CertificateFile| {
+            let mut authorities =
+                other.certificate.all().filter(|it| other.is_authority || is_self_signed(it));
+            authorities.any(|authority| authority.has_key_of(&file.certificate))
+        };
+        file.is_authority || is_self_signed(&file.certificate) || self.found.iter().any(shares_key)
     }
 
     fn trusted_file(&self) -> Option<&CertificateFile> {
@@ -168,6 +179,8 @@ impl TlsFiles {
 
 #[cfg(test)]
 mod tests {
+    use support::Pki;
+
     use super::*;
 
     fn file(name: &str, change: fn(&mut CertificateFile)) -> CertificateFile {
@@ -212,5 +225,37 @@ mod tests {
         let keys: Vec<_> = files.for_clients(5).into_iter().map(|(_, key)| key).collect();
         assert_eq!(keys, ["root", "healthcheck-client", "peer", "a-client"]);
         assert_eq!(files.authority().unwrap().path, "/ca");
+    }
+
+    #[test]
+    fn a_server_that_has_the_key_of_the_ca_does_not_give_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let pki = Pki::new(folder.path());
+        let request = "openssl req -config /dev/null -nodes";
+        let ca = pki.run(&format!(
+            "{request} -x509 -subj /CN=ca -newkey ed25519 -keyout own-ca.key | tee own-ca.crt"
+        ));
+        let issue = |key: &str| {
+            pki.run(&format!(
+                "{request} -new -subj /CN=server {key} |
+                  openssl x509 -req -CA own-ca.crt -CAkey own-ca.key -set_serial 1"
+            ))
+        };
+
+        for (server, is_given) in [
+            (ca.clone(), false),
+            (issue("-key own-ca.key"), false),
+            (issue("-newkey ed25519 -keyout own.key"), true),
+        ] {
+            let found = [("/ca", ca.clone()), ("/server", server)]
+                .map(|(path, text)| CertificateFile::new(path, None, text).unwrap());
+            let files = TlsFiles {
+                trusted: Some("/ca".into()),
+                server: Some(KeyPairPaths { certificate: "/server".into(), key: "/key".into() }),
+                peer: None,
+                found: found.into(),
+            };
+            assert_eq!(files.for_clients(0).len(), usize::from(is_given));
+        }
     }
 }
