@@ -33,6 +33,9 @@ forge_log() { echo "${1^}: $2" >&2; }
 
 forge_input() { code "ETCDPLAN_CI_${1^^}"; }
 
+# If the job's image has a user other than root, the checkout belongs to another user.
+git() { command git -c "safe.directory=$CI_PROJECT_DIR" "$@"; }
+
 # The checkout already has the job's token.
 forge_git() { git "$@"; }
 

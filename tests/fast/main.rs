@@ -14,6 +14,7 @@
     reason = "tests are not linked, never run on other machines, and may panic"
 )]
 
+mod action;
 mod advice;
 mod backup_folders;
 mod broken_links;

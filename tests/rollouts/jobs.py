@@ -110,6 +110,7 @@ class Runner:
                 "GITLAB_CI": "true",
                 "CI_API_V4_URL": "https://forge.invalid/api/v4",
                 "CI_PROJECT_ID": "1",
+                "CI_PROJECT_DIR": str(self.checkout),
                 "CI_PIPELINE_ID": str(run_id),
                 "CI_JOB_URL": "https://forge.invalid/job",
                 "CI_COMMIT_SHA": commit,
