@@ -5,7 +5,7 @@
 //!
 //! etcdplan never writes the password for etcd to a file: `etcd::Password` prints as `<secret>`, a URL loses
 //! its user and password when it is parsed (`text::without_userinfo`), and a follow-up command line omits the
-//! password (`cli/args/follow_up.rs`).
+//! password (`cli/invocation.rs`).
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
