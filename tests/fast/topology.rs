@@ -77,7 +77,9 @@ fn an_id_without_a_value_is_refused() {
     let file = fs::read_to_string("examples/replace.yaml").unwrap();
     for value in ["", " null", " .inf", " ~"] {
         let text = file.replace("name: prod-eu", &format!("name: prod-eu\n  id:{value}"));
-        load("file.yaml", text.as_bytes()).unwrap_err();
+        let errors = load("file.yaml", text.as_bytes()).unwrap_err();
+        let codes: Vec<_> = errors.iter().map(|error| &*error.code).collect();
+        assert_eq!(codes, ["E0106"], "id:{value}");
     }
 }
 

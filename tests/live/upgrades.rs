@@ -59,6 +59,17 @@ impl Sandbox {
         told
     }
 
+    /// Returns the version and the start time of each member, which must all be healthy.
+    fn processes(&self) -> Vec<(String, String)> {
+        let live = self.desk.run(&format!("observe -f {FILE}"), 0);
+        let live: serde_json::Value = serde_json::from_str(live.trim()).unwrap();
+        let process = |member: &serde_json::Value| {
+            assert!(member["health"] == "healthy" && !member["startedAt"].is_null(), "{live}");
+            (member["version"].as_str().unwrap().to_owned(), member["startedAt"].to_string())
+        };
+        live["members"].as_array().unwrap().iter().map(process).collect()
+    }
+
     fn etcdctl(&self, api: &str, member: usize, line: &str) -> String {
         let mut etcdctl = Command::new(self.desk.etcd.with_file_name("etcdctl"));
         etcdctl.env("ETCDCTL_API", api).arg("--endpoints");
@@ -298,7 +309,9 @@ fn a_snapshot_count_out_of_reach_stops_nobody() {
         sandbox.choose(&new);
     };
     restart_with("10000000");
+    let before = sandbox.processes();
     assert!(sandbox.apply("", 1).contains("E0371"));
+    assert_eq!(sandbox.processes(), before);
     restart_with("1000");
     sandbox.finish(&new);
 }

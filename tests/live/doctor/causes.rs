@@ -118,13 +118,9 @@ async fn a_slow_disk() {
         let _disk = SlowDisk::new(&servers, 3, Duration::from_secs(5));
         sleep(Duration::from_secs(12));
         let (code, status) = run(&servers, "status");
-        assert!(
-            code == 3
-                && status.contains("WAL")
-                && !status.contains("check the network")
-                && !status.contains("unreachable"),
-            "{status}"
-        );
+        // A firewall is the advice for a member that is cut off, and for a broken link.
+        let blames_network = status.contains("firewall") || status.contains("unreachable");
+        assert!(code == 3 && status.contains("WAL") && !blames_network, "{status}");
         assert!(
             messages(&doctor(&servers, "--no-keys")["findings"])
                 .contains(&"the disk of m3 is slow")
