@@ -181,13 +181,14 @@ impl PlanDocument {
     }
 
     /// Returns the plan as `apply` shows it: with the same id, but with the warnings and host facts found since
-    /// planning. A new warning about lost writes replaces the saved one.
+    /// planning. A new warning about lost writes, or about the same unchecked host, replaces the saved one.
     pub(crate) fn as_checked(&self, warnings: Vec<Finding>, hosts: Option<HostSection>) -> Self {
         let mut shown = Self { hosts: self.hosts.clone().or(hosts), ..self.clone() };
         let is_loss = |finding: &Finding| finding.is_any_of(Code::BACK_TO_BACKUP);
         if warnings.iter().any(is_loss) {
             shown.plan.findings.retain(|finding| !is_loss(finding));
         }
+        shown.plan.findings.retain(|it| !(it.is(Code::HostNotChecked) && it.is_among(&warnings)));
         shown.plan.findings.extend(warnings);
         shown
     }

@@ -26,6 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::NEW_HOST;
+use crate::base::text::Text;
 use crate::cluster::member::{Name, Role};
 use crate::cluster::op::Op;
 use crate::cluster::survey::same_beginning;
@@ -209,10 +210,13 @@ pub(crate) fn review(
 
     // An unreachable host is reported only once, with the highest severity that applies.
     review.findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
-    let mut reported = BTreeSet::new();
-    review
-        .findings
-        .retain(|finding| reported.insert((finding.message.clone(), finding.details.clone())));
+    let mut reported = BTreeSet::<(Text, Vec<Text>)>::new();
+    review.findings.retain(|finding| {
+        // Each attempt to reach a host may fail with other words.
+        let is_repeated = finding.is(Code::HostNotChecked)
+            && reported.iter().any(|(message, _)| *message == finding.message);
+        !is_repeated && reported.insert((finding.message.clone(), finding.details.clone()))
+    });
     reviewer.offer_retirement(blocked, &mut review.findings);
     hosts.adapt_help(&mut review.findings);
     review

@@ -203,6 +203,23 @@ fn a_cluster_is_not_destroyed_while_something_may_start_a_member() {
     assert!(!plan.applyable && plan.findings[0].code == "E0514", "{:?}", plan.findings);
 }
 
+/// ssh reports a dead host now as a timeout, and now as a missing route.
+#[test]
+fn apply_warns_of_a_dead_host_once() {
+    let mut bed = Bed::replacement();
+    bed.live.members[2].health = Health::Dead;
+    let silence = |cause: &str| Finding::error("E0510", "it does not answer").detail(cause);
+
+    bed.hosts.0[2].probe = Err(silence("Connection timed out")).into();
+    let saved = bed.plan().as_checked(bed.review().findings, None);
+    bed.hosts.0[2].probe = Err(silence("No route to host")).into();
+    let shown = saved.as_checked(bed.review().findings, None);
+
+    let warnings: Vec<_> = shown.findings.iter().filter(|it| it.code == "W0510").collect();
+    let [warning] = warnings[..] else { panic!("{warnings:?}") };
+    assert_eq!(warning.details[0].as_str(), "No route to host");
+}
+
 #[test]
 fn a_host_that_is_off_blocks_only_what_needs_it() {
     let mut bed = Bed::replacement();
