@@ -179,6 +179,19 @@ fn a_copied_address_leads_to_a_running_member() {
 }
 
 #[test]
+fn no_confirmation_is_advised_in_a_directory_that_is_gone() {
+    let mut bed = Bed::replacement();
+    bed.host(3).unknown_starter_hint = Some("/etc/cron.d/etcd may start etcd".to_owned());
+    bed.host(3).data.state = DataState::WithoutDatabase;
+    bed.assert_finds("`sudo mkdir -p /data/m3/member && sudo touch /data/m3/member/");
+
+    let host = bed.host(3);
+    (host.data.state, host.data.owner) = (DataState::Empty, None);
+    bed.assert_finds("disable whatever starts its etcd");
+    assert!(!bed.findings().contains("touch"), "{}", bed.findings());
+}
+
+#[test]
 fn data_stays_while_something_may_start_etcd() {
     let mut bed = Bed::replacement();
     bed.host(3).unknown_starter_hint = Some("/etc/cron.d/etcd may start etcd".to_owned());

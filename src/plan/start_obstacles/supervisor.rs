@@ -5,7 +5,8 @@ use crate::base::help::Hint;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{
-    DataState, EtcdStarter, HostFacts, Kubelet, ManifestState, SupervisingUnit, Supervisor,
+    DataDirectory, DataState, EtcdStarter, HostFacts, Kubelet, ManifestState, SupervisingUnit,
+    Supervisor,
 };
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
@@ -210,11 +211,7 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: PlanPurpose) -> 
             "`{host}`: {member} may be started again: {}",
             facts.unknown_starter_hint.as_ref()?
         );
-        let mark =
-            shell_words::quote(&format!("{}/member/supervisor-disabled", data.path)).into_owned();
-        Code::CannotKeepMemberStopped.refusal(message).help(format!(
-            "disable whatever starts its etcd, then confirm it there: `sudo touch {mark}`"
-        ))
+        Code::CannotKeepMemberStopped.refusal(message).help(how_to_disable_unknown_starter(data))
     };
 
     Some(if data.state != DataState::Empty && job.stop_before().is_some() {
@@ -229,6 +226,25 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: PlanPurpose) -> 
     } else {
         as_warning(Code::StoppedMemberMayRestart, finding)
     })
+}
+
+/// Returns the hint for a starter that etcdplan cannot disable. The confirmation is a file beside the data, so a host
+/// without data has no place for it.
+fn how_to_disable_unknown_starter(data: &DataDirectory) -> String {
+    const DISABLE: &str = "disable whatever starts its etcd";
+    if data.state == DataState::Empty {
+        return DISABLE.to_owned();
+    }
+
+    let folder = format!("{}/member", data.path);
+    let touch = shell_words::join(["sudo", "touch", &format!("{folder}/supervisor-disabled")]);
+    // A separate WAL may be all that is left.
+    let command = if data.state == DataState::WithoutDatabase {
+        format!("{} && {touch}", shell_words::join(["sudo", "mkdir", "-p", &folder]))
+    } else {
+        touch
+    };
+    format!("{DISABLE}, then confirm it there: `{command}`")
 }
 
 /// Refuses a job if the member's data directory was not found. A script that finds no data has nothing to do and
