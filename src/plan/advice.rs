@@ -11,8 +11,10 @@ use std::collections::BTreeSet;
 use std::mem;
 
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::{Hint, HintCheckStatus, HintCommand, HintOrder, HintStep, HintSubcommand};
-use crate::base::text::Text;
+use crate::base::help::{
+    Hint, HintCheckStatus, HintCommand, HintFlag, HintMembers, HintOrder, HintStep, HintSubcommand,
+};
+use crate::base::text::{Text, listed};
 use crate::cluster::observation::Observation;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::diff::ChangeKind;
@@ -199,6 +201,7 @@ impl HintChecker<'_> {
 
         let mut leads_on = false;
         let shown = &[shown, &new].concat();
+        let without_lost = self.without_lost_members(command, &new);
         for mut obstacle in new {
             let line = format!("`{}` is refused: {}", command.title(), obstacle.message.as_str());
             add_once(&mut finding.details, line);
@@ -219,13 +222,17 @@ impl HintChecker<'_> {
                 // Any other remedy only clears the way for the command.
                 leads_on |=
                     remedy.step == HintStep::ChangeFlags || remedy.runs(HintSubcommand::Recover);
+                let declares_lost = !lost_members(&remedy).is_empty();
                 if let HintStep::Run(added @ HintCommand { verb: None, .. }) = &mut remedy.step {
                     *added = mem::take(&mut added.flags)
                         .into_iter()
                         .fold(command.clone(), HintCommand::with);
                     leads_on = true;
                 }
-                remedy.conditions.splice(0..0, hint.conditions.first().cloned());
+                match &without_lost {
+                    Some(for_all) if declares_lost => remedy = for_all.clone(),
+                    _ => drop(remedy.conditions.splice(0..0, hint.conditions.first().cloned())),
+                }
                 match depth.checked_sub(1) {
                     Some(depth) => self.add_checked(finding, remedy, shown, depth),
                     None if remedy.command().is_some() => {}
@@ -237,6 +244,26 @@ impl HintChecker<'_> {
         if !leads_on {
             add_once(&mut finding.help, hint.next().planned());
         }
+    }
+
+    /// Returns one hint to run `recover` without all the members that its `obstacles` offer to declare lost. A command
+    /// that names only one of them would be refused for the others.
+    fn without_lost_members(self, command: &HintCommand, obstacles: &[Finding]) -> Option<Hint> {
+        let answers = |name: &String| {
+            let members = &self.recording.live.members;
+            members.iter().any(|it| it.endpoint.is_some() && it.to_string() == *name)
+        };
+        let offered =
+            obstacles.iter().flat_map(Finding::hints).flat_map(|hint| lost_members(&hint));
+        let lost: BTreeSet<_> = offered.filter(|name| !answers(name)).collect();
+        if lost.is_empty() || command.verb != Some(HintSubcommand::Recover) {
+            return None;
+        }
+
+        let command = lost.iter().map(HintFlag::lost).fold(command.clone(), HintCommand::with);
+        let all = named_as_lost(&command);
+        let verb = if all.len() == 1 { "is" } else { "are" };
+        Some(Hint::when(format!("if {} {verb} gone permanently", listed(&all))).run(command))
     }
 
     /// Plans a suggested command. Returns `None` if too little is known about the cluster.
@@ -308,6 +335,19 @@ impl HintChecker<'_> {
 /// the plan.
 fn is_refusal(finding: &Finding) -> bool {
     finding.severity > Severity::Warning
+}
+
+/// Returns the members that a remedy declares lost by adding `--lost` to the refused command.
+fn lost_members(remedy: &Hint) -> Vec<String> {
+    remedy.command().filter(|added| added.verb.is_none()).map(named_as_lost).unwrap_or_default()
+}
+
+fn named_as_lost(command: &HintCommand) -> Vec<String> {
+    let names = command.flags.iter().flat_map(|flag| match flag {
+        HintFlag::Lost(HintMembers::Named(names)) => names.as_slice(),
+        _ => &[],
+    });
+    names.cloned().collect()
 }
 
 /// Describes the effects of an accepted command that its hint does not mention: other changes in the file, and weaker

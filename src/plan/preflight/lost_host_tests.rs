@@ -1,6 +1,7 @@
 //! Hosts that have lost a member's data or installation, and the hints that lead on from there.
 
 use super::fixture::{Bed, codes};
+use crate::base::text::Text;
 use crate::cluster::member::{Health, Name};
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{DataState, Kubelet, ManifestState, Supervisor};
@@ -81,6 +82,22 @@ fn a_reinstalled_host_with_a_new_name_is_told_to_replace_its_member() {
     let refusals: Vec<_> = plan.findings.iter().filter(|it| it.code.starts_with('E')).collect();
     let [refusal] = refusals[..] else { panic!("{refusals:?}") };
     assert!(refusal.help.last().unwrap().as_str().contains("--replace new"), "{refusal}");
+}
+
+#[test]
+fn one_recovery_is_advised_without_all_lost_members() {
+    let mut bed = Bed::new("m1 m4 m5");
+    bed.take_down(2);
+    bed.take_down(3);
+    (bed.live.leader, bed.live.members[0].health) = (None, Health::Leaderless);
+    bed.live.members[0].endpoint = bed.live.members[0].client_urls.first().cloned();
+
+    let plan = make_with_advice(&bed.topology, &bed.live.clone().into(), &PlanRequest::default());
+    let hints = plan.findings.iter().flat_map(|finding| &finding.help).map(Text::as_str);
+    let recoveries: Vec<_> = hints.filter(|hint| hint.contains("--lost")).collect();
+    let [hint] = recoveries[..] else { panic!("{recoveries:?}") };
+    assert!(hint.starts_with("if m2 and m3 are gone permanently: `"), "{hint}");
+    assert!(hint.contains("--lost m2 --lost m3"), "{hint}");
 }
 
 #[test]
