@@ -122,15 +122,21 @@ pub(super) fn adopt(args: &args::AdoptArgs, console: Console) -> Result<Exit, Ve
 
     let unseen =
         sites.iter().flat_map(|hosts| &hosts.0).filter(|site| site.facts().is_err()).count();
+    let has_quorum = route.stored.is_none() && live.serves();
     if unseen > 0 {
-        let unseen = counted(unseen, "host");
-        console.note(format!("The file lacks the details of {unseen}. To add them, fix the warnings above, delete the file, and run this again."));
+        let next = if has_quorum {
+            ". To add them, fix the warnings above, delete the file, and run this again"
+        } else {
+            ", but is enough to diagnose the outage"
+        };
+        console.note(format!("The file lacks the details of {}{next}.", counted(unseen, "host")));
     }
 
     let path = path.to_string_lossy();
     let members = counted(live.members.len(), "member");
     console.note(format!("Wrote `{path}`, with {members}."));
-    let next = if route.stored.is_some() { "doctor --hosts" } else { "plan" };
+    // Without a quorum, a plan could only say that the cluster is down.
+    let next = if has_quorum { "plan" } else { "doctor --hosts" };
     console.note(format!("Next: `etcdplan {next} -f {}`", shell_words::quote(&path)));
     Ok(Exit::Done)
 }

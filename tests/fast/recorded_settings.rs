@@ -96,6 +96,19 @@ fn adopt_does_not_repeat_a_quota_that_was_raised_by_hand() {
 }
 
 #[test]
+fn adopt_leads_to_doctor_if_there_is_no_quorum() {
+    for (live, next) in [(THREE, "plan"), ("voters=(m1 m2! m3!)", "doctor --hosts")] {
+        let mut recording = inputs(live, "m1 m2 m3").recording;
+        recording.live.observed_at = "2026-11-24T11:55:47Z".into();
+        recording.live.format_version = etcdplan::json::FORMAT_VERSION.into();
+        let desk = tempfile::tempdir().unwrap();
+        std::fs::write(desk.path().join("live.json"), recording.to_json()).unwrap();
+        let told = crate::sessions::run(desk.path(), "etcdplan adopt --live live.json -o new.yaml");
+        assert!(told.contains(&format!("etcdplan {next} -f new.yaml")), "{told}");
+    }
+}
+
+#[test]
 fn an_unreadable_record_blocks_no_repair() {
     let findings = |live: &str| {
         let mut inputs = synced(live, &json!(null), &json!({}));
