@@ -1,8 +1,10 @@
 //! Finds the client URLs that a plan changes. Applications and kube-apiservers keep their own endpoint lists.
 
+use std::collections::BTreeSet;
+
 use crate::base::url::{Url, Urls};
 use crate::cluster::op::Op;
-use crate::plan::Plan;
+use crate::plan::{Plan, Step};
 
 impl Plan {
     /// Returns the client URLs that only the file has, and those that only the cluster has. Applying the file adds the
@@ -33,13 +35,19 @@ impl Plan {
     /// `apply --until STEP` stops there, so that clients can be reconfigured. Returns `None` if the first step already
     /// removes a URL, or if no step does.
     pub fn last_step_before_departure(&self) -> Option<usize> {
+        self.departures().first().map(|first| first.id - 1).filter(|until| *until > 0)
+    }
+
+    /// Returns the steps that take a client URL away, one for each member that loses one.
+    pub(super) fn departures(&self) -> Vec<&Step> {
         let (_, leave) = self.endpoints();
-        let first = self.steps.iter().find(|step| {
+        let mut members = BTreeSet::new();
+        let departs = |step: &&Step| {
             let live = step.member_id.and_then(|id| self.base.member(id));
             step.op().takes_down()
                 && !matches!(step.op(), Op::Defragment { .. })
                 && live.is_some_and(|live| live.client_urls.shares_any(&leave))
-        })?;
-        Some(first.id - 1).filter(|until| *until > 0)
+        };
+        self.steps.iter().filter(departs).filter(|step| members.insert(step.member_id)).collect()
     }
 }

@@ -267,13 +267,19 @@ impl<'p> SideEffectWriter<'p> {
             && !plan.steps.iter().take(step.id).any(clears)
     }
 
-    /// Notes the first step that takes a client URL away. Clients need the new endpoints before the old ones are gone.
+    /// Notes a step that takes a client URL away. Clients need the new endpoints before the old ones are gone.
     fn departure(&self, step: &Step) -> Option<StepSideEffect> {
-        let until = self.plan.last_step_before_departure().filter(|until| until + 1 == step.id)?;
-        // If only such steps come first, a pause would give clients no new endpoint.
-        let only_prepares =
-            |step: &Step| matches!(step.op(), Op::Backup { .. } | Op::MoveLeader { .. });
-        if self.plan.steps.iter().take(until).all(only_prepares) {
+        let departures = self.plan.departures();
+        let position = departures.iter().position(|departure| departure.id == step.id)?;
+        let until = step.id.checked_sub(1)?;
+
+        // A pause is of no use if the steps since the last one give clients no new endpoint.
+        let mut earlier = self.plan.steps.iter().take(until);
+        let is_useful = match departures.iter().take(position).next_back() {
+            Some(previous) => earlier.any(|it| it.id >= previous.id && it.op().starts()),
+            None => earlier.any(|it| !matches!(it.op(), Op::Backup { .. } | Op::MoveLeader { .. })),
+        };
+        if !is_useful {
             return None;
         }
 

@@ -182,6 +182,16 @@ fn a_stop_after_only_the_backup_is_not_advised() {
 }
 
 #[test]
+fn each_replacement_has_its_own_pause() {
+    let pauses = |live, wanted| {
+        let [text, ..] = shown(&inputs(live, wanted));
+        text.matches("--until").count()
+    };
+    assert_eq!(pauses(THREE, "m1 m4 m5"), 2);
+    assert_eq!(pauses("voters=(m1* m2 m3 m4 m5)", "m1 m2 m3"), 0);
+}
+
+#[test]
 fn effects_stand_at_their_steps_and_the_summary_comes_last() {
     let desk = sessions::desk();
     let file = desk.path().join("replace.yaml");
