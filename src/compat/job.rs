@@ -92,6 +92,7 @@ impl Job {
             managed: ManagedSettings::default(),
             members,
             cluster,
+            is_in_outage: recovery.is_some(),
         }
     }
 

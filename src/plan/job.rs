@@ -47,6 +47,8 @@ pub struct Job {
     /// The cluster's id. `None`: the job was built without a cluster, as by `Job::start` and `Job::at_home`. The
     /// members of a sandbox start together that way.
     pub cluster: Option<ClusterId>,
+    /// Whether the cluster was last seen without a quorum.
+    pub is_in_outage: bool,
 }
 
 /// The larger operation that a job belongs to. It decides whose data the job may find, and how its member starts.
@@ -101,6 +103,7 @@ impl Job {
             members: listed_members(plan, live),
             cluster: Some(live.cluster_id),
             kind: JobKind::of_step(plan, step),
+            is_in_outage: !live.serves(),
         };
 
         let restores =
@@ -189,6 +192,7 @@ impl Job {
             members: Vec::new(),
             cluster: None,
             kind: JobKind::Change,
+            is_in_outage: false,
         }
     }
 
@@ -276,6 +280,12 @@ impl Job {
     /// Whether the job's member was observed to be dead. It may have been removed from the cluster since.
     pub(crate) fn targets_dead_member(&self) -> bool {
         self.live.as_ref().is_some_and(|live| live.health == Health::Dead)
+    }
+
+    /// Whether an etcd that is slow to stop is killed early. One that serves needs time to close its clients' watches.
+    /// In an outage or on a dead member, waiting only delays the repair.
+    pub(crate) fn kills_early(&self) -> bool {
+        self.is_in_outage || self.targets_dead_member()
     }
 
     /// Whether the job starts or restarts etcd.

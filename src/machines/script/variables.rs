@@ -1,5 +1,7 @@
 //! The shell variables that are set at the top of a script.
 
+use std::time::Duration;
+
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
@@ -14,6 +16,13 @@ use crate::machines::script::host::{
 use crate::machines::script::{Script, quote};
 use crate::plan::job::Job;
 use crate::topology::MemberSpec;
+
+/// The time between SIGTERM and SIGKILL for an etcd that serves no client.
+const EARLY_KILL: Duration = Duration::from_secs(15);
+
+/// The same for any other etcd, as systemd has it by default. A clean stop takes up to 5 s plus twice the election
+/// timeout for each client listener that has a watch (`Close` in `embed/etcd.go`).
+const LATE_KILL: Duration = Duration::from_secs(90);
 
 type ScriptVariables = Vec<(&'static str, String)>;
 
@@ -30,6 +39,11 @@ pub(super) fn all(job: &Job, host: &ScriptInputs) -> ScriptVariables {
         ("IDS", if ids.is_empty() { "-".to_owned() } else { ids.concat() }),
         ("IS_NEW", yes_or_no(job.is_new())),
         ("IS_RESTORED", yes_or_no(job.replaces_cluster() && !job.is_new())),
+        ("KILLS_EARLY", yes_or_no(job.kills_early())),
+        (
+            "KILL_AFTER",
+            if job.kills_early() { EARLY_KILL } else { LATE_KILL }.as_secs().to_string(),
+        ),
         ("DATA_DIR", host.data_dir.clone().unwrap_or_default()),
         // Scripts append suffixes to this path, so it must not end in a slash.
         ("WAL_DIR", host.wal_dir.as_deref().unwrap_or_default().trim_end_matches('/').to_owned()),

@@ -9,7 +9,7 @@ type UnitState = [&'static str; 3];
 const STOPPED: UnitState = ["", "dead", "yes"];
 
 /// Runs `stop_unit` on a unit that advances by one state with each query. A query past the last state fails.
-fn stop_unit(states: &[UnitState]) -> Output {
+fn stop_unit(states: &[UnitState], kills_early: &str) -> Output {
     let states: Vec<_> = states.iter().map(|state| state.join(",") + "\n").collect();
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, states.concat()).unwrap();
@@ -29,12 +29,17 @@ UNIT=etcd.service
 stop_unit
 echo stopped"#
     );
-    Command::new("sh").args(["-euc", script]).stdin(file.reopen().unwrap()).output().unwrap()
+    Command::new("sh")
+        .args(["-euc", script])
+        .env("KILLS_EARLY", kills_early)
+        .stdin(file.reopen().unwrap())
+        .output()
+        .unwrap()
 }
 
 #[track_caller]
 fn assert_prints(states: &[UnitState], expected: &str) {
-    let output = stop_unit(states);
+    let output = stop_unit(states, "yes");
     assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{output:?}");
 }
 
@@ -48,6 +53,12 @@ fn etcd_is_signalled_only_after_exec_stop() {
 #[test]
 fn a_unit_that_forbids_sigkill_is_left_to_systemd() {
     assert_prints(&[["7", "stop-sigterm", "no"], STOPPED], "stopped\n");
+}
+
+#[test]
+fn a_member_that_serves_is_left_to_systemd() {
+    let output = stop_unit(&[["7", "stop-sigterm", "yes"], STOPPED], "no");
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "stopped\n", "{output:?}");
 }
 
 #[test]

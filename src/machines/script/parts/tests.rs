@@ -52,6 +52,18 @@ fn over_ssh() -> Vec<(Job, ScriptInputs)> {
 }
 
 #[test]
+fn only_an_outage_shortens_the_time_to_stop() {
+    let stops = over_ssh().into_iter().filter(|(job, _)| matches!(job.task, HostTask::Stop { .. }));
+    for (job, host) in stops {
+        for (is_in_outage, seconds) in [(false, "90"), (true, "15")] {
+            let script = Script::over_ssh(&Job { is_in_outage, ..job.clone() }, &host).to_string();
+            let limit = script.lines().find(|line| line.starts_with("KILL_AFTER=")).unwrap();
+            assert!(limit.contains(seconds), "{limit}");
+        }
+    }
+}
+
+#[test]
 fn no_script_over_ssh_reads_settings() {
     let recipes =
         over_ssh().into_iter().map(|(job, host)| ScriptRecipe::over_ssh(&job, &host).parts);

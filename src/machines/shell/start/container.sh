@@ -11,7 +11,7 @@ start_container() {
   else
     # If the power fails after this, the engine starts the member, which by now has all that it needs.
     restore_policy
-    if [ "$HOW" = restart ]; then set -- restart -t 30; else set -- start; fi
+    if [ "$HOW" = restart ]; then set -- restart -t "$KILL_AFTER"; else set -- start; fi
     engine "$@" "${CONTAINERS%% *}" >/dev/null
   fi
   if [ -z "$before" ] || [ "$HOW" = restart ]; then await_container; fi

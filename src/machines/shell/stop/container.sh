@@ -45,7 +45,7 @@ disable_container() {
       engine update --restart=no "$id" >/dev/null
     fi
     # With --rm, it may have gone meanwhile.
-    engine stop -t 30 "$id" >/dev/null || [ -z "$(restart_policy "$id")" ]
+    engine stop -t "$KILL_AFTER" "$id" >/dev/null || [ -z "$(restart_policy "$id")" ]
   done
   persist_containers
 }

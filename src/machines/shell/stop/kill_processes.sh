@@ -1,7 +1,7 @@
 # Stops every process that uses the data. TERM lets etcd transfer leadership and close its database. KILL
-# follows if the process does not exit.
+# follows if the process has not exited after KILL_AFTER seconds.
 stop_etcd() {
-  signal=TERM kill_at=$(($(date +%s) + 15)) give_up_at=
+  signal=TERM kill_at=$(($(date +%s) + ${KILL_AFTER:?})) give_up_at=
   while :; do
     pids=$(processes)
     [ -n "$pids" ] || return 0

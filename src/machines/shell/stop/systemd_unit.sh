@@ -80,8 +80,9 @@ disable_unit() {
     fail "cannot disable $UNIT${said:+: $said}" "on that host: systemctl mask --now $UNIT"
 }
 
-# Stops the unit, and kills an etcd that hangs during its shutdown. A former leader can wait there for a peer whose host
-# is off, and systemd would prolong the outage by its whole timeout. `ExecStop` still gets all the time that it needs.
+# Stops the unit. With KILLS_EARLY, it kills an etcd that hangs during its shutdown: a former leader can wait there for
+# a peer whose host is off, and systemd would prolong the outage by its whole timeout. `ExecStop` still gets all the
+# time that it needs.
 stop_unit() {
   systemctl stop --no-block "$UNIT"
   stop_job=
@@ -95,7 +96,7 @@ stop_unit() {
     [ "$current_job" = "$stop_job" ] ||
       fail "something else started $UNIT while it was stopping" "disable whatever starts it, and run the same command again"
 
-    if [ "$(shown SubState)/$(shown SendSIGKILL)" = stop-sigterm/yes ]; then stop_etcd; fi
+    if [ "$KILLS_EARLY/$(shown SubState)/$(shown SendSIGKILL)" = yes/stop-sigterm/yes ]; then stop_etcd; fi
     sleep 0.05
   done
 }
