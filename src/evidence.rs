@@ -33,3 +33,4 @@ pub(crate) mod silence;
 pub(crate) mod speed;
 pub(crate) mod unread_keys;
 pub(crate) mod v2;
+pub(crate) mod versions;

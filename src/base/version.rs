@@ -1,5 +1,7 @@
 //! Versions of etcd, compared as numbers.
 
+pub(crate) mod unknown;
+
 use std::fmt;
 use std::str::FromStr;
 

@@ -11,6 +11,7 @@ use crate::base::amount::{Size, date, seconds};
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::json;
 use crate::base::text::Text;
+use crate::base::version::unknown;
 use crate::cli::args::{DoctorArgs, DoctorFormat};
 use crate::cli::console::Console;
 use crate::cli::file::LoadedTopology;
@@ -333,7 +334,8 @@ fn of_backup(path: &Path) -> Result<DoctorReport, Finding> {
     let mut examination = Examination::default();
     examination.set_keyspace(keys);
     examination.skip("speed, health, certificates and the quota", "a backup does not show them");
-    Ok(DoctorReport::of_backup(&name, contents.alarms().collect(), examination))
+    let unknown = unknown::warning(contents.facts.version.map(|it| it.seen_in("the backup")));
+    Ok(DoctorReport::of_backup(&name, contents.alarms().chain(unknown).collect(), examination))
 }
 
 /// Returns a function that takes the bytes done so far, and draws a bar for each new percent.

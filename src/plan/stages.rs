@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
+use crate::base::version::unknown;
 use crate::cluster::member::Name;
 use crate::evidence::installs::InstallRecords;
 use crate::evidence::unread_keys::UnreadKeys;
+use crate::evidence::versions;
 use crate::plan::caveats::Caveat;
 use crate::plan::change::{ImplicitRestarts, corruption};
 use crate::plan::continuation::{self, EarlierApply};
@@ -147,8 +149,10 @@ impl Planner<'_> {
     }
 
     fn warn(self, draft: &mut PlanDraft) {
-        let Self { recording, .. } = self;
+        let Self { file, recording, .. } = self;
         let hosts = recording.evidence.hosts.as_ref();
+        let seen = versions::in_file(file).into_iter().chain(versions::in_recording(recording));
+        draft.warn(unknown::warning(seen).into_iter().collect());
         draft.warn(warnings::of_plan(draft, hosts));
         draft.warn(less_tls::in_file(draft, &recording.evidence.settings, hosts));
         draft.add(reverts::tls_warning(draft));

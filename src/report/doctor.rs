@@ -11,6 +11,7 @@ use crate::base::amount::now;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::HintSubcommand;
 use crate::base::text::Text;
+use crate::base::version::unknown;
 use crate::cluster::member::{ClusterId, Health, MemberId};
 use crate::cluster::observation::Observation;
 use crate::cluster::quorum::Standing;
@@ -19,6 +20,7 @@ use crate::diagnosis::unfinished::UnfinishedApply;
 use crate::diagnosis::{diagnose, needs_action};
 use crate::evidence::examination::{Examination, NotMeasured};
 use crate::evidence::recording::{Evidence, Recording};
+use crate::evidence::versions;
 use crate::plan::advice::HintChecker;
 use crate::plan::request::PlanRequest;
 use crate::report::aligned::bare;
@@ -118,14 +120,14 @@ impl DoctorReport {
     ) -> Self {
         let live = &status.live;
         let as_error = |finding: &Finding| finding.clone().into_error();
-        let versions: BTreeSet<_> =
+        let running: BTreeSet<_> =
             live.members.iter().filter_map(|member| member.version).collect();
         let mut findings: Vec<_> = by_cause(live, &status.findings).iter().map(as_error).collect();
 
         let pinned = file.and_then(|file| file.cluster.version);
         let bugs_of = |version| known_bugs_of(version, live.standing().voters, pinned);
         let (urgent_bugs, bugs): (Vec<_>, Vec<_>) =
-            versions.into_iter().filter_map(bugs_of).partition(needs_action);
+            running.into_iter().filter_map(bugs_of).partition(needs_action);
         let (notes, warnings): (Vec<_>, Vec<_>) =
             status.warnings.iter().partition(|it| it.is(Code::MembersDifferFromFile));
         findings.extend(urgent_bugs.into_iter().chain(warnings.into_iter().map(as_error)));
@@ -134,6 +136,8 @@ impl DoctorReport {
         let mut judged = examination.clone();
         judged.members.retain(|member| !explained.contains(&member.id));
         findings.extend(diagnose(&judged).into_iter().chain(bugs));
+        let seen = file.and_then(versions::in_file).into_iter().chain(versions::of_members(live));
+        findings.extend(unknown::warning(seen));
 
         let subject =
             file.map_or_else(|| live.cluster_id.to_string(), |it| it.cluster.name.clone());
@@ -166,6 +170,9 @@ impl DoctorReport {
         let (certain, others): (Vec<_>, Vec<_>) = risks.into_iter().partition(needs_action);
         self.findings.extend(certain);
         self.warnings.splice(0..0, others);
+        let unknown = unknown::warning(versions::installed(&evidence.sites()));
+        let unknown = unknown.filter(|warning| !warning.is_among(&self.warnings));
+        self.warnings.extend(unknown);
 
         for finding in self.findings.iter_mut().chain(&mut self.warnings) {
             finding.help.retain(|help| !help.hint().runs(HintSubcommand::Doctor));
@@ -204,8 +211,8 @@ impl DoctorReport {
     }
 
     /// Builds the result for a backup file. `alarms` are those that a restore would bring back.
-    pub(crate) fn of_backup(file: &str, alarms: Vec<Finding>, examination: Examination) -> Self {
-        Self::new(file, &now(), [diagnose(&examination), alarms].concat(), examination)
+    pub(crate) fn of_backup(file: &str, notes: Vec<Finding>, examination: Examination) -> Self {
+        Self::new(file, &now(), [diagnose(&examination), notes].concat(), examination)
     }
 
     fn new(subject: &str, time: &str, all: Vec<Finding>, examination: Examination) -> Self {

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::base::finding::Code;
 use crate::base::url::{Url, Urls, canonical_host};
-use crate::base::version::Version;
+use crate::base::version::{Version, unknown};
 use crate::cluster::member::Role;
 use crate::cluster::observation::MEMBER_LIMIT;
 use crate::cluster::quorum::Standing;
@@ -59,6 +59,11 @@ pub(super) fn parts(file: &Topology, access: &SshAccess, out: &mut TopologyFindi
     if file.cluster.name.trim().is_empty() || file.cluster.name.contains(char::is_control) {
         let help = "write a name for the cluster: `name: prod-eu`";
         out.report(Code::InvalidName, ["/cluster/name"], "invalid cluster name", help);
+    }
+
+    if let Some(version) = file.cluster.version.filter(|version| version.is_unknown()) {
+        let (message, help) = (version.describe_as_unknown(), unknown::use_newer_release());
+        out.report(Code::UnknownEtcdVersion, ["/cluster/version"], message, help);
     }
 
     driver(file, access, out);

@@ -68,6 +68,7 @@ mod small_clusters;
 mod stored_texts;
 mod topology;
 mod two_applies;
+mod unknown_versions;
 mod urls;
 mod variables;
 mod whole_truth;

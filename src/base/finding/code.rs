@@ -424,6 +424,7 @@ codes! {
         "W0583" KubeadmMayUndoChange: Other,
         "W0584" EditsGeneratedFile: Other,
         "W0590" SettingDependsOnAnother: Other,
+        "W0599" UnknownEtcdVersion: Other,
         "W0601" IncompleteAdoptedEntry: Other,
         "W0602" MemberListFromHosts: Other,
         "W0603" AdoptedWithoutSettingsSync: Other,
