@@ -1,7 +1,7 @@
 //! Reads a data directory: its member and cluster ids, the extent of its log, and its member list.
 //!
 //! etcd's own files are the best evidence about a cluster that no longer answers. Reading changes nothing,
-//! and a damaged file is reported as a [`Flaw`].
+//! and a damaged file is reported as a [`Flaw`]. The data of an etcd that this release does not know is not judged.
 
 mod archive_formats;
 mod backup;
@@ -52,8 +52,8 @@ pub(crate) use scratch::{PrivateFolder, unlinked_file};
 pub(crate) use unpacked_backup::UnpackedBackup;
 pub(crate) use wal::{first_index, segments};
 
-/// Reads a data directory of etcd 3.4 to 3.7, including data that a recovery renamed. Returns `None` if it has no data.
-/// `wal_dir` is etcd's `--wal-dir`, if set.
+/// Reads a data directory, including data that a recovery renamed. Returns `None` if it has no data. `wal_dir` is
+/// etcd's `--wal-dir`, if set.
 pub(crate) fn inspection(
     data_dir: &Path,
     wal_dir: Option<&Path>,
@@ -167,6 +167,18 @@ impl SnapAndWalDirs {
             false if self.is_aside => DiskState::PutAside,
             false => DiskState::Stopped,
         };
+
+        // Without a log, no version of etcd starts.
+        if let Some(database) = &database
+            && let Some((member, cluster)) = wal.owner
+            && backup_contents::state(database).unknown_version().is_some()
+        {
+            return Ok(Some(unjudged(
+                Disk { member, cluster, state, ..Disk::default() },
+                wal,
+                database,
+            )));
+        }
 
         let (begin, RaftSnapshot { members, v2_names }) = self.snapshot(&wal).unwrap_or_default();
         let is_seen = |flaw: &Flaw| state != DiskState::Runs || *flaw == Flaw::LostData;
@@ -294,6 +306,19 @@ impl SnapAndWalDirs {
                 "check that its disk is mounted, and that this is the directory of etcd's `--wal-dir`"
             })
             .help(format!("if the log is lost: make an empty directory `{place}`, and run this again"))
+    }
+}
+
+/// Describes the data of an unknown etcd version, without looking for flaws. A missing file proves nothing there: etcd
+/// 3.8 writes no `.snap` files. The member list therefore comes from the database.
+fn unjudged(disk: Disk, mut wal: Wal, database: &BoltDatabase) -> Inspection {
+    wal.log.committed = wal.log.committed.max(database.index()).min(wal.log.last);
+    let members = database.members().into_iter().map(|member| (member.id, member)).collect();
+    Inspection {
+        disk: Disk { lists: lists(database.index(), members, &wal), log: wal.log, ..disk },
+        revision: Some(backup_contents::revision(database)),
+        database: backup_contents::state(database),
+        ..Inspection::default()
     }
 }
 

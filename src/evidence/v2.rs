@@ -114,6 +114,14 @@ impl Inspection {
     }
 }
 
+impl StoredState {
+    /// Returns the version that wrote the data, if this release does not know it. Such data has no flaw, but is not
+    /// known to be intact either.
+    pub(crate) fn unknown_version(self) -> Option<Version> {
+        self.cluster_version.filter(|version| version.is_unknown())
+    }
+}
+
 /// Whether one named disk or member has v2 keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct V2KeysReport {

@@ -121,6 +121,7 @@ pub(super) fn propose(
 
     proposal.warnings.extend(who_was_a_member(&roster));
     proposal.warnings.extend(warnings::who_went_on_alone(&roster));
+    proposal.warnings.extend(warnings::unjudged_data(&roster));
     proposal.warnings.extend(warnings::other_version(topology, remains));
     draft.silence = remains.silence.clone();
     Ok(proposal)

@@ -24,10 +24,14 @@ impl WalReplay<'_> {
     pub(crate) async fn in_place(&self) -> Result<Inspection, Finding> {
         let (directories, before) = stopped(self.data_dir, self.wal_dir)?;
         let place = self.data_dir.display();
-        let own = before.disk.survivor().map_err(|reason| {
+        let refusal = |reason: &str| {
             Code::CannotRecoverInPlace
                 .refusal(format!("`{place}` cannot be recovered in place: {reason}"))
-        })?;
+        };
+        if let Some(version) = before.database.unknown_version() {
+            return Err(refusal(&version.describe_as_unknown()));
+        }
+        let own = before.disk.survivor().map_err(refusal)?;
 
         let unwritten =
             |error| Code::CannotWriteFile.error(format!("cannot write `{place}`: {error}"));

@@ -22,6 +22,7 @@ use super::replay_point::ReplayPoint;
 use super::wal::Wal;
 use super::{SnapAndWalDirs, entries};
 use crate::base::finding::{Code, Finding};
+use crate::base::version::unknown;
 use crate::cluster::member::Role;
 use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, LogPosition};
 use crate::evidence::v2::Inspection;
@@ -84,6 +85,11 @@ pub(super) fn stopped(
 /// Warns if the member may have acknowledged writes that a replay of its log does not bring back.
 pub(crate) fn possible_loss(found: &Inspection) -> Option<Finding> {
     let last = found.disk.log.last;
+    if let Some(version) = found.database.unknown_version() {
+        let warning = unknown::warning([version.seen_in("this data")])?;
+        return Some(warning.detail("it may be damaged, so the result may lack writes"));
+    }
+
     let evidence = match found.disk.flaw {
         _ if !found.has_incomplete_log => return None,
         Some(Flaw::LostLog) => "the log is missing or damaged, so only the database was saved",
@@ -154,8 +160,9 @@ impl WalReplay<'_> {
 
         check_is_restorable(&BoltDatabase::open(&database).map_err(unwritten)?, self.data_dir)?;
         BoltDatabase::clear_alarms(&database).map_err(unwritten)?;
-        // The digest must not vouch for damaged data. A restore that follows at once would only be slowed down.
-        if disk.flaw.is_none() && !self.may_link {
+        // The digest must not vouch for data that may be damaged. A restore that follows at once would only be slowed
+        // down.
+        if disk.flaw.is_none() && found.database.unknown_version().is_none() && !self.may_link {
             append_digest(&database).map_err(unwritten)?;
         }
 

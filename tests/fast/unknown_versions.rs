@@ -3,8 +3,10 @@
 use std::fs;
 
 use etcdplan::finding::Finding;
+use etcdplan::machines::data::inspect;
 use etcdplan::topology::load;
 
+use crate::data;
 use crate::plans::inputs;
 
 fn warnings(findings: &[Finding]) -> Vec<String> {
@@ -28,4 +30,23 @@ fn the_file_is_valid_with_a_warning() {
     let file = file.replace("name: prod-eu", "name: prod-eu\n  version: 3.99.0");
     let loaded = load("file.yaml", file.as_bytes()).unwrap();
     assert_eq!(warnings(&loaded.warnings).len(), 1, "{:?}", loaded.warnings);
+}
+
+/// etcd 3.8 writes no `.snap` files.
+#[test]
+fn its_data_is_not_called_damaged() {
+    let folder = data::copy("3.7");
+    let intact = inspect(folder.path(), None).unwrap().unwrap();
+    fs::remove_file(data::part(folder.path(), "snap")).unwrap();
+    assert!(inspect(folder.path(), None).unwrap().unwrap().flaw.is_some());
+
+    let path = data::part(folder.path(), "db");
+    let mut database = fs::read(&path).unwrap();
+    for at in 0..database.len() {
+        if database[at..].starts_with(b"3.7.0") {
+            database[at + 2] = b'9';
+        }
+    }
+    fs::write(path, database).unwrap();
+    assert_eq!(inspect(folder.path(), None).unwrap().unwrap(), intact);
 }

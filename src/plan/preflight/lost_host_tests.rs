@@ -6,6 +6,7 @@ use crate::cluster::member::{Health, Name};
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{DataState, Kubelet, ManifestState, Supervisor};
 use crate::evidence::recording::Recording;
+use crate::evidence::v2::StoredState;
 use crate::plan::advice::{assumed_remains, make_with_advice};
 use crate::plan::request::{PlanRequest, PlanTask};
 
@@ -82,6 +83,44 @@ fn a_reinstalled_host_with_a_new_name_is_told_to_replace_its_member() {
     let refusals: Vec<_> = plan.findings.iter().filter(|it| it.code.starts_with('E')).collect();
     let [refusal] = refusals[..] else { panic!("{refusals:?}") };
     assert!(refusal.help.last().unwrap().as_str().contains("--replace new"), "{refusal}");
+}
+
+#[test]
+fn a_log_of_an_unknown_etcd_is_no_reason_to_replace_its_member() {
+    let mut bed = Bed::restart();
+    let host = bed.host(3);
+    (host.data.state, host.data.owner) = (DataState::Unreadable, None);
+    for number in 1..=3 {
+        bed.host(number).readiness.version = "3.99.0".parse().ok();
+        bed.live.members[number - 1].version = "3.99.0".parse().ok();
+    }
+    bed.assert_finds("it may be intact: this release of etcdplan does not know etcd 3.99");
+    assert!(!bed.findings().contains("--replace"), "{}", bed.findings());
+}
+
+#[test]
+fn data_of_an_unknown_etcd_is_recovered_only_from_a_copy() {
+    let mut bed = Bed::new("m1 m2 m3");
+    bed.take_down(1);
+    bed.delete_data(2);
+    bed.delete_data(3);
+    bed.live.leader = None;
+    let mut remains = assumed_remains(&bed.topology, &bed.live, Some(&bed.hosts), &[]);
+    remains.survey.lost = ["m2", "m3"].map(Name::from).into();
+    let database = StoredState { cluster_version: "3.99.0".parse().ok(), ..StoredState::default() };
+    remains.databases.insert("m1".into(), database);
+    let mut recording = Recording::default();
+    recording.evidence.remains = remains;
+
+    let plan = |in_place| {
+        let request =
+            PlanRequest { task: PlanTask::Recover { in_place }, ..PlanRequest::default() };
+        make_with_advice(&bed.topology, &recording, &request)
+    };
+    let (copied, in_place) = (plan(false), plan(true));
+    let found = codes(&copied.findings);
+    assert!(copied.applyable && found.contains("W0599") && found.contains("W0514"), "{found}");
+    assert!(codes(&in_place.findings).contains("E0490"), "{:?}", in_place.findings);
 }
 
 #[test]

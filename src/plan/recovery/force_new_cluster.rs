@@ -4,11 +4,12 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::cluster::op::Op;
 use crate::plan::recovery::FirstMemberRestore;
-use crate::plan::recovery::roster::RosterEntry;
+use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::topology::MemberSpec;
 
 /// Builds the step that makes `seed` the only member. Refuses if etcd could not continue with its data.
 pub(super) fn beginning(
+    roster: &Roster<'_>,
     seed: &RosterEntry<'_>,
     spec: &MemberSpec,
 ) -> Result<FirstMemberRestore, Finding> {
@@ -21,6 +22,10 @@ pub(super) fn beginning(
             )
     };
 
+    // This method rewrites the log, and keeps no copy.
+    if let Some(version) = roster.unknown_version_of(seed) {
+        return Err(refusal(&version.describe_as_unknown()));
+    }
     let disk = seed.data().ok_or_else(|| refusal("its data belongs to a former member"))?;
     if disk.survivor().map_err(refusal)?.peer_urls != spec.peer_urls {
         return Err(refusal("the file gives it different peer URLs"));

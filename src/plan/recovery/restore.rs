@@ -82,7 +82,7 @@ pub(super) fn propose(
     });
 
     let FirstMemberRestore { restore, new_member, warning } = if in_place {
-        force_new_cluster::beginning(seed, spec)?
+        force_new_cluster::beginning(roster, seed, spec)?
     } else {
         new_cluster(plan, spec, &from, remains, continued)
     };

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::url::Urls;
+use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role, first_member};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
@@ -85,6 +86,11 @@ impl<'a> Roster<'a> {
         let is_blank = |disk: &Disk| disk.log.end().term == 1 && disk.log.beginning.is_none();
         entry.data().is_some_and(|disk| is_blank(disk) && disk.flaw.is_none())
             && self.survey.disks().any(|other| other.log.proves().term > 1)
+    }
+
+    /// Returns the etcd version of a member's data, if this release cannot judge such data.
+    pub(super) fn unknown_version_of(&self, entry: &RosterEntry<'_>) -> Option<Version> {
+        self.remains.databases.get(&entry.spec?.name)?.unknown_version()
     }
 
     /// The voters whose logs are not known in full. Empty if the others are a quorum, which has every acknowledged write.

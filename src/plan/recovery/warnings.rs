@@ -2,6 +2,7 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::base::text::listed;
 use crate::base::version::Version;
 use crate::cluster::survey::{Backup, DiskState, Flaw};
 use crate::evidence::remains::RecoveryEvidence;
@@ -201,6 +202,18 @@ pub(super) fn who_was_a_member(roster: &Roster<'_>) -> Vec<Finding> {
             .into()
     };
     roster.members.iter().filter_map(finding).collect()
+}
+
+/// Warns if a recovery rests on data that this release cannot judge.
+pub(super) fn unjudged_data(roster: &Roster<'_>) -> Option<Finding> {
+    let is_unjudged = |entry: &&RosterEntry<'_>| roster.unknown_version_of(entry).is_some();
+    let names: Vec<_> =
+        roster.members.iter().filter(is_unjudged).map(|entry| &entry.name).collect();
+    (!names.is_empty() && roster.survey.backup.is_none()).then(|| {
+        Code::CheckSkipped
+            .warning(format!("the data of {} may be intact or damaged", listed(names)))
+            .detail("this release of etcdplan cannot check the files of that etcd version")
+    })
 }
 
 /// Refuses a `cluster.version` whose minor version is older than the data's, or more than one ahead. The host checks

@@ -5,6 +5,7 @@ use std::path::Path;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintFlag, HintMembers};
 use crate::base::text::Text;
+use crate::base::version::unknown;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::LiveMember;
 use crate::config::SettingName;
@@ -64,10 +65,15 @@ pub(super) fn is_readable(start: &StartContext<'_>) -> Vec<Finding> {
     if data.state != DataState::Unreadable || start.job.is_new() {
         return Vec::new();
     }
-    start
-        .refusal(format!("`{}` has {}", data.path, data.state))
-        .help(Hint::replace_if_lost(&start.job.member))
-        .into()
+
+    let refusal = start.refusal(format!("`{}` has {}", data.path, data.state));
+    match start.facts.readiness.version.filter(|version| version.is_unknown()) {
+        Some(version) => refusal
+            .detail(format!("it may be intact: {}", version.describe_as_unknown()))
+            .help(unknown::use_newer_release()),
+        None => refusal.help(Hint::replace_if_lost(&start.job.member)),
+    }
+    .into()
 }
 
 /// Checks that the data belongs to this member. Only a new member may start without data: any other member

@@ -393,6 +393,20 @@ fn an_interrupted_recovery_leaves_no_half_of_the_data() {
     }
 }
 
+/// etcd 3.8 writes no `.snap` files, so only a record far into the log may show that the database is needed.
+#[test]
+fn a_lost_database_is_noticed_without_snapshot_files() {
+    let folder = Folder::new("{ kind: manual }");
+    let data = folder.path("data");
+    let snapshot = [8, 5, 16, 1, 26, 4, 8, 9, 16, 2];
+    fill(&data, &[&log(MEMBER, true)[..], &vec![0; 20_000], &snapshot].concat());
+    fs::remove_file(data.join("member/snap/db")).unwrap();
+
+    let at = DataLocation { data_dir: Some(data.display().to_string()), ..at("10.0.0.3") };
+    let (_, refusal) = run_by_hand(&folder, HostTask::Start { at });
+    assert!(refusal.contains("has a log without a database"), "{refusal}");
+}
+
 #[test]
 fn data_stays_if_a_check_lacks_its_program() {
     for (program, why) in [("find", "cannot search for processes"), ("sha256sum", "cannot verify")]

@@ -51,12 +51,20 @@ data() {
     # etcd rebuilds a lost database only if there is no snapshot: neither a file nor a record of kind 5. A
     # restored cluster's log begins with such a record, and its keys are only in the database.
     snapshots=$(find "$DATA_DIR/member/snap" -name '*.snap' 2>/dev/null || true)
-    snapshots=$snapshots$(echo "$begin" | grep -o -E '080510(..){1,5}1a..08(0[1-9a-f]|[1-9a-f].)' || true)
-    case ${log##*/}$snapshots in 0000000000000000-0000000000000000.wal) echo whole ;; *) echo without-database ;; esac
+    if [ "${log##*/}$snapshots" != 0000000000000000-0000000000000000.wal ] || has_snapshot_record "$@"; then
+      echo without-database
+    else
+      echo whole
+    fi
     ;;
   *"$IDS"*) echo empty-log ;;
   *) echo foreign ;;
   esac
+}
+
+# has_snapshot_record FILE...: the whole log is searched, because etcd 3.8 writes no *.snap files.
+has_snapshot_record() {
+  od -A n -t x1 "$@" | tr -d ' \n' | grep -E '080510(..){1,5}1a..08(0[1-9a-f]|[1-9a-f].)' >/dev/null
 }
 
 # The leader's database arrives as *.snap.db. etcd records it in *.snap and in the log, and then renames it.
