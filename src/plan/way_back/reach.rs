@@ -83,9 +83,11 @@ fn extent(intent: &Intent, member: &LiveMember, starts: BegunStarts<'_>) -> Chan
     let has_new_process = unfinished.is_some_and(|last| last.unfinished_start(member).is_some());
 
     let is_begun = starts.unrecorded.contains(&member.id);
+    // A member that does not answer may well run a new process, and its start time may be from an older observation.
     let has_old_process = starts.is_observed
-        && member.health.may_run()
+        && member.endpoint.is_some()
         && before.started_at.is_some()
+        && member.started_at.is_some()
         && is_same_process(before, member);
     // Someone may have upgraded the member manually.
     let has_new_version = before.version.zip(member.version).is_some_and(|(ran, runs)| ran != runs);
@@ -98,5 +100,35 @@ fn extent(intent: &Intent, member: &LiveMember, starts: BegunStarts<'_>) -> Chan
         ChangeExtent::Earlier
     } else {
         ChangeExtent::Unchanged
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::member::Health;
+    use crate::evidence::intent::Restarted;
+    use crate::plan::document::PlanDocument;
+    use crate::plan::{self, PlanOptions};
+    use crate::topology::Topology;
+
+    #[test]
+    fn only_an_answer_of_the_old_process_shows_that_a_member_was_not_restarted() {
+        let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+        live.members[1].started_at = Some(5000);
+        live.members[1].endpoint = live.members[1].client_urls.first().cloned();
+        let topology: Topology = "m1 m2 m3".parse().unwrap();
+        let plan = PlanDocument::from(plan::build(&topology, &live, &PlanOptions::default()));
+        let intent = plan.intent(Restarted::default());
+
+        let old = &live.members[1];
+        let starts =
+            BegunStarts { recorded: None, unrecorded: &[old.id].into(), is_observed: true };
+        assert_eq!(extent(&intent, old, starts), ChangeExtent::Begun);
+        for started_at in [None, old.started_at] {
+            let silent =
+                LiveMember { health: Health::Unknown, endpoint: None, started_at, ..old.clone() };
+            assert_eq!(extent(&intent, &silent, starts), ChangeExtent::Changed);
+        }
     }
 }
