@@ -57,12 +57,13 @@ pub(crate) async fn recording(
     let unprobed = file.filter(|file| !file.topology.driver.capabilities().probes_hosts);
     let listening =
         OptionFuture::from(unprobed.map(|file| listening(file.topology, &live, cluster)));
-    let (certificates, data, listening, installs, settings) = tokio::join!(
+    let (certificates, data, listening, installs, settings, suspects) = tokio::join!(
         certificates,
         cluster.compare(&live),
         listening,
         installs::read(cluster, &live),
-        Box::pin(last_apply::settings(cluster, &live))
+        Box::pin(last_apply::settings(cluster, &live)),
+        Box::pin(last_apply::suspects(cluster, &live))
     );
 
     let has_hook = |hook| file.is_some_and(|file| file.topology.hooks.program(hook).is_some());
@@ -91,6 +92,7 @@ pub(crate) async fn recording(
         is_managed_by_kubespray,
         local_settings: file.map(|file| local_settings(file, &live)).unwrap_or_default(),
         unfinished_starts: unfinished_starts(cluster, &live).await,
+        suspects: suspects.into_keys().collect(),
         out_of_service: if has_hook(Hook::AfterStart) {
             out_of_service::read(cluster, &live).await
         } else {

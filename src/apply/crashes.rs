@@ -16,6 +16,7 @@ use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::diagnosis::outage::describe_crash;
+use crate::evidence::last_change::RecordedFailure;
 use crate::evidence::process::{ProcessCounters, ProcessIds};
 use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
@@ -192,6 +193,8 @@ pub(super) async fn check_at_end(
             ProcessStatus::InDoubt | ProcessStatus::Unchanged => continue,
         };
         aftermath.standing = Some(live.standing());
+        let failure = RecordedFailure { process: member.started_at, rejects_writes: false };
+        aftermath.failed_member = Some((member.id, failure));
         return Err(process.explain(crash, plan, &live, backend).await);
     }
     Ok(())

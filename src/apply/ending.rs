@@ -100,7 +100,8 @@ impl ApplyEnding {
                     Box::pin(check_at_end(&mut processes, plan, backend, &mut aftermath)).await;
 
                 if (outcome.is_incomplete() || survived.is_err())
-                    && let Err(why) = Box::pin(record_shortfall(plan, backend.etcd())).await
+                    && let Err(why) =
+                        Box::pin(record_shortfall(plan, &aftermath, backend.etcd())).await
                 {
                     let why = why.message.as_str();
                     say(format!("The cluster did not record this result: {why}").into());
@@ -308,13 +309,20 @@ pub(super) fn is_healthy(plan: &PlanDocument, live: &Observation) -> bool {
 }
 
 /// Marks the change as unfinished in the cluster although every step is done, so that a rollout does not treat it as
-/// complete.
-async fn record_shortfall(plan: &PlanDocument, cluster: &Arc<impl Etcd>) -> Result<(), Finding> {
+/// complete. Also records the member that has crashed, if any.
+async fn record_shortfall(
+    plan: &PlanDocument,
+    aftermath: &Aftermath,
+    cluster: &Arc<impl Etcd>,
+) -> Result<(), Finding> {
     let lock = match cluster.try_lock().await? {
         LockAttempt::Taken(lock) => lock,
         LockAttempt::Held(why) | LockAttempt::BlockedByAlarm(why) => return Err(why),
     };
-    let written = last_apply::reopen_change(&**cluster, &plan.plan_id).await;
+    let mut written = last_apply::reopen_change(&**cluster, &plan.plan_id).await;
+    if let Some((member, failure)) = aftermath.failed_member.filter(|_| written.is_ok()) {
+        written = last_apply::add_failure(&**cluster, member, failure).await;
+    }
     lock.release().await;
     written.map_err(key_unavailable)
 }

@@ -23,6 +23,7 @@ mod prepare_hook;
 mod reboot;
 mod settings;
 mod stalled_learner;
+mod suspects;
 mod upkeep;
 mod when_to_lock;
 mod write_check;
@@ -140,6 +141,7 @@ pub async fn run_session<B: Backend>(
     let has_only_prepared = session.auxiliary.prepare.has_run() && !session.history.has_acted;
     session.history.has_acted |= has_only_prepared;
 
+    let failed_member = session.member_failure();
     let mut aftermath = Box::pin(session.aftermath(result.is_err())).await;
     // No member has the change then, but the hook may have changed any host.
     if !has_only_prepared {
@@ -147,6 +149,7 @@ pub async fn run_session<B: Backend>(
         aftermath.change = session.partial_change(is_observed);
     }
     aftermath.leftovers = session.leftovers();
+    aftermath.failed_member = failed_member;
     aftermath.warnings.append(&mut session.history.unverified);
     aftermath.warnings.extend(session.auxiliary.api_servers.left_to_do());
 
@@ -382,8 +385,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             Box::pin(self.forget_obsolete_originals()).await;
         }
         let recorded = Box::pin(self.record_end(end.is_ok())).await;
+        let is_last_apply = recorded.is_ok();
         end = end.and(recorded.map_err(Vec::from));
         self.flush_deferred().await;
+        if end.is_err() && is_last_apply {
+            Box::pin(self.record_member_failure()).await;
+        }
 
         self.end_outage(end.is_ok()).await;
         self.lock.release(self.etcd.now()).await;

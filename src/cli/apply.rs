@@ -23,6 +23,7 @@ use crate::apply::live::Access;
 use crate::apply::session::{SessionFlags, run_session};
 use crate::apply::without_run::end_without_run;
 use crate::backend::journal::{self, Journal};
+use crate::backend::keys::last_apply;
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::cli::args::{ApplyArgs, LockMode, PlanOutputFormat, TextOrJson};
@@ -135,7 +136,8 @@ impl ClusterApply<'_> {
         if recorder.needs_health()
             && let Ok(live) = look(&*cluster).await
         {
-            recorder.record(|result| result.set_cluster(&live));
+            let failures = last_apply::suspects(&*cluster, &live).await;
+            recorder.record(|result| result.set_cluster(&live, failures));
         }
         ended
     }

@@ -175,15 +175,16 @@ impl Intent {
     /// Whether both intents have the same steps, and agree on whether to reboot.
     ///
     /// A rename of data equals a wipe here: earlier releases wipe some data that this one renames, and their applies
-    /// must still be continued.
+    /// must still be continued. The target of a leadership transfer is ignored, because it may have failed since.
     pub(crate) fn has_same_steps(&self, other: &Self) -> bool {
-        let as_wipe = |step: &Action| match step.op() {
+        let essence = |step: &Action| match step.op() {
             Op::PutAside { at, .. } => Op::Wipe { at }.on(&step.member),
+            Op::MoveLeader { .. } => Op::MoveLeader { to: &step.member }.on(&step.member),
             _ => step.clone(),
         };
 
         self.reboots.0.is_empty() == other.reboots.0.is_empty()
-            && self.steps.iter().map(as_wipe).eq(other.steps.iter().map(as_wipe))
+            && self.steps.iter().map(essence).eq(other.steps.iter().map(essence))
     }
 
     /// Whether both intents have the same members, steps and topology.

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::text::Text;
 use crate::cluster::member::MemberId;
-use crate::cluster::observation::LiveMember;
+use crate::cluster::model::is_same_start;
+use crate::cluster::observation::{LiveMember, Observation};
 
 /// The last change of the topology, as stored in the record of the last apply. Upkeep and recoveries leave it as it is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +27,26 @@ pub struct LastChange {
     /// happened.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub started: BTreeMap<MemberId, RecordedStart>,
+    /// The members that failed after they got a change, and that no apply has reverted or checked successfully since.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub failed: BTreeMap<MemberId, RecordedFailure>,
+}
+
+/// The failure of a member that got a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RecordedFailure {
+    /// When the member's process started, if it reported that after the failure.
+    pub(crate) process: Option<u64>,
+    /// Whether the member rejected a write. Otherwise it crashed, did not stay healthy, or failed its `afterStart` hook.
+    pub(crate) rejects_writes: bool,
+}
+
+impl RecordedFailure {
+    /// Whether a member is known to still run the process that failed.
+    pub(crate) fn is_of_process(self, member: &LiveMember) -> bool {
+        self.process.is_some() && is_same_start(self.process, member.started_at)
+    }
 }
 
 /// A start that an apply has begun, and that may or may not have happened.
@@ -47,6 +68,17 @@ impl LastChange {
         (!self.finished && !is_unchanged).then_some(start)
     }
 
+    /// Returns the members that are suspect because they failed a change.
+    ///
+    /// A change may finish without restarting the failed member. That member stays suspect until its process ends.
+    pub(crate) fn suspects(&self, live: &Observation) -> BTreeMap<MemberId, RecordedFailure> {
+        let mut suspects = self.failed.clone();
+        suspects.retain(|id, failure| {
+            live.member(*id).is_some_and(|member| !self.finished || failure.is_of_process(member))
+        });
+        suspects
+    }
+
     /// Returns a short token that changes when a change begins or finishes: a prefix of the plan id plus `f` (finished)
     /// or `u` (unfinished), or `none` if no change is recorded.
     pub fn stamp(last: Option<&Self>) -> String {
@@ -63,4 +95,30 @@ pub(crate) struct ApplyOutcome {
     pub finished_at: Option<Text>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub summary: Option<Text>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_finished_change_and_a_new_process_clear_a_failure() {
+        let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+        let failure = RecordedFailure { process: Some(5000), rejects_writes: true };
+        let mut change = LastChange {
+            plan_id: String::new(),
+            topology: String::new(),
+            finished: false,
+            down_before: BTreeSet::new(),
+            started: BTreeMap::new(),
+            failed: [(live.members[1].id, failure), (MemberId(99), failure)].into(),
+        };
+
+        for (finished, started_at, suspects) in
+            [(false, 5000, 1), (false, 9000, 1), (true, 5000, 1), (true, 9000, 0)]
+        {
+            (change.finished, live.members[1].started_at) = (finished, Some(started_at));
+            assert_eq!(change.suspects(&live).len(), suspects, "{finished} {started_at}");
+        }
+    }
 }

@@ -76,6 +76,9 @@ pub struct Evidence {
     /// The members that an unfinished change has started, each with the digest of the topology that it was given.
     #[serde(rename = "unfinishedStarts", skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) unfinished_starts: BTreeMap<MemberId, String>,
+    /// The members that failed a change, and were not reverted or checked successfully since.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) suspects: BTreeSet<MemberId>,
     /// Why the record of the last apply and of the settings is missing, if it could not be read.
     #[serde(rename = "unreadKeys", skip_serializing_if = "Option::is_none")]
     pub(crate) unread_keys: Option<UnreadKeys>,

@@ -118,7 +118,13 @@ fn evidence_for_ordering(draft: &PlanDraft, recording: &Recording) -> NamedEvide
     let mut broken_links = draft.named_links(&recording.evidence, &recording.live);
     broken_links.retain(|ends| !ends.iter().any(is_readdressed));
 
-    NamedEvidence { broken_links, overload: recording.live.overload(), ..draft.planned_evidence() }
+    let suspects = draft.named_suspects(&recording.evidence, &recording.live);
+    NamedEvidence {
+        broken_links,
+        suspects,
+        overload: recording.live.overload(),
+        ..draft.planned_evidence()
+    }
 }
 
 /// Corrects refusals that describe an outage which only the plan's own steps would cause.

@@ -2,7 +2,7 @@
 //!
 //! The texts of the effects are hashed. If one is reworded, all open pull requests must be planned again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
@@ -113,7 +113,14 @@ impl PlanDocument {
             started.insert(*member, RecordedStart { topology: topology.clone(), old_process });
         }
 
-        Some(LastChange { plan_id: self.plan_id.clone(), topology, finished, down_before, started })
+        // The base of a continued plan lacks the members that have joined since.
+        let failed = match earlier {
+            Some(last) if last.finished => last.suspects(&self.base),
+            Some(last) => last.failed.clone(),
+            None => BTreeMap::new(),
+        };
+        let plan_id = self.plan_id.clone();
+        Some(LastChange { plan_id, topology, finished, down_before, started, failed })
     }
 
     /// Returns the recorded values that the plan's settings replace. The id covers them, because the same new value may

@@ -34,8 +34,9 @@ pub(super) fn propose(
 
     let (databases, earlier) = (&evidence.databases, evidence.intent.as_ref());
     let broken_links = draft.named_links(evidence, &draft.base);
-    let links = &NamedEvidence { broken_links, ..NamedEvidence::default() };
-    let planner = UpkeepPlanner { plan: draft, request, databases, links, earlier };
+    let suspects = draft.named_suspects(evidence, &draft.base);
+    let leadership = &NamedEvidence { broken_links, suspects, ..NamedEvidence::default() };
+    let planner = UpkeepPlanner { plan: draft, request, databases, leadership, earlier };
     let proposal = ProposedSteps::new(PlanPurpose::Upkeep, planner.steps()?);
     Ok(ProposedSteps { warnings: planner.warnings(), ..proposal })
 }
@@ -95,7 +96,8 @@ struct UpkeepPlanner<'a> {
     plan: &'a PlanDocument,
     request: &'a UpkeepRequest,
     databases: &'a Databases,
-    links: &'a NamedEvidence,
+    /// The evidence that decides which voter leads next.
+    leadership: &'a NamedEvidence,
     /// The intent of an earlier apply that did not finish, if any.
     earlier: Option<&'a Intent>,
 }
@@ -119,9 +121,11 @@ impl UpkeepPlanner<'_> {
         }
 
         for (done, action) in defragmentations.iter().enumerate() {
-            if let Some(first) =
-                self.links.leader_move_before(&cluster, action, defragmentations.iter().skip(done))
-            {
+            if let Some(first) = self.leadership.leader_move_before(
+                &cluster,
+                action,
+                defragmentations.iter().skip(done),
+            ) {
                 cluster = cluster.after(&first)?;
                 steps.push(Step::new(first, "a leader that defragments blocks all writes"));
             }

@@ -27,6 +27,7 @@ impl PlanDocument {
             trust: self.trust_now(&recording.evidence.data, &live),
             overload: live.overload(),
             broken_links: self.named_links(&recording.evidence, &recording.live),
+            suspects: self.named_suspects(&recording.evidence, &recording.live),
             certificates: recording.evidence.certificates.clone(),
             features: recording.evidence.features,
             disk_with_v2_keys: recording.evidence.disk_with_v2_keys.clone(),
@@ -44,6 +45,12 @@ impl PlanDocument {
         let name = |id| Some(self.name(live.member(id)?));
         let links = evidence.broken_links.iter();
         links.filter_map(|&BrokenLink([one, other])| Some([name(one)?, name(other)?])).collect()
+    }
+
+    /// The names that this plan gives to the members that failed a change.
+    pub(super) fn named_suspects(&self, evidence: &Evidence, live: &Observation) -> BTreeSet<Name> {
+        let suspects = evidence.suspects.iter().filter_map(|id| live.member(*id));
+        suspects.map(|member| self.name(member)).collect()
     }
 
     /// Judges the remaining steps in advance, using the evidence of a recording. Returns the first refusal of each kind

@@ -27,6 +27,8 @@ pub(crate) struct NamedEvidence {
     pub overload: Option<Finding>,
     /// The pairs of followers that cannot reach each other.
     pub broken_links: Vec<[Name; 2]>,
+    /// The members that failed a change, and so are the last choice for leadership.
+    pub suspects: BTreeSet<Name>,
     pub certificates: Certificates,
     pub features: Features,
     pub disk_with_v2_keys: Option<Name>,

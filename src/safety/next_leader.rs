@@ -1,7 +1,7 @@
 //! Whether leadership moves before a step, and to which voter.
 //!
-//! The next leader is a healthy voter. In this order, it should reach every member, have trusted data, stay up for the
-//! rest of the plan, and not have been started just now.
+//! The next leader is a healthy voter. In this order, it should reach every member, have trusted data, not have
+//! failed a change, stay up for the rest of the plan, and not have been started just now.
 
 use std::collections::BTreeSet;
 
@@ -46,24 +46,26 @@ impl NamedEvidence {
             return None;
         }
 
-        let successor = successor_of(&action.member, cluster, going_down);
+        let successor = successor_of(&action.member, cluster, &self.suspects, going_down);
         let would_lead = successor.or(cluster.leader.as_ref())?;
         if !self.trust.differing.contains(would_lead) {
             return successor;
         }
 
-        let mut others = cluster.healthy_voters().filter(|name| **name != action.member);
-        others.find(|name| self.trust.trusted.contains(*name)).or(successor)
+        let others = cluster.healthy_voters().filter(|name| **name != action.member);
+        let trusted = others.filter(|name| self.trust.trusted.contains(*name));
+        trusted.min_by_key(|name| self.suspects.contains(*name)).or(successor)
     }
 }
 
 /// Chooses the voter that takes over if `member` leads.
 ///
-/// It prefers one that stays up, which avoids a second transfer, and then a `settled` one, whose peers are more likely
-/// to be connected to it.
+/// The `suspects` come last. Among the others, it prefers one that stays up, which avoids a second transfer, and then a
+/// `settled` one, whose peers are more likely to be connected to it.
 fn successor_of<'c>(
     member: &Name,
     cluster: &'c ClusterModel,
+    suspects: &BTreeSet<Name>,
     going_down: &BTreeSet<&Name>,
 ) -> Option<&'c Name> {
     if !cluster.leads(member) || !cluster.standing().has_quorum() {
@@ -72,7 +74,9 @@ fn successor_of<'c>(
 
     let is_settled = |name| cluster.members.get(name).is_some_and(|voter| voter.settled);
     let others = cluster.healthy_voters().filter(|voter| *voter != member);
-    others.min_by_key(|voter| (going_down.contains(voter), !is_settled(*voter)))
+    others.min_by_key(|voter| {
+        (suspects.contains(*voter), going_down.contains(voter), !is_settled(*voter))
+    })
 }
 
 impl ClusterModel {
@@ -84,5 +88,32 @@ impl ClusterModel {
         later: impl IntoIterator<Item = &'a Action>,
     ) -> Option<Action> {
         NamedEvidence::default().leader_move_before(self, action, later)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::cluster::observation::Observation;
+    use crate::cluster::op::Op;
+    use crate::evidence::recording::Recording;
+    use crate::plan::make::make;
+    use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
+
+    /// The member that leads while m1 restarts. The members with these numbers have failed a change.
+    fn successor(suspects: &[usize]) -> String {
+        let mut seen = Recording::from("voters=(m1* m2 m3)".parse::<Observation>().unwrap());
+        seen.evidence.suspects = suspects.iter().map(|it| seen.live.members[it - 1].id).collect();
+        let mut asked = ChangeRequest::default();
+        asked.members.restart.insert("m1".into());
+
+        let request = PlanRequest { task: PlanTask::Change(asked), ..PlanRequest::default() };
+        let plan = make(&"m1 m2 m3".parse().unwrap(), &seen, &request);
+        let Op::MoveLeader { to } = plan.steps[0].op() else { panic!("{:?}", plan.steps) };
+        to.to_string()
+    }
+
+    #[test]
+    fn a_member_that_failed_a_change_is_the_last_choice() {
+        assert_eq!([successor(&[]), successor(&[2]), successor(&[2, 3])], ["m2", "m3", "m2"]);
     }
 }

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use serde_json::Value;
 use support::Program;
 
 use crate::desk::Desk;
@@ -19,6 +20,16 @@ fn restarted(desk: &Desk, before: &[String]) -> usize {
     before.iter().filter(|pid| !now.contains(pid)).count()
 }
 
+/// Applies the original file, and returns the members that the result names as rejecting writes.
+fn rejecting(desk: &Desk, flags: &str) -> Vec<Value> {
+    let line = format!("apply -f sandbox/topology.yaml --yes --format json {flags}");
+    let output = desk.command(line.trim_end()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let result: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(result["cluster"]["takesWrites"], true);
+    result["cluster"]["membersRejectingWrites"].as_array().unwrap().clone()
+}
+
 #[test]
 fn rejected_writes_stop_each_retry_but_not_the_revert() {
     for program in Program::all() {
@@ -34,7 +45,8 @@ fn rejected_writes_stop_each_retry_but_not_the_revert() {
             assert!(told.contains("E0457") && told.contains("request is too large"), "{told}");
             assert!(told.contains("Stopped after 1 of 4 steps"), "{told}");
         }
-        desk.run("apply -f sandbox/topology.yaml --yes", 0);
+        assert_eq!(rejecting(&desk, "--defragment").len(), 1);
+        assert_eq!(rejecting(&desk, "").len(), 0);
         assert_eq!(restarted(&desk, &before), 1);
     }
 }

@@ -79,6 +79,18 @@ fn a_failed_canary_is_started_once_and_can_be_reverted() {
 }
 
 #[test]
+fn a_failed_member_is_the_last_choice_for_leadership_until_its_revert() {
+    let bad = "cluster m1 m2 m3 version=3.6 policy=syncSettings poison=setting/rejects-writes/0\n\
+               apply\nfile m1 m2 m3 version=3.6 heartbeat=166\napply\nfile m1 m2 m3 version=3.6";
+    for (lines, leader) in [("apply --defragment m1", 3), ("apply\napply --defragment m1", 2)] {
+        let story: Story = format!("{bad}\n{lines}").parse().unwrap();
+        let mut life = Life::new(&story);
+        story.lines.iter().for_each(|line| life.live(line));
+        assert_eq!((life.world.leader(), life.judge.breach), (Some(leader), None), "{lines}");
+    }
+}
+
+#[test]
 fn a_crash_after_the_last_step_fails_the_run() {
     for fault in ["crash", "reboot"] {
         let printed = last_output(&format!(

@@ -5,12 +5,13 @@ use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
-use crate::cluster::member::Health;
+use crate::cluster::member::{Health, MemberId};
 use crate::cluster::model::is_same_process;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::evidence::intent::Intent;
+use crate::evidence::last_change::RecordedFailure;
 use crate::plan::leftovers::FinishedWork;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::way_back::reach::{BegunStarts, ChangeExtent, ChangeReach};
@@ -30,6 +31,8 @@ pub struct Aftermath {
     pub leftovers: Vec<Text>,
     /// `None` if the plan has no steps or is not a change, such as a recovery.
     pub(crate) change: Option<PartialChange>,
+    /// The member that failed after it got the change, if any.
+    pub(crate) failed_member: Option<(MemberId, RecordedFailure)>,
 }
 
 /// Which members have the change of a run, and how to undo it.

@@ -30,6 +30,8 @@ pub(super) struct ChangedMembers {
     pub tracked: BTreeMap<MemberId, TrackedMember>,
     /// The member that crashed, rejected a write or did not stay healthy, if there is one.
     pub failed: Option<FailedMember>,
+    /// The changed member for which the `afterStart` hook has failed, if there is one.
+    pub failed_hook: Option<MemberId>,
 }
 
 /// Which topology file an earlier run has started a member with.
@@ -165,6 +167,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             tracked.healthy.record(is_healthy, began, now, required);
             tracked.healthy_as_leader.record(is_healthy_leader, began, now, required);
         }
+    }
+
+    /// Whether a member has failed during or after its start, so that a retry must start it again.
+    pub(super) fn needs_another_start(&self, member: &Name) -> bool {
+        self.auxiliary.changed.has_failed(member)
+            || self.history.last_start.as_ref().is_some_and(|start| start.has_failed(member))
     }
 
     /// Records that a member has failed, and returns the error that ends the run.

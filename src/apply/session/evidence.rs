@@ -127,6 +127,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             features: self.auxiliary.evidence.features(),
             installs: self.auxiliary.installs.records.unproven(&self.progress.last_observation),
             quotas_on_hosts: self.backend.hosts().next_quotas(),
+            suspects: self.suspects(),
             ..Evidence::default()
         };
         Recording { live: self.progress.last_observation.clone(), evidence }

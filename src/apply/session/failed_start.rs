@@ -8,7 +8,7 @@ use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
-use crate::cluster::member::Health;
+use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::LiveMember;
 use crate::diagnosis::outage::{MemberFault, MemberOnHost};
 use crate::evidence::hosts::LastStart;
@@ -46,6 +46,10 @@ impl WatchedStart {
         if serves {
             self.exit = None;
         }
+    }
+
+    pub(super) fn has_failed(&self, member: &Name) -> bool {
+        self.job.member == *member && self.exit.is_some()
     }
 
     fn needs_probe(&self, now: Duration) -> bool {

@@ -34,7 +34,13 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let plan = self.plan;
         let name = plan.name(member);
         let step = plan.steps_with(Hook::AfterStart).find(|step| step.action.member == name);
-        self.call_hook(Hook::AfterStart, step, member).await?;
+        if let Err(failure) = self.call_hook(Hook::AfterStart, step, member).await {
+            let changed = &mut self.auxiliary.changed;
+            if failure.is(Code::HookFailed) && changed.tracked.contains_key(&member.id) {
+                changed.failed_hook = Some(member.id);
+            }
+            return Err(failure);
+        }
         self.auxiliary.changed.restart_clocks(member.id);
 
         Box::pin(self.confirm_lock()).await?;

@@ -199,7 +199,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     fn successful_restarts(&self) -> Restarted {
         let mut restarts = self.progress.restarts.done();
         for member in &self.progress.last_observation.members {
-            if self.auxiliary.changed.has_failed(&self.plan.name(member)) {
+            if self.needs_another_start(&self.plan.name(member)) {
                 restarts.done.remove(&member.id);
                 restarts.failed.insert(member.id);
             }
@@ -375,7 +375,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             last_apply::write(etcd, by, id, then, state, settings, change).await?
         } else {
             let by = etcd.holder();
-            let change = self.plan.last_change(change.as_ref(), &record.started, is_finished);
+            let mut change = self.plan.last_change(change.as_ref(), &record.started, is_finished);
+            if is_finished && let Some(change) = &mut change {
+                self.clear_failures(change);
+            }
             last_apply::write(etcd, &by, &self.plan.plan_id, observation, state, settings, change)
                 .await?
         };
@@ -389,7 +392,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         Ok(())
     }
 
-    fn say_unrecorded(&mut self, what: &str, why: &Finding) {
+    pub(super) fn say_unrecorded(&mut self, what: &str, why: &Finding) {
         let why = why.details.first().unwrap_or(&why.message).as_str();
         self.show(format!("the cluster did not record {what}: {why}"));
     }

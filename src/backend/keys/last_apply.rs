@@ -1,5 +1,7 @@
 //! The permanent key that records the last apply, its intent until it has finished, and the members' settings.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -14,7 +16,7 @@ use crate::config::SettingValues;
 use crate::etcd::{is_auth_error, key_unavailable};
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::intent::{Intent, LAST_APPLY_KEY};
-use crate::evidence::last_change::{ApplyOutcome, LastChange};
+use crate::evidence::last_change::{ApplyOutcome, LastChange, RecordedFailure};
 use crate::evidence::reboots::Reboots;
 use crate::evidence::settings_record::{RecordedOriginals, SettingsRecord};
 use crate::evidence::unread_keys::UnreadKeys;
@@ -246,6 +248,38 @@ pub(crate) async fn change(
 
     let record = read(etcd, observation).await?;
     Ok(record.and_then(|value| serde_json::from_slice::<ChangePart>(&value).ok()?.change))
+}
+
+/// Returns the members that are suspect because they failed a change. A record that cannot be read has none.
+pub(crate) async fn suspects(
+    etcd: &impl Etcd,
+    observation: &Observation,
+) -> BTreeMap<MemberId, RecordedFailure> {
+    if observation.last_apply.is_none() {
+        return BTreeMap::new();
+    }
+    let last = change(etcd, observation).await.unwrap_or_default();
+    last.map(|last| last.suspects(observation)).unwrap_or_default()
+}
+
+/// Adds a member's failure to the record of the last change, and leaves the rest of the key as it is. The error is
+/// etcd's message.
+pub(crate) async fn add_failure(
+    etcd: &impl Etcd,
+    member: MemberId,
+    failure: RecordedFailure,
+) -> Result<(), String> {
+    let found = etcd.read_keys(Keys::One(LAST_APPLY_KEY), true).await?.remove(LAST_APPLY_KEY);
+    let mut record: Value =
+        found.and_then(|it| serde_json::from_slice(&it).ok()).unwrap_or_default();
+
+    let Some(stored) = record.get_mut("change") else { return Ok(()) };
+    let Ok(mut change) = LastChange::deserialize(&*stored) else { return Ok(()) };
+    if change.failed.insert(member, failure) == Some(failure) {
+        return Ok(());
+    }
+    *stored = serde_json::json!(change);
+    etcd.write_key(LAST_APPLY_KEY, &record.to_string()).await
 }
 
 /// Reads the end time and summary of the last apply, if it finished. They are only displayed, so errors are ignored.

@@ -1,5 +1,6 @@
 //! The result that `apply --format json` prints.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use schemars::JsonSchema;
@@ -11,9 +12,11 @@ use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
 use crate::cli::apply::conclusion::{DIFFERENT_DATA, reservation};
 use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
+use crate::cluster::model::is_same_start;
 use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::AlarmKind;
 use crate::cluster::quorum::Standing;
+use crate::evidence::last_change::RecordedFailure;
 use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 use crate::report::rollout::ClusterApplyResult;
@@ -57,6 +60,9 @@ pub(in crate::cli) struct ApplyResult {
     pub(super) plan: Option<PlanDocument>,
     #[serde(skip)]
     pub(super) live: Option<Observation>,
+    /// The member that failed in this run. The cluster may have been unable to record that.
+    #[serde(skip)]
+    failed_member: Option<(MemberId, RecordedFailure)>,
 }
 
 /// How the apply ended.
@@ -102,6 +108,10 @@ struct StepName {
 struct ClusterHealth {
     /// Whether the cluster has a leader, a voter that serves requests, and no alarm.
     takes_writes: bool,
+    /// The members that rejected a write of this apply or an earlier one, and are not known to have restarted since.
+    /// Clients can still write through the other members.
+    #[serde(default)]
+    members_rejecting_writes: Vec<Name>,
     alarms: Vec<AlarmKind>,
     standing: Standing,
     members: Vec<MemberHealth>,
@@ -228,6 +238,7 @@ impl ApplyResult {
         let all = self.steps_left.len();
         let done = if ending.result.is_ok() { all } else { done.min(all) };
         self.steps_done = self.steps_left.drain(..done).collect();
+        self.failed_member = ending.aftermath.failed_member;
 
         self.outcome = match &ending.result {
             Ok(outcome) if outcome.shortfall.is_some() => {
@@ -270,8 +281,12 @@ impl ApplyResult {
         }
     }
 
-    /// Records the cluster's health from the final observation.
-    pub(super) fn set_cluster(&mut self, live: &Observation) {
+    /// Records the cluster's health from the final observation, and from the `failures` that the cluster has recorded.
+    pub(super) fn set_cluster(
+        &mut self,
+        live: &Observation,
+        mut failures: BTreeMap<MemberId, RecordedFailure>,
+    ) {
         let has = |disturbance| live.disturbances.contains_key(&disturbance);
         let mut alarms = Vec::new();
         if has(Disturbance::NoSpace) {
@@ -288,9 +303,17 @@ impl ApplyResult {
             health: member.health,
         });
 
+        failures.extend(self.failed_member);
+        let rejecting = live.members.iter().filter(|member| {
+            failures.get(&member.id).is_some_and(|failure| {
+                failure.rejects_writes && is_same_start(failure.process, member.started_at)
+            })
+        });
+
         self.live = Some(live.clone());
         self.cluster = Some(ClusterHealth {
             takes_writes: live.takes_writes(),
+            members_rejecting_writes: rejecting.filter_map(|member| member.name.clone()).collect(),
             alarms,
             standing: live.standing(),
             members: members.collect(),

@@ -42,6 +42,7 @@ impl InterruptedPlan {
         draft_for: &DraftFor<'_>,
     ) -> Option<Self> {
         let mut then = recording_then(intent, &now.live);
+        then.evidence.suspects.clone_from(&now.evidence.suspects);
         let is_same_file = intent.topology_digest == json::digest(topology);
         if !is_same_file {
             adopt_newer_settings(&mut then, intent, now);

@@ -411,6 +411,7 @@ impl Cluster {
         let (topology, finished) = self.last_change?;
         Some(LastChange {
             started: [].into(),
+            failed: [].into(),
             plan_id: "last".into(),
             topology: format!("{topology:02}"),
             finished,

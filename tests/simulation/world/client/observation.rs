@@ -135,12 +135,11 @@ impl World {
     }
 }
 
-/// The record's own fields come before its intent, which is long.
+/// The record's own fields usually come before its intent, which is long.
 fn read_last_apply(record: &str) -> Option<LastApply> {
-    let own = record
-        .split_once(",\"intent\":")
-        .map_or_else(|| record.to_owned(), |(own, _)| format!("{own}}}"));
-    serde_json::from_str(&own).ok()
+    let own = record.split_once(",\"intent\":").map(|(own, _)| format!("{own}}}"));
+    let short = own.and_then(|own| serde_json::from_str(&own).ok());
+    short.or_else(|| serde_json::from_str(record).ok())
 }
 
 /// Adds the cluster version and the disturbances.
