@@ -36,6 +36,7 @@ mod judge_steps;
 mod kubespray;
 pub(crate) mod leftovers;
 mod less_tls;
+pub(crate) mod listening;
 pub(crate) mod make;
 mod new_cluster;
 mod new_cluster_joins;

@@ -131,6 +131,7 @@ const INSTALLATION: &[StartCheck] = &[
     (FailureCause::Certificates, certificates::are_configured),
     (FailureCause::Certificates, certificates::are_mounted),
     (FailureCause::Address, network::can_listen),
+    (FailureCause::Address, network::listens_at_its_urls),
     (FailureCause::Address, network::can_share_client_port),
     (FailureCause::Address, network::listens_no_wider),
     (FailureCause::Address, network::closes_listeners),

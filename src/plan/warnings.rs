@@ -14,7 +14,7 @@ use crate::plan::change::downgrade::members_first;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::PlanDocument;
 use crate::plan::host_names::listens_wider;
-use crate::plan::{Plan, Step, invalid_settings, quotas};
+use crate::plan::{Plan, Step, invalid_settings, listening, quotas};
 use crate::safety::{known_bugs_of_target, troubles, unfinished_apply};
 use crate::topology::DataPolicy;
 
@@ -25,6 +25,7 @@ pub(super) fn of_plan(plan: &PlanDocument, hosts: Option<&MemberSites>) -> Vec<F
     if hosts.is_none() {
         warnings.extend(invalid_settings::warnings(plan));
     }
+    warnings.extend(listening::warnings(plan));
     warnings
 }
 

@@ -92,3 +92,14 @@ fn an_older_etcd_gets_no_second_scheme_on_its_client_port() {
         assert!(!bed.findings().contains("on one port"), "{version}");
     }
 }
+
+#[test]
+fn a_url_that_loses_its_listener_has_a_warning() {
+    let mut bed = Bed::restart();
+    // A proxy serves the URL.
+    bed.store(3, "ETCD_LISTEN_CLIENT_URLS", "https://127.0.0.1:2379");
+    assert!(!bed.findings().contains("W0522"), "{}", bed.findings());
+
+    bed.topology.members[2].host.listen_client_urls = Urls::observed(&["https://127.0.0.1:2479"]);
+    bed.assert_finds("W0522: m3 will not listen at its client URL");
+}

@@ -73,6 +73,25 @@ fn what_another_member_lacks_forbids_a_restart() {
 }
 
 #[test]
+fn a_plan_must_allow_the_names_of_the_peers() {
+    const HOSTNAME: &str = "ETCD_PEER_CERT_ALLOWED_HOSTNAME";
+    for (key, allowed, is_refused) in [
+        (HOSTNAME, "10.0.0.1,10.0.0.2", false),
+        (HOSTNAME, "10.0.0.1", true),
+        ("ETCD_PEER_CERT_ALLOWED_CN", "other", true),
+    ] {
+        let mut bed = bed("/old-ca");
+        bed.ask_for(key, allowed);
+        assert_eq!(bed.findings().contains("lacks that name"), is_refused, "{}", bed.findings());
+    }
+
+    // The plan does not introduce this one.
+    let mut bed = bed("/old-ca");
+    bed.store(1, HOSTNAME, "10.0.0.2");
+    assert!(!bed.findings().contains("E0522"), "{}", bed.findings());
+}
+
+#[test]
 fn one_port_serves_both_schemes_until_the_file_drops_one() {
     const BOTH: &str = "http://10.0.0.3:2379,https://10.0.0.3:2379";
     const HTTPS: &str = "https://10.0.0.3:2379,https://127.0.0.1:2379";

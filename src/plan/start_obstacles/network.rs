@@ -12,6 +12,7 @@ use crate::evidence::hosts::{
 };
 use crate::plan::host_names::listens_everywhere;
 use crate::plan::host_settings::{LISTENERS, urls};
+use crate::plan::listening::{Listening, Traffic};
 use crate::plan::start_obstacles::{StartContext, StartTrigger, program};
 use crate::topology::MemberSpec;
 
@@ -68,6 +69,32 @@ pub(super) fn can_listen(start: &StartContext<'_>) -> Vec<Finding> {
     }
 
     findings
+}
+
+/// Warns of each advertised URL that a planned start leaves without a listener. If a reachable member keeps both the
+/// URL and its listeners, something else evidently serves that URL.
+pub(super) fn listens_at_its_urls(start: &StartContext<'_>) -> Vec<Finding> {
+    let entry = start.job.entry.as_ref().filter(|_| start.occasion == StartTrigger::AsPlanned);
+    let (Some(entry), Some(stored)) = (entry, &start.facts.stored) else { return Vec::new() };
+    let current = start.facts.running().cloned().unwrap_or_else(|| stored.values());
+    let reachable = start.job.live.as_ref().filter(|live| {
+        !start.job.is_new() && !matches!(live.health, Health::Unknown | Health::Isolated)
+    });
+
+    let mut warnings = Vec::new();
+    for traffic in Traffic::BOTH {
+        let [now, next] = [&current, start.values].map(|values| urls(values, &traffic.setting()));
+        for url in &traffic.own_urls(entry, start.topology) {
+            let is_own_address = start.facts.machine.has_address(url.host());
+            let is_served = Listening::at(url, &next, is_own_address) == Listening::Serves;
+            let is_unchanged = now == next
+                && reachable.is_some_and(|live| traffic.advertised_by(live).contains(url));
+            if !next.is_empty() && !is_served && !is_unchanged {
+                warnings.push(traffic.warning(entry, url, &next));
+            }
+        }
+    }
+    warnings
 }
 
 /// Refuses to begin serving http and https on one client port with an older etcd. Its TLS server may also take the

@@ -1,7 +1,7 @@
 //! Whether a starting member and the running members accept each other's peer certificates.
 //!
-//! Only issuers and dates are checked, and no constraints of a chain. That is enough to find a step of a CA
-//! rotation that comes too early.
+//! Only issuers, dates and allowed names are checked, and no constraints of a chain. That is enough to find a step of a
+//! CA rotation that comes too early.
 
 use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
@@ -17,6 +17,8 @@ pub(crate) const FIT_THE_PEERS: &str =
     "give it the CA file of its peers, and certificates that this CA has signed";
 
 const CA: &str = "ETCD_PEER_TRUSTED_CA_FILE";
+const ALLOWED_CN: &str = "ETCD_PEER_CERT_ALLOWED_CN";
+const ALLOWED_HOSTNAME: &str = "ETCD_PEER_CERT_ALLOWED_HOSTNAME";
 
 /// A member, with its host's facts and the settings that it has at the step being checked.
 #[derive(Debug)]
@@ -29,13 +31,21 @@ pub(crate) struct PeerWithSettings<'a> {
 /// The reason why a TLS handshake between two members would fail.
 struct HandshakeFailure {
     line: String,
-    /// Whether a trusted CA has expired. A rolling restart cannot repair that.
-    is_ca_expired: bool,
+    kind: HandshakeFault,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum HandshakeFault {
+    Untrusted,
+    /// A trusted CA has expired. A rolling restart cannot repair that.
+    ExpiredCa,
+    /// The certificate is trusted, but has none of the allowed names.
+    Name,
 }
 
 impl From<String> for HandshakeFailure {
     fn from(line: String) -> Self {
-        Self { line, is_ca_expired: false }
+        Self { line, kind: HandshakeFault::Untrusted }
     }
 }
 
@@ -62,8 +72,11 @@ pub(crate) fn peers_accept(
     }
 
     let refusal = Code::WouldBreakPeerTls.refusal(message).details(lines);
-    if faults.iter().any(|fault| fault.is_ca_expired) {
+    if faults.iter().any(|fault| fault.kind == HandshakeFault::ExpiredCa) {
         return Some(refusal.help(AFTER_THE_CA));
+    }
+    if faults.iter().any(|fault| fault.kind == HandshakeFault::Name) {
+        return Some(refusal.help("allow a name that the peer certificates of all members have"));
     }
     (!faults.is_empty()).then(|| {
         let own = start.job.is_new().then(|| FIT_THE_PEERS.into());
@@ -89,7 +102,45 @@ fn handshake_failure(
         return Some(format!("{} runs without `{PEER}`", client.name).into());
     }
     let of_client = asks.then(|| rejects(server, client, shown)).flatten();
-    rejects(client, server, PEER).or(of_client)
+    rejects(client, server, PEER)
+        .or(of_client)
+        .or_else(|| rejects_name(client, server, PEER))
+        .or_else(|| rejects_name(server, client, shown))
+}
+
+/// Returns a failure if the certificate that `setting` names on the host of `owner` has no name that `verifier` allows.
+/// etcd checks the names in both directions. A failure that the two members have already is not reported.
+fn rejects_name(
+    verifier: &PeerWithSettings<'_>,
+    owner: &PeerWithSettings<'_>,
+    setting: &str,
+) -> Option<HandshakeFailure> {
+    // Some releases ignore these settings in a configuration file.
+    if !verifier.has(CA) || verifier.values.contains_key(&SettingName::CONFIG_FILE) {
+        return None;
+    }
+
+    let rule = [ALLOWED_CN, ALLOWED_HOSTNAME].into_iter().find(|rule| verifier.has(rule))?;
+    let (allowed, (path, shown)) = (verifier.values.get(rule)?, owner.file(setting)?);
+    let has_name = |name: &str| {
+        let is_common_name = shown.subject.common_name() == Some(name);
+        // Old releases of Go use the common name if a certificate has no other names.
+        if rule == ALLOWED_CN || shown.names.is_empty() {
+            is_common_name
+        } else {
+            shown.is_for(name)
+        }
+    };
+
+    let is_introduced = verifier.changes(rule) || owner.changes(setting);
+    if !is_introduced || allowed.split(',').map(str::trim).any(has_name) {
+        return None;
+    }
+    let line = format!(
+        "`{rule}` of {} is `{allowed}`, and `{path}` of {} lacks that name",
+        verifier.name, owner.name
+    );
+    Some(HandshakeFailure { line, kind: HandshakeFault::Name })
 }
 
 /// Returns the reason why `verifier` would reject the certificate that `setting` names on the host of `owner`, if any.
@@ -120,7 +171,7 @@ fn rejects(
 
     if has_ended(end) {
         let line = format!("`{issuer}` in `{ca_path}` of {verifier} has expired");
-        return Some(HandshakeFailure { line, is_ca_expired: true });
+        return Some(HandshakeFailure { line, kind: HandshakeFault::ExpiredCa });
     }
 
     let issuers = shown.following.iter().chain(trusted.all()).filter(|ca| shown.is_issued_by(ca));
@@ -131,6 +182,13 @@ fn rejects(
 impl PeerWithSettings<'_> {
     fn has(&self, setting: &str) -> bool {
         self.values.get(setting).is_some_and(|value| !value.is_empty())
+    }
+
+    /// Whether the member is new, or gets another value for a setting than it has now.
+    fn changes(&self, setting: &str) -> bool {
+        let now = self.facts.running().cloned().or_else(|| self.facts.settings());
+        self.facts.data.owner.is_none()
+            || now.is_some_and(|now| now.get(setting) != self.values.get(setting))
     }
 
     fn file(&self, setting: &str) -> Option<(String, &Certificate)> {
