@@ -33,7 +33,7 @@ use crate::etcd::LockAttempt;
 use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::{Comparison, Verification};
 use crate::evidence::databases::Databases;
-use crate::evidence::examination::Contact;
+use crate::evidence::examination::{Contact, EndpointRejection};
 use crate::evidence::features::Features;
 use crate::evidence::links::BrokenLink;
 use crate::evidence::peer_certificates::PeerIssuers;
@@ -221,6 +221,11 @@ pub trait Etcd: Clock + Sized {
 
     /// Checks whether a client URL answers within `limit` plus the round trips of a new connection.
     fn contact(&self, url: &Url, limit: Duration) -> impl Future<Output = Contact>;
+
+    /// Returns how a URL turns this client away. `None`: it answers or is silent, or this client cannot tell.
+    fn rejection_at(&self, _url: &Url) -> impl Future<Output = Option<EndpointRejection>> {
+        async { None }
+    }
 
     /// Whether the cluster lists this member as a learner now. Unlike an observation, this does not wait for that member.
     fn is_learner(&self, member: MemberId) -> impl Future<Output = bool>;

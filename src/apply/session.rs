@@ -7,6 +7,7 @@ mod api_servers;
 mod auxiliary_tasks;
 mod canaries;
 mod changed_members;
+mod dead_ends;
 pub(super) mod deadline;
 mod dispatch;
 mod downgrade_conversions;
@@ -206,6 +207,7 @@ impl<B: Backend, O: Operator + Send> RunEnvironment for ApplySession<'_, B, O> {
         self.wake_started_member().await;
         // Probe the hosts first, because the observation must be fresh.
         let exit = Box::pin(self.detect_exit()).await;
+        let dead_end = Box::pin(self.detect_dead_end()).await;
         let peers_have_connected = Box::pin(self.peers_have_connected()).await;
         Box::pin(self.read_stopped_hosts()).await;
 
@@ -218,7 +220,7 @@ impl<B: Backend, O: Operator + Send> RunEnvironment for ApplySession<'_, B, O> {
         self.note_state_of_start(cluster.is_ok());
 
         let recording = self.recording();
-        let failed_start = self.detect_foreign_cluster().await.or(exit);
+        let failed_start = self.detect_foreign_cluster().await.or(exit).or(dead_end);
         let is_continued = self.record.status == ApplyRecordStatus::Inherited;
         let unfinished_upkeep =
             self.progress.unfinished_upkeep(&recording.evidence.databases, is_continued);

@@ -4,6 +4,7 @@
 mod callers;
 mod crash;
 mod crash_loop;
+mod dead_end;
 mod differences;
 mod fault;
 mod last_words;
@@ -34,6 +35,7 @@ use crate::plan::start_obstacles::FailureCause;
 use crate::topology::{MemberSpec, Topology, TopologyFile};
 
 pub(crate) use crash::describe_crash;
+pub(crate) use dead_end::{EndpointRejections, RunningStart};
 pub(crate) use fault::MemberFault;
 pub(crate) use main_cause::MemberOnHost;
 use place::DiagnosedHost;

@@ -15,6 +15,7 @@ use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::StockHint;
 use crate::base::url::{Scheme, Url};
+use crate::evidence::examination::EndpointRejection;
 
 /// Why an endpoint cannot be used.
 #[derive(Clone, Debug)]
@@ -49,6 +50,26 @@ impl EndpointError {
 }
 
 impl Cluster {
+    /// Sends a request to a URL, and returns how it is turned away. `None`: it gets an answer, or none in time.
+    pub(crate) async fn rejection_at(&self, url: &Url) -> Option<EndpointRejection> {
+        self.connector().network.prepare(url).await;
+        let error = self.status(url).await.err()?;
+        let explained = self.explain(url, &error).await;
+        let EndpointError { presence, finding } = self.blame_tunnel(url, explained).await;
+
+        let of_handshake =
+            [Code::ClientCertificateRequired, Code::TlsHandshakeFailed, Code::NoServerCertificate];
+        if presence == EndpointPresence::Refused {
+            Some(EndpointRejection::Refused)
+        } else if finding.is_any_of(&[Code::ServerLacksTls, Code::ServerRequiresTls]) {
+            Some(EndpointRejection::OtherScheme)
+        } else {
+            finding
+                .is_any_of(&of_handshake)
+                .then_some(EndpointRejection::Handshake(finding.message))
+        }
+    }
+
     /// Diagnoses a failed request. gRPC hides why a connection failed, so this sends a plain HTTP request and
     /// examines its error.
     pub(super) async fn explain(&self, endpoint: &Url, error: &ClientError) -> EndpointError {

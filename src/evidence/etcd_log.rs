@@ -1,6 +1,7 @@
 //! Reads the errors of a member's last start from the end of its log.
 
 mod callers;
+mod handshakes;
 
 use std::collections::BTreeSet;
 
@@ -11,6 +12,7 @@ use crate::base::text::Text;
 use crate::evidence::secret_values;
 
 pub(crate) use callers::RejectedCallers;
+pub(crate) use handshakes::FailedHandshakes;
 
 /// The maximum number of messages in each list of an `EtcdLog`. A member that lacks its peers repeats a handful of
 /// them.
@@ -311,6 +313,26 @@ fn read_line(line: &str) -> EtcdLogLine {
         || text.contains("permanently removed");
     let weight = if ends_etcd || has_any(&text, &REJECTIONS) { LogSeverity::Fatal } else { weight };
     EtcdLogLine { weight, text, remote, time }
+}
+
+/// Returns the age of a log line in seconds, and its message. `json` is the parsed line, unless it has the plain format of
+/// etcd 3.4. `zone` is the host's time zone, such as `+0100`.
+fn age_and_message<'l>(
+    line: &'l str,
+    json: Option<&'l JsonLine>,
+    now: i64,
+    zone: &str,
+) -> Option<(i64, &'l str)> {
+    if let Some(json) = json {
+        let number = || json.ts.to_string().split('.').next()?.parse().ok();
+        let time = json.ts.as_str().and_then(time_of).or_else(number)?;
+        return Some((now.saturating_sub(time), &json.msg));
+    }
+
+    // etcd 3.4 logs its local time without the zone. In a container, that is usually UTC.
+    let local = line.get(..19)?.replace(' ', "T");
+    let times = [zone, "Z"].into_iter().filter_map(|zone| time_of(&format!("{local}{zone}")));
+    Some((times.map(|time| (now - time).abs()).min()?, line.split_once(": ")?.1))
 }
 
 /// Parses `2026-01-02T03:04:05.678Z`, or the same with an offset such as `+0100`, into seconds since 1970.

@@ -68,6 +68,17 @@ pub enum Contact {
     Fails,
 }
 
+/// How a URL turns etcdplan's own client away. A timeout is none of these.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum EndpointRejection {
+    /// Nothing listens there.
+    Refused,
+    /// Only one side seems to use TLS. A proxy that closes the connection for lack of a backend looks the same.
+    OtherScheme,
+    /// The TLS handshake fails, for this reason.
+    Handshake(Text),
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ExaminedMember {

@@ -1,4 +1,4 @@
-//! A start of the `process` driver is verified against the plan.
+//! A start of the `process` driver is verified against the plan, and awaited only while it may succeed.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -46,4 +46,42 @@ fn an_only_voter_that_does_not_start_again_stops_the_run_with_its_log() {
     });
     let stopped = desk.run("apply -f sandbox/bad.yaml --yes", 5);
     assert!(stopped.contains("no such file") && !stopped.contains("waited for"), "{stopped}");
+}
+
+#[test]
+#[ignore = "quiet"]
+fn a_url_without_a_listener_ends_the_wait() {
+    let desk = Desk::with_sandbox(&Program::all().pop().unwrap());
+    for (field, urls) in [("listenClientURLs", "clientURLs"), ("listenPeerURLs", "peerURLs")] {
+        desk.edit("topology.yaml", "next.yaml", |file| {
+            let member = &mut file["members"][1];
+            let elsewhere = member[urls][0].as_str().unwrap().replace(":23", ":24");
+            member["host"][field] = vec![elsewhere].into();
+        });
+        let told = desk.run("apply -f sandbox/next.yaml --yes --restart infra1", 5);
+        for words in ["W0522", "the likely cause", "E0520", "Changed: infra1."] {
+            assert!(told.contains(words), "no `{words}` in:\n{told}");
+        }
+        desk.run("apply -f sandbox/topology.yaml --yes --restart infra1", 0);
+    }
+}
+
+/// etcd opens its listeners, and is then silent until it gets the lock on its database.
+#[test]
+#[ignore = "quiet"]
+fn a_member_that_takes_two_minutes_to_open_its_database_succeeds() {
+    let desk = Desk::with_sandbox(&Program::all().pop().unwrap());
+    let wrapper = desk.folder.path().join("etcd");
+    let script = format!(
+        "#!/bin/sh\n[ $# != 0 ] || {{ flock \"$ETCD_DATA_DIR/member/snap/db\" -c 'sleep 120' & sleep 1; }}\nexec {} \"$@\"\n",
+        desk.etcd.display()
+    );
+    fs::write(&wrapper, script).unwrap();
+    fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)).unwrap();
+    desk.edit("topology.yaml", "slow.yaml", |file| {
+        file["driver"]["process"]["etcd"] = wrapper.to_str().unwrap().into();
+    });
+
+    let told = desk.run("apply -f sandbox/slow.yaml --yes --restart infra1", 0);
+    assert!(!told.contains("likely cause"), "{told}");
 }

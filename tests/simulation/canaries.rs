@@ -82,7 +82,7 @@ fn a_failed_canary_is_started_once_and_can_be_reverted() {
 fn a_failed_member_is_the_last_choice_for_leadership_until_its_revert() {
     let bad = "cluster m1 m2 m3 version=3.6 policy=syncSettings poison=setting/rejects-writes/0\n\
                apply\nfile m1 m2 m3 version=3.6 heartbeat=166\napply\nfile m1 m2 m3 version=3.6";
-    for (lines, leader) in [("apply --defragment m1", 3), ("apply\napply --defragment m1", 2)] {
+    for (lines, leader) in [("apply --defragment m2", 3), ("apply\napply --defragment m2", 1)] {
         let story: Story = format!("{bad}\n{lines}").parse().unwrap();
         let mut life = Life::new(&story);
         story.lines.iter().for_each(|line| life.live(line));
@@ -119,6 +119,22 @@ fn a_new_member_that_rejects_writes_can_be_removed_again() {
     assert!(last_output(bad).contains("undo the change, or"));
     let printed = last_output(&format!("{bad}\nfile m1 m2 m3 version=3.6\napply"));
     assert!(printed.contains("remove m4") && printed.ends_with("exit code 0"), "{printed}");
+}
+
+#[test]
+fn a_member_that_takes_two_minutes_to_open_its_database_succeeds() {
+    let story: Story = format!("{CLUSTER} driver=process\napply --restart all").parse().unwrap();
+    let mut life = Life::new(&story);
+    life.world.database_opens_in = 120 * SECOND;
+    let began = life.world.now;
+    life.live(&story.lines[0]);
+
+    let (_, output) = life.last.unwrap();
+    assert_eq!(output.exit, Some(Exit::Done), "{output:?}");
+    assert!(
+        life.world.now > began + 360 * SECOND && !output.mentions("likely cause"),
+        "{output:?}"
+    );
 }
 
 #[test]

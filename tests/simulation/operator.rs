@@ -453,6 +453,7 @@ impl Life {
         }
         let until = until.filter(|until| *until <= plan.steps.len());
         let mut options = RunOptions { until, ..RunOptions::from(&**plan) };
+        options.step_timeout += 2 * scene.with(|state| state.world.database_opens_in);
         let age = if task.is_some() { PlanAge::Fresh } else { PlanAge::Saved };
         check_before_first_step(&plan, age, &*cluster, &mut hosts, output).await?;
         let disks = prepare_recovery(&plan, &mut options, &*cluster, &hosts, output).await?;

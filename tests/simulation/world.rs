@@ -64,6 +64,8 @@ pub struct World {
     pub acknowledged: u64,
     /// Whether the next etcd takes 6 s to start.
     pub starts_slowly: bool,
+    /// How long each etcd is silent while it opens its database.
+    pub database_opens_in: Duration,
     /// Whether each member that joins gets a snapshot, and then stalls.
     pub joins_stall: bool,
     pub poison: Option<Poison>,

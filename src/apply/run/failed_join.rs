@@ -66,8 +66,9 @@ impl Run<'_> {
             cluster.members.get(&learner)?.health != Health::Healthy || self.turn.sent.is_some();
         let is_late = self.turn.waited >= self.options.step_timeout && is_to_blame;
         let did_not_start = step.op().starts() && matches!(self.turn.answer, Some(Err(_)));
-        let has_crashed = why.iter().any(|finding| finding.is(Code::CrashedAfterChange));
-        if !(is_late || did_not_start || has_crashed) {
+        let fatal = [Code::CrashedAfterChange, Code::StartedButCannotServe];
+        let has_failed = why.iter().any(|finding| finding.is_any_of(&fatal));
+        if !(is_late || did_not_start || has_failed) {
             return None;
         }
 

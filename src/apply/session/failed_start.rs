@@ -5,13 +5,14 @@ use std::time::Duration;
 use crate::apply::operator::Operator;
 use crate::apply::run_loop::RunEnvironment as _;
 use crate::apply::session::ApplySession;
+use crate::apply::session::dead_ends::DeadEndSearch;
 use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::LiveMember;
 use crate::diagnosis::outage::{MemberFault, MemberOnHost};
-use crate::evidence::hosts::LastStart;
+use crate::evidence::hosts::{HostReport, LastStart};
 use crate::plan::job::Job;
 use crate::plan::start_obstacles::FailureCause;
 
@@ -24,36 +25,50 @@ const PATIENCE: u32 = 6;
 
 /// A start of a member, with the signs of life and the exits seen since.
 pub(super) struct WatchedStart {
-    job: Job,
+    pub job: Job,
     /// When to probe the host next, or `None` once the run has continued with its next action.
     next_probe: Option<Duration>,
     shows_life: bool,
     exits_seen: u32,
-    exit: Option<Finding>,
+    pub dead_end: DeadEndSearch,
+    /// Why the member will not serve: it has exited, or runs into a dead end.
+    pub failure: Option<Finding>,
 }
 
 impl WatchedStart {
     pub(super) fn new(job: Job, now: Duration) -> Self {
-        Self { job, next_probe: Some(now + INTERVAL), shows_life: false, exits_seen: 0, exit: None }
+        Self {
+            job,
+            next_probe: Some(now + INTERVAL),
+            shows_life: false,
+            exits_seen: 0,
+            dead_end: DeadEndSearch::new(now),
+            failure: None,
+        }
     }
 
     /// Updates the member's signs of life from an observation. A member that serves is still watched: on a full disk,
     /// etcd serves until it first writes to its database.
-    fn note(&mut self, live: Option<&LiveMember>) {
+    fn note(&mut self, live: Option<&LiveMember>, now: Duration) {
         let serves = live.is_some_and(|live| live.health == Health::Healthy);
         self.shows_life =
             serves || live.is_some_and(|live| live.endpoint.is_some() || live.is_heard_of());
         if serves {
-            self.exit = None;
+            (self.failure, self.dead_end) = (None, DeadEndSearch::new(now));
         }
     }
 
     pub(super) fn has_failed(&self, member: &Name) -> bool {
-        self.job.member == *member && self.exit.is_some()
+        self.job.member == *member && self.failure.is_some()
+    }
+
+    /// Whether the run still waits for this start, and knows of no failure.
+    pub(super) const fn is_awaited(&self) -> bool {
+        self.next_probe.is_some() && self.failure.is_none()
     }
 
     fn needs_probe(&self, now: Duration) -> bool {
-        self.next_probe.is_some_and(|due| due <= now) && !self.shows_life && self.exit.is_none()
+        self.next_probe.is_some_and(|due| due <= now) && !self.shows_life && self.failure.is_none()
     }
 }
 
@@ -64,7 +79,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let start = self.history.last_start.as_ref()?;
         if !start.needs_probe(self.now()) {
             let is_watched = start.next_probe.is_some();
-            return if is_watched { start.exit.clone() } else { None };
+            return if is_watched { start.failure.clone() } else { None };
         }
 
         let found = self.fault_of(&start.job).await.filter(|(fault, _)| !fault.runs);
@@ -85,8 +100,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let mut exit = exit_error(fault, &start.job);
         self.plan.check_advice(&self.progress.last_observation, std::slice::from_mut(&mut exit));
 
-        start.exit = Some(exit);
-        start.exit.clone()
+        start.failure = Some(exit);
+        start.failure.clone()
     }
 
     /// Whether all peers have connected to the existing member that the current step started. Asks the host only once
@@ -116,8 +131,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     pub(super) fn note_state_of_start(&mut self, is_answered: bool) {
         let live = if is_answered { self.started_member().cloned() } else { None };
+        let now = self.now();
         if let Some(start) = &mut self.history.last_start {
-            start.note(live.as_ref());
+            start.note(live.as_ref(), now);
         }
     }
 
@@ -130,7 +146,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Adds the cause to the failure of a run, if the member that was started last does not serve.
     pub(super) async fn add_cause_on_host(&mut self, failure: &mut Finding) {
         let Some(start) = &self.history.last_start else { return };
-        if start.exit.is_some() {
+        if start.failure.is_some() {
             return;
         }
 
@@ -161,7 +177,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
     }
 
-    fn started_member(&self) -> Option<&LiveMember> {
+    pub(super) fn started_member(&self) -> Option<&LiveMember> {
         let start = self.history.last_start.as_ref()?;
         self.progress
             .last_observation
@@ -172,20 +188,20 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Diagnoses a started member from its host's report.
     async fn fault_of(&self, start: &Job) -> Option<(MemberFault, LastStart)> {
-        let live = &self.progress.last_observation;
-        let report = self.backend.hosts().report(start, live).await?;
-        let facts = report.site.facts().ok()?;
-        let last_start = report.last_start.as_ref()?;
+        let report = self.backend.hosts().report(start, &self.progress.last_observation).await?;
+        self.fault_in(start, &report).zip(report.last_start)
+    }
 
+    pub(super) fn fault_in(&self, start: &Job, report: &HostReport) -> Option<MemberFault> {
         let member = MemberOnHost {
             topology: &self.plan.topology,
-            members: &live.members,
+            members: &self.progress.last_observation.members,
             job: start.clone(),
-            facts,
-            last_start,
+            facts: report.site.facts().ok()?,
+            last_start: report.last_start.as_ref()?,
             peers: Vec::new(),
         };
-        Some((member.fault(), last_start.clone()))
+        Some(member.fault())
     }
 
     /// Returns an error if the new member that was just started belongs to a different cluster.
@@ -249,7 +265,7 @@ mod tests {
     fn a_member_that_dies_after_it_has_served_is_probed() {
         let mut start = WatchedStart::new(Job::at_home(&MemberSpec::default()), Duration::ZERO);
         for (health, is_probed) in [(Health::Healthy, false), (Health::Dead, true)] {
-            start.note(Some(&LiveMember { health, ..LiveMember::default() }));
+            start.note(Some(&LiveMember { health, ..LiveMember::default() }), Duration::ZERO);
             assert_eq!(start.needs_probe(INTERVAL), is_probed);
         }
     }

@@ -19,7 +19,7 @@ use crate::etcd::{Cluster, Lock, LockAttempt, lock_holder, lock_machine};
 use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::{Comparison, Verification};
 use crate::evidence::databases::Databases;
-use crate::evidence::examination::Contact;
+use crate::evidence::examination::{Contact, EndpointRejection};
 use crate::evidence::features::Features;
 use crate::evidence::links::BrokenLink;
 use crate::evidence::peer_certificates::PeerIssuers;
@@ -170,6 +170,10 @@ impl Etcd for Cluster {
 
     async fn contact(&self, url: &Url, limit: Duration) -> Contact {
         self.contact_soon(url, limit).await
+    }
+
+    async fn rejection_at(&self, url: &Url) -> Option<EndpointRejection> {
+        Box::pin(self.rejection_at(url)).await
     }
 
     async fn is_learner(&self, member: MemberId) -> bool {

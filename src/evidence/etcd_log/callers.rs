@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{CURRENT_SECONDS, structured, time_of};
+use super::{CURRENT_SECONDS, age_and_message, structured};
 use crate::base::text::Text;
 use crate::base::url::Url;
 use crate::cluster::member::{ClusterId, MemberId};
@@ -46,17 +46,7 @@ impl RejectedCallers {
         let field = |name: &str| json.as_ref()?.fields.get(name)?.as_str();
         let between = |start, end| Some(line.split_once(start)?.1.split_once(end)?.0);
 
-        let (age, message) = if let Some(json) = &json {
-            let number = || json.ts.to_string().split('.').next()?.parse().ok();
-            (now.saturating_sub(json.ts.as_str().and_then(time_of).or_else(number)?), &*json.msg)
-        } else {
-            // etcd 3.4 logs its local time without the zone. In a container, that is usually UTC.
-            let local = line.get(..19)?.replace(' ', "T");
-            let times =
-                [zone, "Z"].into_iter().filter_map(|zone| time_of(&format!("{local}{zone}")));
-            (times.map(|time| (now - time).abs()).min()?, line.split_once(": ")?.1)
-        };
-
+        let (age, message) = age_and_message(line, json.as_ref(), now, zone)?;
         if message.starts_with("request cluster ID mismatch") && age <= CURRENT_SECONDS {
             let cluster = field("remote-peer-cluster-id").or_else(|| between("(got ", " "))?;
             let member = field("remote-peer-server-name").and_then(|id| id.parse().ok());
@@ -79,6 +69,7 @@ impl RejectedCallers {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::evidence::etcd_log::time_of;
 
     #[test]
     fn each_version_names_its_callers_until_they_stop() {

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::json::is_default;
 use crate::base::text::Text;
-use crate::evidence::etcd_log::{EtcdLog, RejectedCallers};
+use crate::evidence::etcd_log::{EtcdLog, FailedHandshakes, RejectedCallers};
 use crate::evidence::hosts::{MemberSite, WalOwner};
 
 /// The current state of a member's host, with the outcome of its last start.
@@ -38,6 +38,9 @@ pub(crate) struct LastStart {
     pub previous_error: Option<Text>,
     #[serde(skip_serializing_if = "is_default")]
     pub callers: RejectedCallers,
+    /// Only a run uses these, to watch a start.
+    #[serde(skip)]
+    pub failed_handshakes: FailedHandshakes,
     /// Whether the database file's header or size shows damage that would keep etcd from opening it.
     pub is_database_damaged: bool,
     #[serde(skip_serializing_if = "Option::is_none")]

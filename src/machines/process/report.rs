@@ -7,7 +7,7 @@ use std::path::Path;
 use super::{ProcessDriver, free_bytes};
 use crate::base::amount::{now, seconds};
 use crate::cluster::observation::Observation;
-use crate::evidence::etcd_log::{EtcdLog, RejectedCallers};
+use crate::evidence::etcd_log::{EtcdLog, FailedHandshakes, RejectedCallers};
 use crate::evidence::hosts::{
     DataDirectory, DataState, EtcdProcessState, HostFacts, HostReport, LastStart, MemberSite,
     OpenFiles, RunningEtcd,
@@ -84,6 +84,9 @@ impl ProcessDriver {
             log,
             callers: runs_at
                 .map(|now| RejectedCallers::read(&sources, now, "Z"))
+                .unwrap_or_default(),
+            failed_handshakes: runs_at
+                .map(|now| FailedHandshakes::read(&sources, now, "Z"))
                 .unwrap_or_default(),
             is_database_damaged: database.as_ref().is_some_and(DatabaseExcerpt::is_damaged),
             open_files: process.and_then(|(pid, _)| open_files(pid)),

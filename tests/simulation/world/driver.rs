@@ -503,8 +503,11 @@ impl HostOperations for Machines {
         })
     }
 
-    async fn report(&self, _: &Job, _: &Observation) -> Option<HostReport> {
-        None
+    /// Only the lives with a slow database have their starts diagnosed.
+    async fn report(&self, start: &Job, _: &Observation) -> Option<HostReport> {
+        self.0.with(|State { world, .. }| {
+            (!world.database_opens_in.is_zero()).then(|| world.report_of(&start.place().host))
+        })
     }
 
     async fn facts(&self, live: &Observation, _: &SettingsBase) -> Option<MemberSites> {

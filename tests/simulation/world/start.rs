@@ -39,7 +39,7 @@ impl World {
         let takes = if std::mem::take(&mut self.starts_slowly) { 6 * SECOND } else { START };
         // Two processes of a member never have the same start time, nor times exactly a second apart.
         self.now += Duration::from_millis(7);
-        let (started_at, ready_at) = (self.now, self.now + takes);
+        let (started_at, ready_at) = (self.now, self.now + takes + self.database_opens_in);
         let (has_served, leader, stands_since) = (false, None, None);
         self.host(number).process = Some(Process {
             minor,

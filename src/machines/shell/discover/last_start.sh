@@ -2,7 +2,8 @@
 
 # Go may print the stacks of all its threads after the line that matters.
 LINES_READ=3000
-LINES_SENT=300
+# A member that rejects four peers logs 100 lines a second, and names those peers only every 5 s.
+LINES_SENT=600
 
 # The end of a log on standard input, without stack traces and the usage of etcd.
 messages() {

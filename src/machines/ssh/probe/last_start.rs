@@ -7,7 +7,7 @@ use tokio::time::sleep;
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::config::{SettingName, StoredSettings};
-use crate::evidence::etcd_log::{EtcdLog, RejectedCallers};
+use crate::evidence::etcd_log::{EtcdLog, FailedHandshakes, RejectedCallers};
 use crate::evidence::hosts::{
     DataState, EtcdProcessState, HostFacts, LastStart, OpenFiles, Supervisor,
 };
@@ -188,6 +188,9 @@ impl ProbeSession<'_> {
             log,
             previous_error: None,
             callers,
+            failed_handshakes: runs_at
+                .map(|now| FailedHandshakes::read(&sources, now, zone))
+                .unwrap_or_default(),
             is_database_damaged: is_damaged(answers.to(&LastStartQuestion::Database)),
             open_files: (number(process, "files").zip(number(process, "limit")))
                 .map(|(open, limit)| OpenFiles { open, limit }),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use etcdplan::finding::Finding;
-use etcdplan::internal::{HostEvidence, MemberSites};
+use etcdplan::internal::{HostEvidence, HostReport, MemberSites};
 use etcdplan::observation::{LiveMember, Observation};
 use etcdplan::topology::{MemberSpec, Topology};
 use serde_json::{Value, json};
@@ -25,6 +25,14 @@ impl World {
 
     pub fn facts_of_all(&mut self, topology: &Topology, live: Option<&Observation>) -> MemberSites {
         serde_json::from_value(self.reports(topology, live).into()).unwrap()
+    }
+
+    /// The report that a run gets about a host on which it has started a member.
+    pub fn report_of(&self, address: &str) -> HostReport {
+        let host = &self.hosts[&host_number(address)];
+        let facts = self.all_facts(host, address);
+        let report = json!({ "host": address, "entry": null, "memberID": null, "facts": facts, "lastStart": host.last_start() });
+        serde_json::from_value(report).unwrap()
     }
 
     /// One report for each entry, and one for each member that has no entry on its host.
