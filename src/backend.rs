@@ -224,7 +224,7 @@ pub trait Etcd: Clock + Sized {
 
     /// Returns how a URL turns this client away. `None`: it answers or is silent, or this client cannot tell.
     fn rejection_at(&self, _url: &Url) -> impl Future<Output = Option<EndpointRejection>> {
-        async { None }
+        std::future::ready(None)
     }
 
     /// Whether the cluster lists this member as a learner now. Unlike an observation, this does not wait for that member.

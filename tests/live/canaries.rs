@@ -45,7 +45,7 @@ fn rejected_writes_stop_each_retry_but_not_the_revert() {
             assert!(told.contains("E0457") && told.contains("request is too large"), "{told}");
             assert!(told.contains("Stopped after 1 of 4 steps"), "{told}");
         }
-        assert_eq!(rejecting(&desk, "--defragment").len(), 1);
+        assert_eq!(rejecting(&desk, "--defragment all").len(), 1);
         assert_eq!(rejecting(&desk, "").len(), 0);
         assert_eq!(restarted(&desk, &before), 1);
     }

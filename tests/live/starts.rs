@@ -58,7 +58,8 @@ fn a_url_without_a_listener_ends_the_wait() {
             let elsewhere = member[urls][0].as_str().unwrap().replace(":23", ":24");
             member["host"][field] = vec![elsewhere].into();
         });
-        let told = desk.run("apply -f sandbox/next.yaml --yes --restart infra1", 5);
+        let told =
+            desk.run("apply -f sandbox/next.yaml --yes --restart infra1 --step-timeout 10m", 5);
         for words in ["W0522", "the likely cause", "E0520", "Changed: infra1."] {
             assert!(told.contains(words), "no `{words}` in:\n{told}");
         }
@@ -82,6 +83,6 @@ fn a_member_that_takes_two_minutes_to_open_its_database_succeeds() {
         file["driver"]["process"]["etcd"] = wrapper.to_str().unwrap().into();
     });
 
-    let told = desk.run("apply -f sandbox/slow.yaml --yes --restart infra1", 0);
+    let told = desk.run("apply -f sandbox/slow.yaml --yes --restart infra1 --step-timeout 10m", 0);
     assert!(!told.contains("likely cause"), "{told}");
 }

@@ -10,6 +10,7 @@ use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
+use crate::cluster::member::Health;
 use crate::diagnosis::outage::{EndpointRejections, MemberFault, RunningStart};
 use crate::evidence::etcd_log::FailedHandshakes;
 use crate::evidence::hosts::HostReport;
@@ -48,7 +49,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Returns an error if the member that was started last is certain not to serve. Until then, shows the likely cause.
     pub(super) async fn detect_dead_end(&mut self) -> Option<Finding> {
         let start = self.history.last_start.as_ref().filter(|start| start.is_awaited())?;
-        if self.now() < start.dead_end.next_probe {
+        let health = self.started_member()?.health;
+        if health == Health::Healthy || self.now() < start.dead_end.next_probe {
             return None;
         }
 
@@ -69,7 +71,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 Some(failure)
             }
             suspected => {
-                let likely = suspected.or(guess.filter(|fault| fault.runs))?;
+                // A learner that is catching up needs no explanation.
+                let guess = guess.filter(|fault| fault.runs && health != Health::Behind);
+                let likely = suspected.or(guess)?;
                 if likely.cause != FailureCause::Unknown
                     && search.shown.replace(likely.cause) != Some(likely.cause)
                 {
