@@ -242,7 +242,8 @@ fn unplanned_upgrade(start: &StartContext<'_>, installed: Version) -> Option<Fin
 }
 
 fn needs_install(start: &StartContext<'_>, problem: &str, version: Version) -> Finding {
-    let refusal = start.refusal(problem).help(format!("install etcd {version} there"));
+    let refusal =
+        start.refusal(problem).help(format!("install etcd {version} on `{}`", start.host()));
     if start.job.is_new() || start.values.contains_key(&SettingName::IMAGE) {
         return refusal;
     }

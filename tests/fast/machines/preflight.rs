@@ -118,7 +118,7 @@ fn what_would_go_wrong_is_told_before_anything_is_changed() {
     E0512: `10.0.0.2`: no systemd unit runs etcd
       help: install it
     E0512: `10.0.0.2`: etcd 3.5.16 is installed, but 3.5.30 is needed
-      help: install etcd 3.5.30 there
+      help: install etcd 3.5.30 on `10.0.0.2`
     E0512: `10.0.0.2`: 97 MiB are free, 195 are needed
       help: free up space for etcd's data, or mount a larger disk
     E0512: `10.0.0.2`: members cannot reach each other at `10.0.0.1:2380`: timed out
