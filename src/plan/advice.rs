@@ -179,7 +179,13 @@ impl HintChecker<'_> {
             hint.order == HintOrder::Independent && *command == HintSubcommand::Recover.into();
         if self.is_refused && is_plain_recovery && new.len() > 1 {
             // In one list, the remedies of several refusals would not show which member each is for.
-            return add_once(&mut finding.help, hint.unchecked());
+            add_once(&mut finding.help, hint.clone().unchecked());
+            if let Some((for_all, depth)) =
+                self.without_lost_members(command, &new).zip(depth.checked_sub(1))
+            {
+                self.add_checked(finding, for_all, &[shown, &new].concat(), depth);
+            }
+            return;
         }
 
         if new.is_empty() {
@@ -242,7 +248,12 @@ impl HintChecker<'_> {
         }
 
         if !leads_on {
-            add_once(&mut finding.help, hint.next().planned());
+            // A plan without steps has not reached the later checks.
+            let again = hint.next();
+            add_once(
+                &mut finding.help,
+                if plan.steps.is_empty() { again.unchecked() } else { again.planned() },
+            );
         }
     }
 
