@@ -21,7 +21,8 @@ impl Life {
             Command::Apply(flags) | Command::Plan(flags) => {
                 self.site.refreshes() && !flags.has(Switch::NoRefresh)
             }
-            Command::Recover(_) | Command::Doctor => true,
+            Command::Recover(_) => self.site.refreshes(),
+            Command::Doctor => true,
             Command::ApplySaved(_) | Command::Backup | Command::Status | Command::Help => false,
         };
         if !self.judges_advice || !has_host_facts || output.has_acted || self.judge.breach.is_some()

@@ -538,7 +538,7 @@ impl HostOperations for Machines {
                 Err(failure) => {
                     all.failures.insert(entry.name.clone(), failure);
                     // The hosts of these lives are read as over ssh.
-                    if self.0.with(|state| state.world.was_meddled_with) {
+                    if self.0.with(|state| state.world.was_meddled_with || state.site.refreshes()) {
                         all.add_unreachable(entry.name.clone());
                     }
                 }
