@@ -65,6 +65,17 @@ fn a_url_without_a_listener_ends_the_wait() {
         }
         desk.run("apply -f sandbox/topology.yaml --yes --restart infra1", 0);
     }
+
+    // The member still answers at its old URL.
+    desk.edit("topology.yaml", "next.yaml", |file| {
+        let member = &mut file["members"][1];
+        let old = member["clientURLs"][0].as_str().unwrap().to_owned();
+        member["clientURLs"] = vec![old.replace(":23", ":24")].into();
+        member["host"]["listenClientURLs"] = vec![old].into();
+    });
+    let told = desk.run("apply -f sandbox/next.yaml --yes", 5);
+    assert!(told.contains("E0520"), "{told}");
+    desk.run("apply -f sandbox/topology.yaml --yes", 0);
 }
 
 /// etcd opens its listeners, and is then silent until it gets the lock on its database.

@@ -1,6 +1,7 @@
 //! Ends the wait for a started member whose process runs, but will never serve. `diagnosis/outage/dead_end.rs` says
 //! what counts as evidence.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::apply::crashes::with_remedies;
@@ -11,6 +12,7 @@ use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::cluster::member::Health;
+use crate::cluster::observation::LiveMember;
 use crate::diagnosis::outage::{EndpointRejections, MemberFault, RunningStart};
 use crate::evidence::etcd_log::FailedHandshakes;
 use crate::evidence::hosts::HostReport;
@@ -27,21 +29,25 @@ const PATIENCE_SECONDS: u8 = FailedHandshakes::CURRENT_SECONDS + 5;
 #[derive(Debug)]
 pub(super) struct DeadEndSearch {
     next_probe: Duration,
-    /// When the first evidence was found.
-    suspected_since: Option<Duration>,
+    /// When the evidence was first found, and when last.
+    suspected: Option<RangeInclusive<Duration>>,
     /// The likely cause that the operator was last told.
     shown: Option<FailureCause>,
 }
 
 impl DeadEndSearch {
     pub(super) fn new(now: Duration) -> Self {
-        Self { next_probe: now + INTERVAL, suspected_since: None, shown: None }
+        Self { next_probe: now + INTERVAL, suspected: None, shown: None }
     }
 
     /// Notes that a probe has found evidence, and returns whether the evidence has lasted long enough.
     fn is_confirmed_at(&mut self, now: Duration) -> bool {
-        let since = *self.suspected_since.get_or_insert(now);
-        now >= since + Duration::from_secs(PATIENCE_SECONDS.into())
+        let patience = Duration::from_secs(PATIENCE_SECONDS.into());
+        // Sightings that are far apart may be of two passing faults.
+        let earlier = self.suspected.take().filter(|seen| now <= *seen.end() + 2 * patience);
+        let since = earlier.map_or(now, |seen| *seen.start());
+        self.suspected = Some(since..=now);
+        now >= since + patience
     }
 }
 
@@ -56,8 +62,11 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         let job = start.job.clone();
         let report = self.backend.hosts().report(&job, &self.progress.last_observation).await;
+        let member = self.started_member()?;
         let (dead_end, guess) = match &report {
-            Some(report) => (self.dead_end_in(&job, report).await, self.fault_in(&job, report)),
+            Some(report) => {
+                (self.dead_end_in(&job, member, report).await, self.fault_in(&job, report))
+            }
             None => (None, None),
         };
 
@@ -66,7 +75,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         search.next_probe = now + INTERVAL;
         match dead_end {
             Some(fault) if search.is_confirmed_at(now) => {
-                let failure = self.dead_end_error(fault, &job);
+                let failure = with_remedies(
+                    cannot_serve(fault, &job),
+                    &job.member,
+                    self.plan,
+                    &self.progress.last_observation,
+                );
                 self.history.last_start.as_mut()?.failure = Some(failure.clone());
                 Some(failure)
             }
@@ -88,12 +102,33 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
     }
 
+    /// Returns an error if nothing listens at a healthy member's new client URLs. It still answers at its old ones, so
+    /// no other check would notice.
+    pub(super) async fn find_unserved_client_urls(&self, member: &LiveMember) -> Option<Finding> {
+        let is_new = self.plan.base.member(member.id)?.client_urls != member.client_urls;
+        if !is_new || member.client_urls.contains(member.endpoint.as_ref()?) {
+            return None;
+        }
+
+        let live = &self.progress.last_observation;
+        let job = Job::start_of(self.plan, None, member, live);
+        let report = self.backend.hosts().report(&job, live).await?;
+        let at_new_urls = LiveMember { endpoint: None, ..member.clone() };
+        let fault = self.dead_end_in(&job, &at_new_urls, &report).await?;
+        (fault.cause == FailureCause::Address).then(|| cannot_serve(fault, &job))
+    }
+
     /// Tries the URLs of a started member, and judges the answers together with its host's report.
-    async fn dead_end_in(&self, job: &Job, report: &HostReport) -> Option<MemberFault> {
+    async fn dead_end_in(
+        &self,
+        job: &Job,
+        member: &LiveMember,
+        report: &HostReport,
+    ) -> Option<MemberFault> {
         let start = RunningStart {
             topology: &self.plan.topology,
             entry: job.entry.as_ref()?,
-            member: self.started_member()?,
+            member,
             live: &self.progress.last_observation,
             facts: report.site.facts().ok()?,
             last_start: report.last_start.as_ref()?,
@@ -110,12 +145,13 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
         start.dead_end(&rejections)
     }
+}
 
-    fn dead_end_error(&self, fault: MemberFault, job: &Job) -> Finding {
-        let headline = fault.headline(std::slice::from_ref(&job.member));
-        let mut failure = Code::StartedButCannotServe.error(headline).details(fault.evidence);
-        failure.help = fault.repairs;
-        with_remedies(failure, &job.member, self.plan, &self.progress.last_observation)
+fn cannot_serve(fault: MemberFault, job: &Job) -> Finding {
+    let headline = fault.headline(std::slice::from_ref(&job.member));
+    Finding {
+        help: fault.repairs,
+        ..Code::StartedButCannotServe.error(headline).details(fault.evidence)
     }
 }
 
@@ -127,7 +163,7 @@ mod tests {
     fn evidence_must_outlast_the_log_of_the_old_process() {
         let mut search = DeadEndSearch::new(Duration::ZERO);
         let confirmed =
-            [100, 110, 115].map(|time| search.is_confirmed_at(Duration::from_secs(time)));
-        assert_eq!(confirmed, [false, false, true]);
+            [10, 100, 110, 115].map(|time| search.is_confirmed_at(Duration::from_secs(time)));
+        assert_eq!(confirmed, [false, false, false, true]);
     }
 }

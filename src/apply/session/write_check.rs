@@ -36,6 +36,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         member: &LiveMember,
         state: WriteCheck,
     ) -> Result<(), Finding> {
+        if state == WriteCheck::Due
+            && let Some(unserved) = Box::pin(self.find_unserved_client_urls(member)).await
+        {
+            return Err(self.fail_member(member, unserved));
+        }
+
         let since = if let WriteCheck::Failing { since } = state { since } else { self.now() };
         let state = match self.write_through(member).await {
             Ok(()) => WriteCheck::Done,

@@ -120,10 +120,14 @@ impl RunningStart<'_> {
             format!("it does not listen at `{url}`, and {effect}").into(),
             format!("`{}` is `{}`", traffic.setting(), self.listeners(traffic)).into(),
         ];
-        Some(
-            MemberFault::new(FailureCause::Address, evidence)
-                .repaired_by(traffic.add_listener(url)),
-        )
+        let fault = MemberFault::new(FailureCause::Address, evidence)
+            .repaired_by(traffic.add_listener(url));
+        if self.live.members.len() > 1 {
+            return Some(fault);
+        }
+        Some(fault.repaired_by(
+            "no other member can answer, so add `--allow-outage` to the next apply, and `--endpoints` with a URL at which it listens",
+        ))
     }
 
     fn urls(&self, traffic: Traffic) -> Urls {
@@ -176,8 +180,12 @@ mod tests {
                 is_supervised: true,
                 has_deleted_database: false,
             };
+            let mut topology: Topology = "m1 m2 m3".parse().unwrap();
+            let MemberSpec { host, peer_urls, client_urls, .. } = &mut topology.members[2];
+            (host.listen_peer_urls, host.listen_client_urls) =
+                (peer_urls.clone(), client_urls.clone());
             Self {
-                topology: "m1 m2 m3".parse().unwrap(),
+                topology,
                 live,
                 facts: HostFacts { process: Some(process), ..HostFacts::default() },
                 last_start: LastStart { state: EtcdProcessState::Running, ..LastStart::default() },
