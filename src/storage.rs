@@ -174,7 +174,7 @@ impl SnapAndWalDirs {
             && backup_contents::state(database).unknown_version().is_some()
         {
             return Ok(Some(unjudged(
-                Disk { member, cluster, state, ..Disk::default() },
+                &Disk { member, cluster, state, ..Disk::default() },
                 wal,
                 database,
             )));
@@ -311,11 +311,11 @@ impl SnapAndWalDirs {
 
 /// Describes the data of an unknown etcd version, without looking for flaws. A missing file proves nothing there: etcd
 /// 3.8 writes no `.snap` files. The member list therefore comes from the database.
-fn unjudged(disk: Disk, mut wal: Wal, database: &BoltDatabase) -> Inspection {
+fn unjudged(disk: &Disk, mut wal: Wal, database: &BoltDatabase) -> Inspection {
     wal.log.committed = wal.log.committed.max(database.index()).min(wal.log.last);
     let members = database.members().into_iter().map(|member| (member.id, member)).collect();
     Inspection {
-        disk: Disk { lists: lists(database.index(), members, &wal), log: wal.log, ..disk },
+        disk: Disk { lists: lists(database.index(), members, &wal), log: wal.log, ..*disk },
         revision: Some(backup_contents::revision(database)),
         database: backup_contents::state(database),
         ..Inspection::default()

@@ -195,7 +195,7 @@ pub(in crate::plan) fn check_hosts(plan: &PlanDocument, sites: &MemberSites) -> 
                 Ok(_) => differences
                     .push(format!("{name}: the host has a different original of `{key}`")),
                 Err(WhyLeftAlone::Lost) => {
-                    differences.push(format!("{name}: the host has lost the original of `{key}`"))
+                    differences.push(format!("{name}: the host has lost the original of `{key}`"));
                 }
                 Err(_) => differences.push(format!("{name}: `{key}` was changed on the host")),
             }
