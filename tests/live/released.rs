@@ -94,11 +94,16 @@ fn frozen_keys_are_read() {
     }
 
     // One of the three restarts is done. The sample gets the start times of these members, or all would count as restarted.
+    // It also gets their version, or its steps would be an upgrade that the file has withdrawn.
     let mut record: Value =
         serde_json::from_str(&put("unfinished-restart")["etcdplan/last-apply"]).unwrap();
     let seen: Value =
         serde_json::from_str(&desk.run("observe -f sandbox/topology.yaml -q", 0)).unwrap();
     record["intent"]["base"]["members"] = seen["members"].clone();
+    let steps = record["intent"]["steps"].as_array_mut().unwrap();
+    for version in steps.iter_mut().filter_map(|step| step.get_mut("version")) {
+        *version = seen["members"][0]["version"].clone();
+    }
     etcdctl(&["put", "etcdplan/last-apply", &record.to_string()]);
     let told = plan();
     assert!(told.contains("[W0420]"), "{told}");
