@@ -162,7 +162,7 @@ impl HintChecker<'_> {
 
         let planned = HintRequest::new(command, self).and_then(|it| Some((self.plan(&it)?, it)));
         let Some((plan, offer)) = planned else {
-            return add_once(&mut finding.help, hint.unchecked());
+            return add_once(&mut finding.help, hint.unchecked_with_flags());
         };
 
         let (known, new): (Vec<_>, Vec<_>) =
@@ -195,17 +195,14 @@ impl HintChecker<'_> {
                 for effect in surprises(&plan, command, &offer) {
                     add_once(&mut finding.details, effect);
                 }
-                let is_assumed = (plan.is_recovery() && self.lacks_disks())
-                    || plan.findings.iter().any(|it| self.is_for_lack_of_evidence(it));
-                add_once(
-                    &mut finding.help,
-                    if is_assumed { hint.unchecked() } else { hint.planned() },
-                );
+                add_once(&mut finding.help, self.marked(hint, &plan));
             }
             return;
         }
 
         let mut leads_on = false;
+        // Setting a host up leaves the plan as it is. After any other remedy, a different plan is checked.
+        let keeps_plan = new.iter().all(|obstacle| obstacle.is(Code::HostNotReady));
         let shown = &[shown, &new].concat();
         let without_lost = self.without_lost_members(command, &new);
         for mut obstacle in new {
@@ -235,10 +232,10 @@ impl HintChecker<'_> {
                         .fold(command.clone(), HintCommand::with);
                     leads_on = true;
                 }
-                match &without_lost {
-                    Some(for_all) if declares_lost => remedy = for_all.clone(),
-                    _ => drop(remedy.conditions.splice(0..0, hint.conditions.first().cloned())),
-                }
+                let remedy = match &without_lost {
+                    Some(for_all) if declares_lost => for_all.clone(),
+                    _ => remedy.under(&hint),
+                };
                 match depth.checked_sub(1) {
                     Some(depth) => self.add_checked(finding, remedy, shown, depth),
                     None if remedy.command().is_some() => {}
@@ -248,12 +245,22 @@ impl HintChecker<'_> {
         }
 
         if !leads_on {
-            // A plan without steps has not reached the later checks.
             let again = hint.next();
-            add_once(
-                &mut finding.help,
-                if plan.steps.is_empty() { again.unchecked() } else { again.planned() },
-            );
+            let again =
+                if keeps_plan { self.marked(again, &plan) } else { again.unchecked_with_flags() };
+            add_once(&mut finding.help, again);
+        }
+    }
+
+    /// Marks a hint as planned if the `plan` of its command has been through every check, and otherwise as unchecked.
+    fn marked(self, hint: Hint, plan: &PlanDocument) -> Hint {
+        // A plan that is refused without steps has not reached the later checks.
+        let stops_early = !plan.applyable && plan.steps.is_empty();
+        let lacks_evidence = plan.findings.iter().any(|it| self.is_for_lack_of_evidence(it));
+        if stops_early || lacks_evidence || self.lacks_hosts_of(plan) {
+            hint.unchecked_with_flags()
+        } else {
+            hint.planned()
         }
     }
 
@@ -327,9 +334,19 @@ impl HintChecker<'_> {
         !self.file.members.is_empty() && self.file.members.iter().all(has_it)
     }
 
-    fn lacks_disks(self) -> bool {
-        self.recording.evidence.hosts.is_none()
-            && self.recording.evidence.remains.survey.disks.is_empty()
+    /// Whether the command of this plan will read disks or hosts that have not been read. A refused `recover` has read
+    /// the disks, but has not checked the hosts.
+    fn lacks_hosts_of(self, plan: &PlanDocument) -> bool {
+        let evidence = &self.recording.evidence;
+        if evidence.hosts.is_some() {
+            return false;
+        }
+
+        let probes = self.file.driver.capabilities().probes_hosts;
+        if plan.is_recovery() {
+            return probes || evidence.remains.survey.disks.is_empty();
+        }
+        probes && matches!(self.request.task, PlanTask::Recover { .. })
     }
 
     /// Whether a refusal may be gone once the command has gathered its own evidence.

@@ -110,6 +110,19 @@ impl HintCommand {
         self.planner() == Some(HintSubcommand::Plan) && !self.flags.iter().any(is_upkeep)
     }
 
+    /// Whether the flags describe a plan, and leave no name or path for the operator to fill in.
+    pub(super) fn is_complete(&self) -> bool {
+        self.flags.iter().all(|flag| match flag {
+            HintFlag::Restart(members)
+            | HintFlag::Reboot(members)
+            | HintFlag::Replace(members)
+            | HintFlag::DefragmentMembers(members)
+            | HintFlag::Lost(members) => !matches!(members, HintMembers::Placeholder(_)),
+            HintFlag::Trust | HintFlag::Backup(_) | HintFlag::Hosts => false,
+            _ => true,
+        })
+    }
+
     /// Returns the command without the file, as in `apply --replace m3`.
     pub(crate) fn title(&self) -> String {
         self.after(self.verb.map(|verb| verb.to_string()))

@@ -150,6 +150,22 @@ impl Hint {
         self
     }
 
+    /// Like [`Self::unchecked`], but also marks bare flags that can be pasted as they are.
+    pub(crate) fn unchecked_with_flags(mut self) -> Self {
+        if self.command().is_some_and(|it| it.verb.is_none() && it.is_complete()) {
+            self.check = HintCheckStatus::Unchecked;
+        }
+        self.unchecked()
+    }
+
+    /// Puts the first condition of the hint that this one clears the way for before its own, unless that repeats it.
+    pub(crate) fn under(mut self, outer: &Self) -> Self {
+        let is_new = |first: &&String| self.conditions.iter().all(|own| !own.starts_with(*first));
+        let first = outer.conditions.first().filter(is_new).cloned();
+        self.conditions.splice(0..0, first);
+        self
+    }
+
     /// Turns flags into a whole command, unless the command that has just run `accepts` them.
     pub(crate) fn fitted(mut self, accepts: impl FnOnce(&HintCommand) -> bool) -> Self {
         if let HintStep::Run(command @ HintCommand { verb: None, .. }) = &mut self.step
