@@ -63,7 +63,7 @@ impl Life {
                 remedies(finding, true).into_iter().take_while(|it| !is_alternative(it));
             for remedy in first_way.filter(|it| !has_condition(it)) {
                 let steps = later.read_remedy(finding, &remedy, &Command::Status);
-                let last = steps.iter().flatten().last().filter(|it| it.command != Command::Status);
+                let last = steps.iter().flatten().last().filter(|it| applies_members(&it.command));
                 member_lists.extend(last.map(|step| {
                     let members = step.file.members.iter();
                     members.map(|entry| (entry.number, entry.host)).collect::<BTreeSet<_>>()
@@ -187,4 +187,14 @@ fn is_alternative(remedy: &[&str]) -> bool {
 
 fn has_condition(remedy: &[&str]) -> bool {
     remedy.first().is_some_and(|first| first.starts_with("if ") || first.starts_with("only if "))
+}
+
+/// Upkeep leaves the members as they are, whatever the file says.
+fn applies_members(command: &Command) -> bool {
+    match command {
+        Command::Apply(flags) | Command::Plan(flags) => {
+            !flags.has(Switch::FreeSpace) && flags.defragment.is_empty()
+        }
+        _ => *command != Command::Status,
+    }
 }
