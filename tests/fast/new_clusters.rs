@@ -157,6 +157,12 @@ fn a_finished_restore_does_not_act_in_a_later_outage() {
     for state in [DiskState::Runs, DiskState::Stopped] {
         assert!(check(state, Some("m1")).unwrap_err().contains("`m1` no longer has"));
     }
+
+    let new_id = format!("`cluster.id` in the file is `{}`, and plan", plan.goal().id);
+    for lost_disk in [None, Some("m1")] {
+        let told = check(DiskState::Stopped, lost_disk).unwrap_err();
+        assert!(told.contains(&new_id), "{told}");
+    }
 }
 
 #[test]

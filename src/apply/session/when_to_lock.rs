@@ -201,7 +201,11 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             && let Some(overtaken) = now.apply_since(&self.plan.base, &self.plan.plan_id)
         {
             let has_recovered = self.plan.has_recovered(&self.plan.observed(&now));
-            return Err(if has_recovered { after_recovery(overtaken) } else { overtaken });
+            return Err(if has_recovered {
+                after_recovery(self.plan, overtaken)
+            } else {
+                overtaken
+            });
         }
         Ok(())
     }

@@ -33,6 +33,7 @@ pub(crate) fn position_from(
         // A new run has done no step yet, and its first stage is the lost cluster.
         let planned = plan.stages.get(done).filter(|stage| stage.id == cluster.id);
         return Err(after_recovery(
+            plan,
             stale.details(differences(planned.unwrap_or(plan.goal()), cluster)),
         ));
     }

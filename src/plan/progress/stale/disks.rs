@@ -14,6 +14,7 @@ use crate::evidence::default_ids::{CLEAR_THE_HOST, is_unconfigured, obstruction}
 use crate::plan::document::PlanDocument;
 
 const REPEATING_LOSES_WRITES: &str = "do not repeat the recovery: that would lose all writes since";
+const PLAN_THE_REST: &str = "plan what the recovered cluster still needs";
 
 /// Refuses a recovery if the disks have changed since it was planned: for example, a disk has reappeared, or is ahead
 /// of the disk that the plan recovers from.
@@ -116,7 +117,7 @@ fn check_restored_cluster(
         let evidence = format!(
             "`{name}` no longer has the data of the restored cluster, but other members do"
         );
-        return Err(after_recovery(stale.detail(evidence)));
+        return Err(after_recovery(plan, stale.detail(evidence)));
     }
 
     // With a second voter, the start of the first member no longer brings a quorum.
@@ -129,7 +130,7 @@ fn check_restored_cluster(
         return Err(stale
             .detail("the restored cluster has gained voters since then, and none of its members is running now")
             .detail(REPEATING_LOSES_WRITES)
-            .help(Hint::new("plan the start of its members").run(start).unchecked()));
+            .help(with_new_id(plan, "plan the start of its members").run(start).unchecked()));
     }
     Ok(())
 }
@@ -141,9 +142,28 @@ pub(crate) fn plan_again(message: &str) -> Finding {
 
 /// Replaces the hints of a stale plan whose recovery has already created its cluster. "Plan again" would go back to
 /// the old backup or disk.
-pub(crate) fn after_recovery(stale: Finding) -> Finding {
-    let next = Hint::new("plan what the recovered cluster still needs").run(HintSubcommand::Plan);
-    Finding { help: vec![next.unchecked().into()], ..stale }.detail(REPEATING_LOSES_WRITES)
+pub(crate) fn after_recovery(plan: &PlanDocument, stale: Finding) -> Finding {
+    instead_of_recovery(stale, with_new_id(plan, PLAN_THE_REST))
+}
+
+/// The same for a finished recovery whose cluster was not found, so that its id may be the wrong one for the file.
+pub(crate) fn after_replaced_recovery(stale: Finding) -> Finding {
+    instead_of_recovery(stale, Hint::new(PLAN_THE_REST))
+}
+
+fn instead_of_recovery(stale: Finding, next: Hint) -> Finding {
+    let next = next.run(HintSubcommand::Plan).unchecked();
+    Finding { help: vec![next.into()], ..stale }.detail(REPEATING_LOSES_WRITES)
+}
+
+/// Builds the hint for the `next` step after a recovery. A file with the id of the lost cluster would be refused, and a
+/// plan does not show which id the file has now.
+fn with_new_id(plan: &PlanDocument, next: &str) -> Hint {
+    let id = plan.goal().id;
+    if id == plan.base.cluster_id {
+        return Hint::new(next);
+    }
+    Hint::new(format!("make sure that `cluster.id` in the file is `{id}`, and {next}"))
 }
 
 /// The refusal for a cluster that is neither the lost one nor the one that this plan restores. Clients may already be

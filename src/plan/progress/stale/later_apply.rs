@@ -7,7 +7,7 @@ use crate::cluster::op::Op;
 use crate::plan::Step;
 use crate::plan::progress::Progress;
 use crate::plan::progress::done::restarts::RestartTracker;
-use crate::plan::progress::stale::disks::after_recovery;
+use crate::plan::progress::stale::disks::{after_recovery, after_replaced_recovery};
 use crate::plan::purpose::PlanPurpose;
 
 impl Progress<'_> {
@@ -55,8 +55,10 @@ impl Progress<'_> {
 
         let has_finished_recovery =
             self.finished_at.is_some() && plan.has_step(Op::replaces_cluster);
-        Err(if has_finished_recovery || plan.has_recovered(&cluster) {
-            after_recovery(stale)
+        Err(if plan.has_recovered(&cluster) {
+            after_recovery(plan, stale)
+        } else if has_finished_recovery {
+            after_replaced_recovery(stale)
         } else {
             stale
         })
