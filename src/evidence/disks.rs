@@ -8,7 +8,7 @@ use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::survey::{Disk, DiskState};
-use crate::evidence::hosts::{ApiServer, ListedMount};
+use crate::evidence::hosts::{ApiServer, ListedMount, Supervisor};
 use crate::evidence::originals::HostSettings;
 use crate::evidence::v2::{Inspection, V2Keys};
 use crate::topology::Topology;
@@ -32,6 +32,8 @@ pub(crate) struct HostStates {
     pub unreadable: BTreeSet<Name>,
     /// The members whose etcd a unit, a kubelet or a container engine may start at any moment.
     pub supervised: BTreeSet<Name>,
+    /// What runs etcd on each host that was probed, whether or not it is enabled.
+    pub supervisors: BTreeMap<Name, Supervisor>,
     /// The members whose etcd runs, but cannot work with its listed peers, as when its host can connect to none of
     /// them.
     pub cut_off: BTreeSet<Name>,
@@ -53,6 +55,40 @@ pub(crate) struct HostStates {
     pub api_servers: BTreeMap<Name, ApiServer>,
     /// The members whose hosts can run no static pod before `kubeadm join`.
     pub awaiting_kubeadm: BTreeSet<Name>,
+}
+
+impl HostStates {
+    /// Adds the states of other hosts. Every field is named, so that a new one cannot be forgotten.
+    pub(crate) fn merge(&mut self, other: Self) {
+        let Self {
+            unreachable,
+            unreadable,
+            supervised,
+            supervisors,
+            cut_off,
+            crashing,
+            unmounted,
+            quotas,
+            settings,
+            rename_hints,
+            installed,
+            api_servers,
+            awaiting_kubeadm,
+        } = other;
+        self.unreachable.extend(unreachable);
+        self.unreadable.extend(unreadable);
+        self.supervised.extend(supervised);
+        self.supervisors.extend(supervisors);
+        self.cut_off.extend(cut_off);
+        self.crashing.extend(crashing);
+        self.unmounted.extend(unmounted);
+        self.quotas.extend(quotas);
+        self.settings.extend(settings);
+        self.rename_hints.extend(rename_hints);
+        self.installed.extend(installed);
+        self.api_servers.extend(api_servers);
+        self.awaiting_kubeadm.extend(awaiting_kubeadm);
+    }
 }
 
 impl DiskInspections {

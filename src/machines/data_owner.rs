@@ -37,18 +37,7 @@ pub(super) fn collect(
 ) -> DiskInspections {
     let mut all = DiskInspections::default();
     for (name, inspected, states) in results {
-        all.hosts.unreachable.extend(states.unreachable);
-        all.hosts.unreadable.extend(states.unreadable);
-        all.hosts.supervised.extend(states.supervised);
-        all.hosts.cut_off.extend(states.cut_off);
-        all.hosts.settings.extend(states.settings);
-        all.hosts.crashing.extend(states.crashing);
-        all.hosts.installed.extend(states.installed);
-        all.hosts.rename_hints.extend(states.rename_hints);
-        all.hosts.quotas.extend(states.quotas);
-        all.hosts.api_servers.extend(states.api_servers);
-        all.hosts.awaiting_kubeadm.extend(states.awaiting_kubeadm);
-
+        all.hosts.merge(states);
         match inspected {
             Ok(InspectedData::NotPossible) => {}
             Ok(InspectedData::Empty) => drop(all.inspections.insert(name, None)),

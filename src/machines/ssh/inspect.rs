@@ -36,6 +36,7 @@ impl SshDriver {
 
         states.crashing.extend(probed.facts.may_crash_again().then(name));
         states.supervised.extend(probed.is_supervised().then(name));
+        states.supervisors.insert(name(), probed.facts.supervisor.clone());
         states.settings.extend(probed.facts.host_settings().map(|settings| (name(), settings)));
         let unmounted = probed.facts.boot.mounts.iter().find(|mount| mount.awaits_mount());
         states.unmounted.extend(unmounted.map(|mount| (name(), mount.clone())));

@@ -2,13 +2,13 @@
 
 use super::fixture::Bed;
 use crate::cluster::member::Health;
-use crate::evidence::hosts::{ApiServer, EtcdTool, EtcdTools};
+use crate::evidence::hosts::{ApiServer, EtcdTool, EtcdTools, ManifestState, Supervisor};
 use crate::evidence::recording::Recording;
 use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::advice::assumed_remains;
 use crate::plan::document::PlanDocument;
 use crate::plan::make::make;
-use crate::plan::request::{PlanRequest, PlanTask};
+use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
 
 /// All members are down.
 fn outage() -> Bed {
@@ -76,4 +76,34 @@ fn a_host_that_is_up_is_not_called_unreachable() {
     assert!(told.contains("`m2` does not join: its host is up"), "{told}");
     assert!(told.contains("no API server is stopped on `10.0.0.3`\n"), "{told}");
     assert!(!told.contains("cannot be reached") && !told.contains("cannot connect"), "{told}");
+}
+
+#[test]
+fn a_missing_manifest_is_not_called_disabled() {
+    let mut bed = outage().with_pods();
+    bed.requests.restart = ["m1", "m2", "m3"].map(Into::into).into();
+    let Supervisor::Kubelet(pod) = bed.host(2).supervisor.clone() else { panic!() };
+    let with_manifest = |state| {
+        let mut pod = pod.clone();
+        pod.state = state;
+        Supervisor::Kubelet(pod)
+    };
+
+    for (supervisor, words) in [
+        (with_manifest(ManifestState::Absent), "`/pods/etcd.yaml`, the manifest of m2, is missing"),
+        (Supervisor::Unknown, "static pod or container was found for m2"),
+        (with_manifest(ManifestState::Parked), "etcd is disabled on the host of m2"),
+    ] {
+        let mut remains = assumed_remains(&bed.topology, &bed.live, Some(&bed.hosts), &[]);
+        remains.hosts.supervised.remove("m2");
+        remains.hosts.supervisors.insert("m2".into(), supervisor);
+        let mut recording = Recording::default();
+        recording.evidence.remains = remains;
+
+        let asked = ChangeRequest { members: bed.requests.clone(), ..ChangeRequest::default() };
+        let request = PlanRequest { task: PlanTask::Change(asked), ..PlanRequest::default() };
+        let plan = make(&bed.topology, &recording, &request);
+        let told = plan.findings.iter().map(ToString::to_string).collect::<String>();
+        assert!(!plan.applyable && told.contains(words), "{told}");
+    }
 }

@@ -7,12 +7,14 @@ use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::cluster::survey::DiskState;
+use crate::evidence::hosts::{Kubelet, ManifestState, Supervisor};
 use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::diff::{ChangeKind, Requests};
 use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::plan::order::outside_the_graph::one_by_one;
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::plan::recovery::{self, RecoveryMethod, restart};
+use crate::plan::start_obstacles::PUT_MANIFEST_BACK;
 use crate::plan::{Step, assumed_health};
 
 fn recovery_hint() -> Hint {
@@ -148,7 +150,7 @@ fn why_unfit(entry: &RosterEntry<'_>) -> Option<String> {
     Some(format!("{} {why}", entry.name))
 }
 
-/// Refuses a step that stops a member, or starts an etcd that someone has disabled. Only `recover` may do either.
+/// Refuses a step that stops a member, or starts an etcd that someone has disabled or uninstalled.
 fn goes_too_far(step: &Step, roster: &Roster<'_>) -> Option<Finding> {
     let member = &step.action.member;
     if !step.op().starts() {
@@ -158,11 +160,23 @@ fn goes_too_far(step: &Step, roster: &Roster<'_>) -> Option<Finding> {
         );
     }
 
-    let is_disabled = roster.topology.driver.capabilities().probes_hosts
+    let is_unsupervised = roster.topology.driver.capabilities().probes_hosts
         && !roster.hosts.supervised.contains(member);
-    is_disabled.then(|| {
-        Code::RestartCannotRestoreQuorum
+    is_unsupervised.then(|| why_unsupervised(member, roster.hosts.supervisors.get(member)))
+}
+
+/// Says why nothing on its host would start a member.
+fn why_unsupervised(member: &Name, supervisor: Option<&Supervisor>) -> Finding {
+    let code = Code::RestartCannotRestoreQuorum;
+    match supervisor {
+        Some(Supervisor::Kubelet(Kubelet { manifest, state: ManifestState::Absent, .. })) => code
+            .refusal(format!("`{manifest}`, the manifest of {member}, is missing"))
+            .help(PUT_MANIFEST_BACK),
+        Some(Supervisor::Unknown) => code
+            .refusal(format!("no systemd unit, static pod or container was found for {member}"))
+            .help("if its unit or its manifest was moved or deleted, put it back"),
+        _ => code
             .refusal(format!("etcd is disabled on the host of {member}"))
-            .detail("`--destroy`, a move or a recovery may have stopped it on purpose")
-    })
+            .detail("`--destroy`, a move or a recovery may have stopped it on purpose"),
+    }
 }
