@@ -46,6 +46,7 @@ impl Planner<'_> {
         self.add_requirements(&mut draft);
         self.add_notices(&mut draft, earlier);
         self.check_steps_and_hosts(&mut draft, scope.drift);
+        interrupted_move::offer_to_finish(&mut draft.plan, self.recording);
         draft.seal()
     }
 

@@ -3,8 +3,9 @@
 use super::fixture::Bed;
 use crate::cluster::member::Health;
 use crate::evidence::hosts::DataState;
+use crate::evidence::intent::Restarted;
 use crate::plan::make::make;
-use crate::plan::request::PlanRequest;
+use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
 
 /// m3 moves to the fourth host.
 fn bed() -> Bed {
@@ -72,4 +73,37 @@ fn a_dead_member_moves_if_its_data_was_seen_and_the_others_have_a_quorum() {
     assert!(!is_refused(&[3], DataState::Whole));
     assert!(is_refused(&[3], DataState::WithoutDatabase));
     assert!(is_refused(&[2, 3], DataState::Whole));
+}
+
+#[test]
+fn a_reverted_file_leads_to_the_end_of_a_half_done_move() {
+    let intent = bed().plan().intent(Restarted::default());
+    let told = |mut bed: Bed, data: Option<DataState>| {
+        let member = &mut bed.live.members[2];
+        (member.health, member.endpoint, member.connected) = (Health::Dead, None, false);
+        let host = bed.host(3);
+        (host.process, host.data.state) = (None, data.unwrap_or(DataState::Empty));
+        host.data.owner.take_if(|_| data != Some(DataState::Whole));
+
+        let mut recording = bed.recording();
+        recording.evidence.intent = Some(intent.clone());
+        recording.evidence.hosts.take_if(|_| data.is_none());
+        let asked = ChangeRequest { members: bed.requests.clone(), ..ChangeRequest::default() };
+        let request = PlanRequest { task: PlanTask::Change(asked), ..PlanRequest::default() };
+        let plan = make(&bed.topology, &recording, &request);
+        plan.findings.iter().map(|it| it.to_string() + "\n").collect::<String>()
+    };
+
+    let (reverted, finish) = (|| Bed::new("m1 m2 m3"), "finish that move first");
+    for state in [DataState::Empty, DataState::WithoutLog] {
+        for bed in [reverted(), Bed::restart()] {
+            let told = told(bed, Some(state));
+            assert!(told.contains(finish) && !told.contains("--restart m3"), "{told}");
+        }
+    }
+
+    let unread = told(reverted(), None);
+    assert!(unread.contains(finish) && unread.contains("still on its old host"), "{unread}");
+    let unmoved = told(reverted(), Some(DataState::Whole));
+    assert!(!unmoved.contains(finish) && unmoved.contains("start it"), "{unmoved}");
 }

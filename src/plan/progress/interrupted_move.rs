@@ -13,7 +13,7 @@
 //! Without any of these, `diff/move_or_replace.rs` refuses to move a member that is down.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::CONTINUE_THE_MOVE;
+use crate::base::help::{CONTINUE_THE_MOVE, Hint, HintCommand, HintFlag};
 use crate::cluster::action::Action;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
@@ -23,6 +23,8 @@ use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
 use crate::plan::{Plan, assumed_health};
 use crate::topology::Topology;
+
+const FINISH_THE_MOVE: &str = "finish that move first, with its own file and flags";
 
 /// Whether a member's data must be at its new location: its process has published its URLs from there, or
 /// it has the peer URLs that the plan sets only after the move.
@@ -68,6 +70,51 @@ pub(crate) fn offer_to_continue(findings: &mut [Finding], now: &Recording) {
     }
 }
 
+/// Replaces the usual remedies for a dead member if a move has stopped it, and the file no longer has that move. Its
+/// data is not lost, and it cannot start on its old host once the data has left.
+pub(crate) fn offer_to_finish(plan: &mut Plan, now: &Recording) {
+    let Some((member, target)) = stopped_for_move(now) else { return };
+    let Some(name) = &member.name else { return };
+    let old_host = now.evidence.hosts.as_ref().and_then(|hosts| hosts.facts_of_member(member.id));
+    let has_the_move = plan.topology.member(name).is_some_and(|it| it.place().host == target);
+    if has_the_move || old_host.is_some_and(|facts| facts.data.owner.is_some()) {
+        return;
+    }
+
+    let start = old_host.is_none().then(|| {
+        Hint::alternative("if its data is still on its old host")
+            .say("start it")
+            .run(HintFlag::restart(name))
+    });
+    let replace = HintCommand::from(HintFlag::replace(name));
+    let discard = Hint::alternative("to discard the member's data")
+        .say("get a new copy from the leader")
+        .run(replace.clone());
+    let hints: Vec<_> =
+        [Hint::new(FINISH_THE_MOVE)].into_iter().chain(start).chain([discard]).collect();
+
+    for finding in &mut plan.findings {
+        if finding.is_any_of(&[Code::MemberUnhealthy, Code::HostNotReady])
+            && finding.hints().any(|hint| hint.command() == Some(&replace))
+        {
+            let cause = format!("an unfinished apply was moving {name} and its data to `{target}`");
+            finding.details.push(cause.into());
+            finding.help = hints.iter().cloned().map(Into::into).collect();
+        }
+    }
+}
+
+/// The member that is down in the middle of its move, with its new host. Returns `None` without a quorum.
+fn stopped_for_move(now: &Recording) -> Option<(&LiveMember, &str)> {
+    let intent = now.evidence.intent.as_ref().filter(|_| now.live.standing().has_quorum())?;
+    let member = intent.next_member(&now.live).filter(|member| !member.health.may_run())?;
+    let name = before_move(now, member)?.name.as_ref()?;
+    intent.steps.iter().filter(|step| step.member == *name).find_map(|step| {
+        let Op::MoveData { to, .. } = step.op() else { return None };
+        Some((member, to.host.as_str()))
+    })
+}
+
 /// Refuses to move a member whose previous move is unfinished. Such a member has its new peer URLs but is still on its
 /// old host, and another move would look for it on the new one.
 pub(crate) fn check_is_not_moved_twice(plan: &Plan, now: &Recording) -> Option<Finding> {
@@ -82,11 +129,7 @@ pub(crate) fn check_is_not_moved_twice(plan: &Plan, now: &Recording) -> Option<F
     });
 
     let message = format!("{} has not arrived on the host of its last move", moves.next()?);
-    Some(
-        Code::CannotMoveDownMember
-            .refusal(message)
-            .help("finish that move first, with its own file and flags"),
-    )
+    Some(Code::CannotMoveDownMember.refusal(message).help(FINISH_THE_MOVE))
 }
 
 /// The members whose hosts a plan may work on, each at the address where its data is. This includes those that an
