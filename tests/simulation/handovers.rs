@@ -274,3 +274,17 @@ fn a_half_done_replacement_is_not_told_to_keep_both_members() {
         assert!(!told.contains("`members`") && !told.contains("allowEvenVoters"), "{told}");
     }
 }
+
+#[test]
+fn a_remedy_for_a_lost_quorum_does_not_keep_the_member_that_leaves() {
+    let told = |faults: &str| {
+        let begun = "file m1 m2 m4 version=3.6 quota=none\napply --until 1";
+        let findings = lived(&format!("{CLUSTER}\n{begun}\n{faults}")).all_remedies();
+        findings.iter().map(ToString::to_string).collect::<String>()
+    };
+
+    let needed = told("crash 1\ncrash 2");
+    assert!(needed.contains("with its own file, which removes m3"), "{needed}");
+    let lost = told("crash 2\ncrash 3\ndelete-data 3");
+    assert!(lost.contains("leave m3 down") && !lost.contains("--replace"), "{lost}");
+}

@@ -195,6 +195,12 @@ impl ProjectedCluster {
         Some(name)
     }
 
+    /// Returns the entries of the projected topology whose members the `change` removes for good.
+    pub(super) fn entries_removed_by(&self, change: &MemberListChange<'_>) -> Vec<&Name> {
+        let leaving = self.file.members.iter().filter(|entry| change.vacates(&entry.peer_urls));
+        leaving.map(|entry| &entry.name).collect()
+    }
+
     /// Makes the edit of a retirement in the projected topology.
     pub(super) fn after(mut self, retirement: &Retirement<'_>) -> Self {
         self.file.topology =

@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::projected_cluster::ProjectedCluster;
 use super::{DiagnosedHost, MemberFault, OutageContext};
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{HOW_TO_REPORT, Hint, HintFlag};
+use crate::base::help::{HOW_TO_REPORT, Hint, HintFlag, HintOrder};
 use crate::base::text::{Text, listed};
 use crate::cluster::member::{Name, Role};
 use crate::cluster::quorum::Standing;
@@ -110,6 +110,7 @@ impl<'a> RemedyPlanner<'a> {
         let mut all: Vec<_> = self.groups().into_iter().filter_map(incident).collect();
         if !self.outage.is_contested {
             self.move_stops_forward(&mut all);
+            self.add_return_to_unfinished_change(&mut all);
             // The commands were planned for the cluster on the disks.
             if self.outage.file.exists
                 && let Some(id) = self.outage.cluster
@@ -120,6 +121,31 @@ impl<'a> RemedyPlanner<'a> {
             }
         }
         all
+    }
+
+    /// Ends the last remedy with the removal that an apply has left unfinished. Without a quorum, the commands are
+    /// planned for a file that still has that member, because its vote or its data may be needed.
+    fn add_return_to_unfinished_change(&self, incidents: &mut [Incident]) {
+        let kept = self.projected.entries_removed_by(&self.outage.recorded_change());
+        let last = incidents
+            .iter_mut()
+            .rfind(|it| it.remedy != IncidentRemedy::StayDown && !it.finding.help.is_empty());
+        let Some(last) = last.filter(|_| !kept.is_empty() && !self.outage.has_quorum()) else {
+            return;
+        };
+
+        let hint = Hint::when("once the cluster is back").say(format!(
+            "continue the unfinished apply with its own file, which removes {}",
+            listed(kept)
+        ));
+        let help = &mut last.finding.help;
+        let steps = help.iter().take_while(|it| it.hint().order != HintOrder::Alternative).count();
+        help.insert(steps, hint.next().into());
+    }
+
+    /// Whether an unfinished apply removes this host's member.
+    fn is_leaving(&self, place: &DiagnosedHost<'_>) -> bool {
+        self.outage.leaves(place, &self.outage.recorded_change())
     }
 
     /// Warns that a restore or a destroy that is still running may have stopped the members. Without a quorum, the
@@ -255,6 +281,7 @@ impl<'a> RemedyPlanner<'a> {
             _ if self.way_back == QuorumRemedy::Recovery => IncidentRemedy::Recover,
             _ if can_come_back(place, fault) => IncidentRemedy::Start,
             FailureCause::OtherAddress => IncidentRemedy::Repair,
+            _ if self.is_leaving(place) => IncidentRemedy::StayDown,
             _ if place.member.is_none() || place.is_unstarted() => IncidentRemedy::Join,
             _ => IncidentRemedy::Replace,
         }

@@ -11,8 +11,12 @@ impl<'a> OutageContext<'a> {
     /// Returns the change of members that an apply has left unfinished. It is empty without a quorum, because any
     /// member may then be needed to regain it.
     pub(super) fn unfinished_change(&self) -> MemberListChange<'a> {
-        let intent = self.file.evidence.intent.as_ref().filter(|_| self.has_quorum());
-        intent.map(Intent::member_list_change).unwrap_or_default()
+        if self.has_quorum() { self.recorded_change() } else { MemberListChange::default() }
+    }
+
+    /// Returns the same change with or without a quorum. It is empty if no member answers.
+    pub(super) fn recorded_change(&self) -> MemberListChange<'a> {
+        self.file.evidence.intent.as_ref().map(Intent::member_list_change).unwrap_or_default()
     }
 
     /// Groups the faults into incidents. Those of members that an unfinished apply adds or removes come last, and get
@@ -44,7 +48,7 @@ impl<'a> OutageContext<'a> {
     }
 
     /// Whether the change removes this host's member, or has removed it.
-    fn leaves(&self, place: &DiagnosedHost<'_>, change: &MemberListChange<'_>) -> bool {
+    pub(super) fn leaves(&self, place: &DiagnosedHost<'_>, change: &MemberListChange<'_>) -> bool {
         if let Some(member) = &place.member {
             return change.removes(member.id);
         }

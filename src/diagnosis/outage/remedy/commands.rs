@@ -56,6 +56,13 @@ impl RemedyPlanner<'_> {
                     Hint::new(format!("correct the member list{once}")).run(HintSubcommand::Apply),
                 );
             }
+            _ if group.iter().all(|(place, _)| self.is_leaving(place)) => {
+                let words = format!(
+                    "leave {them} down: the unfinished apply removes {}",
+                    self::them(group)
+                );
+                then(finding, &later, Hint::new(words));
+            }
             _ if place.probed.is_none() && place.is_unstarted() => {
                 finding.help.push("if that address is right, make its host reachable".into());
                 self.add_removal(
@@ -135,7 +142,7 @@ impl RemedyPlanner<'_> {
             return then(finding, later, Hint::new(format!("{step}, with {BELOW}")));
         }
 
-        let mut all: Vec<_> = self.all.iter().filter(|one| changes(one)).collect();
+        let mut all: Vec<_> = self.all.iter().filter(|one| self.needs_change(one)).collect();
         all.retain(|(it, _)| it.probed.is_some() && it.member.is_some() && !it.is_unstarted());
         // The hints of earlier incidents have already added these entries.
         for (place, _) in &all {
@@ -163,9 +170,14 @@ impl RemedyPlanner<'_> {
         place.entry(self.outage.file.topology).is_some_and(|entry| entry.data == DataPolicy::Copy)
     }
 
+    /// Whether a fault needs a membership change that no unfinished apply makes.
+    fn needs_change(&self, one: &(&DiagnosedHost<'_>, MemberFault)) -> bool {
+        changes(one) && !self.is_leaving(one.0)
+    }
+
     /// Whether no later group needs a membership change.
     fn is_last_change(&self, group: &HostFaultSlice<'_>) -> bool {
-        let last = self.groups().into_iter().flatten().rfind(changes);
+        let last = self.groups().into_iter().flatten().rfind(|one| self.needs_change(one));
         last.is_none_or(|(last, _)| group.iter().any(|(place, _)| place.site == last.site))
     }
 
