@@ -154,9 +154,7 @@ impl HostSource<'_> {
         if self.skips_unlisted
             && let Some(live) = live
         {
-            topology.members.retain(|entry| {
-                live.members.iter().any(|member| entry.peer_urls.shares_host(&member.peer_urls))
-            });
+            topology.members.retain(|entry| has_member_on_host(entry, live));
         }
 
         if topology.driver.kind == DriverKind::Process {
@@ -192,6 +190,11 @@ impl HostSource<'_> {
         known.members.extend(own);
         known
     }
+}
+
+/// Whether the cluster lists a member on the host of this entry.
+pub(super) fn has_member_on_host(entry: &MemberSpec, live: &Observation) -> bool {
+    live.members.iter().any(|member| entry.peer_urls.shares_host(&member.peer_urls))
 }
 
 /// Builds the topology file that `adopt` would write for these members. Returns `None` if that file is invalid.

@@ -91,14 +91,21 @@ pub(super) fn run(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec
 
         let (cluster, live) = (cluster?, status.live.clone());
         if login.hosts {
+            // The remedy for a problem may apply the file, and so depends on all of its hosts.
+            let source = HostSource { skips_unlisted: status.findings.is_empty(), ..source };
             let examined = source.examine(Some(&status.live)).await?;
             let (mut verdict, sites) =
                 (examined.verdict(&status.evidence()), examined.evidence.sites());
 
-            // An unfinished restore has also worked on the hosts of the members that have yet to join.
+            // So does an unfinished apply or restore. A host without a member does not make the cluster unhealthy, so
+            // it is left out of the verdict.
             let may_restore = |it: &HostFacts| it.api_server.is_some() || !it.data.aside.is_empty();
-            let reads_more = sites.0.iter().any(|site| site.facts().is_ok_and(may_restore))
-                && topology.is_some_and(|file| file.members.len() > live.members.len());
+            let may_be_unfinished = status.intent.is_some()
+                || sites.0.iter().any(|site| site.facts().is_ok_and(may_restore));
+            let mut entries = topology.iter().flat_map(|file| &file.members);
+            let reads_more = may_be_unfinished
+                && source.skips_unlisted
+                && entries.any(|entry| !hosts::has_member_on_host(entry, &live));
             let all = HostSource { skips_unlisted: false, ..source };
             let all_sites = if reads_more {
                 Box::pin(all.examine(Some(&live))).await?.evidence.sites()
