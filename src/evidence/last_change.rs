@@ -43,6 +43,11 @@ pub struct RecordedFailure {
 }
 
 impl RecordedFailure {
+    /// Whether the member has rejected a write, and is not known to have restarted since.
+    pub(crate) fn still_rejects_writes(self, member: &LiveMember) -> bool {
+        self.rejects_writes && is_same_start(self.process, member.started_at)
+    }
+
     /// Whether a member is known to still run the process that failed.
     pub(crate) fn is_of_process(self, member: &LiveMember) -> bool {
         self.process.is_some() && is_same_start(self.process, member.started_at)

@@ -2,13 +2,11 @@
 
 use std::time::Duration;
 
-use futures_util::future::join5;
-
 use crate::backend::Etcd;
 use crate::backend::keys::{installs, last_apply};
 use crate::base::finding::Finding;
 use crate::cluster::observation::Observation;
-use crate::diagnosis::members_differ;
+use crate::diagnosis::{members_differ, rejected_writes};
 use crate::gather::look::{explain_silence, look};
 use crate::report::ClusterStatus;
 use crate::topology::Topology;
@@ -50,17 +48,18 @@ pub(crate) async fn assess(
             status.compared(cluster.compare(live).await)
         }
     };
-    let (certificates, installs, record, outcome, mut status) = join5(
+    let (certificates, installs, record, outcome, suspects, mut status) = tokio::join!(
         certificates,
         installs::read(cluster, live),
         Box::pin(last_apply::settings(cluster, live)),
         Box::pin(last_apply::outcome(cluster, live)),
+        Box::pin(last_apply::suspects(cluster, live)),
         compared,
-    )
-    .await;
+    );
 
     status.intent = Box::pin(last_apply::intent(cluster, live)).await.unwrap_or_default();
     status.last_outcome = outcome.unwrap_or_default();
+    status.warnings.extend(rejected_writes(live, &suspects));
     status.warnings.extend(record.err().and_then(|unread| unread.warning()));
     // Most clusters have no `install` hook, so only a plan with that hook warns of records that cannot be read.
     status.warnings.extend(installs.unwrap_or_default().unproven(live).warnings(&live.members));

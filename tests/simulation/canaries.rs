@@ -91,6 +91,19 @@ fn a_failed_member_is_the_last_choice_for_leadership_until_its_revert() {
 }
 
 #[test]
+fn status_names_a_member_that_rejects_writes_until_its_revert() {
+    let bad = "cluster m1 m2 m3 version=3.6 policy=syncSettings poison=setting/rejects-writes/0\n\
+               apply\nfile m1 m2 m3 version=3.6 heartbeat=166\napply\nfile m1 m2 m3 version=3.6";
+    for (lines, warnings) in [("status", 1), ("apply --defragment m2", 1), ("apply", 0)] {
+        let story: Story = format!("{bad}\n{lines}").parse().unwrap();
+        let mut life = Life::new(&story);
+        story.lines.iter().for_each(|line| life.live(line));
+        let findings = life.status().findings;
+        assert_eq!(findings.iter().filter(|it| it.code == "E0457").count(), warnings, "{lines}");
+    }
+}
+
+#[test]
 fn a_crash_after_the_last_step_fails_the_run() {
     for fault in ["crash", "reboot"] {
         let printed = last_output(&format!(

@@ -12,7 +12,6 @@ use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
 use crate::cli::apply::conclusion::{DIFFERENT_DATA, reservation};
 use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
-use crate::cluster::model::is_same_start;
 use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::AlarmKind;
 use crate::cluster::quorum::Standing;
@@ -305,9 +304,7 @@ impl ApplyResult {
 
         failures.extend(self.failed_member);
         let rejecting = live.members.iter().filter(|member| {
-            failures.get(&member.id).is_some_and(|failure| {
-                failure.rejects_writes && is_same_start(failure.process, member.started_at)
-            })
+            failures.get(&member.id).is_some_and(|failure| failure.still_rejects_writes(member))
         });
 
         self.live = Some(live.clone());
