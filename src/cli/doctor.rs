@@ -162,7 +162,8 @@ async fn measure(
     }
 
     activity::begin("Measuring the members");
-    let read_hosts = async |live| OptionFuture::from(source.map(|it| it.examine(Some(live)))).await;
+    let read_hosts =
+        async |live| OptionFuture::from(source.map(|it| it.examine_live(cluster, live))).await;
     // Probing the hosts disturbs the measurements, so do both at once only in an outage, where speed matters more.
     let is_well = before.members.iter().all(|member| member.health == Health::Healthy);
     let meanwhile = OptionFuture::from((!is_well).then(|| Box::pin(read_hosts(&before))));

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::env;
 use std::path::{Path, absolute};
 
+use crate::backend::keys::last_apply;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::StockHint;
 use crate::base::url::{Url, Urls};
@@ -17,8 +18,9 @@ use crate::diagnosis::outage::{HostEvidence, HostVerdict, RemedyPlanInput};
 use crate::etcd::Cluster;
 use crate::evidence::hosts::{MemberSite, MemberSites, RejectedClient, StoredCluster};
 use crate::evidence::recording::{Evidence, Recording};
-use crate::evidence::settings_record::SettingsBase;
+use crate::evidence::settings_record::{SettingsBase, SettingsRecord};
 use crate::machines::{DiscoveredRoute, Machines};
+use crate::plan::host_settings::recorded::with_reverts;
 use crate::report::adopt::{self, ReachedHosts};
 use crate::topology::{Connect, Driver, DriverKind, Host, MemberSpec, Ssh, Topology, TopologyFile};
 
@@ -44,11 +46,18 @@ pub(super) struct ExaminedHosts {
     /// only if a topology file is given and no member answers.
     pub move_of_only_voter: Option<Recording>,
     has_file: bool,
+    /// The recorded settings that the hosts were also probed for.
+    recorded: Option<SettingsBase>,
 }
 
 impl ExaminedHosts {
     pub(super) fn verdict(&self, evidence: &Evidence) -> HostVerdict {
-        let file = RemedyPlanInput { topology: &self.topology, exists: self.has_file, evidence };
+        let file = RemedyPlanInput {
+            topology: &self.topology,
+            exists: self.has_file,
+            evidence,
+            recorded: self.recorded.as_ref(),
+        };
         let mut verdict = self.evidence.verdict(file);
         if env::var_os("ETCDPLAN_HOST_PROGRAM").is_some_and(|program| !program.is_empty()) {
             verdict.risks.retain(|risk| !risk.is(Code::HostCannotRunEtcdplan));
@@ -78,14 +87,40 @@ impl HostSource<'_> {
         Ok(examined)
     }
 
-    /// Reads the hosts. Without a topology file, also derives the topology that `adopt` would write.
+    /// Reads the hosts of a cluster that answers. With `policy.syncSettings`, that includes the settings which its
+    /// record has, and the file has dropped.
+    pub(super) async fn examine_live(
+        self,
+        cluster: &Cluster,
+        live: &Observation,
+    ) -> Result<ExaminedHosts, Finding> {
+        let mut recorded = None;
+        if self.wanted.is_some_and(|wanted| wanted.file.extra_policy.syncs_settings)
+            && let Ok(SettingsRecord { given, originals, .. }) =
+                Box::pin(last_apply::settings(cluster, live)).await
+        {
+            recorded = Some(SettingsBase { given, originals, ..SettingsBase::default() });
+        }
+        Box::pin(self.examine_with(Some(live), recorded)).await
+    }
+
+    /// Reads the hosts, without the cluster's record of its settings.
     pub(super) async fn examine(
         self,
         live: Option<&Observation>,
     ) -> Result<ExaminedHosts, Finding> {
+        Box::pin(self.examine_with(live, None)).await
+    }
+
+    /// Reads the hosts. Without a topology file, also derives the topology that `adopt` would write.
+    async fn examine_with(
+        self,
+        live: Option<&Observation>,
+        recorded: Option<SettingsBase>,
+    ) -> Result<ExaminedHosts, Finding> {
         let mut known = self.known_members(live);
         let read = async |known: &Observation| {
-            let (topology, machines) = self.machines(live, known)?;
+            let (topology, machines) = self.machines(live, known, recorded.as_ref())?;
             let reports = machines.diagnose(live.unwrap_or(&Observation::default())).await;
             Ok::<_, Finding>((
                 topology,
@@ -96,7 +131,9 @@ impl HostSource<'_> {
 
         if let Some(wanted) = self.wanted {
             let move_of_only_voter = match live {
-                None => self.machines(None, &known)?.1.recorded_outage().await.unwrap_or_default(),
+                None => {
+                    self.machines(None, &known, None)?.1.recorded_outage().await.unwrap_or_default()
+                }
                 Some(_) => None,
             };
             return Ok(ExaminedHosts {
@@ -104,6 +141,7 @@ impl HostSource<'_> {
                 topology: wanted.file.for_advice(),
                 move_of_only_voter,
                 has_file: true,
+                recorded,
             });
         }
 
@@ -130,11 +168,12 @@ impl HostSource<'_> {
             topology: topology.unwrap_or(probed).into(),
             move_of_only_voter: None,
             has_file: false,
+            recorded,
         })
     }
 
     pub(super) async fn facts(self, live: &Observation) -> Result<MemberSites, Finding> {
-        let (_, machines) = self.machines(Some(live), &self.known_members(Some(live)))?;
+        let (_, machines) = self.machines(Some(live), &self.known_members(Some(live)), None)?;
         Ok(machines.host_facts(live, &SettingsBase::default()).await.unwrap_or_default())
     }
 
@@ -143,6 +182,7 @@ impl HostSource<'_> {
         self,
         live: Option<&Observation>,
         known: &Observation,
+        recorded: Option<&SettingsBase>,
     ) -> Result<(Topology, Machines), Finding> {
         let drafted = self.login.ssh.host().and_then(|_| adopted(known, self.route, None));
         let wanted = self.wanted.or(drafted.as_ref());
@@ -151,6 +191,9 @@ impl HostSource<'_> {
             None if live.is_some() => Topology::default(),
             None => of_endpoints(self.endpoints),
         };
+        if let Some((live, recorded)) = live.zip(recorded) {
+            topology = with_reverts(topology, live, recorded);
+        }
         if self.skips_unlisted
             && let Some(live) = live
         {

@@ -93,7 +93,7 @@ pub(super) fn run(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec
         if login.hosts {
             // The remedy for a problem may apply the file, and so depends on all of its hosts.
             let source = HostSource { skips_unlisted: status.findings.is_empty(), ..source };
-            let examined = source.examine(Some(&status.live)).await?;
+            let examined = source.examine_live(cluster, &status.live).await?;
             let (mut verdict, sites) =
                 (examined.verdict(&status.evidence()), examined.evidence.sites());
 
@@ -108,7 +108,7 @@ pub(super) fn run(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec
                 && entries.any(|entry| !hosts::has_member_on_host(entry, &live));
             let all = HostSource { skips_unlisted: false, ..source };
             let all_sites = if reads_more {
-                Box::pin(all.examine(Some(&live))).await?.evidence.sites()
+                Box::pin(all.examine_live(cluster, &live)).await?.evidence.sites()
             } else {
                 sites.clone()
             };

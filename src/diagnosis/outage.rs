@@ -30,6 +30,7 @@ use crate::evidence::hosts::{
     WalOwner,
 };
 use crate::evidence::recording::Evidence;
+use crate::evidence::settings_record::SettingsBase;
 use crate::plan::job::Job;
 use crate::plan::start_obstacles::FailureCause;
 use crate::topology::{MemberSpec, Topology, TopologyFile};
@@ -77,6 +78,8 @@ pub(crate) struct RemedyPlanInput<'a> {
     pub exists: bool,
     /// The evidence that the planner needs besides the observation, as collected from the members that answer.
     pub evidence: &'a Evidence,
+    /// The cluster's record of its settings, if it was read and `policy.syncSettings` reverts those that the file drops.
+    pub recorded: Option<&'a SettingsBase>,
 }
 
 /// The hosts and members under diagnosis, and the cluster that they should belong to.
@@ -216,13 +219,17 @@ impl HostEvidence {
 
 /// Returns the incidents and certain risks that `doctor --hosts` finds on the hosts. Used by tests.
 pub fn host_problems(hosts: &HostEvidence, file: &TopologyFile) -> Vec<Finding> {
-    host_findings(hosts, file).into_iter().filter(super::needs_action).collect()
+    host_findings(hosts, file, None).into_iter().filter(super::needs_action).collect()
 }
 
 /// Returns all that `doctor --hosts` finds on the hosts, including the notes. Used by tests.
-pub fn host_findings(hosts: &HostEvidence, file: &TopologyFile) -> Vec<Finding> {
+pub fn host_findings(
+    hosts: &HostEvidence,
+    file: &TopologyFile,
+    recorded: Option<&SettingsBase>,
+) -> Vec<Finding> {
     let (topology, evidence) = (&file.for_advice(), &Evidence::default());
-    let file = RemedyPlanInput { topology, exists: true, evidence };
+    let file = RemedyPlanInput { topology, exists: true, evidence, recorded };
     let HostVerdict { incidents, risks, .. } = hosts.verdict(file);
     let mut all: Vec<_> =
         incidents.into_iter().map(|incident| incident.finding).chain(risks).collect();

@@ -167,7 +167,8 @@ impl UnfinishedApply {
     /// Returns what `status --hosts` reports about this apply and the hosts. Used by tests.
     pub fn with_host_problems(&self, hosts: &HostEvidence, file: &TopologyFile) -> Vec<Finding> {
         let (topology, evidence) = (&file.for_advice(), &self.work.evidence);
-        let mut verdict = hosts.verdict(RemedyPlanInput { topology, exists: true, evidence });
+        let mut verdict =
+            hosts.verdict(RemedyPlanInput { topology, exists: true, evidence, recorded: None });
         self.overrule(&mut verdict);
 
         let incidents = verdict.incidents.into_iter().map(|incident| incident.finding);

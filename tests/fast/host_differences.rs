@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use etcdplan::internal::host_findings;
+use etcdplan::internal::{SettingsBase, host_findings};
 use etcdplan::topology::load;
 use serde_json::{Value, json};
 
@@ -13,6 +13,7 @@ const QUOTA: &str = "ETCD_QUOTA_BACKEND_BYTES";
 struct Cluster {
     recorded: Value,
     host: Value,
+    settings: Option<SettingsBase>,
 }
 
 impl Cluster {
@@ -23,7 +24,7 @@ impl Cluster {
             report["lastStart"]["unusedData"] = json!([]);
             report["facts"]["readiness"]["helperArchitecture"] = Value::Null;
         }
-        Self { recorded, host: json!({}) }
+        Self { recorded, host: json!({}), settings: None }
     }
 
     fn on_all(mut self, edit: impl Fn(&mut Value)) -> Self {
@@ -68,7 +69,7 @@ impl Cluster {
         });
         let topology = load("bed.yaml", file.to_string().as_bytes()).unwrap().topology;
         let evidence = serde_json::from_value(self.recorded["evidence"].clone()).unwrap();
-        let findings = host_findings(&evidence, &topology.clone().into());
+        let findings = host_findings(&evidence, &topology.clone().into(), self.settings.as_ref());
         findings.iter().map(|finding| format!("{:?} {finding}", finding.severity) + "\n").collect()
     }
 
@@ -100,6 +101,18 @@ fn equal_differences_share_a_note() {
     });
     edited.tells("Warning W0516: the settings of h1, h2 and h3 were changed after they started");
     edited.tells("its next start will use `8000000000`\n  `etcd.service` was edited");
+}
+
+#[test]
+fn a_setting_that_the_file_has_dropped_is_a_difference() {
+    let mut cluster = Cluster::healthy();
+    let reports = cluster.recorded["evidence"]["reports"].as_array().unwrap();
+    let id = reports[0]["memberID"].as_str().unwrap();
+    let record = json!({ "given": { id: { QUOTA: "4294967296" } } });
+    cluster.settings = Some(serde_json::from_value(record).unwrap());
+
+    cluster.tells("Warning W0515: the settings of h1 differ from the file");
+    cluster.tells("it runs with `4294967296`, and the file says the default");
 }
 
 #[test]

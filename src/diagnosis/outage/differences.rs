@@ -4,9 +4,11 @@
 use super::{DiagnosedHost, OutageContext};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintMembers, HintSubcommand};
+use crate::base::url::Urls;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{HostDifference, LackingTools};
+use crate::plan::host_settings::reverts;
 use crate::topology::DriverKind;
 
 impl OutageContext<'_> {
@@ -73,7 +75,14 @@ impl OutageContext<'_> {
 
         // That file has a finding of its own.
         let untrusted = self.untrusted_authority(place);
-        let mut all = facts.differences(place.entry(topology).filter(|_| self.file.exists));
+        let entry = place.entry(topology).filter(|_| self.file.exists);
+        let mut all = match (entry, &place.member, self.file.recorded) {
+            (Some(entry), Some(member), Some(recorded)) => {
+                let (entry, closed) = reverts::on_host(topology, recorded, member.id, entry, facts);
+                facts.differences(Some(&entry), &closed)
+            }
+            _ => facts.differences(entry, &Urls::default()),
+        };
         all.retain(|difference| match (difference, &untrusted) {
             (HostDifference::File(file), Some(untrusted)) => !file.is_at(&untrusted.path),
             _ => true,

@@ -29,10 +29,15 @@ pub(crate) enum HostDifference<'a> {
 }
 
 impl HostFacts {
-    /// Compares this host with its process, and with the member's `entry` if a topology file has one.
-    pub(crate) fn differences(&self, entry: Option<&MemberSpec>) -> Vec<HostDifference<'_>> {
+    /// Compares this host with its process, and with the member's `entry` if a topology file has one. `closed` has
+    /// the listeners that the file has dropped.
+    pub(crate) fn differences(
+        &self,
+        entry: Option<&MemberSpec>,
+        closed: &Urls,
+    ) -> Vec<HostDifference<'_>> {
         let mut drift = match entry {
-            Some(entry) => MemberDrift::between(entry, &Urls::default(), self),
+            Some(entry) => MemberDrift::between(entry, closed, self),
             None => MemberDrift { pending: pending_edits(self), ..MemberDrift::default() },
         };
         let mut pending = std::mem::take(&mut drift.pending);

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::base::url::Urls;
 use crate::cluster::member::MemberId;
 use crate::config::SettingName;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::given_settings::settings_of;
-use crate::evidence::hosts::MemberSites;
+use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::originals::{HostSettings, WhyLeftAlone, is_placeholder};
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::{SettingsBase, is_listener};
@@ -20,7 +21,7 @@ use crate::plan::draft::PlanDraft;
 use crate::plan::host_settings::resolution::{ProcessSettings, SettingsEvidence};
 use crate::plan::host_settings::{keeps_originals, names_a_file};
 use crate::plan::job::Job;
-use crate::topology::TopologyFile;
+use crate::topology::{MemberSpec, TopologyFile};
 
 /// Decides how a recovery reverts the settings that the file has dropped. It relies on the hosts, because the record of
 /// settings is stored in the cluster that is down.
@@ -85,6 +86,28 @@ pub(in crate::plan) fn decide_in_outage(
             .details(kept)
             .help("check that your copy of the file is up to date")]);
     }
+}
+
+/// Decides from a member's host which of its `recorded` settings a plan would revert. Returns its entry with those
+/// reverts, and the listeners to close.
+pub(crate) fn on_host(
+    file: &TopologyFile,
+    recorded: &SettingsBase,
+    id: MemberId,
+    entry: &MemberSpec,
+    facts: &HostFacts,
+) -> (MemberSpec, Urls) {
+    let mut base = recorded.clone();
+    if !keeps_originals(file) {
+        base.originals.0.clear();
+    }
+    let (host, process) = (facts.host_settings(), &ProcessSettings::AsRecorded);
+    SettingsEvidence { id, entry, file, host: host.as_ref(), quota: None, process }
+        .resolve_all(&mut base);
+
+    let entry = base.with_reverts(id, entry);
+    let closed = base.given.closed_listeners(id, &entry);
+    (entry, closed)
 }
 
 /// Returns jobs that clean up obsolete original values on the hosts. A member needs one if the plan resolves one of its

@@ -5,6 +5,7 @@ use std::slice;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
+use crate::base::url::Urls;
 use crate::cluster::action::DataLocation;
 use crate::cluster::observation::LiveMember;
 use crate::config::SettingEffect;
@@ -182,6 +183,6 @@ impl PreflightChecker<'_> {
                 }
             }
         };
-        facts.differences(Some(entry)).into_iter().filter_map(warning).collect()
+        facts.differences(Some(entry), &Urls::default()).into_iter().filter_map(warning).collect()
     }
 }
