@@ -164,6 +164,19 @@ fn a_wipe_does_not_ask_for_the_path_of_data_that_is_gone() {
 }
 
 #[test]
+fn a_dead_member_without_data_is_warned_of_if_a_step_keeps_it_down() {
+    let mut bed = Bed::replacement();
+    bed.delete_data(3);
+    bed.host(3).unknown_starter_hint = Some("/etc/cron.d/etcd may start etcd".to_owned());
+    // The plan has no step on its host, and the run ends by saying so.
+    assert!(!bed.findings().contains("W0512"), "{}", bed.findings());
+
+    bed.topology.policy.wipe_removed = true;
+    bed.assert_finds("W0512");
+    assert!(!bed.findings().contains("touch"), "{}", bed.findings());
+}
+
+#[test]
 fn no_hint_asks_for_a_path_or_a_unit_that_the_file_has() {
     let mut bed = Bed::restart();
     bed.topology.members[2].host.data_dir = Some("/data/m3".to_owned());
