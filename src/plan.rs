@@ -55,6 +55,7 @@ pub(crate) mod recovery;
 pub(crate) mod repairs;
 pub(crate) mod request;
 mod restart_outage;
+mod root_role;
 pub mod saved;
 pub(crate) mod situation;
 mod stages;

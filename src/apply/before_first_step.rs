@@ -9,9 +9,8 @@ use crate::backend::keys::last_apply;
 use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::{Code, Finding, permit};
 use crate::base::text::Text;
-use crate::base::version::Version;
 use crate::cluster::member::Name;
-use crate::cluster::op::{Op, StepChannel};
+use crate::cluster::op::Op;
 use crate::cluster::survey::DiskState;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::v2;
@@ -278,35 +277,6 @@ async fn check_rights(plan: &PlanDocument, cluster: &impl Etcd) -> Result<(), Fi
         .refusal(format!("etcd would refuse a step to this user: {}", action.doing()))
         .detail(denial)
         .help("log in as a user with the `root` role"))
-}
-
-impl PlanDocument {
-    /// Whether etcd allows this step only to a user with the `root` role.
-    pub(crate) fn needs_root(&self, step: &Step) -> bool {
-        let running = self.base.members.iter().filter_map(|member| member.version);
-        let started = self.steps.iter().filter_map(|step| step.op().started_version(None));
-        let guards_leader = running.chain(started).any(only_root_moves_leader);
-
-        let op = step.op();
-        let changes_members =
-            op.channel() == StepChannel::Membership && (guards_leader || !op.is_upkeep());
-        let is_maintenance = matches!(
-            op,
-            Op::Backup { .. }
-                | Op::Defragment { .. }
-                | Op::EnableDowngrade { .. }
-                | Op::CancelDowngrade
-        );
-
-        // The steps of the other plans need the rights of a cluster that does not exist yet.
-        matches!(self.purpose(), PlanPurpose::Change | PlanPurpose::Upkeep)
-            && (changes_members || is_maintenance)
-    }
-}
-
-/// Whether this etcd version requires the `root` role to move leadership. Earlier releases allow any user.
-fn only_root_moves_leader(version: Version) -> bool {
-    version >= Version::new(3, 5, 28) || (version.minor == 4 && version.patch >= 42)
 }
 
 /// Judges the steps that are left, now that the hosts' quotas are known. Since a plan was saved, its certificates may have
