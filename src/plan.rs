@@ -5,6 +5,7 @@
 //!
 //! [`Plan`] is released, so it cannot get new fields. The engine works on `PlanDocument`, which adds the rest.
 
+mod abandoned_change;
 pub(crate) mod advice;
 pub(crate) mod api_servers;
 pub(crate) mod assumed_health;

@@ -3,20 +3,17 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Code, Finding};
 use crate::base::text::{Text, listed};
-use crate::cluster::action::{Action, DataLocation};
+use crate::cluster::action::Action;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::config::SettingName;
 use crate::evidence::hosts::{DataState, HostFacts, HostSection, ManifestState, Supervisor};
-use crate::evidence::intent::Intent;
 use crate::evidence::originals::ORIGINALS_FOLDER;
 use crate::plan::Step;
 use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
-use crate::topology::Hook;
 
 /// The work of a run on its hosts.
 pub(crate) struct FinishedWork<'a> {
@@ -129,13 +126,9 @@ impl FinishedWork<'_> {
         let mut edited: BTreeSet<_> = written.map(|change| change.place.file.as_str()).collect();
         edited.extend(settings_file(facts).filter(|_| has_left));
 
-        let backups = edited.into_iter().filter_map(|path| {
-            let (folder, name) = path.rsplit_once('/')?;
-            Some(format!("{folder}/.{}.old", name.strip_prefix('.').unwrap_or(name)))
-        });
-        let mut files: Vec<_> = backups.collect();
+        let mut files: Vec<_> = edited.into_iter().filter_map(backup_of).collect();
         if let Supervisor::Unit(unit) = &facts.supervisor {
-            files.push(format!("/run/systemd/system/{}.d/zz-long-start.conf", unit.name));
+            files.push(long_start_drop_in(&unit.name));
         }
         if has_left
             && (!facts.originals.is_empty() || !job.managed.named.is_empty() || job.is_new())
@@ -147,7 +140,7 @@ impl FinishedWork<'_> {
 }
 
 /// Returns the stop that a removal does without, because its member is down already.
-fn skipped_stop(plan: &PlanDocument, action: &Action) -> Option<Job> {
+pub(super) fn skipped_stop(plan: &PlanDocument, action: &Action) -> Option<Job> {
     let step = plan.steps.iter().find(|step| step.action == *action && step.op() == Op::Remove)?;
     let is_stop = |it: &Step| it.member_id == step.member_id && matches!(it.op(), Op::Stop { .. });
     if plan.steps.iter().any(is_stop) {
@@ -188,49 +181,28 @@ fn settings_file(facts: &HostFacts) -> Option<&str> {
     file.starts_with('/').then_some(file)
 }
 
-/// Warns of the hosts that an unfinished apply was to give a member, and that this plan no longer looks at.
-pub(super) fn of_abandoned_change(plan: &PlanDocument, intent: &Intent) -> Option<Finding> {
-    if plan.purpose() != PlanPurpose::Change || plan.is_refused() {
-        return None;
-    }
-    let is_in_use = |at: &DataLocation| {
-        let skipped = plan.steps.iter().filter_map(|step| skipped_stop(plan, &step.action));
-        let has_step = Job::all(plan).into_iter().chain(skipped).any(|job| job.place() == at);
-        has_step || plan.topology.members.iter().any(|entry| entry.place() == *at)
-    };
+/// The copy that `start/write_settings_over_ssh.sh` keeps of a file that it edits.
+fn backup_of(path: &str) -> Option<String> {
+    let (folder, name) = path.rsplit_once('/')?;
+    Some(format!("{folder}/.{}.old", name.strip_prefix('.').unwrap_or(name)))
+}
 
-    let mut lines = Vec::new();
-    for step in &intent.steps {
-        let member = &step.member;
-        match step.op() {
-            Op::MoveData { to, .. } if !is_in_use(to) => {
-                let directory = to
-                    .data_dir
-                    .as_ref()
-                    .map_or("its data directory".to_owned(), |it| format!("`{it}`"));
-                let names = "`member.partial` or `member`";
-                lines.push(format!(
-                    "`{}` may have a copy of the data of {member}, as {names} in {directory}",
-                    to.host
-                ));
-            }
-            Op::Start { at } if !is_in_use(at) && !intent.moves(member) => {
-                lines
-                    .push(format!("`{}` may have the settings and some data of {member}", at.host));
-            }
-            _ => {}
-        }
-    }
+/// The drop-in with which `start/systemd_unit.sh` lifts the start timeout of a unit.
+fn long_start_drop_in(unit: &str) -> String {
+    format!("/run/systemd/system/{unit}.d/zz-long-start.conf")
+}
 
-    let hook = plan
-        .hooks()
-        .program(Hook::Prepare)
-        .map(|_| "whatever the `prepare` hook has installed stays too");
-    (!lines.is_empty()).then(|| {
-        Code::LeftOnHosts
-            .warning("the unfinished apply may have left data behind, which this plan does not clean up")
-            .details(lines)
-            .details(hook)
-            .help("once the cluster is healthy, check that etcd is stopped there, and delete that data")
-    })
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_scripts_create_the_files_that_are_named() {
+        let start = include_str!("../machines/shell/start/systemd_unit.sh");
+        assert!(start.contains(&long_start_drop_in("$UNIT")));
+
+        let write = include_str!("../machines/shell/start/write_settings_over_ssh.sh");
+        assert!(write.contains(r#"cp -a "$file" "$hidden.old""#));
+        assert_eq!(backup_of("/etc/default/etcd").unwrap(), "/etc/default/.etcd.old");
+    }
 }

@@ -22,9 +22,9 @@ use crate::plan::recovery::{RecoveryMethod, stopped_members};
 use crate::plan::request::ChangeRequest;
 use crate::plan::situation::Situation;
 use crate::plan::{
-    api_servers, bootstrap, change, cluster_identity, defragment_and_compact, destroy, divergence,
-    failed_joins, hooks, install_hook, kubespray, leftovers, less_tls, preflight, recovery,
-    repairs, restart_outage, upgrade, warnings,
+    abandoned_change, api_servers, bootstrap, change, cluster_identity, defragment_and_compact,
+    destroy, divergence, failed_joins, hooks, install_hook, kubespray, less_tls, preflight,
+    recovery, repairs, restart_outage, upgrade, warnings,
 };
 use crate::topology::Hook;
 
@@ -183,7 +183,7 @@ impl Planner<'_> {
         }
 
         let intent = recording.evidence.intent.as_ref();
-        draft.add(intent.and_then(|intent| leftovers::of_abandoned_change(draft, intent)));
+        draft.add(intent.and_then(|intent| abandoned_change::warning(draft, intent)));
         draft.add(repairs::crash_loop_warnings(draft, recording));
         draft.add(recorded::left_out(draft));
         draft.add(reverts::lost_originals(draft, recording));
