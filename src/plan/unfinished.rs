@@ -95,7 +95,20 @@ impl UnfinishedWork {
             );
         }
         lines.extend(self.describe_restore());
+        lines.extend(self.leaving_in_outage().iter().map(|member| {
+            format!(
+                "if the quorum needs {member}, keep it in the file only until the cluster is back"
+            )
+        }));
         lines
+    }
+
+    /// The members that the apply has yet to remove for good, if there is no quorum. Its remedy may ask for their
+    /// entries.
+    fn leaving_in_outage(&self) -> Vec<&LiveMember> {
+        let change = self.member_list_change();
+        let live = self.live.iter().filter(|_| self.serving().is_none());
+        live.flat_map(|live| &live.members).filter(|it| change.vacates(&it.peer_urls)).collect()
     }
 
     /// A problem that the apply has not caused, and that must be fixed before it can continue.
