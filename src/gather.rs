@@ -75,7 +75,8 @@ pub(crate) async fn recording(
     }
 
     let unread_keys = settings.as_ref().err().cloned();
-    let SettingsRecord { given, originals, is_managed_by_kubespray } = settings.unwrap_or_default();
+    let SettingsRecord { given, originals, is_managed_by_kubespray, cluster_name } =
+        settings.unwrap_or_default();
     let evidence = Evidence {
         checks,
         databases: cluster.databases(),
@@ -90,6 +91,7 @@ pub(crate) async fn recording(
         settings: given,
         originals,
         is_managed_by_kubespray,
+        cluster_name,
         local_settings: file.map(|file| local_settings(file, &live)).unwrap_or_default(),
         unfinished_starts: unfinished_starts(cluster, &live).await,
         suspects: suspects.into_keys().collect(),

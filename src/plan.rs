@@ -16,6 +16,7 @@ mod change;
 mod change_id;
 mod cluster_at_each_step;
 pub(crate) mod cluster_identity;
+mod cluster_name;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 mod continuation;
 pub(crate) mod decision;

@@ -4,6 +4,7 @@
 //! them, and the rest of the program uses them unchanged.
 
 pub(crate) mod access;
+mod api_version;
 mod deserialize;
 mod driver;
 mod extends;
@@ -22,6 +23,7 @@ mod policy;
 mod reserved_variables;
 pub(crate) mod schema;
 mod source;
+mod uncompared_settings;
 mod validate;
 mod yaml_positions;
 
@@ -57,7 +59,8 @@ pub use reserved_variables::identity;
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[schemars(title = "etcdplan topology", transform = hooks::add_to_schema)]
 pub struct Topology {
-    /// The version of this format: `etcdplan/v1`.
+    /// The version of this format. It is `etcdplan/v1` once a file is loaded, because `etcdplan/v2` differs only in its
+    /// defaults.
     pub api_version: String,
     /// The cluster's identity, and the etcd version it should run.
     pub cluster: Cluster,

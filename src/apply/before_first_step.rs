@@ -96,6 +96,9 @@ pub async fn check_before_first_step(
     notices.warn(&by_todays_rules);
     check_is_alone(plan, cluster).await?;
     check_rights(plan, cluster).await?;
+    if age == PlanAge::Saved {
+        Box::pin(check_name(plan, cluster)).await?;
+    }
 
     let checked = match age {
         // `plan_live` has just checked the hosts.
@@ -124,6 +127,16 @@ pub async fn check_before_first_step(
 
     notices.warn(&warnings);
     Ok(())
+}
+
+/// Refuses a saved plan that keeps no member of a cluster with a different name. The name may have been recorded since
+/// the plan was made, or its author may not have been allowed to read it.
+async fn check_name(plan: &PlanDocument, cluster: &impl Etcd) -> Result<(), Finding> {
+    if plan.purpose() != PlanPurpose::Change || plan.keeps_a_member(&BTreeSet::new()) {
+        return Ok(());
+    }
+    let record = last_apply::settings(cluster, &plan.base).await.unwrap_or_default();
+    plan.require_same_name(record.cluster_name.as_deref())
 }
 
 /// Checks the disks once more after a recovery is confirmed, and uploads the files for the restore. The time spent is

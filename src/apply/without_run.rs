@@ -70,10 +70,12 @@ pub async fn end_without_run(
     let has_found_settings = plan.settings_base().is_some_and(SettingsBase::has_updates)
         || (matches!(task, Some(PlanTask::Change(_)))
             && Box::pin(has_found_kubespray(plan, &**cluster)).await);
-    let update = if keeps_record {
-        has_found_settings.then_some(ApplyRecordUpdate::OnlySettings)
+    let has_new_name = matches!(task, Some(PlanTask::Change(_)) | None)
+        && Box::pin(has_unrecorded_name(plan, &**cluster)).await;
+    let update = if !keeps_record && (supersedes || has_found_settings) {
+        Some(ApplyRecordUpdate::FinishedApply)
     } else {
-        (supersedes || has_found_settings).then_some(ApplyRecordUpdate::FinishedApply)
+        (has_found_settings || has_new_name).then_some(ApplyRecordUpdate::SettingsAndName)
     };
 
     if (update.is_some() || DeferredWrites::load(&**cluster, &plan.base).keys().next().is_some())
@@ -85,6 +87,7 @@ pub async fn end_without_run(
             }
             (true, false) => "The earlier apply still counts as unfinished",
             (false, true) => "The settings were not recorded",
+            (false, false) if has_new_name => "The cluster's name was not recorded",
             (false, false) => "The cluster did not record the updates queued on this machine",
         };
         say(format!("{result}: {}", why.message.as_str()).into());
@@ -98,6 +101,14 @@ async fn has_found_kubespray(plan: &PlanDocument, cluster: &impl Etcd) -> bool {
         && last_apply::settings(cluster, &plan.base)
             .await
             .is_ok_and(|it| !it.is_managed_by_kubespray)
+}
+
+/// Whether the plan gives the cluster its first name or a new one. A record that cannot be read is left alone.
+async fn has_unrecorded_name(plan: &PlanDocument, cluster: &impl Etcd) -> bool {
+    let Ok(mut record) = last_apply::settings(cluster, &plan.base).await else { return false };
+    let recorded = record.cluster_name.clone();
+    plan.record_name(&mut record);
+    record.cluster_name != recorded
 }
 
 /// Whether an unfinished compaction or defragmentation has steps left.
@@ -147,8 +158,8 @@ async fn supersedes_unfinished_apply(
 /// The update that an apply without steps makes to the record of the last apply.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ApplyRecordUpdate {
-    /// Only the settings that were found on the hosts. The earlier apply stays unfinished.
-    OnlySettings,
+    /// Only the settings that were found on the hosts, and the cluster's name. The earlier apply stays as it is.
+    SettingsAndName,
     /// A complete record that names this apply as the last, finished one.
     FinishedApply,
 }
@@ -195,7 +206,8 @@ async fn write_unless_stale(
 
     let mut settings = last_apply::settings(cluster, &now).await.unwrap_or_default();
     plan.update_record(&mut settings);
-    if update == ApplyRecordUpdate::OnlySettings {
+    plan.record_name(&mut settings);
+    if update == ApplyRecordUpdate::SettingsAndName {
         // The unfinished record may itself still wait on this machine.
         deferred::flush(cluster, &now).await.map_err(key_unavailable)?;
         return last_apply::write_settings(cluster, &now, &settings).await.map_err(key_unavailable);

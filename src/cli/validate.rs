@@ -25,7 +25,10 @@ pub(super) fn run(args: &ValidateArgs, console: Console) -> Result<Exit, Vec<Fin
         let file = Text::from(read.path.display());
         let (mut verdict, mut findings) = match &read.contents {
             Ok(TopologyContents::Cluster(wanted)) => {
-                ("valid", [wanted.warnings.clone(), problems_in(&wanted.topology)].concat())
+                let mut findings = wanted.warnings.clone();
+                findings.extend(problems_in(&wanted.topology));
+                findings.extend(wanted.uncompared_settings.clone());
+                ("valid", findings)
             }
             Ok(TopologyContents::Shared { warnings }) => {
                 ("valid as a shared file", warnings.clone())

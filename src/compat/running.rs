@@ -124,17 +124,10 @@ impl Cluster {
             ApplyStateToRecord::Begun(None)
         };
         // The caller may start members with any settings, so the record of their settings is cleared.
-        last_apply::write(
-            self,
-            holder,
-            plan_id,
-            observation,
-            state,
-            &SettingsRecord::default(),
-            None,
-        )
-        .await
-        .map(drop)
+        let recorded = last_apply::settings(self, observation).await.unwrap_or_default();
+        let cleared =
+            SettingsRecord { cluster_name: recorded.cluster_name, ..SettingsRecord::default() };
+        last_apply::write(self, holder, plan_id, observation, state, &cleared, None).await.map(drop)
     }
 }
 

@@ -70,6 +70,9 @@ pub struct Evidence {
     /// Whether an apply has recorded that kubespray manages the hosts.
     #[serde(rename = "kubespray", skip_serializing_if = "json::is_default")]
     pub(crate) is_managed_by_kubespray: bool,
+    /// The `cluster.name` that an apply has recorded in the cluster.
+    #[serde(rename = "clusterName", skip_serializing_if = "Option::is_none")]
+    pub cluster_name: Option<String>,
     /// With the `process` driver: the settings of each member on this machine.
     #[serde(skip)]
     pub(crate) local_settings: BTreeMap<MemberId, HostSettings>,

@@ -21,12 +21,14 @@ use crate::topology::MemberSpec;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct RecordedOriginals(pub BTreeMap<MemberId, SettingValues>);
 
-/// The settings in the cluster's record.
+/// The parts of the cluster's record that outlast an apply: the members' settings, and the cluster's name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SettingsRecord {
     pub given: GivenSettings,
     pub originals: RecordedOriginals,
     pub is_managed_by_kubespray: bool,
+    /// The `cluster.name` that was last applied. Earlier releases do not record it.
+    pub cluster_name: Option<String>,
 }
 
 /// The recorded settings that a plan compares the topology file with.

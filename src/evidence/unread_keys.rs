@@ -37,12 +37,12 @@ impl UnreadKeys {
     /// Refuses a plan that needs the record of the members' settings.
     pub(crate) fn refusal(&self) -> Finding {
         let message =
-            "`policy.syncSettings` needs the keys under `etcdplan/`, and they cannot be read";
+            "the settings cannot be compared, because the keys under `etcdplan/` cannot be read";
         let refusal = Code::RecordedSettingsUnreadable.refusal(message);
         let refusal = match self {
             Self::Denied(why) => refusal.detail(why.as_str()).help(GRANT).help(ADD_ROLE),
             Self::Failed(why) => refusal.detail(why.as_str()),
         };
-        refusal.help("to plan without comparing the settings: set `policy.syncSettings` to `false`, and delete any `policy.refresh`")
+        refusal.help("to plan without comparing the settings: use `apiVersion: etcdplan/v1`, without `policy.syncSettings` and `policy.refresh`")
     }
 }

@@ -15,9 +15,10 @@ impl UnfinishedWork {
         self.evidence.unfinished_starts = unfinished_starts(cluster, live).await;
         self.last_change = last_apply::change(cluster, live).await.unwrap_or_default();
 
-        let SettingsRecord { given, originals, .. } =
+        let SettingsRecord { given, originals, cluster_name, .. } =
             last_apply::settings(cluster, live).await.unwrap_or_default();
         (self.evidence.settings, self.evidence.originals) = (given, originals);
+        self.evidence.cluster_name = cluster_name;
 
         if live.leader.is_some() {
             self.lock_holder = cluster.lock_holder().await;

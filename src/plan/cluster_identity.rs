@@ -1,6 +1,8 @@
 //! Checks that the cluster that answers is the one in the topology file, and that nothing else uses the file's
 //! addresses.
 
+use std::collections::BTreeSet;
+
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::url::Url;
@@ -12,12 +14,33 @@ use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::draft::PlanDraft;
 use crate::plan::request::ChangeRequest;
 use crate::plan::situation::Situation;
-use crate::topology::{MemberSpec, Topology};
+use crate::topology::{MemberSpec, Topology, TopologyFile};
 
 /// Refuses a change if the cluster is not the one that the file describes.
-pub(super) fn check_for_change(draft: &PlanDraft, asked: &ChangeRequest) -> Result<(), Finding> {
+pub(super) fn check_for_change(
+    draft: &PlanDraft,
+    file: &TopologyFile,
+    asked: &ChangeRequest,
+    recorded_name: Option<&str>,
+) -> Result<(), Finding> {
     is_this_cluster(&draft.topology, &draft.base)?;
-    if asked.bootstrap { has_only_entries(draft) } else { Ok(()) }
+    if asked.bootstrap {
+        has_only_entries(draft, recorded_name)?;
+    }
+    if !draft.keeps_a_member(&asked.members.replace) || is_lookalike(file, &draft.base) {
+        draft.require_same_name(recorded_name)?;
+    }
+
+    if !file.extra_policy.refuses_unproven_cluster || is_tied_to_file(draft) {
+        return Ok(());
+    }
+    let refusal = unrelated_cluster(draft);
+    // `cluster.id` cannot prove such a cluster, so it needs another way out.
+    if is_lookalike(file, &draft.base) {
+        let help = "if it is the right one, keep one of its members, and replace that member in a second apply";
+        return Err(refusal.help(help));
+    }
+    Err(refusal)
 }
 
 /// Refuses upkeep unless an id or a peer URL ties the cluster to the file.
@@ -27,17 +50,25 @@ pub(super) fn check_for_upkeep(draft: &PlanDraft) -> Result<(), Finding> {
 }
 
 /// Refuses a plan with `--bootstrap` that would remove or rename a member of the cluster that answers.
-pub(super) fn check_changes(draft: &PlanDraft, asked: &ChangeRequest) -> Result<(), Finding> {
+pub(super) fn check_changes(
+    draft: &PlanDraft,
+    asked: &ChangeRequest,
+    recorded_name: Option<&str>,
+) -> Result<(), Finding> {
     let is_harmful = |change: &&Change| change.kind.removes() || change.kind == ChangeKind::Rename;
     let harmful = draft.changes.iter().filter(|change| asked.bootstrap && is_harmful(change));
-    refuse_bootstrap(harmful.map(|change| {
-        let member = draft.live(change).map_or(change.member.to_string(), ToString::to_string);
-        format!("the file would {} {member}", change.kind)
-    }))
+    refuse_bootstrap(
+        draft,
+        recorded_name,
+        harmful.map(|change| {
+            let member = draft.live(change).map_or(change.member.to_string(), ToString::to_string);
+            format!("the file would {} {member}", change.kind)
+        }),
+    )
 }
 
 /// Warns if neither an id nor a peer URL ties the cluster to the file. A change may replace every member on purpose,
-/// but a file with another cluster's endpoints gives the same plan.
+/// but a file with another cluster's endpoints gives the same plan. `etcdplan/v2` refuses it instead.
 pub(super) fn warning(draft: &PlanDraft, situation: Situation<'_>) -> Option<Finding> {
     let is_change = matches!(situation, Situation::Change(_) | Situation::Continuation(_));
     let is_unproven = is_change && !is_tied_to_file(draft);
@@ -164,21 +195,40 @@ pub(super) fn unrelated_cluster(draft: &PlanDraft) -> Finding {
 
 /// Refuses to continue a bootstrap if the cluster has a member that is not in the file. A bootstrap creates no such
 /// member.
-fn has_only_entries(draft: &PlanDraft) -> Result<(), Finding> {
+fn has_only_entries(draft: &PlanDraft, recorded_name: Option<&str>) -> Result<(), Finding> {
     let is_stranger = |member: &&LiveMember| {
         draft.topology.members.iter().all(|entry| entry.peer_urls != member.peer_urls)
     };
     let strangers = draft.base.members.iter().filter(is_stranger);
-    refuse_bootstrap(strangers.map(|member| format!("{}, and not in the file", located(member))))
+    refuse_bootstrap(
+        draft,
+        recorded_name,
+        strangers.map(|member| format!("{}, and not in the file", located(member))),
+    )
 }
 
-fn refuse_bootstrap(reasons: impl Iterator<Item = String>) -> Result<(), Finding> {
+/// Refuses `--bootstrap` if there are any `reasons`.
+fn refuse_bootstrap(
+    draft: &PlanDraft,
+    recorded_name: Option<&str>,
+    reasons: impl Iterator<Item = String>,
+) -> Result<(), Finding> {
     let finding = Code::ClusterAlreadyExists
         .refusal("a cluster already answers, and it was not created from this file")
         .details(reasons)
-        .help("if the endpoints lead to another cluster, correct them")
-        .help("to change this cluster: leave out `--bootstrap`");
-    if finding.details.is_empty() { Ok(()) } else { Err(finding) }
+        .help("if the endpoints lead to another cluster, correct them");
+    if finding.details.is_empty() {
+        return Ok(());
+    }
+
+    // Without the flag, a file that is meant for a new cluster would take this one over.
+    if let Some(name) = draft.other_name(recorded_name) {
+        return Err(finding.detail(format!("that cluster is `{name}`")));
+    }
+    if !draft.keeps_a_member(&BTreeSet::new()) || is_lookalike(&draft.topology, &draft.base) {
+        return Err(finding);
+    }
+    Err(finding.help("to change this cluster: leave out `--bootstrap`"))
 }
 
 fn located(member: &LiveMember) -> String {

@@ -81,12 +81,13 @@ impl Planner<'_> {
         begun: Option<&BegunRestarts>,
     ) -> Result<(), Vec<Finding>> {
         let (evidence, situation) = (&self.recording.evidence, self.situation);
+        let recorded_name = evidence.cluster_name.as_deref();
         draft.requires.sync_settings = recorded::record(self);
 
         let proposal = match situation {
             Situation::Change(asked) | Situation::Continuation(asked) => {
                 divergence::choose_trusted_data(draft, &evidence.data, asked.trust.as_deref())?;
-                cluster_identity::check_for_change(draft, asked)?;
+                cluster_identity::check_for_change(draft, self.file, asked, recorded_name)?;
                 let drifted = recorded::drifted(draft, self, scope.drift, begun)?;
                 self.propose_change(draft, asked, drifted, scope, begun)?
             }
@@ -104,7 +105,10 @@ impl Planner<'_> {
                 defragment_and_compact::propose(draft, evidence, asked)?
             }
             // In these two, the disks say which cluster is meant.
-            Situation::Destroy => destroy::propose(draft, &evidence.remains.survey.disks)?,
+            Situation::Destroy => {
+                draft.require_same_name(recorded_name)?;
+                destroy::propose(draft, &evidence.remains.survey.disks)?
+            }
             Situation::Recovery { in_place } => {
                 recovery::propose(draft, &evidence.remains, RecoveryMethod::Any { in_place })?
             }
@@ -145,7 +149,7 @@ impl Planner<'_> {
         if self.may_disarm {
             corruption::disarm(&mut proposal, draft, &recording.evidence.removed_corrupt);
         }
-        cluster_identity::check_changes(draft, asked)?;
+        cluster_identity::check_changes(draft, asked, recording.evidence.cluster_name.as_deref())?;
         Ok(proposal)
     }
 
@@ -172,7 +176,7 @@ impl Planner<'_> {
     }
 
     fn add_notices(self, draft: &mut PlanDraft, earlier: Option<EarlierApply>) {
-        let Self { file, recording, situation, .. } = self;
+        let Self { file, recording, request, situation, .. } = self;
         // An unfinished apply cannot be finished before the quorum is back.
         match earlier.filter(|_| draft.purpose() != PlanPurpose::Recovery) {
             Some(EarlierApply::IsContinued(notice)) => draft.add([notice]),
@@ -190,6 +194,10 @@ impl Planner<'_> {
         draft.add(kubespray::from_record(draft, &recording.evidence));
 
         let is_change = situation.change().is_some();
+        if is_change && !draft.is_refused() && !draft.is_recovery() {
+            draft.add(draft.rename_warning(recording.evidence.cluster_name.as_deref()));
+            draft.add(file.uncompared_settings.clone().filter(|_| !request.drift.reads_hosts()));
+        }
         if is_change && !file.extra_policy.syncs_settings {
             draft.add(reverts::without_policy(draft, recording));
         }

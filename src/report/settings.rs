@@ -212,7 +212,7 @@ pub(super) fn not_compared(plan: &PlanDocument, reader: ReportAudience) -> Optio
             format!("The settings are those that were last applied. {unread}")
         }
         None if has_settings && !topology.driver.capabilities().probes_hosts => {
-            format!("{unread} {others} were not compared: `policy.syncSettings` does that.")
+            format!("{unread} {others} were not compared.")
         }
         _ => unread.to_owned(),
     };

@@ -214,7 +214,7 @@ fn plain(expected: &str) -> &str {
 /// Returns an example value for a required field.
 fn example(field: &str) -> &'static str {
     match field {
-        "apiVersion" => "etcdplan/v1",
+        "apiVersion" => "etcdplan/v2",
         "cluster" => "{ name: prod-eu }",
         "members" => "[]",
         "peerURLs" => "[http://10.0.4.11:2380]",

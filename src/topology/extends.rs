@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use crate::base::finding::{Code, Finding};
 use crate::base::spelling::nearest;
+use crate::topology::api_version::{self, USE_NEWEST, V1, V2};
 use crate::topology::deserialize::driver_kind;
 use crate::topology::findings::TopologyFindings;
 use crate::topology::parse::{self, ParsedFile};
@@ -80,18 +81,17 @@ impl ExtendsChain<'_> {
         };
         if !is_topology {
             let error = Code::NotATopologyFile.error(format!("`{file}` is not a topology file"));
-            return Err(at_extends(error.help("begin that file with `apiVersion: etcdplan/v1`")));
+            return Err(at_extends(error.help("begin that file with `apiVersion: etcdplan/v2`")));
         }
 
         self.sources.extend(source);
         let mut parsed = parsed?;
-        if parsed.api_version() != Some("etcdplan/v1") {
-            let help = "write `apiVersion: etcdplan/v1`";
+        if !matches!(parsed.api_version(), Some(V1 | V2)) {
             parsed.findings.report(
                 Code::UnknownApiVersion,
                 ["/apiVersion"],
                 "unknown format version",
-                help,
+                USE_NEWEST,
             );
         }
         Ok(parsed)
@@ -116,14 +116,17 @@ impl ExtendsChain<'_> {
     }
 }
 
-/// Returns a file's values, including inherited ones, without validation, or `None` if a file cannot be parsed.
+/// Returns a file's values, including inherited ones, without validation, or `None` if a file cannot be parsed. Two
+/// files that differ only in their version, and mean the same, have the same values.
 pub(crate) fn merged_values(
     file: &str,
     bytes: &[u8],
     files: &mut dyn SharedFiles,
 ) -> Option<Value> {
     let mut chain = ExtendsChain { files, sources: Vec::new(), ignores_paste_errors: false };
-    Some(chain.merged(parse::source(file, bytes).ok()?).ok()?.values)
+    let mut values = chain.merged(parse::source(file, bytes).ok()?).ok()?.values;
+    api_version::normalize(&mut values);
+    Some(values)
 }
 
 /// Whether the values are only settings for other files. A file that names a cluster is never taken for a shared

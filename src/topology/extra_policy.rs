@@ -10,6 +10,7 @@ use crate::base::amount::TimeSpan;
 use crate::base::finding::Code;
 use crate::base::json::is_default;
 use crate::cluster::member::Name;
+use crate::topology::api_version::ApiVersion;
 use crate::topology::deserialize::driver_kind;
 use crate::topology::extra_keys::{add_property, remove, report_misspelt, take_word};
 use crate::topology::findings::TopologyFindings;
@@ -27,6 +28,10 @@ pub struct ExtraPolicy {
     /// Whether every plan reads the hosts, and corrects their settings (`refresh`).
     #[serde(skip_serializing_if = "is_default")]
     pub refreshes: bool,
+    /// Whether a change is refused if neither `cluster.id` nor a peer URL ties the cluster to the file. It has no key:
+    /// `etcdplan/v2` turns it on. It can only refuse a plan, so no digest covers it.
+    #[serde(skip)]
+    pub refuses_unproven_cluster: bool,
     /// Whether restarts may stop all writes in a cluster with fewer than three voters (`allowOutage`).
     #[serde(skip_serializing_if = "is_default")]
     pub allows_restart_outage: bool,
@@ -45,18 +50,26 @@ pub struct ExtraPolicy {
 }
 
 /// Removes the keys of the extra policies from a file's values, and returns what they set.
-pub(super) fn take(file: &mut Value, out: &mut TopologyFindings) -> ExtraPolicy {
+pub(super) fn take(
+    file: &mut Value,
+    version: ApiVersion,
+    out: &mut TopologyFindings,
+) -> ExtraPolicy {
     let on_failed_join = take_word(file, "/policy", "onFailedJoin", ON_FAILED_JOIN, out);
     let sync_settings = switch(file, "syncSettings", out);
     let refreshes = switch(file, "refresh", out) == Some(true);
-    if refreshes {
-        check_refresh(file, sync_settings, out);
+    if version == ApiVersion::V2 && sync_settings == Some(false) {
+        let help = "delete it: `etcdplan/v2` always compares the settings";
+        out.invalid_value("/policy", "syncSettings", help);
+    } else if refreshes {
+        check_refresh(file, version, sync_settings, out);
     }
 
     ExtraPolicy {
         removes_failed_joins: on_failed_join == Some("remove"),
         syncs_settings: sync_settings == Some(true) || refreshes,
         refreshes,
+        refuses_unproven_cluster: version == ApiVersion::V2,
         allows_restart_outage: switch(file, "allowOutage", out) == Some(true),
         min_healthy_time: min_healthy_time(file, out),
         listed_listeners: listed_listeners(file),
@@ -112,9 +125,21 @@ fn min_healthy_time(file: &mut Value, out: &mut TopologyFindings) -> Option<Time
     span
 }
 
-fn check_refresh(file: &Value, sync_settings: Option<bool>, out: &mut TopologyFindings) {
+fn check_refresh(
+    file: &Value,
+    version: ApiVersion,
+    sync_settings: Option<bool>,
+    out: &mut TopologyFindings,
+) {
     if driver_kind(file).is_none_or(|kind| kind != "ssh") {
-        let help = "write `driver: { kind: ssh }`, or use `syncSettings: true` instead, which reads no host";
+        let help = match version {
+            ApiVersion::V1 => {
+                "write `driver: { kind: ssh }`, or use `syncSettings: true` instead, which reads no host"
+            }
+            ApiVersion::V2 => {
+                "write `driver: { kind: ssh }`, or delete `refresh`: the settings are compared without it"
+            }
+        };
         out.report(
             Code::InconsistentDriverConfig,
             ["/policy/refresh"],
@@ -167,9 +192,9 @@ pub(super) fn policy_schema(schema: &mut Schema) {
     let about =
         "What happens to a learner that does not join in time. Plans store it in `requires`.";
     add_property(schema, "onFailedJoin", json!({ "description": about, "enum": ON_FAILED_JOIN }));
-    let about = "Restart each member whose `host.env` has changed since it was last applied. Plans store it in `requires`.";
+    let about = "Restart each member whose `host.env` has changed since it was last applied. Always on in `etcdplan/v2`. Plans store it in `requires`.";
     add_property(schema, "syncSettings", json!({ "description": about, "type": "boolean" }));
-    let about = "Read the hosts for every plan, and restart each member whose settings differ from the file. Needs the `ssh` driver, and implies `syncSettings`.";
+    let about = "Read the hosts for every plan, and restart each member whose settings differ from the file. Needs the `ssh` driver, and implies `syncSettings`. With that driver, it is on by default in `etcdplan/v2`.";
     add_property(schema, "refresh", json!({ "description": about, "type": "boolean" }));
     let about = "Allow restarts that stop all writes, if both the cluster and the file have fewer than three voters. A plan that needs it stores it in `requires`.";
     add_property(schema, "allowOutage", json!({ "description": about, "type": "boolean" }));

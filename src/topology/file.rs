@@ -26,6 +26,9 @@ pub struct TopologyFile {
     /// Warnings about the file, and violations of its voter policy. Those violations block a change, but not a command
     /// that only reads or recovers.
     pub warnings: Vec<Finding>,
+    /// The warning that the file has settings which its plans do not compare. It is not among `warnings`, because only
+    /// `validate` and a change that reads no host show it.
+    pub uncompared_settings: Option<Finding>,
 }
 
 /// The topology file from which a plan was made.

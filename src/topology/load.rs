@@ -12,9 +12,10 @@ use crate::topology::findings::TopologyFindings;
 use crate::topology::parse::{self, ParsedFile};
 use crate::topology::paths::SharedFiles;
 use crate::topology::source::SourceText;
+use crate::topology::uncompared_settings::{self, WhyUncompared};
 use crate::topology::{
-    SshAccess, Topology, access, deserialize, extra_policy, hooks, legacy_keys, paste_errors,
-    validate,
+    SshAccess, Topology, access, api_version, deserialize, extra_policy, hooks, legacy_keys,
+    paste_errors, validate,
 };
 
 const MAX_FINDINGS: usize = 100;
@@ -95,6 +96,9 @@ pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
     } else if extra_policy.syncs_settings {
         warn("`policy.syncSettings` takes effect only in plans that the command line makes");
     }
+    if extra_policy.refuses_unproven_cluster && topology.cluster.id.is_none() {
+        warn("only the command line refuses a cluster that has none of the file's peer URLs");
+    }
     if extra_policy.min_healthy_time.is_some() {
         warn("`policy.minHealthyTime` takes effect only in plans that the command line makes");
     }
@@ -120,7 +124,7 @@ pub(crate) fn load_file(
     let loaded = is_mentioned.then(|| load_source(&parse::source(file, bytes)?, files));
     loaded.filter(|loaded| loaded.is_ok() || parse::has_api_version(bytes)).unwrap_or_else(|| {
         Err(Code::NotATopologyFile.error(format!("`{file}` is not a topology file"))
-            .help("begin the file with `apiVersion: etcdplan/v1`, followed by `cluster` and `members`")
+            .help("begin the file with `apiVersion: etcdplan/v2`, followed by `cluster` and `members`")
             .help("`etcdplan adopt` writes one from a running cluster")
             .into())
     })
@@ -202,6 +206,9 @@ fn without_locations(
     for finding in list {
         finding.at.clear();
     }
+    if let Ok(TopologyFile { uncompared_settings: Some(warning), .. }) = &mut read {
+        warning.at.clear();
+    }
     read
 }
 
@@ -212,18 +219,33 @@ fn validated(
 ) -> Result<TopologyFile, Vec<Finding>> {
     validate::no_nul("", &values, &mut findings);
     legacy_keys::migrate(&mut values, &mut findings);
-    let extra_policy = extra_policy::take(&mut values, &mut findings);
+    let version = api_version::spell_out_defaults(&mut values);
+    let why_uncompared = match values.pointer("/policy/syncSettings") {
+        Some(_) => WhyUncompared::TurnedOff,
+        None => WhyUncompared::ByDefault,
+    };
+    let extra_policy = extra_policy::take(&mut values, version, &mut findings);
     let hooks = hooks::take(&mut values, &mut findings);
     let access = access::take(&mut values, &mut findings);
     let topology = read(values, &access, &mut findings);
+    let uncompared_settings = topology
+        .as_ref()
+        .filter(|_| !extra_policy.syncs_settings)
+        .and_then(|topology| uncompared_settings::warning(topology, why_uncompared, &findings));
 
     let blocks = |it: &Finding| it.severity != Severity::Warning && !it.is_any_of(VOTER_POLICY);
     let is_valid = !findings.list.iter().any(blocks);
     let list = in_order(findings.list);
     match topology {
-        Some(topology) if is_valid => {
-            Ok(TopologyFile { source, topology, extra_policy, hooks, access, warnings: list })
-        }
+        Some(topology) if is_valid => Ok(TopologyFile {
+            source,
+            topology,
+            extra_policy,
+            hooks,
+            access,
+            warnings: list,
+            uncompared_settings,
+        }),
         _ => Err(list),
     }
 }

@@ -125,7 +125,7 @@ fn values(source: &SourceText, findings: &mut TopologyFindings) -> Option<Value>
     match serde_yaml::from_str(text.trim_start_matches('\u{feff}')) {
         Ok(values @ Value::Object(_)) => Some(with_variables_as_written(values, text)),
         Ok(_) => {
-            let help = "begin the file with `apiVersion: etcdplan/v1`, followed by `cluster` and `members`";
+            let help = "begin the file with `apiVersion: etcdplan/v2`, followed by `cluster` and `members`";
             findings.report(Code::InvalidFieldValue, [""], "expected fields", help);
             None
         }

@@ -3,6 +3,7 @@
 use schemars::{Schema, schema_for};
 use serde_json::{Value, json};
 
+use crate::topology::api_version::{V1, V2};
 use crate::topology::{Topology, extra_keys};
 
 /// The schema locations of the mappings that `extends` merges key by key.
@@ -27,6 +28,10 @@ pub fn file_schema() -> Schema {
             allow_part(mapping);
         }
     }
+
+    let about = "The version of this format. `etcdplan/v2` is `etcdplan/v1` with safer defaults.";
+    let versions = json!({ "description": about, "type": "string", "enum": [V2, V1] });
+    extra_keys::add_property(&mut schema, "apiVersion", versions);
 
     let about = "A file whose settings this file inherits; relative to this file.";
     let extends = json!({ "description": about, "type": "string", "minLength": 1 });

@@ -12,6 +12,7 @@ use crate::cluster::member::Role;
 use crate::cluster::observation::MEMBER_LIMIT;
 use crate::cluster::quorum::Standing;
 use crate::config::{SettingMistake, SettingName};
+use crate::topology::api_version::{USE_NEWEST, V1};
 use crate::topology::findings::TopologyFindings;
 use crate::topology::yaml_positions::escaped;
 use crate::topology::{DriverKind, MemberSpec, SshAccess, Topology, ZoneSpread, identity};
@@ -51,10 +52,9 @@ pub(super) fn parts(file: &Topology, access: &SshAccess, out: &mut TopologyFindi
         );
     }
 
-    if file.api_version != "etcdplan/v1" {
+    if file.api_version != V1 {
         let message = format!("unknown version `{}` of the format", file.api_version);
-        let help = "write `apiVersion: etcdplan/v1`";
-        out.report(Code::UnknownApiVersion, ["/apiVersion"], message, help);
+        out.report(Code::UnknownApiVersion, ["/apiVersion"], message, USE_NEWEST);
     }
     if file.cluster.name.trim().is_empty() || file.cluster.name.contains(char::is_control) {
         let help = "write a name for the cluster: `name: prod-eu`";

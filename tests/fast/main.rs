@@ -16,11 +16,13 @@
 
 mod action;
 mod advice;
+mod api_versions;
 mod backup_folders;
 mod broken_links;
 mod bug_reports;
 mod certificates;
 mod change_ids;
+mod cluster_names;
 mod codes;
 mod comments;
 mod data;

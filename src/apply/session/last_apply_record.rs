@@ -300,9 +300,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let has_lock = self.lock.lets_write();
         self.confirm_starts();
 
+        // A restored backup has the name of the cluster that it was taken from.
+        let recorded_name = self.record.settings.stored.cluster_name.as_deref();
+        let has_other_name = self.plan.other_name(recorded_name).is_some();
         // The run has acted only while there was no leader, so it has recorded nothing yet.
         let has_news = self.plan.purpose() == PlanPurpose::Bootstrap
-            || (!is_finished && self.plan.has_step(Op::replaces_cluster))
+            || ((!is_finished || has_other_name) && self.plan.has_step(Op::replaces_cluster))
             || !self.record.settings.is_stored();
         let has_started = self.plan.is_recovery()
             && last_apply::has_noted_starts(&*self.etcd, &self.progress.last_observation);
@@ -363,7 +366,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let etcd = &*self.etcd;
         let observation = &self.progress.last_observation;
         let record = &self.record;
-        let settings = &record.settings.current;
+        // The name is no part of `current`, because it is never by itself a reason to replace the record.
+        let mut settings = record.settings.current.clone();
+        self.plan.record_name(&mut settings);
+        let settings = &settings;
         let change = record.earlier_change.clone();
 
         let written = if let (Some(intent), Some(last)) = (&record.suspended, &record.read) {

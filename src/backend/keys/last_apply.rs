@@ -1,9 +1,10 @@
-//! The permanent key that records the last apply, its intent until it has finished, and the members' settings.
+//! The permanent key that records the last apply, its intent until it has finished, the members' settings and the
+//! cluster's name.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::backend::keys::deferred::{self, DeferredWrites, START_ORIGINALS, STARTS};
 use crate::backend::{Etcd, Keys};
@@ -34,6 +35,8 @@ struct LastApplyValue<'a> {
     settings: Option<LastApplySettings>,
     #[serde(skip_serializing_if = "Option::is_none")]
     change: Option<LastChange>,
+    #[serde(rename = "clusterName", skip_serializing_if = "Option::is_none")]
+    cluster_name: Option<&'a str>,
     #[serde(flatten)]
     outcome: ApplyOutcome,
 }
@@ -55,6 +58,7 @@ impl From<LastApplySettings> for SettingsRecord {
             given: settings.members,
             originals: settings.originals,
             is_managed_by_kubespray: settings.kubespray,
+            cluster_name: None,
         }
     }
 }
@@ -74,6 +78,12 @@ struct ChangePart {
 #[derive(Deserialize)]
 struct SettingsPart {
     settings: Option<LastApplySettings>,
+}
+
+#[derive(Deserialize)]
+struct NamePart {
+    #[serde(rename = "clusterName")]
+    name: String,
 }
 
 /// The state to record for an apply: begun, with its intent, or finished.
@@ -110,12 +120,19 @@ pub(crate) async fn write(
     let outcome = ApplyOutcome { finished_at: finished.then(|| etcd.date().into()), summary };
     let raft_index = observation.raft_index.unwrap_or_default();
     let apply = LastApply { plan_id: plan_id.into(), by: holder.into(), raft_index, finished };
+    let cluster_name = settings.cluster_name.as_deref();
     let settings = settings_to_store(settings, observation);
 
     // Serializing strings and numbers cannot fail.
-    let record =
-        serde_json::to_string(&LastApplyValue { apply, intent, settings, change, outcome })
-            .unwrap_or_default();
+    let record = serde_json::to_string(&LastApplyValue {
+        apply,
+        intent,
+        settings,
+        change,
+        cluster_name,
+        outcome,
+    })
+    .unwrap_or_default();
 
     let Err(failure) = etcd.write_key(LAST_APPLY_KEY, &record).await.map_err(key_unavailable)
     else {
@@ -304,18 +321,23 @@ pub(crate) async fn reopen_change(etcd: &impl Etcd, plan_id: &str) -> Result<(),
     etcd.write_key(LAST_APPLY_KEY, &record.to_string()).await
 }
 
-/// Replaces only the settings in the record, so that its apply stays unfinished. The error is etcd's message.
+/// Replaces only the settings and the name in the record, and leaves its apply as it is. The error is etcd's message.
+///
+/// A missing record is created without an apply. Every release reads that as "never applied", so no plan becomes stale.
 pub(crate) async fn write_settings(
     etcd: &impl Etcd,
     observation: &Observation,
     settings: &SettingsRecord,
 ) -> Result<(), String> {
-    let found =
-        in_cluster(etcd, observation).await?.and_then(|it| serde_json::from_slice(&it).ok());
-    let Some(Value::Object(mut record)) = found else {
-        return Err(format!("`{LAST_APPLY_KEY}` is missing or damaged"));
+    let mut record: Map<String, Value> = match in_cluster(etcd, observation).await? {
+        Some(found) => serde_json::from_slice(&found)
+            .map_err(|why| format!("`{LAST_APPLY_KEY}` is damaged: {why}"))?,
+        None => Map::new(),
     };
 
+    if let Some(name) = &settings.cluster_name {
+        record.insert("clusterName".into(), name.as_str().into());
+    }
     record.insert("settings".into(), serde_json::json!(settings_to_store(settings, observation)));
     etcd.write_key(LAST_APPLY_KEY, &Value::Object(record).to_string()).await?;
     forget_noted_starts(etcd, observation);
@@ -328,8 +350,12 @@ fn settings_to_store(
     settings: &SettingsRecord,
     observation: &Observation,
 ) -> Option<LastApplySettings> {
-    let SettingsRecord { given: mut members, mut originals, is_managed_by_kubespray: kubespray } =
-        settings.clone();
+    let SettingsRecord {
+        given: mut members,
+        mut originals,
+        is_managed_by_kubespray: kubespray,
+        ..
+    } = settings.clone();
     members.0.retain(|id, _| observation.member(*id).is_some());
     originals.retain(|id, key| members.contains(id, key));
     (kubespray || !members.0.is_empty()).then_some(LastApplySettings {
@@ -340,7 +366,8 @@ fn settings_to_store(
     })
 }
 
-/// Reads the settings that the members were last given. A record that was restored from a backup is ignored.
+/// Reads the settings that the members were last given, and the cluster's name. Settings that were restored from a
+/// backup are ignored. The name stays with the data, so a restored cluster is still protected by it.
 pub(crate) async fn settings(
     etcd: &impl Etcd,
     observation: &Observation,
@@ -364,6 +391,7 @@ pub(crate) async fn settings(
     let settings = settings
         .filter(|settings| settings.cluster == observation.cluster_id && !has_new_log(observation));
     let mut record = settings.map(SettingsRecord::from).unwrap_or_default();
+    record.cluster_name = serde_json::from_slice::<NamePart>(value).ok().map(|part| part.name);
 
     // A run on another machine cannot know of the starts whose record is deferred here.
     if let Some(waiting) = DeferredWrites::load(etcd, observation).last_value(LAST_APPLY_KEY)

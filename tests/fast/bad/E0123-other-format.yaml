@@ -1,4 +1,4 @@
-apiVersion: etcdplan/v2
+apiVersion: etcdplan/v3
 cluster: { name: prod-eu }
 members:
   - name: infra0

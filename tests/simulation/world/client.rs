@@ -13,8 +13,8 @@ use etcdplan::amount::Size;
 use etcdplan::finding::Finding;
 use etcdplan::internal::{
     Agreement, BrokenLink, Certificates, Clock, Comparison, Contact, Database, Databases, Etcd,
-    EtcdCall, Features, Keys, LOCK_IS_LOST, Lease, LockAttempt, PeerIssuers, PlanPurpose,
-    ProcessCounters, Silence, V2KeysReport, Verification, WriteError,
+    EtcdCall, Features, Keys, LAST_APPLY_KEY, LOCK_IS_LOST, Lease, LockAttempt, PeerIssuers,
+    PlanPurpose, ProcessCounters, Silence, V2KeysReport, Verification, WriteError,
 };
 use etcdplan::member::{ClusterId, MemberId, Role};
 use etcdplan::observation::{LiveMember, Observation};
@@ -22,7 +22,7 @@ use etcdplan::topology::Topology;
 use etcdplan::url::{Url, Urls};
 use etcdplan::version::Version;
 
-use crate::laws::Effect;
+use crate::laws::{Effect, Law};
 use crate::scene::{Failed, Scene, State};
 use crate::world::{Data, Host, Lock, Power, Process, SECOND, World, host_number};
 
@@ -104,6 +104,9 @@ impl Client {
                 return Err(LOCK_IS_LOST);
             }
             state.judge.before_record();
+            let drops_name = key == LAST_APPLY_KEY
+                && value.is_some_and(|value| !value.contains(r#""clusterName":"life""#));
+            state.judge.require(!drops_name, Law::RightTarget, "a record lacks the cluster's name");
             state.world.commit(|replica| match value {
                 Some(value) => Rc::make_mut(&mut replica.keys).insert(key.to_owned(), value.into()),
                 None => Rc::make_mut(&mut replica.keys).remove(key),
