@@ -214,7 +214,7 @@ impl Sandbox {
         let members: String = (0..self.members).map(member).collect();
         let is_even = self.members.is_multiple_of(2);
         Ok(format!(
-            "{MARK}apiVersion: etcdplan/v1\ncluster: {{ name: {name} }}\n\
+            "{MARK}apiVersion: etcdplan/v2\ncluster: {{ name: {name} }}\n\
              driver: {{ kind: process, process: {{ etcd: {etcd}, root: members }} }}\n\
              policy: {{ stepTimeout: 1m, minHealthyTime: 1s, allowEvenVoters: {is_even}, syncSettings: true }}\nmembers:\n{members}"
         ))

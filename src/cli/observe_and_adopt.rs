@@ -7,14 +7,15 @@ use std::path::Path;
 
 use crate::backend::keys::last_apply;
 use crate::base::finding::Finding;
+use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::cli::console::Console;
 use crate::cli::hosts::HostSource;
 use crate::cli::{Exit, args, block_on, file, hosts};
 use crate::cluster::observation::Observation;
-use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::MemberSites;
 use crate::evidence::recording::Recording;
+use crate::evidence::settings_record::SettingsRecord;
 use crate::gather::look::look;
 use crate::gather::planning::needs_ssh;
 use crate::gather::{self, TopologyWithHosts};
@@ -55,11 +56,12 @@ pub(super) fn adopt(args: &args::AdoptArgs, console: Console) -> Result<Exit, Ve
     let (live, record, route) = match &args.live {
         Some(recording) => {
             let Recording { live, evidence } = file::observation(recording)?;
-            (
-                live,
-                evidence.unread_keys.is_none().then_some(evidence.settings),
-                DiscoveredRoute::default(),
-            )
+            let record = SettingsRecord {
+                given: evidence.settings,
+                cluster_name: evidence.cluster_name,
+                ..SettingsRecord::default()
+            };
+            (live, evidence.unread_keys.is_none().then_some(record), DiscoveredRoute::default())
         }
         None => block_on(observe_for_adoption(args, console))?,
     };
@@ -98,8 +100,8 @@ pub(super) fn adopt(args: &args::AdoptArgs, console: Console) -> Result<Exit, Ve
     let reached = sites.as_ref().map(|hosts| ReachedHosts { ssh: &ssh, hosts });
     let (text, warnings) = adopt::topology_file(
         &live,
-        record.as_ref(),
-        args.name.as_deref(),
+        record.as_ref().map(|record| &record.given),
+        args.name.as_deref().or_else(|| recorded_name(record.as_ref()?)),
         &connect,
         &route,
         reached,
@@ -141,21 +143,18 @@ pub(super) fn adopt(args: &args::AdoptArgs, console: Console) -> Result<Exit, Ve
     Ok(Exit::Done)
 }
 
-/// Returns the observed cluster, the record of its settings if readable, and the route by which it was reached. If no
+/// Returns the observed cluster, the record of its settings and name if readable, and the route by which it was reached. If no
 /// member answers, uses the member list stored on a host.
 async fn observe_for_adoption(
     args: &args::AdoptArgs,
     console: Console,
-) -> Result<(Observation, Option<GivenSettings>, DiscoveredRoute), Vec<Finding>> {
+) -> Result<(Observation, Option<SettingsRecord>, DiscoveredRoute), Vec<Finding>> {
     let (cluster, route) = args.connection.reach(None, &args.login.ssh, true, console).await?;
     let observing = async {
         let cluster = cluster?;
         let live = look(&cluster).await?;
-        let given = match last_apply::settings(&cluster, &live).await {
-            Ok(record) if live.serves() => Some(record.given),
-            _ => None,
-        };
-        Ok::<_, Vec<Finding>>((live, given))
+        let record = last_apply::settings(&cluster, &live).await.ok().filter(|_| live.serves());
+        Ok::<_, Vec<Finding>>((live, record))
     };
 
     match (observing.await, &route.stored) {
@@ -165,6 +164,13 @@ async fn observe_for_adoption(
         }
         (Err(why), _) => Err(why),
     }
+}
+
+/// Returns the cluster's recorded name, so that applying the new file renames nothing. Others can write the record, so
+/// a name that is blank or needs escaping is ignored.
+fn recorded_name(record: &SettingsRecord) -> Option<&str> {
+    let name = record.cluster_name.as_deref()?;
+    (!name.trim().is_empty() && Text::from(name).as_str() == name).then_some(name)
 }
 
 /// Writes a file that must not exist yet.

@@ -36,18 +36,15 @@ pub(crate) fn topology_file(
 ) -> (String, Vec<Finding>) {
     let services = Urls::services(live.members.iter().map(|member| &member.client_urls));
     let mut file = TopologyFileWriter { services, ..TopologyFileWriter::default() };
-    file.line("# yaml-language-server: $schema=topology.v1.json");
-    file.line("# For editors: etcdplan schema topology > topology.v1.json");
-    file.line("apiVersion: etcdplan/v1");
-    file.cluster(live, name);
-    file.connect(connect, &route.access);
-
     let unseen = MemberSites::default();
     let hosts = reached.map_or(&unseen, |reached| reached.hosts);
     let recorded = record.map(|record| HostEnv::recorded(record, live, hosts));
     let recorded = recorded.and_then(|it| it.map_err(|why| file.warnings.push(why)).ok());
     let (syncs_settings, recorded) = (recorded.is_some(), recorded.unwrap_or_default());
 
+    file.head(live, syncs_settings);
+    file.cluster(live, name);
+    file.connect(connect, &route.access);
     if let Some(reached) = reached {
         file.driver(reached.ssh);
     } else {
@@ -62,7 +59,7 @@ pub(crate) fn topology_file(
         HostEnv::default()
     };
     file.shared_host(hosts, &recorded, &offered);
-    file.policy(live, syncs_settings, refreshes);
+    file.policy(live, syncs_settings, reached.map(|_| refreshes));
 
     if let Some(stored) = &route.stored {
         let source =
@@ -107,6 +104,21 @@ impl TopologyFileWriter {
 
     fn comment(&mut self, indent: &str, words: impl Into<Text>) {
         self.line(&format!("{indent}# {}", words.into().as_str()));
+    }
+
+    /// Writes the version. A file that lacks the recorded settings must be v1, because v2 would revert them.
+    fn head(&mut self, live: &Observation, syncs_settings: bool) {
+        self.line("# yaml-language-server: $schema=topology.v1.json");
+        self.line("# For editors: etcdplan schema topology > topology.v1.json");
+        if syncs_settings {
+            return self.line("apiVersion: etcdplan/v2");
+        }
+
+        if !live.serves() {
+            self.line("# Without a quorum, the recorded settings cannot be read, so this file is v1 and compares none.");
+            self.line("# To get a v2 file, adopt the cluster again later.");
+        }
+        self.line("apiVersion: etcdplan/v1");
     }
 
     fn cluster(&mut self, live: &Observation, name: Option<&str>) {
@@ -166,19 +178,20 @@ impl TopologyFileWriter {
         }
     }
 
-    fn policy(&mut self, live: &Observation, syncs_settings: bool, refreshes: bool) {
+    /// Writes the `policy` section. It repeats the defaults of v2, so that scripts have a section to edit, and the file
+    /// means the same as v1. `refreshes` is `None` unless the file has the `ssh` driver.
+    fn policy(&mut self, live: &Observation, syncs_settings: bool, refreshes: Option<bool>) {
         let is_even = live.standing().voters.is_multiple_of(2);
-        if !syncs_settings && !live.serves() {
-            self.line("# Without a quorum, policy.syncSettings is left out. To get it, adopt the cluster again later.");
-        }
         if syncs_settings || is_even {
             self.line("policy:");
         }
         if syncs_settings {
             self.line("  syncSettings: true              # plans show what you change in host.env");
         }
-        if refreshes {
-            self.line("  refresh: true                   # plans read the hosts, and correct what has drifted");
+        match refreshes.filter(|_| syncs_settings) {
+            Some(true) => self.line("  refresh: true                   # plans read the hosts, and correct what has drifted"),
+            Some(false) => self.line("  refresh: false                  # a host could not be read; delete this line once all can"),
+            None => {}
         }
         if is_even {
             self.line("  allowEvenVoters: true           # one voter fewer would tolerate as many failures");

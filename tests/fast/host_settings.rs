@@ -21,6 +21,7 @@ fn desk(more: &str) -> TempDir {
     let desk = tempfile::tempdir().unwrap();
     fs::write(desk.path().join("live.json"), live.to_string()).unwrap();
     let adopted = run(&desk, "etcdplan adopt --live live.json")
+        .replace("etcdplan/v2", "etcdplan/v1")
         .replace("syncSettings: true", "syncSettings: false");
     fs::write(desk.path().join("prod.yaml"), format!("{adopted}{more}")).unwrap();
     desk

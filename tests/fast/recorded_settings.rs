@@ -90,8 +90,26 @@ fn adopt_does_not_repeat_a_quota_that_was_raised_by_hand() {
         let desk = tempfile::tempdir().unwrap();
         std::fs::write(desk.path().join("live.json"), recording.to_json()).unwrap();
         let told = crate::sessions::run(desk.path(), "etcdplan adopt --live live.json");
-        let has = ["syncSettings: true", "4294967296", "W0603"].map(|words| told.contains(words));
+        let has =
+            ["\napiVersion: etcdplan/v2", "4294967296", "W0603"].map(|words| told.contains(words));
         assert_eq!(has, [is_repeated, is_repeated, !is_repeated], "{told}");
+    }
+}
+
+#[test]
+fn adopt_takes_the_recorded_name_if_it_is_usable() {
+    for (recorded, flag, name) in
+        [("prod", "", "prod"), ("prod", "--name eu", "eu"), ("a\nb", "", "my-cluster")]
+    {
+        let mut recording = inputs(THREE, "m1 m2 m3").recording;
+        recording.evidence.cluster_name = Some(recorded.to_owned());
+        recording.live.observed_at = "2026-11-24T11:55:47Z".into();
+        recording.live.format_version = etcdplan::json::FORMAT_VERSION.into();
+        let desk = tempfile::tempdir().unwrap();
+        std::fs::write(desk.path().join("live.json"), recording.to_json()).unwrap();
+        let adopt = format!("etcdplan adopt --live live.json {flag}");
+        let told = crate::sessions::run(desk.path(), &adopt);
+        assert!(told.contains(&format!("cluster:\n  name: {name}")), "{told}");
     }
 }
 

@@ -4,7 +4,7 @@ use std::fs;
 
 use support::Program;
 
-use crate::desk::Desk;
+use crate::desk::{Desk, stop_comparing_settings};
 use crate::runs::pids;
 
 const APPLY: &str = "apply -f sandbox/next.yaml --yes";
@@ -66,7 +66,7 @@ fn without_a_record_the_old_value_must_be_named() {
     let desk = Desk::with_sandbox(&Program::all().pop().unwrap());
     let set = |value: &str| {
         desk.edit("topology.yaml", "next.yaml", |file| {
-            file["policy"]["syncSettings"] = false.into();
+            stop_comparing_settings(file);
             file["host"]["env"]["ETCD_MAX_REQUEST_BYTES"] = value.into();
         });
     };
@@ -128,7 +128,7 @@ fn a_revert_that_drops_the_policy_gets_a_warning() {
     });
     apply();
 
-    desk.edit("topology.yaml", "next.yaml", |file| file["policy"]["syncSettings"] = false.into());
+    desk.edit("topology.yaml", "next.yaml", stop_comparing_settings);
     let told = apply();
     assert!(told.contains("ETCD_MAX_WALS") && told.contains("policy.syncSettings"), "{told}");
 

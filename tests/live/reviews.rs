@@ -146,6 +146,32 @@ fn a_new_users_edit_of_a_setting_is_a_change() {
 }
 
 #[test]
+fn the_recorded_name_keeps_a_copied_file_out() {
+    let desk = Desk::new(&Program::all().pop().unwrap());
+    desk.start_sandbox(1);
+    let observed: Value =
+        serde_json::from_str(&desk.run("observe -f sandbox/topology.yaml", 0)).unwrap();
+    desk.edit("topology.yaml", "copy.yaml", |file| {
+        file["cluster"]["name"] = "copy".into();
+        file["cluster"]["id"] = observed["clusterID"].as_str().unwrap().into();
+        file["connect"]["endpoints"] = vec![desk.client_url(0)].into();
+        file["members"][0]["peerURLs"] = vec![format!("http://{}:2380", desk.address(1))].into();
+        file["members"][0]["clientURLs"] = vec![desk.client_url(1)].into();
+    });
+    desk.run("plan -f sandbox/copy.yaml -o copy.json", 0);
+
+    // An apply without steps records the first name, and upkeep keeps it.
+    desk.run("apply -f sandbox/topology.yaml --yes", 0);
+    assert!(desk.run("apply copy.json --yes", 3).contains("[E0549]"));
+    desk.edit("topology.yaml", "renamed.yaml", |file| file["cluster"]["name"] = "copy".into());
+    desk.run("apply -f sandbox/renamed.yaml --defragment all --allow-outage --yes", 0);
+    assert!(desk.run("apply -f sandbox/copy.yaml --yes", 3).contains("[E0549]"));
+
+    assert!(desk.run("apply -f sandbox/renamed.yaml --yes", 0).contains("[W0545]"));
+    assert!(!desk.run("plan -f sandbox/copy.yaml", 0).contains("[W0545]"));
+}
+
+#[test]
 fn a_reader_is_told_what_it_may_not_read() {
     for program in Program::all() {
         let (mut servers, desk) = (Servers::start(&program, 1, None, &[]), Desk::new(&program));

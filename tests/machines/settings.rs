@@ -68,13 +68,13 @@ fn the_log_lacks_a_key_that_is_read_from_a_host() {
     assert!(!key.lines().any(|line| line.len() > 20 && output.all.contains(line)));
 }
 
-/// With only `policy.syncSettings`, the plan needs no ssh once `--sync-settings` has found the settings on the hosts.
+/// With `policy.refresh: false`, the plan needs no ssh once `--sync-settings` has found the settings on the hosts.
 fn a_dropped_setting_is_removed() {
     let read = |name: &str| -> serde_json::Value {
         serde_yaml::from_slice(&fs::read(desk().join(name)).unwrap()).unwrap()
     };
     let mut file = read(TOPOLOGY);
-    file["policy"].as_object_mut().unwrap().remove("refresh").unwrap();
+    file["policy"]["refresh"] = false.into();
     fs::write(desk().join("synced.yaml"), file.to_string()).unwrap();
     // As in a cluster whose settings another tool has written, there is no record.
     etcdctl(1, &["del", "etcdplan/last-apply"]).unwrap();

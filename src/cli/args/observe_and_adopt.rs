@@ -37,7 +37,7 @@ pub(in crate::cli) struct ObserveArgs {
   etcdplan adopt --endpoints https://10.0.4.11:2379 --name prod > prod.yaml
   etcdplan adopt --endpoints https://10.0.4.11:2379 --hosts --ssh-user ops -o prod.yaml"))]
 pub(in crate::cli) struct AdoptArgs {
-    /// Cluster name
+    /// Cluster name. Default: the name that an earlier apply recorded
     #[arg(long)]
     pub name: Option<String>,
     /// Write the topology to this new file instead of standard output

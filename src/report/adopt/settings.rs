@@ -103,7 +103,7 @@ fn was_edited(key: &SettingName, recorded: &str, member: &LiveMember, hosts: &Me
 
 fn not_repeated(name: &str) -> Finding {
     Code::AdoptedWithoutSettingsSync
-        .warning("the file lacks `policy.syncSettings`, so plans will not show a changed setting")
+        .warning("the file has `apiVersion: etcdplan/v1`, so plans will not show a changed setting")
         .detail(format!("an earlier apply set `{name}`, and `adopt` cannot copy its value"))
-        .detail("with that policy, a plan would revert each recorded setting that the file lacks")
+        .detail("with `etcdplan/v2`, a plan would revert each recorded setting that the file lacks")
 }
