@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schemas/topology.v1.json
 # The cluster that examples/live/healthy.json was recorded from.
-apiVersion: etcdplan/v1
+apiVersion: etcdplan/v2
 cluster:
   name: prod-eu
   id: 782a54e9c720358f

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schemas/topology.v1.json
 # From three members to five, over three zones.
-apiVersion: etcdplan/v1
+apiVersion: etcdplan/v2
 cluster:
   name: prod-eu
   id: 782a54e9c720358f
@@ -12,7 +12,6 @@ driver:
     restart: [ops/etcd-on-host, restart]
 host:
   dataDir: /var/lib/etcd
-  env: { ETCD_QUOTA_BACKEND_BYTES: "8589934592" }
 members:
   - name: infra0
     peerURLs: [http://10.0.4.11:2380]

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schemas/topology.v1.json
 # infra1 moves to another machine and takes its data directory with it.
-apiVersion: etcdplan/v1
+apiVersion: etcdplan/v2
 cluster:
   name: prod-eu
 members:

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schemas/topology.v1.json
 # infra1's machine is taken out of service: infra3 takes its place.
-apiVersion: etcdplan/v1
+apiVersion: etcdplan/v2
 cluster:
   name: prod-eu
 members:

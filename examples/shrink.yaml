@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schemas/topology.v1.json
 # From three members to one: infra1 and infra2 leave.
-apiVersion: etcdplan/v1
+apiVersion: etcdplan/v2
 cluster:
   name: prod-eu
 members:

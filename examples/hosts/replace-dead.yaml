@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../schemas/topology.v1.json
 # infra2's machine is dead: infra3 takes its place, over ssh.
-apiVersion: etcdplan/v1
+apiVersion: etcdplan/v2
 cluster: { name: prod-eu }
 driver: { kind: ssh }
 members:

@@ -24,7 +24,7 @@ class Cluster:
         shared = "common.yaml" if file.with_name("common.yaml").exists() else "../common.yaml"
         file.parent.mkdir(exist_ok=True)
         file.write_text(
-            f"apiVersion: etcdplan/v1\nextends: {shared}\ncluster: {{ name: {name} }}\n"
+            f"apiVersion: etcdplan/v2\nextends: {shared}\ncluster: {{ name: {name} }}\n"
             f"driver: {{ kind: process, process: {{ etcd: etcd, root: {self.data} }} }}\n"
             "members:\n" + "".join(self.entry(number) for number in range(voters))
         )

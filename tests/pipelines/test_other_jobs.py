@@ -13,8 +13,10 @@ from story import Story, printed_ids
 class OtherJobs(Story):
     def test_an_unfinished_apply_fails_the_nightly_job(self) -> None:
         self.delete_examples()
-        replace(self.shared, "syncSettings: true", "syncSettings: false")
         cluster = self.cluster(voters=3)
+        # With v2, a user who may not read etcdplan's keys gets no plan at all.
+        replace(cluster.file, "etcdplan/v2", "etcdplan/v1")
+        self.repository.push()
         self.github.drift().passes()
         cluster.apply_by_hand("--restart=all", "--until=1")
         self.github.drift().fails("An apply has not finished", "exit-code=2")

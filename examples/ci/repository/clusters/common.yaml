@@ -1,11 +1,9 @@
 # What all clusters share. A change of this file is planned for every cluster.
-apiVersion: etcdplan/v1
+apiVersion: etcdplan/v2
 connect:
   caFile: /etc/etcdplan/ca.crt # on the runner
   user: reader
 driver: { kind: ssh }
-policy:
-  syncSettings: true # a change of host.env is planned and applied like any other
 host:
   env:
     ETCD_AUTO_COMPACTION_MODE: periodic

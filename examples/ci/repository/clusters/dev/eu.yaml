@@ -1,4 +1,4 @@
-apiVersion: etcdplan/v1
+apiVersion: etcdplan/v2
 extends: ../common.yaml
 cluster: { name: dev-eu, id: "3f1c9a7be2d04856" }
 members:

@@ -1,5 +1,5 @@
 # What the production clusters share.
-apiVersion: etcdplan/v1
+apiVersion: etcdplan/v2
 extends: ../common.yaml
 host:
   env:

@@ -1,4 +1,4 @@
-apiVersion: etcdplan/v1
+apiVersion: etcdplan/v2
 extends: common.yaml
 cluster: { name: prod-eu, id: "782a54e9c720358f" }
 members:

@@ -1,4 +1,4 @@
-apiVersion: etcdplan/v1
+apiVersion: etcdplan/v2
 extends: common.yaml
 cluster: { name: prod-us, id: "d94b02c67e1fa835" }
 members:

@@ -1,4 +1,4 @@
-apiVersion: etcdplan/v1
+apiVersion: etcdplan/v2
 extends: ../common.yaml
 cluster: { name: staging-eu, id: "b60e47d1a9c3f528" }
 members:
