@@ -233,6 +233,17 @@ impl Machines {
         }
     }
 
+    /// Whether a member already runs with the settings of this restart, so that its process can stay. The `manual` and
+    /// `exec` drivers cannot tell.
+    pub(crate) async fn adopt_process(&self, restart: &HostJob) -> bool {
+        let restart = &self.revealed(restart);
+        match &self.driver {
+            HostDriver::Ssh(ssh) => ssh.has_settings_of(restart).await,
+            HostDriver::Process(process) => process.adopt_process(restart),
+            HostDriver::Manual(_) | HostDriver::Exec(_) => false,
+        }
+    }
+
     /// Returns the processes that have the data of a job's member open, or `None` if the driver cannot see them.
     pub(crate) async fn process_ids(&self, start: &HostJob) -> Option<ProcessIds> {
         let script = Script::process_ids(start, self.data_directory(start)?);

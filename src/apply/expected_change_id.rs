@@ -32,6 +32,10 @@ pub async fn check_is_expected(
         return Ok(());
     }
 
+    if was_reviewed_without_hosts(plan, expected, cluster).await {
+        return Ok(());
+    }
+
     // Whoever can write to the cluster cannot widen a recorded scope: its id would change.
     let unfinished = unfinished_apply(cluster).await?;
     let is_expected = |begun: &ReviewedScope| begun.id() == expected;
@@ -57,6 +61,19 @@ pub async fn check_is_expected(
         "review the plan above. If it is right, apply it with `--expect {}`",
         scope.id()
     )))
+}
+
+/// Whether `expected` is the id of this change as it was planned without the hosts, which have since shown that some of
+/// its restarts are needless.
+pub(super) async fn was_reviewed_without_hosts(
+    plan: &PlanDocument,
+    expected: &str,
+    cluster: &impl Etcd,
+) -> bool {
+    plan.settings_base().is_some_and(|base| !base.found.is_empty())
+        && Box::pin(last_apply::settings(cluster, &plan.base))
+            .await
+            .is_ok_and(|record| plan.scope_without_hosts(&record.given).id() == expected)
 }
 
 /// Reads the intent of an unfinished apply. Returns `None` if there is none, or the cluster cannot be observed.

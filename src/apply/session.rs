@@ -23,6 +23,7 @@ mod preparations;
 mod prepare_hook;
 mod reboot;
 mod settings;
+mod skipped_restarts;
 mod stalled_learner;
 mod suspects;
 mod upkeep;
@@ -72,6 +73,8 @@ pub struct SessionFlags {
     pub skips_hashes: bool,
     /// The members named by `--replace`.
     pub replace: BTreeSet<Name>,
+    /// The change id given to `--expect`.
+    pub expected_id: Option<String>,
 }
 
 /// How a run has ended.
@@ -135,8 +138,7 @@ pub async fn run_session<B: Backend>(
     session.history.stopped.since = session.backend.earlier_stops();
     session.auxiliary.api_servers.known = session.backend.hosts().control_plane();
     session.auxiliary.prepare.note_check(checked.as_ref());
-    let shown = plan.as_checked(Vec::new(), checked);
-    session.auxiliary.changed.canaries = shown.canaries().into_iter().cloned().collect();
+    session.choose_canaries();
 
     let result = Box::pin(session.run(options)).await;
     let has_only_prepared = session.auxiliary.prepare.has_run() && !session.history.has_acted;
@@ -151,6 +153,7 @@ pub async fn run_session<B: Backend>(
     }
     aftermath.leftovers = session.leftovers();
     aftermath.failed_member = failed_member;
+    aftermath.not_restarted = session.skipped_members();
     aftermath.warnings.append(&mut session.history.unverified);
     aftermath.warnings.extend(session.auxiliary.api_servers.left_to_do());
 
@@ -266,6 +269,7 @@ impl<B: Backend, O: Operator + Send> RunEnvironment for ApplySession<'_, B, O> {
         self.auxiliary.evidence.forget_start();
         self.auxiliary.prepare.just_prepared.clear();
         self.stop_watching_start();
+        self.cancel_skip(action);
         self.begin_start(action)?;
         self.expect_effect_on_process(action);
 

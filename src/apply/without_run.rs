@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::apply::ending::is_healthy;
+use crate::apply::expected_change_id::was_reviewed_without_hosts;
 use crate::backend::keys::deferred::{self, DeferredWrites};
 use crate::backend::keys::last_apply::{self, ApplyStateToRecord};
 use crate::backend::{Etcd, HostOperations, Lease as _, WriteError};
@@ -53,7 +54,10 @@ pub async fn end_without_run(
         say(rejection);
         return Some(Exit::Refused);
     }
-    if expected.is_some_and(|id| id != plan.scope().id()) {
+    if let Some(id) = expected
+        && id != plan.scope().id()
+        && !was_reviewed_without_hosts(plan, id, &**cluster).await
+    {
         say("This run did not make the expected change: an earlier run may have made it, or the file may no longer ask for it.".into());
     }
 

@@ -120,6 +120,12 @@ pub trait HostOperations {
     /// drivers check nothing.
     fn check_started(&self, start: &Job) -> impl Future<Output = Result<(), Finding>>;
 
+    /// Takes the running process of a member in place of this restart, if it has the restart's settings, and so would
+    /// the member's next start. Returns false if a setting differs, or cannot be read.
+    ///
+    /// A host that stores no settings saves their originals, as it does for a start.
+    fn adopt_process(&self, restart: &Job) -> impl Future<Output = bool>;
+
     /// The processes that have the data of a job's member open. `None`: the driver cannot see them.
     fn process_ids(&self, start: &Job) -> impl Future<Output = Option<ProcessIds>>;
 

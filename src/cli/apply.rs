@@ -259,7 +259,8 @@ impl ClusterApply<'_> {
             LockMode::None => None,
         };
         let replace = args.requests.replace.iter().map(|name| name.as_str().into()).collect();
-        let flags = SessionFlags { lock_timeout, disks, skips_hashes: args.no_verify, replace };
+        let (skips_hashes, expected_id) = (args.no_verify, args.expected_ids().next().cloned());
+        let flags = SessionFlags { lock_timeout, disks, skips_hashes, replace, expected_id };
 
         // From here on, the run handles Ctrl-C. Before this point, Ctrl-C ends the program at once.
         let interrupts = count_interrupts(console)?;

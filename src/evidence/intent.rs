@@ -32,6 +32,9 @@ pub struct Restarted {
     /// The members that crashed or rejected writes after their start, and that no run has restarted since.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) failed: BTreeSet<MemberId>,
+    /// The members that were not restarted, because they already ran with the file's settings.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) skipped: BTreeSet<MemberId>,
 }
 
 /// The inputs and progress of an unfinished apply. Its steps are planned again from the operator's own file, and only
@@ -52,6 +55,9 @@ pub struct Intent {
     /// The members with a restart that no run has begun. For any other, a killed run may have sent the restart.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) not_started: BTreeSet<MemberId>,
+    /// The members that need their restart only if they lack the file's settings.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) skippable_restarts: BTreeSet<Name>,
     /// The members whose hash has matched another member's, so that their data may be wiped.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) hashed: BTreeSet<MemberId>,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::base::url::Urls;
 use crate::base::version::Version;
-use crate::cluster::member::Health;
+use crate::cluster::member::{Health, Name};
 use crate::cluster::op::Op;
 use crate::config::SettingName;
 use crate::evidence::given_settings::settings_of;
@@ -44,8 +44,16 @@ impl PlanDocument {
     /// Returns the canaries' start steps: the first start that brings each distinct change. Empty if the plan does not
     /// wait for canaries.
     pub(crate) fn canaries(&self) -> Vec<&Step> {
-        let starts: Vec<_> = self.steps.iter().filter(|step| step.op().starts()).collect();
-        if !self.rolling_starts().any(|step| step.op().restarts() || starts.len() > 1) {
+        self.canaries_without(&BTreeSet::new())
+    }
+
+    /// Returns the canaries of a run that has `skipped` the restarts of these members.
+    pub(crate) fn canaries_without(&self, skipped: &BTreeSet<Name>) -> Vec<&Step> {
+        let really_starts =
+            |step: &&Step| step.op().starts() && !skipped.contains(&step.action.member);
+        let starts: Vec<_> = self.steps.iter().filter(really_starts).collect();
+        let mut rolling = self.rolling_starts().filter(really_starts);
+        if !rolling.any(|step| step.op().restarts() || starts.len() > 1) {
             return Vec::new();
         }
 

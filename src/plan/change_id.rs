@@ -8,7 +8,8 @@ use serde_json::json;
 
 use crate::base::json;
 use crate::base::text::sha256;
-use crate::cluster::member::MemberId;
+use crate::cluster::action::DataLocation;
+use crate::cluster::member::{MemberId, Name, Role};
 use crate::cluster::op::Op;
 use crate::config::SettingName;
 use crate::evidence::databases::QUOTA;
@@ -19,8 +20,11 @@ use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Step;
 use crate::plan::caveats::Caveat;
 use crate::plan::document::PlanDocument;
+use crate::plan::host_settings::skippable::are_unrecorded;
 use crate::plan::purpose::PlanPurpose;
 use crate::topology::Topology;
+
+const RUN_HOOKS: &str = "run the hooks of the file";
 
 impl PlanDocument {
     /// The id for `apply --expect`. A refused plan has none, and neither has a plan that was saved without one.
@@ -80,6 +84,27 @@ impl PlanDocument {
             min_can_lose: self.summary.min_can_lose,
             old_values: self.old_values(),
         }
+    }
+
+    /// Returns the scope of the same change as it is planned without the hosts, from this `record` alone. That plan
+    /// also restarts the members whose unrecorded settings were found on their hosts, so its review covers this one.
+    pub(crate) fn scope_without_hosts(&self, record: &GivenSettings) -> ReviewedScope {
+        let mut scope = self.scope();
+        let found = self.settings_base().into_iter().flat_map(|base| &base.found);
+        for live in found.filter_map(|id| self.base.member(*id)) {
+            let Some(entry) = self.topology.member(&self.name(live)) else { continue };
+            let changes = record.changes(Some(live.id), entry);
+            if !are_unrecorded(&changes, live.id, record) {
+                continue;
+            }
+
+            scope.effects.extend([start_effect(&entry.name, &entry.place()), RUN_HOOKS.to_owned()]);
+            scope.effects.extend(changes.iter().map(|it| setting_effect(&entry.name, &it.key)));
+            if live.role == Role::Voter {
+                scope.min_can_lose = scope.min_can_lose.min(self.base.standing().can_lose() - 1);
+            }
+        }
+        scope
     }
 
     /// Builds the record of the last change, which the cluster stores when this plan begins or finishes.
@@ -159,7 +184,7 @@ impl PlanDocument {
 
             let restored = self.restored_settings(step);
             for setting in self.reviewed_settings(step) {
-                effects.push(format!("change {} of {member}", setting.key));
+                effects.push(setting_effect(member, &setting.key));
                 if let Some(original) = restored.get(&setting.key) {
                     effects.push(format!("restore {} of {member} to {original}", setting.key));
                 }
@@ -202,7 +227,7 @@ impl PlanDocument {
 
         // Even a plan without steps may have a hook to run.
         if self.needs_run() {
-            all.push("run the hooks of the file".to_owned());
+            all.push(RUN_HOOKS.to_owned());
         }
 
         all.extend(
@@ -234,7 +259,7 @@ fn effect(step: &Step) -> Option<String> {
         Op::UpdatePeerUrls { peer_urls } => format!("readdress {id} to {peer_urls}"),
         Op::Remove => format!("remove {id}"),
         // A restart that is interrupted may leave only a start to do, and a start may have to be repeated.
-        Op::Start { at } | Op::Restart { at, .. } => format!("start {name} at {}", json!(at)),
+        Op::Start { at } | Op::Restart { at, .. } => start_effect(name, at),
         Op::Reboot { at, .. } => format!("start {name} at {}", json!(at.decode())),
         Op::Stop { at } => format!("stop {id} at {}", json!(at)),
         Op::MoveData { from, to } => format!("move {id} from {} to {}", json!(from), json!(to)),
@@ -249,4 +274,12 @@ fn effect(step: &Step) -> Option<String> {
         Op::EnableDowngrade { to } => format!("enable a downgrade to {to}"),
         Op::CancelDowngrade => "cancel the downgrade".to_owned(),
     })
+}
+
+fn start_effect(member: &Name, at: &DataLocation) -> String {
+    format!("start {member} at {}", json!(at))
+}
+
+fn setting_effect(member: &Name, key: &SettingName) -> String {
+    format!("change {key} of {member}")
 }

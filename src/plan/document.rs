@@ -39,6 +39,11 @@ pub struct PlanDocument {
     /// applies the plan may ignore this field.
     #[serde(rename = "restartsStalledLearners", default, skip_serializing_if = "json::is_default")]
     pub(super) restarts_stalled_learners: bool,
+    /// The members that restart only because the old values of their settings are not on record. `apply` skips the
+    /// restart of each one that already runs with the file's settings. A program that applies the plan may ignore this
+    /// field, and the `changeID` does not cover it.
+    #[serde(rename = "skippableRestarts", default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) skippable_restarts: BTreeSet<Name>,
     /// How long the first member to get a change must stay healthy before others follow: `policy.minHealthyTime`, if
     /// the file sets it. The `changeID` does not cover it.
     #[serde(rename = "minHealthyTime", default, skip_serializing_if = "Option::is_none")]
@@ -162,6 +167,7 @@ impl PlanDocument {
             change_id: None,
             extras_digest: None,
             restarts_stalled_learners: false,
+            skippable_restarts: BTreeSet::new(),
             min_healthy_time: None,
             requires,
             hosts: None,
@@ -264,6 +270,7 @@ impl PlanDocument {
             steps: self.steps.iter().map(|step| step.action.as_saved()).collect(),
             restarted,
             not_started: BTreeSet::new(),
+            skippable_restarts: self.skippable_restarts.clone(),
             hashed: BTreeSet::new(),
             converted: BTreeSet::new(),
             settings: self.settings_base().map(|base| base.given.clone()).unwrap_or_default(),

@@ -159,6 +159,9 @@ impl PlanDraft {
         };
         self.restarts_stalled_learners = self.topology.driver.capabilities().sees_snapshots
             && self.steps.iter().any(|step| self.is_first_start_of_learner(step));
+        // Steps may have been dropped since, or have got another reason.
+        self.skippable_restarts =
+            self.skippable_steps().map(|step| step.action.member.clone()).collect();
 
         self.0.with_change_id().with_id()
     }

@@ -10,6 +10,7 @@ pub(crate) mod recorded;
 mod renaming;
 mod resolution;
 pub(crate) mod reverts;
+pub(super) mod skippable;
 pub(crate) mod sync;
 
 use std::collections::BTreeSet;

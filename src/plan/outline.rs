@@ -3,12 +3,18 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::action::Origin;
+use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 
 /// Summarizes a plan in a few words, such as "add m4, then remove m3" or "restart 3 members".
 pub(crate) fn outline(plan: &PlanDocument) -> String {
+    outline_without(plan, &BTreeSet::new())
+}
+
+/// Summarizes a run that has `skipped` the restarts of these members.
+pub(crate) fn outline_without(plan: &PlanDocument, skipped: &BTreeSet<Name>) -> String {
     let whole = match plan.purpose() {
         PlanPurpose::Bootstrap => Some("create the cluster"),
         PlanPurpose::Destroy => Some("stop all members"),
@@ -38,6 +44,7 @@ pub(crate) fn outline(plan: &PlanDocument) -> String {
             Op::Start { .. } if live.is_some() && !has(|op| matches!(op, Op::MoveData { .. })) => {
                 ("start", name)
             }
+            Op::Restart { .. } if skipped.contains(&step.action.member) => continue,
             Op::Restart { version, .. } => match version.zip(live.and_then(|it| it.version)) {
                 Some((to, from)) if to > from => ("upgrade", name),
                 Some((to, from)) if to < from => ("downgrade", name),
@@ -61,9 +68,9 @@ pub(crate) fn outline(plan: &PlanDocument) -> String {
         count @ 3.. if verb != "remove" => format!("{verb} {count} members"),
         _ => format!("{verb} {}", Vec::from_iter(objects).join(" and ")),
     });
-    parts
-        .reduce(|all, part| format!("{all}, then {part}"))
-        .unwrap_or_else(|| "run the remaining steps".into())
+    let otherwise =
+        if skipped.is_empty() { "run the remaining steps" } else { "record the settings" };
+    parts.reduce(|all, part| format!("{all}, then {part}")).unwrap_or_else(|| otherwise.into())
 }
 
 pub(crate) fn restores_backup(plan: &PlanDocument) -> bool {

@@ -8,6 +8,7 @@
 //!
 //! Reading uses neither the rule book nor any wording, so both may change between releases.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use serde::Deserialize;
@@ -16,6 +17,7 @@ use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintSubcommand};
 use crate::base::json;
+use crate::cluster::member::Name;
 use crate::evidence::hosts::HostSection;
 use crate::evidence::silence::Silence;
 use crate::plan::diff::Change;
@@ -47,6 +49,8 @@ struct SavedPlanSections {
     extras_digest: Option<String>,
     #[serde(default)]
     restarts_stalled_learners: bool,
+    #[serde(default)]
+    skippable_restarts: BTreeSet<Name>,
     min_healthy_time: Option<TimeSpan>,
     hosts: Option<HostSection>,
     #[serde(default)]
@@ -61,6 +65,7 @@ impl PlanDocument {
             change_id,
             extras_digest,
             restarts_stalled_learners,
+            skippable_restarts,
             min_healthy_time,
             hosts,
             silence,
@@ -70,6 +75,7 @@ impl PlanDocument {
             change_id,
             extras_digest,
             restarts_stalled_learners,
+            skippable_restarts,
             min_healthy_time,
             silence,
             ..Self::stored(plan, requires, hosts)

@@ -14,7 +14,7 @@ use crate::plan::continuation::{self, EarlierApply};
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::plan::host_settings::sync::HostComparison;
-use crate::plan::host_settings::{recorded, reverts};
+use crate::plan::host_settings::{recorded, reverts, skippable};
 use crate::plan::planner::{BegunRestarts, PlanScope, Planner};
 use crate::plan::progress::interrupted_move;
 use crate::plan::purpose::PlanPurpose;
@@ -115,6 +115,10 @@ impl Planner<'_> {
         };
 
         draft.set_steps(proposal.purpose, proposal.steps)?;
+        if let Situation::Change(asked) | Situation::Continuation(asked) = situation {
+            draft.skippable_restarts =
+                skippable::restarts(draft, self.recording, asked, scope.drift);
+        }
         draft.add(cluster_identity::warning(draft, situation));
         draft.add(proposal.warnings);
         draft.caveats.extend(proposal.caveats);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::text::Text;
+use crate::base::text::{Text, listed};
 use crate::evidence::given_settings::{ChangedSetting, settings_of};
 use crate::evidence::originals::WhyLeftAlone;
 use crate::evidence::secret_values::WITHHELD;
@@ -70,6 +70,7 @@ pub(super) fn notes(plan: &PlanDocument) -> Vec<Text> {
     {
         notes.push(format!("The hosts of {members} have the file's settings, and `apply` records that in the cluster."));
     }
+    notes.extend(skippable_restarts(plan));
     notes.extend(reverts(plan));
     notes.extend(left_alone(plan, base));
 
@@ -82,6 +83,24 @@ pub(super) fn notes(plan: &PlanDocument) -> Vec<Text> {
         notes.push(format!("Secret values are not recorded, so `policy.syncSettings` cannot notice a changed secret: {secrets}."));
     }
     notes.into_iter().map(Text::from).collect()
+}
+
+/// Says which members the plan may restart, and what decides that.
+fn skippable_restarts(plan: &PlanDocument) -> Option<String> {
+    let members: BTreeSet<_> = plan.skippable_steps().map(|it| code(&it.action.member)).collect();
+    if members.is_empty() {
+        return None;
+    }
+
+    let may_skip_canary = !plan.min_healthy_time().is_zero()
+        && plan.canaries().iter().any(|start| plan.may_skip(start));
+    let canary =
+        if may_skip_canary { " The canary is the first member that really restarts." } else { "" };
+    Some(format!(
+        "This plan may restart {}, because the old values are not on record. `apply` skips the restart of a member \
+         that already runs with the file's settings.{canary}",
+        listed(members)
+    ))
 }
 
 /// Returns notes that say whether settings removed from the file revert to the host's original, or to etcd's default.

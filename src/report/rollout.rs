@@ -41,6 +41,8 @@ pub(crate) struct ClusterApplyResult {
     pub reason: Option<Text>,
     /// The titles of the remaining steps if the apply stopped partway, and otherwise empty.
     pub steps_left: Vec<String>,
+    /// The members that already ran with the file's settings, and were not restarted.
+    pub skipped_restarts: Vec<String>,
     /// The warnings that no reviewer has seen, or that ask for further work.
     pub warnings: Vec<Text>,
 }
@@ -122,6 +124,10 @@ pub(crate) fn list(rows: &[RolloutResultRow], earlier: &[String]) -> String {
 
     let mut lines: Vec<_> = rows.iter().filter_map(RolloutResultRow::stop).collect();
     lines.extend(lists.map(|(title, names)| format!("- {title}: {}", spans(names))));
+    for (file, turn) in turns().filter(|(_, turn)| !turn.skipped_restarts.is_empty()) {
+        let (file, members) = (span(file), spans(&turn.skipped_restarts));
+        lines.push(format!("- Not restarted in {file}: {members} already ran with its settings"));
+    }
 
     let warnings = warnings(rows);
     lines.extend(warnings.iter().take(WARNINGS).map(|warning| format!("- {warning}")));

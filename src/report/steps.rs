@@ -174,8 +174,11 @@ fn reasons(plan: &Plan, step: &Step) -> Vec<Text> {
 }
 
 /// Returns a step's title, corrected by what was read from the hosts: a wipe that will keep the data says "rename"
-/// instead of "delete".
+/// instead of "delete". A restart that `apply` may skip says "if needed".
 pub(crate) fn checked_title(plan: &PlanDocument, step: &Step) -> Text {
+    if plan.may_skip(step) {
+        return format!("{} if needed", title(plan, step).as_str()).into();
+    }
     if plan.relocated_by(step).is_none() {
         return title(plan, step);
     }

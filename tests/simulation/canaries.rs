@@ -81,7 +81,7 @@ fn a_failed_canary_is_started_once_and_can_be_reverted() {
 #[test]
 fn a_failed_member_is_the_last_choice_for_leadership_until_its_revert() {
     let bad = "cluster m1 m2 m3 version=3.6 policy=syncSettings poison=setting/rejects-writes/0\n\
-               apply\nfile m1 m2 m3 version=3.6 heartbeat=166\napply\nfile m1 m2 m3 version=3.6";
+               apply --restart all\nfile m1 m2 m3 version=3.6 heartbeat=166\napply\nfile m1 m2 m3 version=3.6";
     for (lines, leader) in [("apply --defragment m2", 3), ("apply\napply --defragment m2", 1)] {
         let story: Story = format!("{bad}\n{lines}").parse().unwrap();
         let mut life = Life::new(&story);

@@ -232,7 +232,7 @@ fn a_recovery_records_the_settings() {
 
 #[test]
 fn a_recovery_leaves_no_false_record() {
-    let down = "cluster m1 m2 heartbeat=150 policy=syncSettings\napply --allow-outage\ncrash 1\ncrash 2\nfile m1 m2 heartbeat=200";
+    let down = "cluster m1 m2 heartbeat=150 policy=syncSettings\napply --allow-outage --restart all\ncrash 1\ncrash 2\nfile m1 m2 heartbeat=200";
     for (mishap, heartbeat) in [
         ("kill after job 2", 150),
         ("kill after job 2\napply-saved 0", 150),

@@ -1,11 +1,13 @@
 //! What a run leaves behind: the cluster's standing, and the members that went down without being asked to.
 
+use std::collections::BTreeSet;
+
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
-use crate::cluster::member::{Health, MemberId};
+use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::model::is_same_process;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
@@ -29,6 +31,8 @@ pub struct Aftermath {
     pub warnings: Vec<Finding>,
     /// What the run has left on the hosts beyond what the file describes, as lines for the operator.
     pub leftovers: Vec<Text>,
+    /// The members whose restart was skipped, because they already ran with the file's settings.
+    pub not_restarted: BTreeSet<Name>,
     /// `None` if the plan has no steps or is not a change, such as a recovery.
     pub(crate) change: Option<PartialChange>,
     /// The member that failed after it got the change, if any.
@@ -130,7 +134,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     pub(super) fn leftovers(&self) -> Vec<Text> {
         let steps = self.plan.steps.iter().take(self.history.steps_done).map(|step| &step.action);
-        let mut done: Vec<_> = steps.collect();
+        let skipped = self.skipped_members();
+        let mut done: Vec<_> = steps.filter(|it| !skipped.contains(&it.member)).collect();
         let others: Vec<_> = self.progress.done.iter().filter(|it| !done.contains(it)).collect();
         done.extend(others);
 
@@ -172,6 +177,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         member.health == Health::Healthy
             && !self.progress.crashing.contains(&name)
             && !self.auxiliary.changed.has_failed(&name)
-            && self.plan.steps_of(&name).all(|step| step.op().is_upkeep())
+            && (self.progress.restarts.is_skipped(member.id)
+                || self.plan.steps_of(&name).all(|step| step.op().is_upkeep()))
     }
 }

@@ -16,6 +16,7 @@ use crate::apply::session::hooks::HookState;
 use crate::apply::session::install_hook::InstallState;
 use crate::apply::session::prepare_hook::PrepareState;
 use crate::apply::session::reboot::RebootState;
+use crate::apply::session::skipped_restarts::SkipState;
 use crate::apply::session::write_check::WriteCheck;
 use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
@@ -41,6 +42,8 @@ pub(super) enum AuxiliaryTask<'p> {
     },
     /// Deletes the record that a removed member is out of service.
     ForgetRemoved(MemberId),
+    /// Finds the restarts whose members already run with the file's settings.
+    SkipNeedlessRestarts,
     /// Begins to track a member that an earlier run has changed.
     Track(LiveMember),
     CheckWrites(LiveMember, WriteCheck),
@@ -88,6 +91,7 @@ pub(super) struct AuxiliaryTaskState {
     pub api_servers: ApiServerState,
     pub changed: ChangedMembers,
     pub watch_timer: WatchTimer,
+    pub skips: SkipState,
 }
 
 /// The point in a run at which an auxiliary task is chosen.
@@ -108,6 +112,8 @@ pub(super) fn next<'p>(
     phase: RunPhase<'_>,
 ) -> Option<AuxiliaryTask<'p>> {
     let list = [
+        // Which steps are needed at all.
+        AuxiliaryTaskContext::skip_needless_restarts,
         // What earlier steps have left.
         AuxiliaryTaskContext::forget_install,
         AuxiliaryTaskContext::forget_removed,
@@ -154,6 +160,13 @@ struct AuxiliaryTaskContext<'a, 'p> {
 }
 
 impl<'p> AuxiliaryTaskContext<'_, 'p> {
+    fn skip_needless_restarts(&self) -> Option<AuxiliaryTask<'p>> {
+        let is_due = self.action.is_some()
+            && !self.state.skips.is_decided
+            && self.plan.skippable_steps().next().is_some();
+        is_due.then_some(AuxiliaryTask::SkipNeedlessRestarts)
+    }
+
     /// Picks an `install` record to delete because its member has started since. A start by this run counts with any
     /// version, because no hook is running while this run holds the lock.
     fn forget_install(&self) -> Option<AuxiliaryTask<'p>> {

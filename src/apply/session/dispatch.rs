@@ -38,6 +38,7 @@ impl<'p, B: Backend, O: Operator + Send> ApplySession<'p, B, O> {
         match task {
             AuxiliaryTask::ForgetInstall { host } => self.forget_install(&host).await,
             AuxiliaryTask::ForgetRemoved(member) => self.record_in_service(member).await,
+            AuxiliaryTask::SkipNeedlessRestarts => Box::pin(self.skip_needless_restarts()).await?,
             AuxiliaryTask::Track(member) => self.track(&member).await,
             AuxiliaryTask::CheckWrites(member, state) => self.check_writes(&member, state).await?,
             AuxiliaryTask::Watch(watch) => {

@@ -18,7 +18,7 @@ use crate::evidence::intent::{Intent, Restarted};
 use crate::evidence::last_change::LastChange;
 use crate::evidence::reviewed_scope::ReviewedScope;
 use crate::plan::caveats::Caveat;
-use crate::plan::outline::outline;
+use crate::plan::outline::outline_without;
 use crate::plan::progress::done::earlier_restarts::ProcessComparison;
 use crate::plan::purpose::PlanPurpose;
 use crate::topology::Hook;
@@ -97,11 +97,13 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             && earlier.is_same_change(&own)
         {
             self.progress.inherit(earlier, observation);
+            self.choose_canaries();
             self.auxiliary.prepared.hashed.clone_from(&earlier.hashed);
         }
 
         if let Some(earlier) = &earlier {
             self.auxiliary.conversions.0.extend(&earlier.converted);
+            self.auxiliary.skips.required = &earlier.restarts() - &earlier.skippable_restarts;
             // Another file or kind of plan may be the repair of an API server, and must not wait for it.
             if earlier.topology_digest == own.topology_digest
                 && earlier.is_upkeep() == own.is_upkeep()
@@ -116,6 +118,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         self.record.continued = begun.filter(|begun| **begun != scope).cloned().collect();
 
         self.read_settings(observation).await;
+        self.continue_review_without_hosts(&scope);
         self.record.read.clone_from(&observation.last_apply);
         self.record.earlier_change =
             last_apply::change(&*self.etcd, observation).await.unwrap_or_default();
@@ -123,6 +126,19 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         self.classify_record(earlier.as_ref(), &own, continues_reboots, observation);
         Ok(())
+    }
+
+    /// Lets a retry use the id of a review that was made without the hosts. Once this run has recorded the settings that
+    /// it found there, only the intent still shows what that id covers.
+    fn continue_review_without_hosts(&mut self, own: &ReviewedScope) {
+        let Some(expected) = &self.flags.expected_id else { return };
+        let reviewed = self.plan.scope_without_hosts(&self.record.settings.stored.given);
+        if reviewed.id() == *expected
+            && reviewed != *own
+            && !self.record.continued.contains(&reviewed)
+        {
+            self.record.continued.push(reviewed);
+        }
     }
 
     /// Sets how the cluster's record relates to this run's change, and notes a change that an outage has suspended.
@@ -201,6 +217,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         for member in &self.progress.last_observation.members {
             if self.needs_another_start(&self.plan.name(member)) {
                 restarts.done.remove(&member.id);
+                restarts.skipped.remove(&member.id);
                 restarts.failed.insert(member.id);
             }
         }
@@ -208,7 +225,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     }
 
     /// Returns the members with a restart that neither this run nor an earlier one has begun.
-    fn restarts_not_begun(&self) -> BTreeSet<MemberId> {
+    pub(super) fn restarts_not_begun(&self) -> BTreeSet<MemberId> {
         let earlier = self.record.earlier_change.as_ref().filter(|last| !last.finished);
         let is_begun = |id: &MemberId| {
             self.record.started.contains(id)
@@ -224,8 +241,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let earlier = self.record.earlier_change.as_ref();
         let is_file_unchanged = earlier.is_some_and(|it| it.finished && it.topology == scope.file);
         let is_change = self.plan.purpose() == PlanPurpose::Change;
+        let planned = self.plan.intent(self.successful_restarts());
         Intent {
             not_started: self.restarts_not_begun(),
+            skippable_restarts: &planned.skippable_restarts - &self.auxiliary.skips.required,
             hashed: self.auxiliary.prepared.hashed.clone(),
             converted: self.auxiliary.conversions.0.clone(),
             scopes: self.record.continued.iter().cloned().chain([scope]).collect(),
@@ -233,7 +252,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             ready_api_servers: self.auxiliary.api_servers.were_ready.clone(),
             replace: self.flags.replace.clone(),
             undo: is_change.then(|| self.plan.file_undo(is_file_unchanged)),
-            ..self.plan.intent(self.successful_restarts())
+            ..planned
         }
     }
 
@@ -313,16 +332,14 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             && ((self.history.has_acted && has_news) || has_started);
 
         let written = match self.record.status {
-            ApplyRecordStatus::Other if is_overdue && is_finished => {
-                self.write_record(ApplyStateToRecord::Finished(Some(outline(self.plan)))).await
-            }
+            ApplyRecordStatus::Other if is_overdue && is_finished => self.write_finished().await,
             ApplyRecordStatus::Other if is_overdue && has_lock => self.record_intent().await,
             ApplyRecordStatus::Inherited
             | ApplyRecordStatus::Written(_)
             | ApplyRecordStatus::Rejected
                 if is_finished =>
             {
-                self.write_record(ApplyStateToRecord::Finished(Some(outline(self.plan)))).await
+                self.write_finished().await
             }
             ApplyRecordStatus::Written(_) | ApplyRecordStatus::Rejected if has_lock => {
                 self.record_intent().await
@@ -356,6 +373,11 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         {
             self.say_unrecorded("the updates queued on this machine", &why);
         }
+    }
+
+    async fn write_finished(&mut self) -> Result<(), Finding> {
+        let outline = outline_without(self.plan, &self.skipped_members());
+        self.write_record(ApplyStateToRecord::Finished(Some(outline))).await
     }
 
     async fn write_record(&mut self, state: ApplyStateToRecord<'_>) -> Result<(), Finding> {

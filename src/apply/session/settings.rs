@@ -24,7 +24,7 @@ use crate::topology::MemberSpec;
 pub(super) struct SettingsState {
     pub stored: SettingsRecord,
     pub current: SettingsRecord,
-    /// The original values of the settings of each member that this run has begun to start.
+    /// The original values of the settings of each member whose start this run has begun or skipped.
     originals: BTreeMap<Name, SettingValues>,
     /// The actions that this run performed without the lock, and that another apply may have overridden since.
     overtaken: Vec<Action>,
@@ -113,11 +113,18 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         Ok(())
     }
 
-    /// Updates the settings record for each start that was performed. The settings are confirmed once the step is seen
-    /// done.
+    /// Notes the original values that a skipped restart would have saved.
+    pub(super) fn keep_originals(&mut self, restart: &Job) {
+        let StartOriginals(originals) = self.backend.hosts().originals(restart);
+        self.record.settings.originals.insert(restart.member.clone(), originals);
+    }
+
+    /// Updates the settings record for each start that was performed or skipped. The settings of a start are confirmed
+    /// once the step is seen done.
     pub(super) fn confirm_starts(&mut self) {
         for step in &self.plan.steps {
-            if !self.progress.done.contains(&step.action) {
+            let is_skipped = step.member_id.is_some_and(|id| self.progress.restarts.is_skipped(id));
+            if !is_skipped && !self.progress.done.contains(&step.action) {
                 continue;
             }
             let Some(id) = self.recorded_member_started_by(&step.action) else { continue };
@@ -129,7 +136,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 // The start did not succeed after all, so both a retry and a revert must restart this member.
                 let keys = self.plan.changed_settings(step).into_iter().map(|it| it.key).collect();
                 self.record.settings.current.given.disprove(id, &entry, &keys);
-            } else if step.id <= self.history.steps_done && self.has_made_the_process(&step.action)
+            } else if is_skipped
+                || (step.id <= self.history.steps_done && self.has_made_the_process(&step.action))
             {
                 self.record.settings.current.given.confirm(id, &entry);
                 let dropped = self.plan.managed_settings(step).dropped;

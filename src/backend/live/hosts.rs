@@ -120,6 +120,10 @@ impl HostOperations for Machines {
         Box::pin(self.check_started(start)).await
     }
 
+    async fn adopt_process(&self, restart: &Job) -> bool {
+        Box::pin(self.adopt_process(restart)).await
+    }
+
     async fn process_ids(&self, start: &Job) -> Option<ProcessIds> {
         Box::pin(self.process_ids(start)).await
     }

@@ -4,10 +4,12 @@ use crate::apply::ending::{ApplyEnding, ClusterAfterApply, Shortfall};
 use crate::apply::session::aftermath::Aftermath;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HintFlag;
+use crate::base::text::listed;
 use crate::cli::args::ApplyArgs;
 use crate::cli::console::Console;
 use crate::cli::progress::{ProgressView, in_words};
 use crate::cluster::observation::Disturbance;
+use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::machines::Machines;
 use crate::plan::document::PlanDocument;
@@ -56,7 +58,7 @@ pub(super) fn conclude(
     console.note(state(plan, outcome.standing, if_destroyed));
 
     console.report(&ending.aftermath.warnings);
-    print_outcome(plan, outcome, ending.has_acted, console)?;
+    print_outcome(plan, outcome, ending, console)?;
     warn_of_the_lost(plan, console);
     print_new_cluster_id(plan, args, console);
     Ok(())
@@ -83,6 +85,9 @@ fn report_stop(
     }
 
     ending.aftermath.leftovers.iter().for_each(|line| console.note(line.clone()));
+    if let Some(line) = skipped_restarts(&ending.aftermath) {
+        console.note(line);
+    }
     say_how_to_continue(plan, progress, ending, args, console);
     if !ending.is_ended_by(Code::StoppedAsAsked) {
         say_how_to_back_out(plan, &ending.aftermath, console);
@@ -106,20 +111,33 @@ fn state(plan: &PlanDocument, standing: Option<Standing>, if_destroyed: &str) ->
 fn print_outcome(
     plan: &PlanDocument,
     outcome: &ClusterAfterApply,
-    has_acted: bool,
+    ending: &ApplyEnding,
     console: Console,
 ) -> Result<(), Vec<Finding>> {
     console.report(&outcome.findings);
     let verdict = outcome.verdict.as_ref().map(|line| format!("{line}\n")).unwrap_or_default();
 
     let Summary { add, change, destroy, .. } = plan.summary;
-    let last_line = if has_acted {
+    let skipped = &ending.aftermath.not_restarted;
+    // A learner whose restart is skipped may still be promoted.
+    let is_promoted = |name| plan.steps_of(name).any(|step| step.op() == Op::Promote);
+    let change = change.saturating_sub(skipped.iter().filter(|name| !is_promoted(*name)).count());
+    let skips = skipped_restarts(&ending.aftermath).map(|line| line + "\n").unwrap_or_default();
+
+    let last_line = if ending.has_acted {
         format!("Apply complete! {add} added, {change} changed, {destroy} destroyed.")
     } else {
         "No changes. Every step was already done.".to_owned()
     };
     let but = reservation(outcome).map(|why| format!("But {why}.\n")).unwrap_or_default();
-    console.print(&format!("{verdict}{last_line}\n{but}")).map(drop)
+    console.print(&format!("{verdict}{skips}{last_line}\n{but}")).map(drop)
+}
+
+/// Names the members whose restart was skipped, if there are any.
+fn skipped_restarts(Aftermath { not_restarted, .. }: &Aftermath) -> Option<String> {
+    let names = listed(not_restarted);
+    (!not_restarted.is_empty())
+        .then(|| format!("Not restarted: {names} already ran with the file's settings."))
 }
 
 /// Describes the problem that remains although every step is done, if there is one.

@@ -50,6 +50,10 @@ pub(in crate::cli) struct ApplyResult {
     /// The steps that this run has performed, or has found done.
     steps_done: Vec<StepName>,
     steps_left: Vec<StepName>,
+    /// The members whose restart was skipped, because they already ran with the file's settings. Absent if there are
+    /// none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    skipped_restarts: Vec<Name>,
     /// The errors, refusals and warnings of the plan and of the run.
     findings: Vec<Finding>,
     /// The health of the cluster after the apply, or `null` if it was not observed then.
@@ -172,6 +176,7 @@ impl ApplyResult {
             has_destroyed: self.is_destroyed(),
             reason: self.reason.clone(),
             steps_left,
+            skipped_restarts: self.skipped_restarts.iter().map(ToString::to_string).collect(),
             warnings,
         }
     }
@@ -237,6 +242,7 @@ impl ApplyResult {
         let all = self.steps_left.len();
         let done = if ending.result.is_ok() { all } else { done.min(all) };
         self.steps_done = self.steps_left.drain(..done).collect();
+        self.skipped_restarts = ending.aftermath.not_restarted.iter().cloned().collect();
         self.failed_member = ending.aftermath.failed_member;
 
         self.outcome = match &ending.result {

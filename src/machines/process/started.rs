@@ -38,6 +38,17 @@ impl ProcessDriver {
         verify_start::compare(start, HostFacts { process: Some(process), ..HostFacts::default() })?;
         self.store_originals(start, &local.file.without_restored(&start.managed))
     }
+
+    /// Whether the member's process has the settings of this restart. If so, saves their originals, because nothing else
+    /// shows them while the member is down.
+    pub(in crate::machines) fn adopt_process(&self, restart: &Job) -> bool {
+        let is_readable = running_settings(self.data_directory(restart).as_ref()).is_some();
+        if !is_readable || self.check_started(restart).is_err() {
+            return false;
+        }
+        let [_, originals] = self.settings(restart).originals_around(restart);
+        self.store_originals(restart, &originals).is_ok()
+    }
 }
 
 /// The settings of the process that has this data open, with their secrets.

@@ -125,6 +125,20 @@ impl SshDriver {
         Ok(())
     }
 
+    /// Whether the member's process and its stored settings both have the settings of this restart.
+    pub(in crate::machines) async fn has_settings_of(&self, restart: &Job) -> bool {
+        let matches = |facts: &HostFacts| {
+            facts.running().is_some() && verify_start::compare(restart, facts.clone()).is_ok()
+        };
+        if !self.gathered.hosts.facts_of(restart).is_some_and(matches) {
+            return false;
+        }
+
+        // Those facts are from before the prompt and the lock.
+        self.client.recent.forget();
+        self.probe(restart).await.is_ok_and(|probed| matches(&probed.facts))
+    }
+
     pub(in crate::machines) async fn forget_obsolete_originals(
         &self,
         job: &Job,

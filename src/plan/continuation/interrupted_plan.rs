@@ -148,8 +148,9 @@ impl InterruptedPlan {
     /// Returns the flags with the remaining restarts added to `--restart`. Once a member has its new peer URLs, nothing
     /// else shows that it must restart.
     pub(super) fn with_restarts_left(&self, asked: &ChangeRequest) -> ChangeRequest {
+        let is_required = |step: &Step| step.op().restarts() && !self.plan.may_skip(step);
         let restarts =
-            self.rest().iter().filter(|step| step.op().restarts() || self.comes_too_late(step));
+            self.rest().iter().filter(|step| is_required(step) || self.comes_too_late(step));
         let mut flags = asked.clone();
         flags.members.restart.extend(restarts.map(|step| step.action.member.clone()));
         flags

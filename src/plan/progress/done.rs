@@ -10,6 +10,7 @@
 //! | `start` | the member is healthy, in a new [`ProcessOrigin`] |
 //! | `restart` | the member is healthy, in a [`ProcessOrigin`] that this plan started: `done/restarts.rs` |
 //! | `restart`, before this run | the intent and the member's process: `done/earlier_restarts.rs` |
+//! | `restart`, for unrecorded settings | or the process already has them: `apply/session/skipped_restarts.rs` |
 //! | a reboot | the member is healthy, and the run has seen a new boot: `apply/session/reboot.rs` |
 //! | `disarm` | the alarm is gone |
 //! | `enableDowngrade` | every member reports the older storage version |
@@ -38,6 +39,8 @@ enum ProcessOrigin {
     AsBefore,
     /// A step of this plan started the process or rebooted its host, so it has the settings that the plan intends.
     StartedByThisPlan,
+    /// The process had the settings that the plan intends, so its restart was skipped.
+    Adopted,
     /// A service manager started the process after a crash, or a run did and left no evidence. Its settings are
     /// unknown.
     StartedOtherwise,
@@ -92,7 +95,7 @@ impl Progress<'_> {
                 || has_moved(self.plan, live);
             member.settled = match self.process(live, member) {
                 ProcessOrigin::AsBefore => true,
-                ProcessOrigin::StartedByThisPlan => false,
+                ProcessOrigin::StartedByThisPlan | ProcessOrigin::Adopted => false,
                 // Any new process completes a start. A restart exists to apply settings, so it is repeated.
                 ProcessOrigin::StartedOtherwise => {
                     self.plan.steps_of(&name).any(|step| step.op().restarts())
@@ -125,6 +128,8 @@ impl Progress<'_> {
 
         if (was_started && is_new) || was_rebooted {
             ProcessOrigin::StartedByThisPlan
+        } else if self.restarts.is_skipped(live.id) {
+            ProcessOrigin::Adopted
         } else if observed.settled {
             ProcessOrigin::AsBefore
         } else {

@@ -44,8 +44,8 @@ impl TopologyFileWriter {
             !shared.is_empty() || not_understood.is_some() || !recorded.shared.is_empty();
 
         if !offered.shared.is_empty() || offered.own.values().any(|own| !own.is_empty()) {
-            self.line("# To manage the hosts' settings here, uncomment them. Then run apply once before you commit the file:");
-            self.line("# it only records them. Without that record, a pull request would restart every member.");
+            self.line("# To manage the hosts' settings here, uncomment them. The next apply records them, and restarts");
+            self.line("# no member that is seen to run with them.");
         }
 
         if has_section {

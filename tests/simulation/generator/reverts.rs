@@ -22,9 +22,10 @@ pub(super) fn story(rng: &mut Rng) -> Story {
         File { members, minor: 6, quota: Some(1), heartbeat: pick(rng, &[None, Some(150)]) };
     let good = File { heartbeat: pick(rng, &[None, on_hosts.heartbeat]), ..on_hosts.clone() };
     let mut lines = vec![Line::File(good.clone())];
-    // Without a record, the `process` driver restarts every member with only the file's settings.
+    // Any start by the `process` driver drops the settings that the file lacks, so no revert could keep them.
     if rng.bool() || !site.refreshes() {
-        lines.push(Line::Run(Command::Apply(flags.clone()), None));
+        let restart = Vec::from_iter((!site.refreshes()).then(|| "all".to_owned()));
+        lines.push(Line::Run(Command::Apply(Flags { restart, ..flags.clone() }), None));
     }
 
     lines.push(Line::File(File {

@@ -479,6 +479,23 @@ impl HostOperations for Machines {
         Ok(())
     }
 
+    async fn adopt_process(&self, restart: &Job) -> bool {
+        self.0.with(|State { world, site, .. }| {
+            let Ok(host) = world.reach(&restart.place().host) else { return false };
+            let matches = |settings: &Settings| {
+                let mut named = restart.entry.iter().flat_map(|entry| &entry.host.env);
+                named.all(|(name, value)| settings.get(name) == in_effect(name, Some(value)))
+            };
+            let is_proven = site.keeps_originals()
+                && host.process.as_ref().is_some_and(|process| matches(&process.settings))
+                && host.stored.as_ref().is_some_and(matches);
+            if is_proven && !site.refreshes() {
+                [_, host.originals] = host.local_settings().originals_around(restart);
+            }
+            is_proven
+        })
+    }
+
     async fn process_ids(&self, start: &Job) -> Option<ProcessIds> {
         self.0.with(|State { world, site, .. }| {
             if site.driver == Driver::Exec && !site.refreshes() {

@@ -2,7 +2,7 @@
 //!
 //! | the member's process | its restart is done if |
 //! |---|---|
-//! | a run saw it start | always |
+//! | a run saw it start, or skipped its restart | always |
 //! | replaced the one that a run asked to restart | it shows nothing that contradicts the file |
 //! | was started manually, or by a service manager | it is healthy, and has all that the step was to give it |
 //!
@@ -171,7 +171,7 @@ impl Intent {
         if versions.is_some_and(|(wanted, runs)| wanted != runs) {
             return false;
         }
-        if self.was_seen_to_start(now) {
+        if self.was_seen_to_start(now) || self.restarted.skipped.contains(&now.id) {
             return true;
         }
         if seen.differing.contains(&now.id) || now.name.as_ref() != Some(&restart.member) {

@@ -8,11 +8,12 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use super::earlier_restarts::{PlainRestart, ProcessComparison, has_other_quota};
 use crate::cluster::action::Action;
-use crate::cluster::member::Name;
+use crate::cluster::member::{MemberId, Name};
 use crate::cluster::model::{ClusterModel, is_same_start};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::intent::{Intent, Restarted};
+use crate::plan::document::PlanDocument;
 use crate::plan::{Performer, Plan, Step};
 
 /// How long a finished restart counts as done. An older one is repeated, because by then the same command may have
@@ -29,7 +30,7 @@ impl RestartTracker {
     pub(crate) fn resume(
         &mut self,
         earlier: &Intent,
-        plan: &Plan,
+        plan: &PlanDocument,
         observation: &Observation,
         crashing: &BTreeSet<Name>,
     ) -> Vec<Action> {
@@ -44,6 +45,13 @@ impl RestartTracker {
             .any(|it| !it.health.may_run());
 
         for (step, live) in restarts(plan, observation) {
+            // The operator may now ask for a restart that the earlier run has skipped.
+            if earlier.restarted.skipped.contains(&live.id) {
+                let is_sound = live.health.may_run() && !crashing.contains(&step.action.member);
+                self.0.skipped.extend((is_sound && plan.may_skip(step)).then_some(live.id));
+                continue;
+            }
+
             let is_done = finished.contains(&live.id);
             let counts = if is_moving {
                 is_done || earlier.restarted.done.contains_key(&live.id)
@@ -64,6 +72,19 @@ impl RestartTracker {
     /// Returns the requested and the finished restarts, to be stored for the next run.
     pub fn done(&self) -> Restarted {
         self.0.clone()
+    }
+
+    /// Counts a member's restart as done, because its process already has the settings.
+    pub(crate) fn skip(&mut self, member: MemberId) {
+        self.0.skipped.insert(member);
+    }
+
+    pub(crate) fn cancel_skip(&mut self, member: MemberId) {
+        self.0.skipped.remove(&member);
+    }
+
+    pub(crate) fn is_skipped(&self, member: MemberId) -> bool {
+        self.0.skipped.contains(&member)
     }
 
     /// Records the process that an action replaces, once a driver has performed the action or the operator has its

@@ -45,7 +45,12 @@ impl Progress<'_> {
 
         // The restarts that this run has requested say nothing about the processes that the other apply has left
         // running.
-        let cluster = Self { restarts: RestartTracker::default(), ..self.clone() }.cluster();
+        let mut restarts = RestartTracker::default();
+        // A member whose restart this plan has skipped still runs its old process.
+        for id in plan.skippable_steps().filter_map(|step| step.member_id).filter(|_| was_applied) {
+            restarts.skip(id);
+        }
+        let cluster = Self { restarts, ..self.clone() }.cluster();
         // The model does not show a defragmentation.
         let is_left = !was_applied && plan.has_step(|op| matches!(op, Op::Defragment { .. }));
         let is_done = plan.position(&cluster) == Some(plan.steps.len()) && !is_left;
