@@ -61,6 +61,31 @@ fn members_restart_unless_the_record_has_their_settings() {
 }
 
 #[test]
+fn only_a_restart_for_unrecorded_settings_may_be_skipped() {
+    let wanted = json!({ "GOGC": "80", "TZ": "UTC" });
+    for (driver, given, may_skip) in [
+        (DriverKind::Ssh, json!(null), true),
+        (DriverKind::Process, json!(null), true),
+        (DriverKind::Ssh, json!({ "TZ": "UTC" }), true),
+        (DriverKind::Ssh, json!({ "TZ": "CET" }), false),
+        (DriverKind::Ssh, json!({ "TZ": null }), false),
+        (DriverKind::Exec, json!(null), false),
+        (DriverKind::Manual, json!(null), false),
+    ] {
+        let mut inputs = synced(THREE, &given, &wanted);
+        inputs.topology.driver.kind = driver;
+        let expected = if may_skip { json!(["m1", "m2", "m3"]) } else { Value::Null };
+        assert_eq!(json!(inputs.document())["skippableRestarts"], expected, "{driver:?} {given}");
+
+        let [text, markdown, html, github, mermaid] = shown(&inputs);
+        for output in [text, markdown, html, github] {
+            assert_eq!(says(&output, "This plan may restart"), may_skip, "{output}");
+        }
+        assert_eq!(says(&mermaid, "if needed"), may_skip, "{mermaid}");
+    }
+}
+
+#[test]
 fn every_driver_shows_the_diff_and_removes_a_dropped_setting() {
     for driver in [DriverKind::Manual, DriverKind::Exec, DriverKind::Process, DriverKind::Ssh] {
         let mut inputs =

@@ -1,5 +1,6 @@
 //! What a pull request relies on: the id of a change, the record of the settings, and the rights of a reader.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
@@ -7,6 +8,8 @@ use serde_json::Value;
 use support::{PASSWORD, Program, Servers};
 
 use crate::desk::Desk;
+use crate::reverts::count_with;
+use crate::runs::pids;
 
 fn change_id(desk: &Desk, arguments: &str) -> String {
     desk.run(&format!("plan {arguments} -o plan.json"), 0);
@@ -199,4 +202,37 @@ fn a_reader_is_told_what_it_may_not_read() {
         });
         assert_eq!(reader, root);
     }
+}
+
+#[test]
+fn a_member_that_already_has_an_unrecorded_setting_is_not_restarted() {
+    let desk = Desk::with_sandbox(&Program::all().pop().unwrap());
+    let processes = || BTreeSet::from_iter(pids(&desk.folder.path().join("sandbox/members")));
+    let set = |value: &str| {
+        desk.edit("topology.yaml", "next.yaml", |file| {
+            file["host"]["env"]["ETCD_MAX_WALS"] = value.into();
+        });
+    };
+    let (file, apply) = ("-f sandbox/next.yaml", "apply -f sandbox/next.yaml --yes");
+    // These two inherit a setting that no file has named.
+    let mut restart =
+        desk.command("apply -f sandbox/topology.yaml --yes --restart infra0 --restart infra1");
+    assert!(restart.env("ETCD_MAX_WALS", "9").output().unwrap().status.success());
+    let before = processes();
+
+    set("9");
+    let planned = desk.run(&format!("plan {file} --detailed-exitcode"), 2);
+    assert!(planned.contains("restart infra0 if needed"), "{planned}");
+    let told = desk.run(&format!("{apply} --expect {}", change_id(&desk, file)), 0);
+    assert!(told.contains("Not restarted: infra0 and infra1"), "{told}");
+    assert!(told.contains("Apply complete! 0 added, 1 changed"), "{told}");
+    assert_eq!(processes().intersection(&before).count(), 2);
+    assert_eq!(count_with(&desk, "ETCD_MAX_WALS=9"), 3);
+    desk.run(&format!("plan {file} --detailed-exitcode"), 0);
+
+    // After an edit, deleting the line brings back what each member had.
+    set("7");
+    assert!(desk.run(apply, 0).contains("Apply complete! 0 added, 3 changed"));
+    desk.run("apply -f sandbox/topology.yaml --yes", 0);
+    assert_eq!(count_with(&desk, "ETCD_MAX_WALS=9"), 2);
 }

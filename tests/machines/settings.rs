@@ -79,6 +79,13 @@ fn a_dropped_setting_is_removed() {
     // As in a cluster whose settings another tool has written, there is no record.
     etcdctl(1, &["del", "etcdplan/last-apply"]).unwrap();
     etcdplan("plan -f synced.yaml --detailed-exitcode", 2);
+    let before = [1, 2, 3].map(process);
+    etcdplan("apply -f synced.yaml --no-refresh --yes", 0)
+        .mentions(&["Not restarted", "0 changed"]);
+    assert_eq!([1, 2, 3].map(process), before);
+    etcdplan("plan -f synced.yaml --detailed-exitcode", 0);
+
+    etcdctl(1, &["del", "etcdplan/last-apply"]).unwrap();
     etcdplan("apply -f synced.yaml --sync-settings --yes", 0).mentions(&["No changes."]);
     etcdplan("plan -f synced.yaml --detailed-exitcode", 0);
 

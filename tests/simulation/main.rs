@@ -15,6 +15,7 @@
     reason = "tests are not linked, a simulated life runs on one thread, and a real one takes time"
 )]
 
+mod adopting;
 mod advice;
 mod aftermath;
 mod api_servers;

@@ -30,6 +30,20 @@ impl Life {
         }
     }
 
+    /// Whether `apply` with these flags has steps, and accepts the id of the last review.
+    pub fn is_reviewed(&self, flags: &Flags) -> bool {
+        let id = self.review.as_ref().and_then(|review| review.plan.change_id()).unwrap();
+        let scene = Scene::new(self.world.clone(), self.judge.clone(), &self.site, None);
+        let is_accepted = scene.play(Box::pin(async {
+            let Ok((plan, _)) = self.plan(flags, true, &scene).await else { return false };
+            let cluster = self.client(&plan.topology, &scene);
+            plan.applyable
+                && !plan.steps.is_empty()
+                && check_is_expected(&plan, id, &cluster).await.is_ok()
+        }));
+        is_accepted == Some(true)
+    }
+
     /// Somebody else has changed the cluster since the review. If `--expect` still accepts the reviewed file, each step must
     /// do what was shown, to a member that is as it was shown.
     pub(super) fn check_id_refuses(&mut self) {
