@@ -14,12 +14,14 @@
 pub(crate) mod adopt;
 mod aligned;
 mod alternatives;
+mod canaries;
 mod chart;
 mod clients;
 mod diagnostics;
 pub(crate) mod doctor;
 mod effects;
 mod finding_order;
+mod footnotes;
 pub(crate) mod gauges;
 mod host_effects;
 mod html;
@@ -103,6 +105,10 @@ pub struct Section {
     /// The rows, each with a cell for every column.
     pub rows: Vec<Row>,
 }
+
+/// The title of the section that holds paragraphs instead of a table. The released [`Section`] cannot get a field for
+/// that.
+const NOTES: &str = "Notes";
 
 /// The level of detail of a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -189,6 +195,18 @@ impl Section {
     /// Builds a one-column section from the lines of a diff. Returns `None` if there are none.
     fn diff(title: &'static str, lines: impl IntoIterator<Item = Row>) -> Option<Self> {
         Self::table(title, &[""], &[], lines).unless_empty()
+    }
+
+    /// Builds a section that is shown as plain paragraphs. Returns `None` if there are none.
+    fn notes(paragraphs: impl IntoIterator<Item = Text>) -> Option<Self> {
+        let rows = paragraphs.into_iter().map(|paragraph| Row::new(Sign::Same, [paragraph]));
+        Self::table(NOTES, &[""], &[], rows).unless_empty()
+    }
+
+    /// Returns the paragraphs of a section of [notes](Self::notes), or `None` for a table or a diff.
+    fn paragraphs(&self) -> Option<impl Iterator<Item = &Text>> {
+        let cells = self.rows.iter().flat_map(|row| &row.cells);
+        (self.title == NOTES).then(|| cells.map(|cell| &cell.text))
     }
 
     fn unless_empty(self) -> Option<Self> {

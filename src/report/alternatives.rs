@@ -8,6 +8,7 @@ use crate::cluster::op::Op;
 use crate::plan::Step;
 use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
+use crate::report::footnotes::Footnote;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StepFallback {
@@ -60,9 +61,8 @@ fn may_have_quorum(plan: &PlanDocument, step: &Step) -> bool {
 }
 
 impl StepFallback {
-    pub(super) fn footnote(self) -> Option<&'static str> {
-        (self == Self::MoveLeader)
-            .then_some("If the leader changes, `apply` first moves leadership as needed.")
+    pub(super) fn footnote(self) -> Option<Footnote> {
+        (self == Self::MoveLeader).then_some(Footnote::MayMoveLeadership)
     }
 
     pub(super) const fn short(self) -> &'static str {

@@ -10,15 +10,16 @@ use crate::plan::Step;
 use crate::plan::document::PlanDocument;
 use crate::plan::preparation::Preparation;
 use crate::plan::purpose::PlanPurpose;
-use crate::report::{Depth, ReportAudience, alternatives, code, host_effects, settings};
+use crate::report::footnotes::Footnote;
+use crate::report::{Depth, ReportAudience, alternatives, canaries, code, host_effects, settings};
 use crate::topology::{DriverKind, Hook};
 
 struct StepSideEffect {
     /// The short form, used if an earlier step has already shown the same `words`.
     short: String,
     words: String,
-    /// For a harmless, routine effect: a sentence that is shown once below all steps instead, except with `-v`.
-    footnote: Option<&'static str>,
+    /// For a harmless, routine effect: what is shown once below all steps instead, except with `-v`.
+    footnote: Option<Footnote>,
 }
 
 /// Describes the side effects of a plan's steps, in order. Effects that an earlier step has described are abbreviated.
@@ -30,7 +31,7 @@ pub(super) struct SideEffectWriter<'p> {
     /// Maps each short form to the full text that it last stood for.
     described: BTreeMap<String, String>,
     /// The footnotes collected from the steps so far.
-    pub footnotes: BTreeSet<&'static str>,
+    pub footnotes: BTreeSet<Footnote>,
 }
 
 impl<'p> SideEffectWriter<'p> {
@@ -99,7 +100,7 @@ impl<'p> SideEffectWriter<'p> {
         effects
             .extend(settings.map(|words| StepSideEffect::new("applies the same settings", words)));
         if settings::drops_others(plan, step) {
-            let footnote = Some("Each start drops any setting that the file lacks.");
+            let footnote = Some(Footnote::DropsSettings);
             let words = "drops any setting that the file lacks";
             effects.push(StepSideEffect {
                 footnote,
@@ -123,7 +124,7 @@ impl<'p> SideEffectWriter<'p> {
         if self.may_rename_removed_data(step) {
             let words = "renames any data left by a removed member to `member.removed-ID`";
             let footnote = (plan.topology.driver.kind == DriverKind::Process)
-                .then_some("If a new member finds a removed member's data, that data is renamed.");
+                .then_some(Footnote::MayRenameData);
             effects.push(StepSideEffect {
                 footnote,
                 ..StepSideEffect::new("renames any old data", words)
@@ -134,7 +135,7 @@ impl<'p> SideEffectWriter<'p> {
         if plan.may_restart_learner(step)
             && self.host_of(step).is_none_or(|it| it.supervisor.plain_unit().is_some())
         {
-            let footnote = Some("If a new member stalls after a snapshot, it is restarted once.");
+            let footnote = Some(Footnote::MayRestartLearner);
             let words = "may restart it once, if etcd stalls after its snapshot";
             effects.push(StepSideEffect {
                 footnote,
@@ -148,6 +149,8 @@ impl<'p> SideEffectWriter<'p> {
             let words = format!("then starts the API server on {}", code(paused.host));
             effects.push(StepSideEffect::new("then starts its API server", words));
         }
+        let watch = canaries::watch_after(plan, step);
+        effects.extend(watch.map(|words| StepSideEffect::new(&words, &words)));
         effects
     }
 

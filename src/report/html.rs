@@ -154,6 +154,10 @@ pub(super) fn finding(label: &str, finding: &Finding) -> Markup {
 }
 
 pub(super) fn section(section: &Section) -> Markup {
+    if let Some(notes) = section.paragraphs() {
+        return html! { section { h2 { (section.title) } @for note in notes { p { (inline(note)) } } } };
+    }
+
     let body = if section.columns.len() == 1 { difference(section) } else { table(section) };
     html! {
         @if section.is_folded() {

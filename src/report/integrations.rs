@@ -146,7 +146,8 @@ pub fn github(report: &Report) -> String {
             notes.extend(remarks.iter().map(|remark| format!("{step}: {}", remark.as_str())));
         }
     }
-    notes.extend(report.notes.iter().map(|note| note.as_str().to_owned()));
+    let paragraphs = report.sections.iter().filter_map(Section::paragraphs).flatten();
+    notes.extend(paragraphs.chain(&report.notes).map(|note| note.as_str().to_owned()));
     let notes = (!notes.is_empty())
         .then(|| format!("::notice file={file},title=Notes::{}\n", value(&notes.join("\n"))));
 

@@ -72,8 +72,9 @@ fn parts(report: &Report) -> Vec<CommentPart> {
         findings.iter().partition(|finding| finding.severity == Severity::Warning);
     let (folded, open): (Vec<_>, Vec<_>) =
         report.sections.iter().partition(|section| section.is_folded());
-    let (tables, diffs): (Vec<_>, Vec<_>) =
-        open.into_iter().partition(|section| section.has_numbers());
+    let (tables, diffs): (Vec<_>, Vec<_>) = open
+        .into_iter()
+        .partition(|section| section.has_numbers() || section.paragraphs().is_some());
 
     let mut parts: Vec<_> = blockers.into_iter().map(alert).collect();
     parts.extend(diffs.into_iter().map(section));
@@ -181,6 +182,11 @@ fn fence(lines: &[impl AsRef<str>]) -> String {
 }
 
 fn section(section: &Section) -> CommentPart {
+    if let Some(notes) = section.paragraphs() {
+        let text = notes.map(|note| inline(note) + "\n\n").collect();
+        return CommentPart { name: section.title.to_owned(), is_section: true, text };
+    }
+
     // Members read best as a coloured diff, and numbers as a table.
     let body = if section.has_numbers() { table(section) } else { difference(section) };
     let (title, rows) = (section.title, section.split_remarks().0.rows.len());

@@ -1,9 +1,7 @@
 //! Notes about a plan as a whole. Notes about a single step are in `effects.rs`.
 
-use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding};
-use crate::base::text::{Text, listed};
-use crate::cluster::op::Op;
+use crate::base::text::Text;
 use crate::plan::Summary;
 use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
@@ -49,11 +47,14 @@ pub(super) fn summary(plan: &PlanDocument, worst_problem: Option<&Finding>) -> O
     })
 }
 
-/// Returns the notes to show above the first step.
-pub(super) fn before_steps(plan: &PlanDocument, reader: ReportAudience, depth: Depth) -> Vec<Text> {
+/// Returns the notes to show below the table of steps.
+pub(super) fn below_steps(plan: &PlanDocument, reader: ReportAudience, depth: Depth) -> Vec<Text> {
+    if plan.purpose() == PlanPurpose::Bootstrap {
+        return Vec::new();
+    }
+
     let mut lines = recorded_settings::notes(plan);
     lines.extend(new_hosts::note(plan));
-    lines.extend(canary_note(plan));
     if !plan.confirm_lost.is_empty() {
         let names = plan.confirm_lost.iter().map(code).collect::<Vec<_>>().join(", ");
         lines.push(
@@ -67,22 +68,6 @@ pub(super) fn before_steps(plan: &PlanDocument, reader: ReportAudience, depth: D
         lines.push("`--refresh` shows the lines that change on each host.".into());
     }
     lines
-}
-
-/// Names the canaries, and how long `apply` watches them.
-fn canary_note(plan: &PlanDocument) -> Option<Text> {
-    let time = TimeSpan(plan.min_healthy_time());
-    let canaries = plan.canaries();
-    let first = canaries.first()?;
-    if time.0.is_zero() {
-        return None;
-    }
-
-    let names: Vec<_> = canaries.iter().map(|start| start.action.member.clone()).collect();
-    let mut later_steps = plan.steps.iter().skip(first.id);
-    let moves_leader = later_steps.any(|step| matches!(step.op(), Op::MoveLeader { .. }));
-    let leader = if moves_leader { ", and so must the new leader" } else { "" };
-    Some(format!("Canary: {} must stay healthy for {time}{leader}.", listed(&names)).into())
 }
 
 /// Summarizes a plan without steps. It says that the cluster matches the file only if all hosts were read and show no

@@ -43,7 +43,8 @@ pub(super) fn for_reader(plan: &PlanDocument, reader: ReportAudience, depth: Dep
     let members = members(plan).unless_empty();
     let [difference, endpoints] =
         if plan.leaves_file_out() { [None, None] } else { [difference(plan), endpoints(plan)] };
-    let sections = [members, difference, steps(plan, reader, depth), endpoints].into_iter();
+    let sections =
+        [members, difference].into_iter().chain(steps(plan, reader, depth)).chain([endpoints]);
     let notes = notes::summary(plan, problems.first()).map(Text::from).into_iter();
 
     Report {

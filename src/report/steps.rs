@@ -1,21 +1,28 @@
-//! The table of a plan's steps, with the number of voters that may fail during each.
+//! The table of a plan's steps, with the number of voters that may fail at each.
 
 use crate::base::amount::Size;
 use crate::base::text::Text;
 use crate::cluster::action::Origin;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
+use crate::cluster::quorum::Standing;
 use crate::plan::document::PlanDocument;
 use crate::plan::preparation::Preparation;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Performer, Plan, Step};
 use crate::report::effects::SideEffectWriter;
-use crate::report::{Column, Depth, ReportAudience, Row, Section, Sign, code, notes};
+use crate::report::{Column, Depth, ReportAudience, Row, Section, Sign, code, footnotes, notes};
 
-/// Builds the table of steps. Each row shows the lowest fault tolerance during its step, with the side effects below
-/// it.
-pub(super) fn steps(plan: &PlanDocument, reader: ReportAudience, depth: Depth) -> Option<Section> {
-    let (first, last) = (plan.steps.first()?, plan.steps.last()?);
+/// Builds the table of steps, and the notes below it. A remark in the table is always about the step above it.
+pub(super) fn steps(
+    plan: &PlanDocument,
+    reader: ReportAudience,
+    depth: Depth,
+) -> [Option<Section>; 2] {
+    let (Some(first), Some(last)) = (plan.steps.first(), plan.steps.last()) else {
+        return [None, None];
+    };
+
     let moment = |when: &str| Row::new(Sign::Same, ["", when]);
     let mut rows = match plan.purpose() {
         PlanPurpose::Change | PlanPurpose::Upkeep | PlanPurpose::Recovery => {
@@ -28,24 +35,28 @@ pub(super) fn steps(plan: &PlanDocument, reader: ReportAudience, depth: Depth) -
     };
 
     let remark = |words: Text| Row::new(Sign::Same, ["".into(), words]);
-    if !rows.is_empty() {
-        rows.extend(notes::before_steps(plan, reader, depth).into_iter().map(remark));
-    }
-
     let mut effects = SideEffectWriter::new(plan, reader, depth);
     for step in &plan.steps {
-        let row = Row::new(sign(step), [step.id.into(), checked_title(plan, step)]).at(step.lowest);
-        rows.push(Row { reasons: reasons(plan, step), ..row });
+        let row = Row::new(sign(step), [step.id.into(), checked_title(plan, step)]);
+        rows.push(Row { reasons: reasons(plan, step), ..row.at(standing(step)) });
         rows.extend(effects.lines(step).into_iter().map(remark));
     }
-
-    if last.after != last.lowest || !effects.footnotes.is_empty() {
+    if standing(last) != last.after {
         rows.push(moment("afterwards").at(last.after));
     }
-    rows.extend(effects.footnotes.into_iter().map(|words| remark(words.into())));
 
     let columns = vec![Column::Number(""), Column::Text("step")];
-    Some(Section { title: "Steps", depth: Depth::Normal, columns, rows })
+    let table = Section { title: "Steps", depth: Depth::Normal, columns, rows };
+    let notes = notes::below_steps(plan, reader, depth);
+    let notes = notes.into_iter().chain(footnotes::sentences(&effects.footnotes));
+    [Some(table), Section::notes(notes)]
+}
+
+/// Returns the voter counts for a step's row: its result, or the time while its member is down.
+///
+/// The state before a step is in the row above, so the table still shows the plan's lowest fault tolerance.
+fn standing(step: &Step) -> Standing {
+    if step.op().interrupts() { step.lowest } else { step.after }
 }
 
 /// Returns the title of a step, such as `start infra3 (by hand)`.

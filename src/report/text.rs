@@ -32,7 +32,10 @@ pub fn text(report: &Report, depth: Depth) -> String {
 
     for section in report.sections.iter().filter(|section| section.depth <= depth) {
         page.push(String::new());
-        page.extend(table(section, depth));
+        match section.paragraphs() {
+            Some(notes) => page.extend(notes.flat_map(|note| paragraph("", PLAIN, note))),
+            None => page.extend(table(section, depth)),
+        }
     }
 
     let findings = match depth {

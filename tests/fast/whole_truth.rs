@@ -89,7 +89,9 @@ fn a_variable_that_the_older_etcd_ignores_is_told_without_ssh() {
 
 #[test]
 fn alternatives_to_steps_are_announced_only_where_they_can_occur() {
-    let all = ["first moves leadership", "on its old host", "keeps the old data if"];
+    // A graph has no notes, so it says the same at the step.
+    let moves_leadership = ["may move leadership", "and move leadership", "first moves leadership"];
+    let all = [&moves_leadership[..], &["on its old host"], &["keeps the old data if"]];
     for (live, wanted, expected) in [
         (THREE, "m1 m2 m3 m4", [false, false, false]),
         (THREE, "m1 m2 m3 --restart m3", [true, false, false]),
@@ -102,9 +104,66 @@ fn alternatives_to_steps_are_announced_only_where_they_can_occur() {
         let mut inputs = inputs(live, wanted);
         inputs.topology.policy.wipe_removed = true;
         for output in shown(&inputs) {
-            assert_eq!(all.map(|words| says(&output, words)), expected, "{output}");
+            assert_eq!(
+                all.map(|forms| forms.iter().any(|words| says(&output, words))),
+                expected,
+                "{output}"
+            );
         }
     }
+}
+
+/// The rows of the table of steps, with single spaces.
+fn table(inputs: &Inputs) -> Vec<String> {
+    let [text, ..] = shown(inputs);
+    let rows = text.lines().skip_while(|line| !line.starts_with("Steps")).skip(1);
+    let rows = rows.take_while(|row| !row.is_empty());
+    rows.map(|row| row.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
+}
+
+#[test]
+fn a_row_shows_the_result_of_its_step() {
+    let expected = [
+        "now 3 2 1",
+        "+ 1 add m4 as a learner 3 2 1",
+        "2 start m4 (by hand) 3 2 1",
+        "~ 3 promote m4 when it is in sync 4 3 1",
+        "then watches it for 10s",
+        "+ 4 add m5 as a learner 4 3 1",
+        "5 start m5 (by hand) 4 3 1",
+        "~ 6 promote m5 when it is in sync 5 3 2",
+    ];
+    assert_eq!(table(&inputs(THREE, "m1 m2 m3 m4 m5")), expected);
+}
+
+#[test]
+fn a_restart_shows_its_member_down_and_each_watch_follows_its_step() {
+    let inputs = inputs(THREE, "m1 m2 m3 --restart m1 m2 m3");
+    let expected = [
+        "now 3 2 1",
+        "1 restart m2 (by hand) 2/3 2 0",
+        "then watches it for 10s",
+        "2 restart m3 (by hand) 2/3 2 0",
+        "3 move leadership from m1 to m2 3 2 1",
+        "then watches the new leader for 10s",
+        "4 restart m1 (by hand) 2/3 2 0",
+        "afterwards 3 2 1",
+    ];
+    assert_eq!(table(&inputs), expected);
+    for output in shown(&inputs) {
+        assert_eq!(output.matches("then watches").count(), 2, "{output}");
+    }
+}
+
+#[test]
+fn notes_about_the_whole_plan_are_outside_the_table() {
+    let note = "may move leadership.";
+    let [text, markdown, html, github, _] = shown(&inputs(THREE, "m1 m2 m3 --restart m3"));
+    for output in [text, markdown] {
+        assert!(output.contains(&format!("\n\nAlong the way, `apply` {note}\n\n")), "{output}");
+    }
+    assert!(html.rsplit("</table>").next().unwrap().contains(note), "{html}");
+    assert!(github.contains(note) && !github.contains("afterwards"), "{github}");
 }
 
 #[test]

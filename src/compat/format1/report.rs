@@ -5,6 +5,7 @@ use serde_json::Value;
 use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::cluster::member::Health;
+use crate::cluster::quorum::Standing;
 use crate::compat::format1::plan::{
     ChangedMember, Format1Change, Format1Plan, Format1RestoreSource, Format1Step, Format1StepKind,
     Format1Survivor, NewCluster,
@@ -114,7 +115,7 @@ impl Format1Plan {
     fn steps(&self) -> Section {
         let moment = |when: &str| Row::new(Sign::Same, ["", when]);
         let now = self.steps.first().map(|first| moment("now").at(first.before));
-        let last = self.steps.last().filter(|last| last.after != last.lowest);
+        let last = self.steps.last().filter(|last| last.after != last.standing());
         let afterwards = last.map(|last| moment("afterwards").at(last.after));
         let rows = now.into_iter().chain(self.steps.iter().map(Format1Step::row)).chain(afterwards);
         section("Steps", [Column::Number(""), Column::Text("step")], rows)
@@ -185,7 +186,12 @@ impl Format1Step {
             .iter()
             .map(|dependency| format!("after step {}: {}", dependency.step.0, dependency.why));
         let reasons = [self.reason.clone()].into_iter().chain(order.map(Text::from)).collect();
-        Row { reasons, ..Row::new(sign, [self.id.0.into(), self.title()]).at(self.lowest) }
+        Row { reasons, ..Row::new(sign, [self.id.0.into(), self.title()]).at(self.standing()) }
+    }
+
+    /// The voter counts for the step's row: its result, or for a restart the time while its member is down.
+    fn standing(&self) -> Standing {
+        if matches!(self.kind, Format1StepKind::Restart) { self.lowest } else { self.after }
     }
 
     fn title(&self) -> Text {

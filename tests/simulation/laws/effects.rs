@@ -195,7 +195,9 @@ impl Judge {
             StepKind::Start | StepKind::UpdatePeerUrls => {
                 (Alternative::AFailedMoveIsUndone, "on its old host, with its old peer URLs")
             }
-            StepKind::Restart => (Alternative::AStalledLearnerIsRestarted, "is restarted once"),
+            StepKind::Restart => {
+                (Alternative::AStalledLearnerIsRestarted, "restart a stalled learner once")
+            }
             StepKind::PutAside => (Alternative::DataIsRenamedInsteadOfWiped, "keeps the old data"),
             _ => {
                 return self.require(
@@ -212,8 +214,11 @@ impl Judge {
             Alternative::AStalledLearnerIsRestarted => "may restart it once",
         };
         let mut rows = report_of_plan(plan).sections.into_iter().flat_map(|it| it.rows);
-        let is_mentioned =
-            rows.any(|row| row.cells.iter().any(|it| it.text.as_str().contains(words)));
+        let mentions = |text: &str| {
+            let is_footnote = text.starts_with("Along the way") && text.contains("move leadership");
+            text.contains(words) || (kind == StepKind::MoveLeader && is_footnote)
+        };
+        let is_mentioned = rows.any(|row| row.cells.iter().any(|it| mentions(it.text.as_str())));
         // With `-v`, an effect stands in a row without a number, below its step.
         let (mut numbers, mut above) = (Vec::new(), None);
         let sections = etcdplan::internal::detailed_report(plan).sections;

@@ -1,0 +1,28 @@
+//! Says after which steps `apply` pauses to watch a member. `plan/canary.rs` picks the canaries.
+
+use crate::base::amount::TimeSpan;
+use crate::cluster::op::Op;
+use crate::plan::Step;
+use crate::plan::document::PlanDocument;
+
+/// Describes the watch that follows a step: of a canary that now serves, or of a changed member that now leads.
+pub(super) fn watch_after(plan: &PlanDocument, step: &Step) -> Option<String> {
+    let (time, canaries) = (TimeSpan(plan.min_healthy_time()), plan.canaries());
+    if time.0.is_zero() || canaries.is_empty() {
+        return None;
+    }
+
+    if let Op::MoveLeader { to } = step.op() {
+        let is_changed = plan.steps_of(to).any(|own| own.id < step.id && own.op().starts());
+        return is_changed.then(|| format!("then watches the new leader for {time}"));
+    }
+    let is_watched = canaries.iter().any(|start| serving_after(plan, start).id == step.id);
+    is_watched.then(|| format!("then watches it for {time}"))
+}
+
+/// Returns the promotion that follows a start, or else the start itself. A promotion does not wait for the watch.
+fn serving_after<'p>(plan: &'p PlanDocument, start: &'p Step) -> &'p Step {
+    let later = plan.steps.iter().skip(start.id);
+    let mut own = later.take_while(|step| step.action.member == start.action.member);
+    own.find(|step| step.op() == Op::Promote).unwrap_or(start)
+}
