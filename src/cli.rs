@@ -24,6 +24,7 @@ mod journals;
 mod observe_and_adopt;
 mod output;
 mod plan;
+mod planning;
 mod progress;
 mod recover;
 mod relay;

@@ -1,8 +1,11 @@
 //! Renders plans in each output format, for standard output and for the files of `--write`.
 
+use std::path::Path;
+
 use anstream::adapter::strip_str;
 
 use crate::base::finding::{Code, Finding};
+use crate::cli::Exit;
 use crate::cli::args::{OutputFile, OutputFlags, PlanOutputFormat};
 use crate::cli::console::Console;
 use crate::cli::file;
@@ -88,6 +91,33 @@ impl PlanResults {
         }
         Ok(())
     }
+}
+
+/// Reports why there is no plan: on standard error, and in the output format if that can show errors.
+pub(super) fn fail(
+    file: &Path,
+    findings: &[Finding],
+    format: PlanOutputFormat,
+    console: Console,
+) -> Result<Exit, Vec<Finding>> {
+    let report = report::failure(&file.display().to_string(), findings);
+    console.print(&match format {
+        PlanOutputFormat::Markdown => report::markdown(&report),
+        PlanOutputFormat::Html => report::html(&report),
+        PlanOutputFormat::Github => report::github(&report),
+        _ => String::new(),
+    })?;
+    Ok(console.fail(findings))
+}
+
+pub(super) fn print(
+    plan: impl Into<PlanView>,
+    format: PlanOutputFormat,
+    is_verbose: bool,
+    console: Console,
+) -> Result<Exit, Vec<Finding>> {
+    let text = PlanResults::from(plan).render(format, is_verbose, console);
+    if format == PlanOutputFormat::Json { console.print_json(&text) } else { console.print(&text) }
 }
 
 /// Builds the report for one file, and completes the commands in its hints for the output format.

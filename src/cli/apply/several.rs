@@ -10,7 +10,7 @@ use crate::cli::args::{ApplyArgs, PlanOutputFormat, TextOrJson};
 use crate::cli::console::Console;
 use crate::cli::fleet::{self, Fleet};
 use crate::cli::output::PlanResults;
-use crate::cli::plan::refuse_flags_for_one;
+use crate::cli::planning::refuse_flags_for_one;
 use crate::report::rollout;
 use crate::rollout::decision::{PlanStatus, Review, ReviewedPlan, RolloutDecision, StopReason};
 

@@ -1,0 +1,212 @@
+//! The work of `plan` for one file: make its plan, print and save it, and suggest the next command.
+
+use std::path::Path;
+
+use crate::base::finding::{Code, Finding};
+use crate::base::text::listed;
+use crate::cli::Exit;
+use crate::cli::args::{self, HostFlags, PlanOutputFormat};
+use crate::cli::console::Console;
+use crate::cli::file::{self, LoadedTopology};
+use crate::cli::fleet::{self, FileNames, FleetFile};
+use crate::cli::output::{fail, print};
+use crate::cli::planning::{plan_file, request};
+use crate::plan::advice::make_with_advice;
+use crate::plan::caveats::Caveat;
+use crate::plan::decision::EvidenceFlags;
+use crate::plan::document::PlanDocument;
+use crate::plan::purpose::PlanPurpose;
+use crate::plan::request::PlanRequest;
+use crate::report::{self, outage};
+use crate::topology::DriverKind;
+
+/// Whether plans are printed together at the end, as one comment, page or chart.
+pub(super) fn is_joined(format: PlanOutputFormat, is_one: bool) -> bool {
+    !is_one
+        && matches!(
+            format,
+            PlanOutputFormat::Markdown | PlanOutputFormat::Html | PlanOutputFormat::Mermaid
+        )
+}
+
+/// The context for planning one file and reporting its result.
+#[derive(Clone, Copy)]
+pub(in crate::cli) struct FilePlanner<'a> {
+    file: &'a FleetFile,
+    names: &'a FileNames<'a>,
+    args: &'a args::PlanArgs,
+    /// Whether the command uses the output format for a single cluster.
+    is_one: bool,
+}
+
+impl<'a> FilePlanner<'a> {
+    pub(in crate::cli) fn new(
+        file: &'a FleetFile,
+        names: &'a FileNames<'a>,
+        args: &'a args::PlanArgs,
+    ) -> Self {
+        Self { file, names, args, is_one: !fleet::is_many(&args.file, args.recursive) }
+    }
+
+    pub(in crate::cli) async fn plan(self, console: Console) -> Result<PlanDocument, Vec<Finding>> {
+        let args = self.args;
+        let wanted = self.file.wanted()?;
+        let request = request(wanted, &args.requests, args.hosts);
+        if let Some(recording) = &args.live {
+            return self.plan_from_recording(wanted, &request, recording);
+        }
+
+        let cluster = args.connection.cluster(Some(wanted), console).await?;
+        let flags =
+            EvidenceFlags { checks_hosts: args.hosts.check_hosts, ..EvidenceFlags::default() };
+        let patience = wanted.topology.policy.step_timeout.0;
+        let machines = &mut wanted.machines(console)?;
+        plan_file(wanted, &request, flags, patience, (&cluster, machines), console).await
+    }
+
+    /// Plans against the recording that `--live` names, without contacting the cluster.
+    fn plan_from_recording(
+        self,
+        wanted: &LoadedTopology,
+        request: &PlanRequest,
+        recording: &Path,
+    ) -> Result<PlanDocument, Vec<Finding>> {
+        let recording = if self.is_folder(recording) {
+            self.names.recording(recording, self.file)
+        } else {
+            recording.to_path_buf()
+        };
+        let live = file::observation(&recording)?;
+
+        let HostFlags { refresh, check_hosts, sync_settings, .. } = self.args.hosts;
+        if (refresh || check_hosts || sync_settings) && live.evidence.hosts.is_none() {
+            let message = format!("`{}` contains no recording of the hosts", recording.display());
+            return Err(Code::Usage
+                .error(message)
+                .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`")
+                .into());
+        }
+
+        Ok(make_with_advice(&wanted.file, &live, request))
+    }
+
+    /// Prints and saves the plan, and suggests the next command.
+    pub(super) fn finish(
+        self,
+        plan: &PlanDocument,
+        console: Console,
+    ) -> Result<Exit, Vec<Finding>> {
+        let args = self.args;
+        if args.output.has_json() {
+            file::read_back(plan)?;
+        }
+
+        if args.output.format == PlanOutputFormat::Json && !self.is_one {
+            console.print_json(&(serde_json::to_string(plan).unwrap_or_default() + "\n"))?;
+        } else if !is_joined(args.output.format, self.is_one) {
+            print(plan, args.output.format, args.output.verbose, console)?;
+        }
+
+        let saved = args.out.as_ref().map(|out| {
+            if self.is_folder(out) { self.names.plan(out, self.file) } else { out.clone() }
+        });
+        if let Some(path) = &saved {
+            file::save(plan, path)?;
+        }
+
+        if !plan.applyable {
+            // Other formats go to a program or a file, so repeat the reasons on standard error.
+            if args.output.format != PlanOutputFormat::Text {
+                console.report(&plan.findings);
+            }
+            return Ok(Exit::after(&plan.findings));
+        }
+
+        if plan.steps.is_empty() && plan.requires().start_api_servers.is_empty() {
+            // These formats have no place for a sentence.
+            let is_data = matches!(
+                args.output.format,
+                PlanOutputFormat::Json | PlanOutputFormat::Dot | PlanOutputFormat::Gitlab
+            );
+            if is_data && let Some(words) = outage(plan) {
+                console.note(words);
+            }
+        } else if args.output.format == PlanOutputFormat::Text {
+            let unchecked = self.left_to_apply(plan);
+            if !unchecked.is_empty() {
+                console.note(format!("Not checked until `apply`: {}.", listed(unchecked)));
+            }
+            let command = self.apply_command(saved.as_deref(), console);
+            console.note(format!("To apply it: `{command}`"));
+        }
+
+        let has_work = plan.needs_run() || plan.has(Caveat::LeavesEarlierWork);
+        Ok(if args.detailed_exitcode && has_work { Exit::Changes } else { Exit::Done })
+    }
+
+    /// Names what `apply` checks before its first step, and this command has not.
+    fn left_to_apply(self, plan: &PlanDocument) -> Vec<&'static str> {
+        let (Ok(wanted), None) = (self.file.wanted(), &self.args.live) else { return Vec::new() };
+        let request = request(wanted, &self.args.requests, self.args.hosts);
+        let is_checked = self.args.hosts.check_hosts
+            || request.drift.reads_hosts()
+            || plan.purpose() == PlanPurpose::Bootstrap;
+        let logs_in = self.args.connection.has_user() || wanted.topology.connect.user.is_some();
+
+        let checks = [
+            (!is_checked && wanted.driver.kind != DriverKind::Manual, "the hosts"),
+            (!is_checked && plan.hooks().programs().next().is_some(), "the hooks"),
+            (logs_in && plan.steps.iter().any(|it| plan.needs_root(it)), "the user's `root` role"),
+        ];
+        checks.into_iter().filter_map(|(is_left, name)| is_left.then_some(name)).collect()
+    }
+
+    /// Builds the command that applies the `saved` plan, or the topology file if no plan was saved.
+    fn apply_command(self, saved: Option<&Path>, console: Console) -> String {
+        let Some(path) = saved else {
+            let file = self.file.path.to_string_lossy();
+            let left_out = ["file", "recursive", "format"];
+            return console.invocation.command_line(&["apply", "-f", &file], &left_out);
+        };
+
+        let planning_flags = [
+            "file",
+            "recursive",
+            "format",
+            "restart",
+            "reboot",
+            "replace",
+            "defragment",
+            "free_space",
+            "if_free",
+            "trust",
+            "allow_outage",
+            "bootstrap",
+            "downgrade",
+            "destroy",
+            "refresh",
+            "no_refresh",
+            "check_hosts",
+            "sync_settings",
+        ];
+        console.invocation.command_line(&["apply", &path.to_string_lossy()], &planning_flags)
+    }
+
+    pub(super) fn fail(self, findings: &[Finding], console: Console) -> Result<Exit, Vec<Finding>> {
+        let findings = &mut findings.to_vec();
+        if !self.is_one {
+            console.note(format!("`{}`:", self.file.path.display()));
+            console.invocation.fit(findings);
+            report::pasteable_commands::complete(findings, &self.file.path.to_string_lossy(), &[]);
+        }
+
+        let format = self.args.output.format;
+        let format = if is_joined(format, self.is_one) { PlanOutputFormat::Text } else { format };
+        fail(&self.file.path, findings, format, console)
+    }
+
+    /// Whether the value of `--out` or `--live` is a folder, with a file for each cluster.
+    fn is_folder(self, path: &Path) -> bool {
+        !self.is_one || path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/")
+    }
+}

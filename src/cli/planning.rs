@@ -1,0 +1,94 @@
+//! What `plan` and `apply -f` share: the request that their flags make, and its plan for a live cluster.
+
+use std::time::Duration;
+
+use crate::base::finding::Finding;
+use crate::cli::args::{ChangeRequestFlags, HostFlags};
+use crate::cli::connection::ConnectionFlags;
+use crate::cli::console::Console;
+use crate::cli::file::LoadedTopology;
+use crate::cli::{fleet, unfinished};
+use crate::etcd::Cluster;
+use crate::gather::planning::{plan_live, wait_for_defragmentation};
+use crate::machines::Machines;
+use crate::plan::cluster_identity::offer_bootstrap;
+use crate::plan::decision::EvidenceFlags;
+use crate::plan::diff;
+use crate::plan::document::PlanDocument;
+use crate::plan::request::{ChangeRequest, DriftMode, PlanRequest, PlanTask};
+
+/// Plans a file against its live cluster. May first wait up to `patience` for a running defragmentation to finish.
+pub(super) async fn plan_file(
+    wanted: &LoadedTopology,
+    request: &PlanRequest,
+    flags: EvidenceFlags,
+    patience: Duration,
+    (cluster, machines): (&Cluster, &mut Machines),
+    console: Console,
+) -> Result<PlanDocument, Vec<Finding>> {
+    let on_wait = || console.note("Waiting for a member that is still defragmenting.");
+    wait_for_defragmentation(request, patience, cluster, on_wait).await;
+    let made = Box::pin(plan_live(&wanted.file, request, flags, cluster, machines)).await;
+    let file = &wanted.topology;
+    made.map_err(|why| unfinished::explain(offer_bootstrap(why, file), Some(wanted)))
+}
+
+/// Builds the planner's request from the file and the flags of `plan` or `apply -f`.
+pub(super) fn request(
+    wanted: &LoadedTopology,
+    requests: &ChangeRequestFlags,
+    flags: HostFlags,
+) -> PlanRequest {
+    let named = |names: &[String]| names.iter().map(|name| name.as_str().into()).collect();
+    let reboots = !requests.reboot.is_empty();
+    let asked = if reboots { &requests.reboot } else { &requests.restart };
+    let restart = if *asked == ["all"] {
+        wanted.topology.members.iter().map(|member| member.name.clone()).collect()
+    } else {
+        named(asked)
+    };
+
+    let change = ChangeRequest {
+        members: diff::Requests { restart, replace: named(&requests.replace) },
+        reboots,
+        trust: requests.trust.clone(),
+        downgrade: requests.downgrade,
+        bootstrap: requests.bootstrap,
+    };
+
+    let task = if requests.destroy {
+        PlanTask::Destroy
+    } else if let Some(upkeep) = requests.upkeep() {
+        PlanTask::Upkeep(upkeep)
+    } else {
+        PlanTask::Change(change)
+    };
+
+    let refreshes = flags.refresh || (wanted.extra_policy.refreshes && !flags.no_refresh);
+    let drift = if flags.sync_settings && matches!(task, PlanTask::Change(_)) {
+        DriftMode::Sync { otherwise_refreshes: refreshes }
+    } else {
+        DriftMode::refresh_if(refreshes)
+    };
+    PlanRequest { task, allow_outage: requests.allow_outage, drift }
+}
+
+/// Refuses the flags that only work with a single cluster.
+pub(super) fn refuse_flags_for_one(
+    requests: &ChangeRequestFlags,
+    connection: &ConnectionFlags,
+) -> Result<(), Finding> {
+    fleet::refuse_flags(&[
+        (connection.has_endpoints(), "--endpoints"),
+        (!requests.replace.is_empty(), "--replace"),
+        (!requests.restart.is_empty(), "--restart"),
+        (!requests.reboot.is_empty(), "--reboot"),
+        (!requests.defragment.is_empty(), "--defragment"),
+        (requests.free_space, "--free-space"),
+        (requests.trust.is_some(), "--trust"),
+        (requests.allow_outage, "--allow-outage"),
+        (requests.bootstrap, "--bootstrap"),
+        (requests.downgrade, "--downgrade"),
+        (requests.destroy, "--destroy"),
+    ])
+}
