@@ -29,6 +29,7 @@ use crate::base::text::Text;
 use crate::cli::args::{ApplyArgs, LockMode, PlanOutputFormat, TextOrJson};
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
+use crate::cli::guesses::refuse_topology_as_plan;
 use crate::cli::output::print;
 use crate::cli::planning::{plan_file, request};
 use crate::cli::progress::ProgressView;
@@ -86,6 +87,7 @@ fn apply_one(
     recorder: &ResultRecorder,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
+    refuse_topology_as_plan(args.plan.as_deref(), console.invocation)?;
     check_can_ask(args, console)?;
     if args.expected_ids().count() > 1 {
         return Err(Code::Usage.error("`--expect` has several ids for one cluster").into());

@@ -292,6 +292,18 @@ pub(super) fn journal(path: &Path) -> Result<ParsedJournal, Finding> {
     Ok(journal)
 }
 
+/// Whether a regular file is meant as a topology file, even if it is not a valid one.
+pub(super) fn is_topology(path: &Path) -> bool {
+    let is_yaml = path.extension().is_some_and(|end| end == "yaml" || end == "yml");
+    let has_version = |bytes: &[u8]| {
+        bytes.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"apiVersion:"))
+    };
+    // `-` is standard input, which can be read only once.
+    path != Path::new("-")
+        && can_be_read_again(path)
+        && read(path).is_ok_and(|bytes| (is_yaml || has_version(&bytes)) && !is_plan(&bytes))
+}
+
 fn is_plan(bytes: &[u8]) -> bool {
     let document = serde_json::from_slice::<serde_json::Value>(bytes);
     document.is_ok_and(|document| document.get("planID").is_some())

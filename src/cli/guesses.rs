@@ -1,4 +1,8 @@
 //! Recognizes the commands and flags of other tools, such as terraform and etcdctl, and suggests etcdplan's equivalent.
+//! The files in `guesses/` do the same for the spellings of another etcdplan command.
+
+mod file_flag;
+mod host_flags;
 
 use std::ffi::OsString;
 
@@ -9,7 +13,9 @@ use crate::base::finding::{Code, Finding};
 use crate::cli::args::{Cli, CliCommand};
 use crate::report::pasteable_commands;
 
-/// Returns a more helpful error than the parser's, if the rejected command or flag is listed in `guesses.txt`.
+pub(super) use file_flag::refuse_topology_as_plan;
+
+/// Returns a more helpful error than the parser's, if it is clear what was meant.
 pub(super) fn instead_of(error: &clap::Error, words: &[OsString]) -> Option<Finding> {
     let words = texts(words);
     let is_known = |word: &&str| CliCommand::has_subcommand(word);
@@ -31,7 +37,8 @@ pub(super) fn instead_of(error: &clap::Error, words: &[OsString]) -> Option<Find
         |guess: &str| is_unknown(guess) || (guess.len() > 2 && !guess.starts_with("--"));
     let flag = words.iter().filter_map(|word| flag(word)).find(|(guess, _)| is_rejected(guess));
 
-    Some(answer(command.or(flag)?, &words))
+    let listed = command.or(flag).map(|row| answer(row, &words));
+    listed.or_else(|| host_flags::answer(error, &words)).or_else(|| file_flag::answer(&words))
 }
 
 /// Rejects `-out` and `-output`. The parser would accept terraform's `-out=tfplan` as `-o ut=tfplan`.
@@ -107,10 +114,7 @@ fn answer((guess, hints): GuessEntry, words: &[&str]) -> Finding {
             corrected.extend(["-f", "FILE"].map(str::to_owned));
         }
 
-        // A word with a colon may hold a password.
-        let line = Some(shell_words::join(corrected)).filter(|line| !line.contains([':', '`']));
-        let line = line.map(|line| format!(": `etcdplan {line}`")).unwrap_or_default();
-        let hint = format!("use `{}`{line}", hints.replace('=', " "));
+        let hint = format!("use `{}`{}", hints.replace('=', " "), pasteable(&corrected));
         return error.help(hint);
     }
 
@@ -121,9 +125,27 @@ fn answer((guess, hints): GuessEntry, words: &[&str]) -> Finding {
     finding
 }
 
+/// Formats a corrected command line as the end of a hint. It is left out if a word has a colon, and so may hold a
+/// password.
+fn pasteable(words: &[impl AsRef<str>]) -> String {
+    let line = Some(shell_words::join(words)).filter(|line| !line.contains([':', '`']));
+    line.map(|line| format!(": `etcdplan {line}`")).unwrap_or_default()
+}
+
 fn lacks_file(words: &[String]) -> bool {
-    let line = ["etcdplan"].into_iter().chain(words.iter().map(String::as_str));
-    Cli::try_parse_from(line).is_err_and(|error| error.kind() == ErrorKind::MissingRequiredArgument)
+    let parsed = Cli::try_parse_from(command_line(words));
+    parsed.is_err_and(|error| error.kind() == ErrorKind::MissingRequiredArgument)
+}
+
+/// Puts the program's name before the words, as the parser expects.
+fn command_line(words: &[impl AsRef<str>]) -> Vec<&str> {
+    ["etcdplan"].into_iter().chain(words.iter().map(AsRef::as_ref)).collect()
+}
+
+/// Returns the words from the name of the command on, or none if no word is one.
+fn from_command<'a, 'w>(words: &'a [&'w str]) -> &'a [&'w str] {
+    let start = words.iter().position(|word| CliCommand::has_subcommand(word));
+    start.and_then(|start| words.get(start..)).unwrap_or_default()
 }
 
 fn texts(words: &[OsString]) -> Vec<&str> {
