@@ -39,11 +39,11 @@ pub(super) fn observe(args: &args::ObserveArgs, console: Console) -> Result<Exit
         if args.check_data {
             live.evidence.data = cluster.verify(&live.live).await.comparison;
         }
-        if args.check_hosts
+        if args.hosts
             && let Some(machines) = &machines
         {
             let facts = gather::host_facts(machines, &live).await;
-            live.evidence.hosts = Some(facts.ok_or_else(|| needs_ssh("--check-hosts"))?);
+            live.evidence.hosts = Some(facts.ok_or_else(|| needs_ssh("--hosts"))?);
         }
         Ok(live)
     })?;

@@ -91,7 +91,7 @@ pub struct Evidence {
     /// The hosts on which the `install` hook may have left an etcd that has not run there yet.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) installs: InstallRecords,
-    /// The facts about the members' hosts, if they were probed, as with `--check-hosts`.
+    /// The facts about the members' hosts, if they were probed, as with `observe --hosts`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hosts: Option<MemberSites>,
     /// The features in use that affect an upgrade to the file's version.

@@ -559,7 +559,7 @@ impl PreflightChecker<'_> {
                 format!("there is no information about {} on `{}`", job.member, job.place().host);
             return Err(Code::HostNotInRecording
                 .refusal(message)
-                .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`"));
+                .help("record the hosts of this file: `etcdplan observe -f FILE --hosts`"));
         };
         site.facts().map(|facts| facts.for_job(job)).map_err(Clone::clone)
     }

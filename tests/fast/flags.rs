@@ -54,6 +54,39 @@ fn the_short_help_fits_a_terminal_of_80_by_24() {
 }
 
 #[test]
+fn the_help_shows_one_switch_for_the_hosts() {
+    let mut all = parser();
+    all.build();
+    let flags = ["--refresh", "--no-refresh", "--hosts", "--check-hosts", "--sync-settings"];
+    for command in all.get_subcommands_mut() {
+        let expected: &[&str] = match command.get_name() {
+            "plan" | "apply" => &["--refresh", "--no-refresh"],
+            "status" | "doctor" | "observe" | "adopt" => &["--hosts"],
+            _ => &[],
+        };
+        for help in [command.render_help(), command.render_long_help()] {
+            let help = help.to_string();
+            let shown: Vec<_> = flags.into_iter().filter(|flag| help.contains(flag)).collect();
+            assert_eq!(shown, expected, "{help}");
+        }
+    }
+}
+
+#[test]
+fn the_help_of_plan_has_what_scripts_need_and_sets_overrides_apart() {
+    let mut all = parser();
+    all.build();
+    let plan = all.find_subcommand_mut("plan").unwrap();
+    let short = plan.render_help().to_string();
+    assert!(short.contains("--format") && short.contains("--detailed-exitcode"), "{short}");
+
+    let long = plan.render_long_help().to_string();
+    let order =
+        ["Operations:", "--restart", "--destroy", "Overrides:", "--trust", "--allow-outage"];
+    assert!(order.map(|words| long.find(words).unwrap()).is_sorted(), "{long}");
+}
+
+#[test]
 fn arguments_are_consistent() {
     parser().debug_assert();
 }

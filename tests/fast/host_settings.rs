@@ -57,10 +57,7 @@ fn settings_are_synced_only_where_the_hosts_were_seen() {
     assert!(told.contains("E0519") && told.ends_with("3\n"), "{told}");
     let desk = desk("driver: { kind: ssh }\n");
     let told = run(&desk, "etcdplan plan -f prod.yaml --sync-settings --live live.json; echo $?");
-    assert!(
-        told.contains("observe -f prod.yaml --check-hosts") && told.ends_with("64\n"),
-        "{told}"
-    );
+    assert!(told.contains("observe -f prod.yaml --hosts") && told.ends_with("64\n"), "{told}");
 }
 
 #[test]

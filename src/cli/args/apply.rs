@@ -16,9 +16,10 @@ use crate::evidence::reviewed_scope::CHANGE_ID_LENGTH;
 <bold,green>Examples:</>
   etcdplan apply prod.plan.json              apply a saved plan
   etcdplan apply -f prod.yaml                create a plan, confirm it, and apply it
-  etcdplan apply -f prod.yaml --until s3     stop after the third step
-  etcdplan apply -f staging -f prod          apply two directories, and stop at the first cluster that is not healthy
+  etcdplan apply -f prod.yaml --until 3      stop after the third step
+  etcdplan apply -f staging -f prod          apply two directories, one cluster at a time
 
+With several clusters, the run stops at the first one that is not healthy.
 Ctrl-C stops after the current step. Run the same command again to continue.
 Exit codes: 0 done, 1 error, 3 refused, 4 stale or unexpected plan, 5 stopped before the end"))]
 pub(in crate::cli) struct ApplyArgs {
@@ -27,7 +28,9 @@ pub(in crate::cli) struct ApplyArgs {
     #[arg(conflicts_with_all = ["check_hosts", "sync_settings", "bootstrap", "defragment", "free_space"])]
     #[arg(conflicts_with_all = ["if_free", "downgrade", "destroy", "reboot", "refresh"])]
     pub plan: Option<PathBuf>,
-    /// Plan these topology files or directories and apply them in order
+    /// Topology files or directories to plan and apply.
+    ///
+    /// Several clusters are applied in order, one at a time.
     #[arg(short, long, value_name = "FILE", group = "what", num_args = 1..)]
     pub file: Vec<PathBuf>,
     /// Include subdirectories; fail if two files define the same cluster
@@ -52,15 +55,7 @@ pub(in crate::cli) struct ApplyArgs {
     #[arg(long, env = "ETCDPLAN_NO_INPUT", hide_env_values = true)]
     #[arg(value_parser = clap::builder::FalseyValueParser::new())]
     pub no_input: bool,
-    /// Confirm non-interactively that this member is permanently lost
-    #[arg(long, value_name = "NAME", help_heading = "Recovery")]
-    pub confirm_lost: Vec<String>,
-    #[command(flatten)]
-    pub host_program: recovery::HostProgramFlag,
-    /// Skip the check that all members have the same data
-    #[arg(long)]
-    pub no_verify: bool,
-    /// Stop after this step, for example s3
+    /// Stop after the step with this number, for example 3
     #[arg(long, value_name = "STEP", value_parser = step_number)]
     pub until: Option<usize>,
     /// Ask for confirmation before each step. Requires a terminal
@@ -83,6 +78,14 @@ pub(in crate::cli) struct ApplyArgs {
     pub hosts: HostFlags,
     #[command(flatten)]
     pub requests: ChangeRequestFlags,
+    /// Skip the check that all members have the same data
+    #[arg(long, help_heading = "Overrides")]
+    pub no_verify: bool,
+    /// Confirm non-interactively that this member is permanently lost
+    #[arg(long, value_name = "NAME", help_heading = "Recovery")]
+    pub confirm_lost: Vec<String>,
+    #[command(flatten)]
+    pub host_program: recovery::HostProgramFlag,
     #[command(flatten)]
     pub connection: ConnectionFlags,
 }
@@ -103,10 +106,10 @@ pub(in crate::cli) enum LockMode {
     None,
 }
 
-/// Parses a step number, written as in a saved plan (`s3`) or as in the report (`3`).
+/// Parses a step number, written as in the report (`3`) or as in the first release (`s3`).
 fn step_number(text: &str) -> Result<usize, String> {
     let number = text.strip_prefix('s').unwrap_or(text).parse();
-    number.ok().filter(|number| *number > 0).ok_or("expected a step like s3".to_owned())
+    number.ok().filter(|number| *number > 0).ok_or("expected a number like 3".to_owned())
 }
 
 /// Parses change ids that are separated by commas or whitespace.

@@ -5,26 +5,31 @@ use clap::Args;
 use crate::cli::connection::SshFlags;
 
 #[derive(Clone, Copy, Debug, Default, Args)]
-#[command(next_help_heading = "Machines")]
+#[command(next_help_heading = "Hosts")]
 pub(in crate::cli) struct HostFlags {
-    /// Inspect the hosts and restart members whose settings have drifted. Implied by `policy.refresh`
+    /// Read the hosts, and correct settings that have drifted.
+    ///
+    /// Members whose settings differ from the file are restarted. This is the default for an `etcdplan/v2` file with the `ssh` driver, and with `policy.refresh: true`.
     #[arg(long, overrides_with_all = ["refresh", "no_refresh"])]
     pub refresh: bool,
-    /// Compare against the last applied settings instead of inspecting the hosts
+    /// Compare with the last applied settings, not the hosts.
+    ///
+    /// An edit of the file still restarts members, and `apply` still checks the hosts that it changes.
     #[arg(long, overrides_with_all = ["refresh", "no_refresh"])]
     pub no_refresh: bool,
+    // The help shows only the switch above. These two are not `hide`, so that the reference and `man` list them.
     /// Also check each host and compare its etcd settings with the topology file
-    #[arg(long)]
+    #[arg(long, hide_short_help = true, hide_long_help = true)]
     pub check_hosts: bool,
     /// Push the topology file's settings to out-of-sync members and restart them
-    #[arg(long)]
+    #[arg(long, hide_short_help = true, hide_long_help = true)]
     pub sync_settings: bool,
 }
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Machines")]
+#[command(next_help_heading = "Hosts")]
 pub(in crate::cli) struct HostLoginFlags {
-    /// Also inspect each host over ssh
+    /// Also read each host over ssh
     #[arg(long, group = "over_ssh")]
     pub hosts: bool,
     #[command(flatten)]

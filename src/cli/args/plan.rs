@@ -25,8 +25,8 @@ use crate::cli::connection::ConnectionFlags;
   Check that every host would come back from a reboot:
     etcdplan plan -f prod.yaml --reboot all --refresh
 
-  Compare the settings on the hosts with a file that lacks `policy.refresh`:
-    etcdplan plan -f prod.yaml --refresh
+  Plan without reading the hosts:
+    etcdplan plan -f prod.yaml --no-refresh
 
   Free space when the database is full:
     etcdplan plan -f prod.yaml --free-space
@@ -38,7 +38,9 @@ use crate::cli::connection::ConnectionFlags;
   Alert when a cluster no longer matches its file (exit code 2):
     etcdplan plan -f prod.yaml --detailed-exitcode"))]
 pub(in crate::cli) struct PlanArgs {
-    /// Topology files, directories containing them, or `-` for standard input
+    /// Topology files, or directories containing them.
+    ///
+    /// Use `-` for standard input.
     #[arg(short, long, value_name = "FILE", required = true, num_args = 1..)]
     pub file: Vec<PathBuf>,
     /// Include subdirectories; fail if two files define the same cluster
@@ -47,12 +49,16 @@ pub(in crate::cli) struct PlanArgs {
     /// Plan only clusters affected by the paths in LIST (`-` for standard input)
     #[arg(long, value_name = "LIST")]
     pub changed: Option<PathBuf>,
-    /// Save the plan to this file or directory so that `apply` can run exactly these steps
+    /// Save the plan to this file or directory.
+    ///
+    /// `apply PLAN` then runs exactly these steps.
     #[arg(short, long, value_name = "PLAN")]
     pub out: Option<PathBuf>,
     #[command(flatten)]
     pub output: OutputFlags,
-    /// Exit with code 2 if there are pending changes, including any left by an unfinished apply
+    /// Exit with code 2 if there are pending changes.
+    ///
+    /// Changes left by an unfinished apply count too.
     #[arg(long)]
     pub detailed_exitcode: bool,
     /// Plan from a recording made by `observe` instead of contacting the cluster

@@ -29,12 +29,12 @@ pub(in crate::cli) struct RecoverArgs {
     #[arg(long, value_name = "FILE")]
     pub backup: Option<PathBuf>,
     /// Allow a cluster with quorum to be stopped and rolled back to `--backup`
-    #[arg(long, requires = "backup")]
+    #[arg(long, requires = "backup", help_heading = "Overrides")]
     pub allow_outage: bool,
     #[command(flatten)]
     pub host_program: HostProgramFlag,
     /// Accept a backup from another cluster and ignore its member list
-    #[arg(long, requires = "backup")]
+    #[arg(long, requires = "backup", help_heading = "Overrides")]
     pub foreign_backup: bool,
     /// The etcdutl binary used to check that the backup is readable
     #[arg(long, value_name = "PROGRAM")]

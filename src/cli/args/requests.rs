@@ -9,18 +9,20 @@ use crate::plan::request::UpkeepRequest;
 const NOT_WITH_UPKEEP: [&str; 7] =
     ["restart", "replace", "trust", "bootstrap", "sync_settings", "downgrade", "destroy"];
 
-/// Changes requested by flags, in addition to those in the file.
+/// The operations that flags request in addition to the file, and the overrides of the planner's refusals.
 #[derive(Clone, Debug, Default, Args)]
-#[command(next_help_heading = "More changes")]
+#[command(next_help_heading = "Operations")]
 pub(in crate::cli) struct ChangeRequestFlags {
-    /// Restart this member. Use `all` for a rolling restart of every member
+    /// Restart this member, or `all` of them one at a time
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub restart: Vec<String>,
-    /// Reboot this member's host. Use `all` to reboot every host, one at a time
+    /// Reboot this member's host, or `all` hosts one at a time
     #[arg(long, value_name = "NAME", value_delimiter = ',', conflicts_with_all = NOT_WITH_UPKEEP)]
     #[arg(conflicts_with_all = ["defragment", "if_free", "free_space"])]
     pub reboot: Vec<String>,
-    /// Replace this member with a new one that syncs from the leader
+    /// Replace this member with a new one.
+    ///
+    /// The new member syncs its data from the leader.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub replace: Vec<String>,
     /// Defragment this member to shrink its database file. Use `all` for every member
@@ -30,20 +32,22 @@ pub(in crate::cli) struct ChangeRequestFlags {
     #[arg(long, value_name = "AMOUNT", requires = "defragment", conflicts_with = "free_space")]
     #[arg(conflicts_with_all = NOT_WITH_UPKEEP)]
     pub if_free: Option<LeastFree>,
-    /// Compact the history, defragment all members, and disarm the NOSPACE alarm
+    /// Compact, defragment, and disarm the NOSPACE alarm.
+    ///
+    /// This compacts the history, and defragments every member.
     #[arg(long, conflicts_with_all = NOT_WITH_UPKEEP, conflicts_with = "defragment")]
     pub free_space: bool,
     /// If members have diverged, keep this member's data
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help_heading = "Overrides")]
     pub trust: Option<String>,
     /// Allow steps during which the cluster cannot accept writes
-    #[arg(long)]
+    #[arg(long, help_heading = "Overrides")]
     pub allow_outage: bool,
     /// Create a new cluster. Fails if any host has etcd data or any endpoint responds
     #[arg(long, conflicts_with_all = ["restart", "replace", "trust"])]
     pub bootstrap: bool,
     /// Allow a downgrade by one minor version, to the version in `cluster.version`
-    #[arg(long, conflicts_with = "bootstrap")]
+    #[arg(long, conflicts_with = "bootstrap", help_heading = "Overrides")]
     pub downgrade: bool,
     /// Stop and disable every member. No data is deleted
     #[arg(long, conflicts_with_all = ["restart", "replace", "trust", "bootstrap", "sync_settings", "downgrade"])]

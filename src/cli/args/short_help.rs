@@ -1,14 +1,41 @@
-//! `-h` fits one screen, with the flags that most people need. `--help` has all flags, and the examples.
+//! `-h` fits one screen, with the flags that most people need. `--help` adds the others, and the examples.
 
 use clap::Command;
 
 /// The flags that `-h` shows, for each command that has too many for one screen.
 const COMMON: [(&str, &[&str]); 8] = [
-    ("plan", &["file", "out", "verbose", "restart", "replace", "free_space", "no_refresh"]),
-    ("apply", &["plan", "file", "yes", "until", "restart", "replace", "free_space"]),
+    (
+        "plan",
+        &[
+            "file",
+            "out",
+            "verbose",
+            "format",
+            "detailed_exitcode",
+            "refresh",
+            "no_refresh",
+            "restart",
+            "replace",
+            "free_space",
+        ],
+    ),
+    (
+        "apply",
+        &[
+            "plan",
+            "file",
+            "yes",
+            "until",
+            "refresh",
+            "no_refresh",
+            "restart",
+            "replace",
+            "free_space",
+        ],
+    ),
     ("status", &["file", "format", "check_data", "endpoints", "hosts", "from_host"]),
     ("doctor", &["file", "verbose", "no_keys", "endpoints", "hosts", "from_host"]),
-    ("observe", &["file", "check_hosts", "check_data", "endpoints"]),
+    ("observe", &["file", "hosts", "check_data", "endpoints"]),
     ("adopt", &["name", "out", "endpoints", "hosts", "from_host"]),
     ("backup", &["out", "keep", "file"]),
     ("recover", &["file", "lost", "backup", "allow_outage", "out"]),

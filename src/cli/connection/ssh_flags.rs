@@ -6,7 +6,7 @@ use clap::{ArgGroup, Args, ValueHint};
 use crate::topology::Ssh;
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Machines", group(ArgGroup::new("over_ssh").multiple(true)))]
+#[command(next_help_heading = "Hosts", group(ArgGroup::new("over_ssh").multiple(true)))]
 pub(in crate::cli) struct SshFlags {
     /// Discover the cluster and client certificate from this host and connect over ssh
     #[arg(long, value_name = "HOST", group = "over_ssh", value_hint = ValueHint::Hostname)]

@@ -83,7 +83,7 @@ impl<'a> FilePlanner<'a> {
             let message = format!("`{}` contains no recording of the hosts", recording.display());
             return Err(Code::Usage
                 .error(message)
-                .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`")
+                .help("record the hosts of this file: `etcdplan observe -f FILE --hosts`")
                 .into());
         }
 
