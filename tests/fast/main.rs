@@ -32,6 +32,7 @@ mod exploration;
 mod extends;
 mod failed_joins;
 mod familiar;
+mod flag_reference;
 mod flags;
 mod fleet;
 mod format1;

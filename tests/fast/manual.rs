@@ -4,13 +4,14 @@
 //! need a cluster: only their usage is checked here, and `live/manual.rs` runs them.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
+
+use crate::flag_reference::{REFERENCE_ONLY, describe};
 
 /// The path and text of every page.
 fn pages() -> Vec<(PathBuf, String)> {
@@ -89,34 +90,6 @@ fn the_flag_reference_comes_from_the_parser() {
     crate::compare("../../docs/flags.md", &fs::read_to_string("docs/flags.md").unwrap(), &page);
 }
 
-fn describe(command: &clap::Command, path: &str, page: &mut String) {
-    writeln!(page, "\n## {path}\n\n{}.", command.get_about().unwrap()).unwrap();
-    for (index, argument) in command.get_arguments().filter(|it| !it.is_hide_set()).enumerate() {
-        if index == 0 {
-            page.push_str("\n| Flag | Description |\n|---|---|\n");
-        }
-        let has_value = argument.get_action().takes_values();
-        let short = argument.get_short().map(|short| format!("-{short},"));
-        let long = argument.get_long().map(|long| format!("--{long}"));
-        let value =
-            argument.get_value_names().filter(|_| has_value).map(|names| names[0].to_string());
-        let name = [short, long, value].into_iter().flatten().collect::<Vec<_>>().join(" ");
-        let mut words = vec![argument.get_help().map(ToString::to_string).unwrap_or_default()];
-        let values =
-            argument.get_possible_values().into_iter().filter(|it| has_value && !it.is_hide_set());
-        let values: Vec<_> = values.map(|value| value.get_name().to_owned()).collect();
-        words.extend((!values.is_empty()).then(|| format!("Values: `{}`", values.join("`, `"))));
-        words.extend(
-            argument.get_default_values().iter().map(|it| format!("Default: `{}`", it.display())),
-        );
-        words.extend(argument.get_env().map(|name| format!("Variable: `{}`", name.display())));
-        writeln!(page, "| `{name}` | {} |", words.join(". ")).unwrap();
-    }
-    for inner in command.get_subcommands().filter(|it| !it.is_hide_set()) {
-        describe(inner, &format!("{path} {}", inner.get_name()), page);
-    }
-}
-
 #[test]
 fn commands_are_right_usage() {
     for (page, text) in pages() {
@@ -154,7 +127,8 @@ fn the_long_help_has_every_flag_of_a_command_in_the_manual() {
                 let help = helps.entry(command.clone());
                 let help = help
                     .or_insert_with(|| run(&format!("etcdplan {command} --help"), desk.path(), ""));
-                assert!(help.contains(flag), "{}: {command} {flag}", page.display());
+                let is_shown = help.contains(flag) || REFERENCE_ONLY.contains(flag);
+                assert!(is_shown, "{}: {command} {flag}", page.display());
             }
         }
     }
