@@ -1,6 +1,6 @@
 //! etcdplan plans changes of an etcd cluster's members, and performs them one safe step at a time.
 //!
-//! The README leads to the manual, and `docs/architecture.md` describes how the program is built.
+//! The README leads to the manual, and `docs/internals/architecture.md` describes how the program is built.
 //!
 //! Planning is a pure function: the same topology, flags and evidence give the same plan, byte for byte.
 //!

@@ -13,7 +13,7 @@ type ItemPath = Vec<String>;
 /// A line with this text marks the `pub use` statements below it, which may lead to any folder.
 const RELEASED_PATHS: &str = "of earlier releases.";
 
-const ARCHITECTURE: &str = include_str!("../../docs/architecture.md");
+const ARCHITECTURE: &str = include_str!("../../docs/internals/architecture.md");
 
 /// The table of layers defines the order.
 #[test]

@@ -15,11 +15,21 @@ use crate::flag_reference::{REFERENCE_ONLY, describe};
 
 /// The path and text of every page.
 fn pages() -> Vec<(PathBuf, String)> {
-    let manual = fs::read_dir("docs").unwrap().map(|entry| entry.unwrap().path());
-    let manual = manual.filter(|page| page.extension().is_some_and(|kind| kind == "md"));
     let others = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "tests/README.md"];
-    let pages = others.map(PathBuf::from).into_iter().chain(manual);
+    let pages = others.map(PathBuf::from).into_iter().chain(pages_below(Path::new("docs")));
     pages.map(|page| (page.clone(), fs::read_to_string(page).unwrap())).collect()
+}
+
+fn pages_below(folder: &Path) -> Vec<PathBuf> {
+    let mut pages = Vec::new();
+    for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.is_dir() {
+            pages.extend(pages_below(&path));
+        } else if path.extension().is_some_and(|kind| kind == "md") {
+            pages.push(path);
+        }
+    }
+    pages
 }
 
 #[test]
@@ -87,7 +97,8 @@ fn no_other_page_has_a_console_block() {
 fn the_flag_reference_comes_from_the_parser() {
     let mut page = "# Flags\n\nThis page is generated from `--help`. [Commands](commands.md) explains exit codes and variables.\n".to_owned();
     describe(&etcdplan::cli::parser(), "etcdplan", &mut page);
-    crate::compare("../../docs/flags.md", &fs::read_to_string("docs/flags.md").unwrap(), &page);
+    let path = "docs/reference/flags.md";
+    crate::compare(&format!("../../{path}"), &fs::read_to_string(path).unwrap(), &page);
 }
 
 #[test]

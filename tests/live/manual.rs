@@ -49,7 +49,8 @@ fn a_cluster_is_adopted_changed_and_watched() {
         ANSWER=prod-eu
     ";
     let commands = |page| blocks(page, "prod-eu.yaml").concat();
-    let later = ["members", "documents", "ci", "space", "monitoring"];
+    let later =
+        ["tasks/members", "reference/documents", "tasks/ci", "tasks/space", "tasks/monitoring"];
     let later = later.map(commands).concat();
     let output = run(&Program::all()[0], &[PROD_EU, &commands("adopt"), edit, &later]);
     assert!(output.contains("Apply complete! 1 added, 0 changed, 1 destroyed."), "{output}");
@@ -60,7 +61,7 @@ fn a_cluster_is_adopted_changed_and_watched() {
 #[test]
 fn a_cluster_is_examined() {
     let backup = "mkdir backups; mv $(etcdplan backup -f prod-eu.yaml .) backups/prod-eu-2026-11-24T115547Z.db";
-    let commands = blocks("doctor", "etcdplan").concat().replace('\n', " || [ $? = 3 ]\n");
+    let commands = blocks("tasks/doctor", "etcdplan").concat().replace('\n', " || [ $? = 3 ]\n");
     let output =
         run(&Program::all()[0], &[PROD_EU, backup, &commands, "grep -c Latency doctor.html"]);
     assert_eq!(output.matches("Space by prefix").count(), 2, "{output}");
@@ -80,10 +81,13 @@ fn atlantis_plans_and_applies() {
 #[test]
 fn the_tutorial_replaces_a_member_and_recovers() {
     for program in Program::all() {
-        let script =
-            blocks("tutorial", "").concat().replacen("sed -i", &format!("{FIRST_LEADS}sed -i"), 1);
+        let script = blocks("tasks/tutorial", "").concat().replacen(
+            "sed -i",
+            &format!("{FIRST_LEADS}sed -i"),
+            1,
+        );
         let output = run(&program, &["ANSWER=sandbox", &script]);
-        assert_is_printed("tutorial", &output);
+        assert_is_printed("tasks/tutorial", &output);
         assert_eq!(output.matches("Apply complete!").count(), 2, "{}: {output}", program.version);
     }
 }
@@ -98,7 +102,7 @@ fn a_setting_is_undone_with_and_without_a_quorum() {
     ";
     let kill = "for pid in $(cat members/*/*/etcd.pid); do kill -KILL $pid; while [ -e /proc/$pid/exe ]; do sleep 0.1; done; done";
     let check = "etcdplan plan -f prod-eu.yaml --detailed-exitcode";
-    let commands = blocks("undo", "etcdplan");
+    let commands = blocks("tasks/undo", "etcdplan");
     let script =
         [PROD_EU, "ANSWER=yes", change, &commands[0], check, change, kill, &commands[1], check];
     let output = run(&Program::all()[0], &script);
@@ -107,12 +111,12 @@ fn a_setting_is_undone_with_and_without_a_quorum() {
 
 #[test]
 fn every_way_back_from_a_lost_quorum_is_planned() {
-    let recovery = |word| blocks("recovery", word).concat();
-    let restore = |word| blocks("restore", word).concat();
+    let recovery = |word| blocks("tasks/recovery", word).concat();
+    let restore = |word| blocks("tasks/restore", word).concat();
     let script = [
         PROD_EU,
         "mkdir -p lib backups && ln -s $PWD/members/infra0/*/data lib/etcd",
-        &blocks("backups", "etcdplan").concat(),
+        &blocks("tasks/backups", "etcdplan").concat(),
         "mv backups/*-rev*.db backups/prod-eu-2026-11-24T115547Z.db",
         &restore("--allow-outage"),
         LOSE_TWO,
@@ -179,7 +183,7 @@ fn an_unfinished_apply_is_continued_by_pasting_its_help() {
 
 #[test]
 fn deleted_keys_come_back_from_the_history_and_from_a_backup() {
-    let page = |word| blocks("restore", word).concat();
+    let page = |word| blocks("tasks/restore", word).concat();
     let prepare = r#"
         export ETCDCTL_ENDPOINTS=https://10.0.4.11:2379
         keys() { etcdctl get --prefix /app/ -w json | jq -c '[.kvs[] | [.key, .value]]'; }

@@ -1,4 +1,4 @@
-//! The section "Ansible" of `docs/drivers.md`, with real Ansible.
+//! The section "Ansible" of `docs/reference/drivers.md`, with real Ansible.
 
 use std::fs;
 use std::path::Path;
@@ -47,7 +47,7 @@ fn follow_the_page() {
     for name in ["playbook", "etcd.yml", "etcd.env.j2"] {
         fs::copy(example.join(name), desk().join(name)).unwrap();
     }
-    let page = fs::read_to_string(example.join("../../docs/drivers.md")).unwrap();
+    let page = fs::read_to_string(example.join("../../docs/reference/drivers.md")).unwrap();
     let (_, section) = page.split_once("\n## Ansible\n").unwrap();
     let yaml = section.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap();
     let sections: Value = serde_yaml::from_str(yaml).unwrap();

@@ -13,7 +13,7 @@ use crate::layouts::Layout;
 use crate::operator::{self, TOPOLOGY, assert_no_changes, desk, etcdplan, plan};
 use crate::writers::Writers;
 
-const PAGE: &str = include_str!("../../docs/certificates.md");
+const PAGE: &str = include_str!("../../docs/tasks/certificates.md");
 
 /// The directory of an etcd that is new enough for the page.
 pub(crate) fn etcd() -> PathBuf {

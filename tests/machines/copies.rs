@@ -1,4 +1,4 @@
-//! A new cluster on one host, its copy on three others, and the end of that copy, as `docs/bootstrap.md` describes it.
+//! A new cluster on one host, its copy on three others, and the end of that copy, as `docs/tasks/bootstrap.md` describes it.
 
 use std::fs;
 

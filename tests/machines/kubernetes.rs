@@ -1,4 +1,4 @@
-//! `docs/kubernetes.md` on a real control plane. The script `kubernetes-page` runs the commands of that page.
+//! `docs/tasks/kubernetes.md` on a real control plane. The script `kubernetes-page` runs the commands of that page.
 
 use std::env;
 use std::process::Command;

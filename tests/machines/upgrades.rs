@@ -1,4 +1,4 @@
-//! One cluster goes from 3.4 to 3.7 under load, as `docs/upgrades.md` describes it.
+//! One cluster goes from 3.4 to 3.7 under load, as `docs/tasks/upgrades.md` describes it.
 
 use std::path::PathBuf;
 

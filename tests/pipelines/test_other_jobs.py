@@ -53,7 +53,7 @@ class OtherJobs(Story):
         status = as_root("etcdplan", "status", "--format=json", "--file", cluster.file)
         replace(cluster.file, "name: prod-eu", f'name: prod-eu, id: "{json.loads(status.stdout)["clusterID"]}"')
         self.repository.push()
-        (row,) = (line for line in (SOURCE / "docs/ci.md").read_text().splitlines() if "`--destroy" in line)
+        (row,) = (line for line in (SOURCE / "docs/tasks/ci.md").read_text().splitlines() if "`--destroy" in line)
         flags, apply_flags = re.findall("`(--.*?)`", row.replace("NAME", "prod-eu"))
         inputs = {"files": "clusters/prod/eu.yaml", "flags": flags, "apply-flags": apply_flags}
         ids = printed_ids(self.github.manual(**inputs).passes())

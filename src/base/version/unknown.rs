@@ -79,8 +79,8 @@ mod tests {
         (7, "src/storage/field_numbers.rs", "the records of the WAL and the database"),
         (7, "src/machines/shell/common/member_data.sh", "how scripts recognize data and snapshots"),
         (7, "examples/monitoring/alerts.yaml", "the metrics in the alerts"),
-        (7, "docs/upgrades.md", "the requirements of each version"),
-        (7, "docs/install.md", "the supported versions"),
+        (7, "docs/tasks/upgrades.md", "the requirements of each version"),
+        (7, "docs/tasks/install.md", "the supported versions"),
         (7, "README.md", "the supported versions"),
     ];
 
