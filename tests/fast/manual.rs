@@ -33,10 +33,33 @@ fn pages_below(folder: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn the_readme_lists_every_page() {
-    let readme = fs::read_to_string("README.md").unwrap();
-    for (page, _) in pages().iter().filter(|(page, _)| page.starts_with("docs")) {
-        assert!(readme.contains(&format!("]({})", page.display())), "{}", page.display());
+fn the_index_lists_every_page() {
+    let index = fs::read_to_string("docs/README.md").unwrap();
+    for page in pages_below(Path::new("docs")) {
+        let link = page.strip_prefix("docs").unwrap().display().to_string();
+        assert!(link == "README.md" || index.contains(&format!("]({link})")), "{link}");
+    }
+}
+
+/// The pages that are enough for daily use.
+const PLAIN_PATH: [&str; 4] =
+    ["README.md", "docs/adopt.md", "docs/change.md", "docs/pull-requests.md"];
+
+#[test]
+fn the_plain_path_takes_at_most_3000_words() {
+    let text = PLAIN_PATH.map(|page| fs::read_to_string(page).unwrap()).join("\n");
+    let words = text.split_whitespace().count();
+    assert!(words <= 3000, "{words} words");
+}
+
+#[test]
+fn only_the_reference_has_the_older_switches() {
+    let pages = PLAIN_PATH.map(PathBuf::from).into_iter();
+    for page in pages.chain(pages_below(Path::new("docs/tasks"))) {
+        let text = fs::read_to_string(&page).unwrap();
+        for word in ["--sync-settings", "--check-hosts", "syncSettings", "etcdplan/v1"] {
+            assert!(!text.contains(word), "{}: {word}", page.display());
+        }
     }
 }
 
@@ -106,6 +129,7 @@ fn commands_are_right_usage() {
     for (page, text) in pages() {
         let text = text.replace(" \\\n", " ");
         let blocks = text.split("```").skip(1).step_by(2).flat_map(str::lines);
+        let blocks = blocks.map(str::trim_start);
         // In prose, two words are only a command's name, not a full invocation.
         let prose =
             text.split("```").step_by(2).flat_map(|part| part.split('`').skip(1).step_by(2));

@@ -49,8 +49,7 @@ fn a_cluster_is_adopted_changed_and_watched() {
         ANSWER=prod-eu
     ";
     let commands = |page| blocks(page, "prod-eu.yaml").concat();
-    let later =
-        ["tasks/members", "reference/documents", "tasks/ci", "tasks/space", "tasks/monitoring"];
+    let later = ["change", "reference/documents", "tasks/ci", "tasks/space", "tasks/monitoring"];
     let later = later.map(commands).concat();
     let output = run(&Program::all()[0], &[PROD_EU, &commands("adopt"), edit, &later]);
     assert!(output.contains("Apply complete! 1 added, 0 changed, 1 destroyed."), "{output}");

@@ -1,4 +1,4 @@
-"""The invariants of docs/tasks/ci.md, except the one in stories.py. The clusters decide, never the comments."""
+"""The invariants of docs/reference/pipeline.md, except the one in stories.py. The clusters decide, never the comments."""
 
 from clusters import ORDER, Cluster, value_in
 from forge import Forge, Merge

@@ -1,4 +1,4 @@
-//! The invariants of `docs/tasks/ci.md`. They are judged by the world, and never by the comments' memory.
+//! The invariants of `docs/reference/pipeline.md`. They are judged by the world, and never by the comments' memory.
 
 use etcdplan::internal::StopReason;
 
