@@ -2,7 +2,7 @@
 //! while the old cluster still serves.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag};
+use crate::base::help::{Hint, HintCommand, HintFlag};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::survey::ListedMember;
 use crate::evidence::default_ids::{has_default_identity, is_described_by};
@@ -56,11 +56,9 @@ pub(super) fn check_is_own(roster: &Roster<'_>, is_roll_back: bool) -> Result<()
         .refusal("the backup has no member in common with this cluster")
         .details(listed.map(|member| format!("it lists a member at `{}`", member.peer_urls)));
     if has_other_names {
-        let flags: Vec<_> = from_backup.map(|entry| format!("--lost {}", entry.name)).collect();
-        finding = finding.help(format!(
-            "if these were this cluster's members, and are gone: `{}`",
-            flags.join(" ")
-        ));
+        let flags = from_backup.map(|entry| HintFlag::lost(&entry.name)).collect();
+        let hint = Hint::when("if these were this cluster's members, and are gone");
+        finding = finding.help(hint.run(HintCommand { verb: None, flags }));
     }
 
     Err(finding.help(
