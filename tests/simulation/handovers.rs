@@ -283,7 +283,8 @@ fn a_remedy_for_a_lost_quorum_does_not_keep_the_member_that_leaves() {
         findings.iter().map(ToString::to_string).collect::<String>()
     };
 
-    let needed = told("crash 1\ncrash 2");
+    // The record is read from a member of the file that answers.
+    let needed = told("crash 1\ncrash 3");
     assert!(needed.contains("with its own file, which removes m3"), "{needed}");
     assert!(needed.contains("needs m3, keep it in the file only until"), "{needed}");
     let lost = told("file m1 m2 m3 m4 version=3.6 quota=none\ncrash 2\ncrash 3\ndelete-data 3");
