@@ -95,3 +95,16 @@ fn a_config_file_gets_the_same_value_checks_as_variables() {
     (setting.value, setting.place.syntax) = ("hourly".to_owned(), SettingSyntax::ConfigFile);
     bed.assert_finds("must be `periodic` or `revision`");
 }
+
+#[test]
+fn a_bad_value_that_only_the_file_has_is_not_blamed_on_a_host() {
+    const QUOTA: &str = "ETCD_QUOTA_BACKEND_BYTES";
+    let mut bed = Bed::new("m1 m2 m3");
+    bed.host(2).readiness.rejection =
+        Some("invalid value \"8GB\" for flag -quota-backend-bytes".to_owned());
+    bed.ask_for(QUOTA, "8GB");
+    assert!(!bed.findings().contains("etcd rejects"), "{}", bed.findings());
+
+    bed.store(2, QUOTA, "8GB");
+    bed.assert_finds("etcd rejects a setting of m2");
+}

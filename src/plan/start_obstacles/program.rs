@@ -5,6 +5,7 @@ use crate::base::version::Version;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::config::{SettingName, UnsupportedSetting};
+use crate::evidence::given_settings::settings_of;
 use crate::evidence::hosts::{HostReadiness, SupervisingUnit, Supervisor, image_version};
 use crate::plan::host_settings::{is_flag, is_same_image};
 use crate::plan::job::JobKind;
@@ -79,6 +80,12 @@ pub(super) fn accepts_flags(start: &StartContext<'_>) -> Vec<Finding> {
         .split([' ', ':'])
         .find_map(|word| word.strip_prefix('-'))
         .map(SettingName::from_flag);
+    if start.occasion != StartTrigger::AsPlanned
+        && named.as_ref().is_some_and(|key| is_only_in_file(start, key))
+    {
+        return Vec::new();
+    }
+
     let file = start.facts.stored.as_ref().and_then(|stored| {
         let own = named.and_then(|key| stored.settings.get(&key)).map(|setting| &setting.file);
         own.or(stored.for_flags.first().map(|place| &place.file))
@@ -109,6 +116,13 @@ pub(super) fn accepts_flags(start: &StartContext<'_>) -> Vec<Finding> {
     }
 
     refusal.into()
+}
+
+/// Whether the file gives a setting a value that the host lacks. The probe has tried the file's value, which a start
+/// without etcdplan does not get.
+fn is_only_in_file(start: &StartContext<'_>, key: &SettingName) -> bool {
+    let wanted = start.topology.member(&start.job.member).map(settings_of).unwrap_or_default();
+    wanted.get(key).is_some_and(|value| start.values.get(key) != Some(value))
 }
 
 /// Finds all settings that the next version has removed, wherever they are stored.
