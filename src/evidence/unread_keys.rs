@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 
+const NAME_USER: &str =
+    "if etcdplan should connect as another user, set ETCDPLAN_USER and ETCDPLAN_PASSWORD";
 const GRANT: &str = "let one of the user's roles read them: `etcdctl role grant-permission ROLE read etcdplan/ --prefix`";
 const ADD_ROLE: &str = "if the user has no role, add one first: `etcdctl role add ROLE`, then `etcdctl user grant-role USER ROLE`";
 
@@ -40,7 +42,9 @@ impl UnreadKeys {
             "the settings cannot be compared, because the keys under `etcdplan/` cannot be read";
         let refusal = Code::RecordedSettingsUnreadable.refusal(message);
         let refusal = match self {
-            Self::Denied(why) => refusal.detail(why.as_str()).help(GRANT).help(ADD_ROLE),
+            Self::Denied(why) => {
+                refusal.detail(why.as_str()).help(NAME_USER).help(GRANT).help(ADD_ROLE)
+            }
             Self::Failed(why) => refusal.detail(why.as_str()),
         };
         refusal.help("to plan without comparing the settings: use `apiVersion: etcdplan/v1`, without `policy.syncSettings` and `policy.refresh`")
