@@ -82,9 +82,11 @@ pub async fn end_without_run(
         (has_found_settings || has_new_name).then_some(ApplyRecordUpdate::SettingsAndName)
     };
 
-    if (update.is_some() || DeferredWrites::load(&**cluster, &plan.base).keys().next().is_some())
-        && let Err(why) = update_records(plan, update, cluster, hosts).await
-    {
+    if update.is_none() && DeferredWrites::load(&**cluster, &plan.base).keys().next().is_none() {
+        return Some(Exit::Done);
+    }
+
+    if let Err(why) = update_records(plan, update, cluster, hosts).await {
         let result = match (supersedes && !keeps_record, has_found_settings) {
             (true, true) => {
                 "The earlier apply still counts as unfinished, and the settings were not recorded"
@@ -95,6 +97,8 @@ pub async fn end_without_run(
             (false, false) => "The cluster did not record the updates queued on this machine",
         };
         say(format!("{result}: {}", why.message.as_str()).into());
+    } else if has_new_name {
+        say(format!("Recorded the cluster's name, `{}`.", plan.topology.cluster.name).into());
     }
     Some(Exit::Done)
 }
