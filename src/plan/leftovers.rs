@@ -62,7 +62,7 @@ impl FinishedWork<'_> {
         if !files.is_empty() {
             let files = listed(files.iter().map(|path| format!("`{path}`")));
             lines.push(format!(
-                "etcdplan may have left its own files on {}: {files}.",
+                "etcdplan may have left its own files on {}, which are safe to keep: {files}.",
                 listed(hosts)
             ));
         }
