@@ -132,7 +132,8 @@ pub async fn check_before_first_step(
 /// Refuses a saved plan that keeps no member of a cluster with a different name. The name may have been recorded since
 /// the plan was made, or its author may not have been allowed to read it.
 async fn check_name(plan: &PlanDocument, cluster: &impl Etcd) -> Result<(), Finding> {
-    if plan.purpose() != PlanPurpose::Change || plan.keeps_a_member(&BTreeSet::new()) {
+    let is_checked = matches!(plan.purpose(), PlanPurpose::Change | PlanPurpose::Upkeep);
+    if !is_checked || plan.keeps_a_member(&BTreeSet::new()) {
         return Ok(());
     }
     let record = last_apply::settings(cluster, &plan.base).await.unwrap_or_default();

@@ -43,9 +43,15 @@ pub(super) fn check_for_change(
     Err(refusal)
 }
 
-/// Refuses upkeep unless an id or a peer URL ties the cluster to the file.
-pub(super) fn check_for_upkeep(draft: &PlanDraft) -> Result<(), Finding> {
+/// Refuses upkeep unless a peer URL, or an id and the name, tie the cluster to the file.
+pub(super) fn check_for_upkeep(
+    draft: &PlanDraft,
+    recorded_name: Option<&str>,
+) -> Result<(), Finding> {
     is_this_cluster(&draft.topology, &draft.base)?;
+    if !draft.keeps_a_member(&BTreeSet::new()) {
+        draft.require_same_name(recorded_name)?;
+    }
     if is_tied_to_file(draft) { Ok(()) } else { Err(unrelated_cluster(draft)) }
 }
 

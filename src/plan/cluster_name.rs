@@ -35,7 +35,7 @@ impl PlanDocument {
         let wanted = &self.topology.cluster.name;
         Err(Code::ClusterNameMismatch
             .refusal(format!("the cluster that answers is `{recorded}`, not `{wanted}`"))
-            .detail("this plan would keep none of its members")
+            .detail("the file keeps none of its members")
             .details(self.base.members.iter().map(|it| format!("{it} is at `{}`", it.peer_urls)))
             .help(CORRECT_ENDPOINTS)
             .help(format!(
@@ -51,15 +51,17 @@ impl PlanDocument {
         Some(Code::ClusterIsRenamed.warning(message).help(CORRECT_ENDPOINTS))
     }
 
-    /// Puts the file's name into a record, unless the record has a name that this kind of plan keeps.
+    /// Puts the file's name into a record. A plan that does not set the name only adds a first one, from a file that
+    /// has a member of the cluster.
     pub(crate) fn record_name(&self, record: &mut SettingsRecord) {
-        if record.cluster_name.is_none() || self.sets_name() {
+        let is_first = record.cluster_name.is_none() && self.keeps_a_member(&BTreeSet::new());
+        if is_first || self.sets_name() {
             record.cluster_name = Some(self.topology.cluster.name.clone());
         }
     }
 
-    /// Whether this plan replaces a recorded name. Upkeep does not, because it accepts a file that keeps no member. A
-    /// restore does, because its data may come from a different cluster.
+    /// Whether this plan replaces a recorded name. Upkeep does not, because it leaves the file out. A restore does,
+    /// because its data may come from a different cluster.
     fn sets_name(&self) -> bool {
         match self.purpose() {
             PlanPurpose::Change => !self.leaves_file_out(),

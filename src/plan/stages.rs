@@ -101,7 +101,7 @@ impl Planner<'_> {
             }
             Situation::Upkeep(asked) => {
                 divergence::choose_trusted_data(draft, &evidence.data, None)?;
-                cluster_identity::check_for_upkeep(draft)?;
+                cluster_identity::check_for_upkeep(draft, recorded_name)?;
                 defragment_and_compact::propose(draft, evidence, asked)?
             }
             // In these two, the disks say which cluster is meant.

@@ -27,6 +27,7 @@ fn a_different_name_must_keep_a_member() {
         "m1@11 m2@12 m3@13",
         "m1@11/copy m2@12/copy m3@13/copy --cluster-id 1d",
         "m1 m2 m3 --replace m1 m2 m3",
+        "m4 m5 m6 --cluster-id 1d --defragment all",
         "m1 m2 m3 --destroy --allow-outage --cluster-id 1d",
     ] {
         let refused = plan(Some("prod"), wanted);
