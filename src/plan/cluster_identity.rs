@@ -213,7 +213,7 @@ fn has_only_entries(draft: &PlanDraft, recorded_name: Option<&str>) -> Result<()
     )
 }
 
-/// Refuses `--bootstrap` if there are any `reasons`.
+/// Refuses `--bootstrap` if there are any `reasons`, or the cluster has a different name.
 fn refuse_bootstrap(
     draft: &PlanDraft,
     recorded_name: Option<&str>,
@@ -223,13 +223,13 @@ fn refuse_bootstrap(
         .refusal("a cluster already answers, and it was not created from this file")
         .details(reasons)
         .help("if the endpoints lead to another cluster, correct them");
-    if finding.details.is_empty() {
-        return Ok(());
-    }
 
-    // Without the flag, a file that is meant for a new cluster would take this one over.
+    // Without the flag, a file that is meant for a new cluster would rename this one, or take it over.
     if let Some(name) = draft.other_name(recorded_name) {
         return Err(finding.detail(format!("that cluster is `{name}`")));
+    }
+    if finding.details.is_empty() {
+        return Ok(());
     }
     if !draft.keeps_a_member(&BTreeSet::new()) || is_lookalike(&draft.topology, &draft.base) {
         return Err(finding);

@@ -55,6 +55,7 @@ fn no_hint_leads_from_a_bootstrap_to_a_takeover() {
         (None, "m4 m5 m6", false),
         (Some("staging"), "m1@11 m2@12 m3@13", false),
         (Some("prod"), "m1 m4 m5", false),
+        (Some("prod"), "m1 m2 m3", false),
         (Some("staging"), "m1 m2 m4", true),
     ] {
         let plan = plan(recorded, &format!("{wanted} --bootstrap"));
