@@ -73,13 +73,31 @@ pub(super) fn check_changes(
     )
 }
 
-/// Warns if neither an id nor a peer URL ties the cluster to the file. A change may replace every member on purpose,
-/// but a file with another cluster's endpoints gives the same plan. `etcdplan/v2` refuses it instead.
-pub(super) fn warning(draft: &PlanDraft, situation: Situation<'_>) -> Option<Finding> {
-    let is_change = matches!(situation, Situation::Change(_) | Situation::Continuation(_));
-    let is_unproven = is_change && !is_tied_to_file(draft);
-    let Finding { message, details, help, .. } = is_unproven.then(|| unrelated_cluster(draft))?;
-    Some(Finding { details, help, ..Code::MayBeWrongCluster.warning(message.as_str()) })
+/// Warns of a change that keeps no member, unless both an id and the recorded name tie the cluster to the file. It may
+/// be on purpose, but a copied file gives the same plan. Without an id, `etcdplan/v2` has refused it.
+pub(super) fn warning(
+    draft: &PlanDraft,
+    situation: Situation<'_>,
+    recorded_name: Option<&str>,
+) -> Option<Finding> {
+    if !matches!(situation, Situation::Change(_) | Situation::Continuation(_)) {
+        return None;
+    }
+    if !is_tied_to_file(draft) {
+        let Finding { message, details, help, .. } = unrelated_cluster(draft);
+        return Some(Finding {
+            details,
+            help,
+            ..Code::MayBeWrongCluster.warning(message.as_str())
+        });
+    }
+
+    (recorded_name.is_none() && !draft.keeps_a_member(&BTreeSet::new())).then(|| {
+        Code::MayBeWrongCluster
+            .warning("this plan keeps no member, and the cluster has no recorded name to compare")
+            .details(draft.base.members.iter().map(located))
+            .help("if this file is a copy, correct its endpoints and `cluster.id`")
+    })
 }
 
 /// Reports processes that already listen where a new member will start.

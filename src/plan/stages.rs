@@ -119,7 +119,7 @@ impl Planner<'_> {
             draft.skippable_restarts =
                 skippable::restarts(draft, self.recording, asked, scope.drift);
         }
-        draft.add(cluster_identity::warning(draft, situation));
+        draft.add(cluster_identity::warning(draft, situation, recorded_name));
         draft.add(proposal.warnings);
         draft.caveats.extend(proposal.caveats);
         draft.add(divergence::warning(draft));

@@ -63,3 +63,13 @@ fn no_hint_leads_from_a_bootstrap_to_a_takeover() {
         assert_eq!(told.contains("leave out `--bootstrap`"), is_offered, "{told}");
     }
 }
+
+#[test]
+fn a_copied_id_gets_a_warning_until_the_name_is_recorded() {
+    for (recorded, wanted, is_warned) in
+        [(None, "m4 m5 m6", true), (None, "m1 m5 m6", false), (Some("staging"), "m4 m5 m6", false)]
+    {
+        let plan = plan(recorded, &format!("{wanted} --cluster-id 1d"));
+        assert_eq!(finding(&plan, "W0544").is_some(), is_warned, "{recorded:?} {wanted}");
+    }
+}
