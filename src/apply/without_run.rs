@@ -25,17 +25,29 @@ use crate::plan::progress::done::earlier_restarts::ProcessComparison;
 use crate::plan::request::PlanTask;
 use crate::safety::unfinished_apply;
 
+/// What an apply without steps does only if the operator agrees.
+#[derive(Clone, Copy, Debug)]
+pub enum Consent<'a> {
+    /// Abandon the work that an earlier apply has left.
+    DropEarlierWork,
+    /// Replace the cluster's recorded name, which protects it from a copied file.
+    Rename {
+        /// The recorded name.
+        from: &'a str,
+    },
+}
+
 /// Ends an apply that needs no run and returns its exit code, or returns `None` if a run is needed.
 ///
 /// `task` is the requested task, for a plan made from a topology file. `expected` is the id of `--expect`.
-/// `agrees_to_drop` asks the operator whether to abandon an earlier apply's work.
+/// `agrees` asks the operator.
 pub async fn end_without_run(
     plan: &PlanDocument,
     task: Option<&PlanTask>,
     expected: Option<&str>,
     cluster: &Arc<impl Etcd>,
     hosts: &impl HostOperations,
-    agrees_to_drop: impl FnOnce() -> bool,
+    agrees: impl Fn(Consent<'_>) -> bool,
     say: &mut impl FnMut(Text),
 ) -> Option<Exit> {
     if !plan.applyable {
@@ -54,18 +66,34 @@ pub async fn end_without_run(
         say(rejection);
         return Some(Exit::Refused);
     }
+
+    let new_name = match task {
+        Some(PlanTask::Change(_)) | None => Box::pin(name_to_record(plan, &**cluster)).await,
+        Some(_) => None,
+    };
+    let old_name = new_name.as_ref().and_then(|it| it.replaces.as_deref());
+    let not_renamed = |from: &str| format!("The cluster keeps its name, `{from}`.").into();
+
     if let Some(id) = expected
         && id != plan.scope().id()
         && !was_reviewed_without_hosts(plan, id, &**cluster).await
     {
         say("This run did not make the expected change: an earlier run may have made it, or the file may no longer ask for it.".into());
+        if let Some(from) = old_name {
+            say(not_renamed(from));
+            return Some(Exit::Done);
+        }
+    }
+    if let Some(from) = old_name.filter(|from| !agrees(Consent::Rename { from })) {
+        say(not_renamed(from));
+        return Some(Exit::Refused);
     }
 
     // Unfinished upkeep must not hold a pipeline up.
     let is_manual_change = expected.is_none() && matches!(task, Some(PlanTask::Change(_)));
     let leaves_work = plan.has(Caveat::LeavesEarlierWork)
         || (is_manual_change && has_upkeep_left(&plan.base, &**cluster).await);
-    let keeps_record = leaves_work && !agrees_to_drop();
+    let keeps_record = leaves_work && !agrees(Consent::DropEarlierWork);
     if keeps_record {
         say("The earlier apply still counts as unfinished, because it left work pending.".into());
     }
@@ -74,8 +102,7 @@ pub async fn end_without_run(
     let has_found_settings = plan.settings_base().is_some_and(SettingsBase::has_updates)
         || (matches!(task, Some(PlanTask::Change(_)))
             && Box::pin(has_found_kubespray(plan, &**cluster)).await);
-    let has_new_name = matches!(task, Some(PlanTask::Change(_)) | None)
-        && Box::pin(has_unrecorded_name(plan, &**cluster)).await;
+    let has_new_name = new_name.is_some();
     let update = if !keeps_record && (supersedes || has_found_settings) {
         Some(ApplyRecordUpdate::FinishedApply)
     } else {
@@ -87,16 +114,16 @@ pub async fn end_without_run(
     }
 
     if let Err(why) = update_records(plan, update, cluster, hosts).await {
-        let result = match (supersedes && !keeps_record, has_found_settings) {
-            (true, true) => {
-                "The earlier apply still counts as unfinished, and the settings were not recorded"
-            }
-            (true, false) => "The earlier apply still counts as unfinished",
-            (false, true) => "The settings were not recorded",
-            (false, false) if has_new_name => "The cluster's name was not recorded",
-            (false, false) => "The cluster did not record the updates queued on this machine",
-        };
-        say(format!("{result}: {}", why.message.as_str()).into());
+        let omissions = [
+            (supersedes && !keeps_record, "The earlier apply still counts as unfinished"),
+            (has_found_settings, "The settings were not recorded"),
+            (has_new_name, "The cluster's name was not recorded"),
+        ];
+        let mut omissions: Vec<_> = omissions.iter().filter(|it| it.0).map(|it| it.1).collect();
+        if omissions.is_empty() {
+            omissions.push("The cluster did not record the updates queued on this machine");
+        }
+        say(format!("{}: {}", omissions.join(". "), why.message.as_str()).into());
     } else if has_new_name {
         say(format!("Recorded the cluster's name, `{}`.", plan.topology.cluster.name).into());
     }
@@ -111,12 +138,18 @@ async fn has_found_kubespray(plan: &PlanDocument, cluster: &impl Etcd) -> bool {
             .is_ok_and(|it| !it.is_managed_by_kubespray)
 }
 
-/// Whether the plan gives the cluster its first name or a new one. A record that cannot be read is left alone.
-async fn has_unrecorded_name(plan: &PlanDocument, cluster: &impl Etcd) -> bool {
-    let Ok(mut record) = last_apply::settings(cluster, &plan.base).await else { return false };
-    let recorded = record.cluster_name.clone();
+/// A name that the cluster's record lacks.
+struct NewName {
+    /// `None` if it is the first one.
+    replaces: Option<String>,
+}
+
+/// Returns `None` if the plan leaves the recorded name as it is. A record that cannot be read is left alone.
+async fn name_to_record(plan: &PlanDocument, cluster: &impl Etcd) -> Option<NewName> {
+    let mut record = last_apply::settings(cluster, &plan.base).await.ok()?;
+    let replaces = record.cluster_name.clone();
     plan.record_name(&mut record);
-    record.cluster_name != recorded
+    (record.cluster_name != replaces).then_some(NewName { replaces })
 }
 
 /// Whether an unfinished compaction or defragmentation has steps left.

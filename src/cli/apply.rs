@@ -21,7 +21,7 @@ use crate::apply::ending::ApplyEnding;
 use crate::apply::expected_change_id::check_is_expected;
 use crate::apply::live::Access;
 use crate::apply::session::{SessionFlags, run_session};
-use crate::apply::without_run::end_without_run;
+use crate::apply::without_run::{Consent, end_without_run};
 use crate::backend::journal::{self, Journal};
 use crate::backend::keys::last_apply;
 use crate::base::finding::{Code, Finding};
@@ -47,7 +47,7 @@ use crate::plan::request::{PlanRequest, PlanTask};
 use crate::topology::check_policy;
 
 use conclusion::{conclude, final_check_failure, print_new_cluster_id};
-use confirmation::{agrees_to_drop, check_can_ask, check_was_confirmed, confirm};
+use confirmation::{agrees, check_can_ask, check_was_confirmed, confirm};
 use recorder::{ResultFormat, ResultRecorder};
 pub(super) use result::ApplyResult;
 
@@ -197,7 +197,7 @@ impl ClusterApply<'_> {
 
         let expected = args.expected_ids().next().map(String::as_str);
         let say = &mut |line| console.note(line);
-        let ask = || agrees_to_drop(args, console);
+        let ask = |to: Consent<'_>| agrees(to, args, console);
         let early_exit =
             Box::pin(end_without_run(plan, input.task(), expected, cluster, &machines, ask, say))
                 .await;

@@ -170,7 +170,12 @@ fn the_recorded_name_keeps_a_copied_file_out() {
     desk.run("apply -f sandbox/renamed.yaml --defragment all --allow-outage --yes", 0);
     assert!(desk.run("apply -f sandbox/copy.yaml --yes", 3).contains("[E0549]"));
 
-    assert!(desk.run("apply -f sandbox/renamed.yaml --yes", 0).contains("[W0545]"));
+    let reviewed = change_id(&desk, "-f sandbox/topology.yaml");
+    let unreviewed = format!("apply -f sandbox/renamed.yaml --yes --expect {reviewed}");
+    assert!(desk.run(&unreviewed, 0).contains("The cluster keeps its name"));
+
+    let renamed = desk.run("apply -f sandbox/renamed.yaml --yes", 0);
+    assert!(renamed.contains("[W0545]") && renamed.contains("Recorded the cluster's name"));
     assert!(!desk.run("plan -f sandbox/copy.yaml", 0).contains("[W0545]"));
 }
 

@@ -443,7 +443,7 @@ impl Life {
         let cluster = Arc::new(client_for(&plan, self.client(&plan.topology, scene))?);
         let mut hosts = Machines(scene.clone());
         if let Some(exit) =
-            end_without_run(&plan, task, None, &cluster, &hosts, || false, &mut |line| {
+            end_without_run(&plan, task, None, &cluster, &hosts, |_| false, &mut |line| {
                 output.say(line);
             })
             .await

@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal as _};
 use std::thread;
 use std::time::Duration;
 
+use crate::apply::without_run::Consent;
 use crate::base::finding::{Code, Finding};
 use crate::cli::args::ApplyArgs;
 use crate::cli::console::{Console, cancelled};
@@ -81,13 +82,20 @@ pub(super) fn confirm_all<'p>(
     ask(&lines, lead, &answers, console)
 }
 
-/// Asks whether to drop the record of an earlier apply's unfinished work. `--yes` never agrees to that.
-pub(super) fn agrees_to_drop(args: &ApplyArgs, console: Console) -> bool {
-    let lines =
-        ["An earlier apply has left work undone. Press Enter to keep it on record.".to_owned()];
-    console.can_ask
-        && !args.yes
-        && ask(&lines, "To abandon that work,", &["abandon"], console).is_ok()
+/// Asks what an apply without steps needs to know. `--yes` never agrees to drop an earlier apply's unfinished work.
+pub(super) fn agrees(to: Consent<'_>, args: &ApplyArgs, console: Console) -> bool {
+    match to {
+        Consent::DropEarlierWork => {
+            let line = "An earlier apply has left work undone. Press Enter to keep it on record.";
+            console.can_ask
+                && !args.yes
+                && ask(&[line.to_owned()], "To abandon that work,", &["abandon"], console).is_ok()
+        }
+        Consent::Rename { from } => {
+            let line = format!("This will rename the cluster `{from}`.");
+            args.yes || ask(&[line], "To continue,", &["yes"], console).is_ok()
+        }
+    }
 }
 
 /// Refuses a plan with a warning about data or TLS that is not among the `confirmed` findings. The single prompt for
