@@ -148,6 +148,20 @@ impl Intent {
         restarts.map(|step| step.member.clone()).collect()
     }
 
+    /// The members that a later plan must restart, even if they run with its settings. That plan's file has this
+    /// `digest`. A different file withdraws the restarts that only wrote this file's settings.
+    pub(crate) fn required_restarts(&self, digest: &str) -> BTreeSet<Name> {
+        let is_withdrawn = |name: &Name| {
+            let mut own = self.steps.iter().filter(|step| step.member == *name);
+            self.topology_digest != digest
+                && own.all(|step| matches!(step.op(), Op::Restart { .. } | Op::MoveLeader { .. }))
+                && self.old_member(name).is_some_and(|it| self.with_new_settings.contains(&it.id))
+        };
+        let mut required = &self.restarts() - &self.skippable_restarts;
+        required.retain(|name| !is_withdrawn(name));
+        required
+    }
+
     /// The member that the steps call by this name, as it was when the plan was made.
     pub(crate) fn old_member(&self, name: &Name) -> Option<&LiveMember> {
         if let Some(id) = self.new_names.get(name) {

@@ -71,6 +71,15 @@ fn a_retry_skips_the_same_members() {
 }
 
 #[test]
+fn a_revert_after_the_canary_restarts_only_the_canary() {
+    let lines = "file m1 m2 m3 version=3.6 heartbeat=200\napply --until 1\n\
+                 file m1 m2 m3 version=3.6 heartbeat=150\napply --no-refresh";
+    for site in [LOCAL, OVER_SSH] {
+        assert_eq!(restarted(site, lines).len(), 1, "{site}");
+    }
+}
+
+#[test]
 fn adopted_settings_can_be_edited_and_dropped() {
     for site in [LOCAL, OVER_SSH] {
         let edited =

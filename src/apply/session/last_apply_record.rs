@@ -103,7 +103,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         if let Some(earlier) = &earlier {
             self.auxiliary.conversions.0.extend(&earlier.converted);
-            self.auxiliary.skips.required = &earlier.restarts() - &earlier.skippable_restarts;
+            self.auxiliary.skips.required = earlier.required_restarts(&own.topology_digest);
             // Another file or kind of plan may be the repair of an API server, and must not wait for it.
             if earlier.topology_digest == own.topology_digest
                 && earlier.is_upkeep() == own.is_upkeep()
