@@ -98,9 +98,11 @@ pub(super) fn adopt(args: &args::AdoptArgs, console: Console) -> Result<Exit, Ve
     }
 
     let reached = sites.as_ref().map(|hosts| ReachedHosts { ssh: &ssh, hosts });
+    // Without a quorum, a member may answer with an outdated record.
+    let is_current = args.live.is_some() || live.serves();
     let (text, warnings) = adopt::topology_file(
         &live,
-        record.as_ref().map(|record| &record.given),
+        record.as_ref().filter(|_| is_current).map(|record| &record.given),
         args.name.as_deref().or_else(|| recorded_name(record.as_ref()?)),
         &connect,
         &route,
@@ -153,7 +155,7 @@ async fn observe_for_adoption(
     let observing = async {
         let cluster = cluster?;
         let live = look(&cluster).await?;
-        let record = last_apply::settings(&cluster, &live).await.ok().filter(|_| live.serves());
+        let record = last_apply::settings(&cluster, &live).await.ok();
         Ok::<_, Vec<Finding>>((live, record))
     };
 

@@ -42,7 +42,7 @@ pub(crate) fn topology_file(
     let recorded = recorded.and_then(|it| it.map_err(|why| file.warnings.push(why)).ok());
     let (syncs_settings, recorded) = (recorded.is_some(), recorded.unwrap_or_default());
 
-    file.head(live, syncs_settings);
+    file.head(syncs_settings);
     file.cluster(live, name);
     file.connect(connect, &route.access);
     if let Some(reached) = reached {
@@ -107,17 +107,15 @@ impl TopologyFileWriter {
     }
 
     /// Writes the version. A file that lacks the recorded settings must be v1, because v2 would revert them.
-    fn head(&mut self, live: &Observation, syncs_settings: bool) {
+    fn head(&mut self, syncs_settings: bool) {
         self.line("# yaml-language-server: $schema=topology.v1.json");
         self.line("# For editors: etcdplan schema topology > topology.v1.json");
         if syncs_settings {
             return self.line("apiVersion: etcdplan/v2");
         }
 
-        if !live.serves() {
-            self.line("# Without a quorum, the recorded settings cannot be read, so this file is v1 and compares none.");
-            self.line("# To get a v2 file, adopt the cluster again later.");
-        }
+        self.line("# The settings that the cluster has recorded could not be read or copied, so this file is v1.");
+        self.line("# As v2, it would revert them. Adopt the cluster again, or first add them to host.env.");
         self.line("apiVersion: etcdplan/v1");
     }
 
