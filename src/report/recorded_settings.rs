@@ -125,7 +125,7 @@ fn reverts(plan: &PlanDocument) -> Vec<String> {
     restored.into_iter().chain(removed).collect()
 }
 
-/// Returns a note for each setting that stays on a host although the file has dropped it, with the reason.
+/// Returns a note for the settings that stay on the same hosts, for the same reason, although the file has dropped them.
 fn left_alone(plan: &PlanDocument, base: &SettingsBase) -> Vec<String> {
     let mut members = BTreeMap::<_, Vec<_>>::new();
     for (id, settings) in &base.left_alone {
@@ -134,19 +134,31 @@ fn left_alone(plan: &PlanDocument, base: &SettingsBase) -> Vec<String> {
         }
     }
 
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for ((key, why), members) in members {
+        groups.entry((why, members, is_listener(key))).or_default().push(code(key));
+    }
+
     // A local process gets only the file's settings at each start.
     let runs_locally = plan.topology.driver.capabilities().runs_locally;
     let until = if runs_locally { " until the next start" } else { "" };
-    let notes = members.into_iter().filter_map(|((key, why), members)| {
+    let notes = groups.into_iter().filter_map(|((why, members, are_listeners), keys)| {
+        let (stay, it) = if keys.len() == 1 { ("stays", "it") } else { ("stay", "them") };
         let reason = match why {
-            WhyLeftAlone::Original => "the host had the same value before the file named it",
-            WhyLeftAlone::Overwritten => "someone else has changed it on the host",
+            WhyLeftAlone::Original => {
+                format!("the host had the same value before the file named {it}")
+            }
+            WhyLeftAlone::Overwritten => format!("someone else has changed {it} on the host"),
             // That has a warning.
             WhyLeftAlone::Lost => return None,
         };
-        let removal = if is_listener(key) { "" } else { " To remove it, set it to `\"\"`." };
-        let (key, members) = (code(key), list(members.into_iter())?);
-        Some(format!("{key} stays on {members}{until}: {reason}.{removal}"))
+        let removal = if are_listeners {
+            String::new()
+        } else {
+            format!(" To remove {it}, set {it} to `\"\"`.")
+        };
+        let (keys, members) = (list(keys.into_iter())?, list(members.into_iter())?);
+        Some(format!("{keys} {stay} on {members}{until}: {reason}.{removal}"))
     });
     notes.collect()
 }
