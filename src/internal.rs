@@ -45,7 +45,7 @@ pub use crate::apply::expected_change_id::check_is_expected;
 pub use crate::apply::run_loop::AfterAuxiliaryTasks;
 pub use crate::apply::session::aftermath::Aftermath;
 pub use crate::apply::session::{RunEnd, SessionFlags, run_session};
-pub use crate::apply::without_run::end_without_run;
+pub use crate::apply::without_run::{Consent, end_without_run};
 pub use crate::backend::{
     Backend, Clock, Etcd, EtcdCall, HostOperations, JournalLine, Keys, Lease, OnCopy, WriteError,
 };

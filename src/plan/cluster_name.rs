@@ -33,9 +33,14 @@ impl PlanDocument {
     pub(crate) fn require_same_name(&self, recorded: Option<&str>) -> Result<(), Finding> {
         let Some(recorded) = self.other_name(recorded) else { return Ok(()) };
         let wanted = &self.topology.cluster.name;
+        let reason = if self.keeps_a_member(&BTreeSet::new()) {
+            "this plan would keep none of its members"
+        } else {
+            "the file has none of its peer URLs"
+        };
         Err(Code::ClusterNameMismatch
             .refusal(format!("the cluster that answers is `{recorded}`, not `{wanted}`"))
-            .detail("the file keeps none of its members")
+            .detail(reason)
             .details(self.base.members.iter().map(|it| format!("{it} is at `{}`", it.peer_urls)))
             .help(CORRECT_ENDPOINTS)
             .help(format!(
