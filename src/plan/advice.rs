@@ -306,6 +306,8 @@ impl HintChecker<'_> {
         } else {
             let live = live.cloned().unwrap_or_default();
             let mut recording = Recording { live, evidence: evidence.clone() };
+            // A diagnosis describes local members as hosts, but `apply` runs no host checks for them.
+            recording.evidence.hosts.take_if(|_| self.file.driver.capabilities().runs_locally);
             match Situation::of(&offer.request, &recording) {
                 Situation::StartInOutage(_) if self.file.driver.reads_disks() => {
                     recording.evidence.remains = remains()?;
