@@ -58,7 +58,8 @@ pub(super) fn check_is_own(roster: &Roster<'_>, is_roll_back: bool) -> Result<()
     if has_other_names {
         let flags = from_backup.map(|entry| HintFlag::lost(&entry.name)).collect();
         let hint = Hint::when("if these were this cluster's members, and are gone");
-        finding = finding.help(hint.run(HintCommand { verb: None, flags }));
+        // These names may have to replace those after `--lost`, and the checker can only add flags.
+        finding = finding.help(hint.run(HintCommand { verb: None, flags }).unchecked_with_flags());
     }
 
     Err(finding.help(
