@@ -61,8 +61,12 @@ pub(super) fn check_changes(
     asked: &ChangeRequest,
     recorded_name: Option<&str>,
 ) -> Result<(), Finding> {
+    if !asked.bootstrap {
+        return Ok(());
+    }
+
     let is_harmful = |change: &&Change| change.kind.removes() || change.kind == ChangeKind::Rename;
-    let harmful = draft.changes.iter().filter(|change| asked.bootstrap && is_harmful(change));
+    let harmful = draft.changes.iter().filter(is_harmful);
     refuse_bootstrap(
         draft,
         recorded_name,
