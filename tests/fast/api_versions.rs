@@ -101,7 +101,8 @@ fn only_v2_refuses_a_cluster_that_nothing_ties_to_the_file() {
     for (version, id, expected) in [
         ("v1", "", Some("W0544")),
         ("v2", "", Some("E0544")),
-        ("v2", ", id: '000000000000001d'", None),
+        // The recording has no name, so a copy of the id cannot be ruled out.
+        ("v2", ", id: '000000000000001d'", Some("W0544")),
     ] {
         let desk = file(version, "");
         let text = fs::read_to_string(desk.path().join("file.yaml")).unwrap();

@@ -104,9 +104,11 @@ impl Client {
                 return Err(LOCK_IS_LOST);
             }
             state.judge.before_record();
+            let has_name = |record: &str| record.contains(r#""clusterName":"life""#);
+            let old = state.world.leading().and_then(|replica| replica.keys.get(key));
             let drops_name = key == LAST_APPLY_KEY
-                && value.is_some_and(|value| !value.contains(r#""clusterName":"life""#));
-            state.judge.require(!drops_name, Law::RightTarget, "a record lacks the cluster's name");
+                && value.zip(old).is_some_and(|(new, old)| has_name(old) && !has_name(new));
+            state.judge.require(!drops_name, Law::RightTarget, "a record drops the cluster's name");
             state.world.commit(|replica| match value {
                 Some(value) => Rc::make_mut(&mut replica.keys).insert(key.to_owned(), value.into()),
                 None => Rc::make_mut(&mut replica.keys).remove(key),
