@@ -20,4 +20,4 @@ def draw(repository: Repository, request: Request, picture: str) -> None:
     page = WORK / "comment.html"
     page.write_text(html.replace("<head>", f'<head><meta charset="utf-8"><base href="http://{gitea.ADDRESS}/">{STYLE}'))
     flags = ["--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking", "--hide-scrollbars"]
-    run("chromium", *flags, "--window-size=800,1900", f"--screenshot={picture}", page.as_uri())
+    run("chromium", *flags, "--window-size=800,1175", f"--screenshot={picture}", page.as_uri())
