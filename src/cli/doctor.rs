@@ -205,16 +205,7 @@ async fn measure(
         Some(reason) => Err(reason.into()),
         None => read_keys(cluster, &live).await,
     };
-    match keys {
-        Ok(keys) => examination.set_keyspace(keys),
-        Err(reason) => {
-            examination.skip("space by prefix and key", reason.as_str());
-            match cluster.count_leases().await {
-                Ok(leases) => examination.leases = Some(leases),
-                Err(reason) => examination.skip("leases", reason),
-            }
-        }
-    }
+    add_keys(&mut examination, keys, cluster).await;
     name_unchecked(&status, &mut examination);
 
     let sites = on_hosts.as_ref().map(|(_, it)| it.evidence.sites()).unwrap_or_default();
@@ -281,6 +272,20 @@ async fn observe(
     };
     let hanging: Vec<_> = cluster.hanging_endpoints().await.iter().map(code).collect();
     Err(findings.into_iter().chain(unserved_connections(&hanging)).collect())
+}
+
+/// Adds the keys to the examination. If they were not read, says why, and counts the leases without them.
+async fn add_keys(examination: &mut Examination, keys: Result<Keyspace, Text>, cluster: &Cluster) {
+    match keys {
+        Ok(keys) => examination.set_keyspace(keys),
+        Err(reason) => {
+            examination.skip("space by prefix and key", reason.as_str());
+            match cluster.count_leases().await {
+                Ok(leases) => examination.leases = Some(leases),
+                Err(reason) => examination.skip("leases", reason),
+            }
+        }
+    }
 }
 
 /// Downloads a snapshot into an unlinked temporary file, and measures its keys. The error says why that was not

@@ -35,7 +35,7 @@ pub(super) fn observe(args: &args::ObserveArgs, console: Console) -> Result<Exit
             .zip(machines.as_ref())
             .map(|(wanted, hosts)| TopologyWithHosts { topology: &wanted.file, hosts });
 
-        let mut live = gather::recording(file, &cluster).await?;
+        let mut live = Box::pin(gather::recording(file, &cluster)).await?;
         if args.check_data {
             live.evidence.data = cluster.verify(&live.live).await.comparison;
         }
