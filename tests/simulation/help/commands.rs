@@ -54,7 +54,7 @@ impl Reader<'_> {
         match self.command {
             Command::Recover(flags) if !names_members => Command::Recover(merged(flags, more)),
             _ if is_for_recovery => Command::Recover(more),
-            Command::Apply(flags) if !names_members || is_change(flags) => {
+            Command::Apply(flags) | Command::Plan(flags) if !names_members || is_change(flags) => {
                 Command::Apply(merged(flags, more))
             }
             _ => Command::Apply(more),
