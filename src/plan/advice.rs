@@ -195,7 +195,13 @@ impl HintChecker<'_> {
                 for effect in surprises(&plan, command, &offer) {
                     add_once(&mut finding.details, effect);
                 }
-                add_once(&mut finding.help, self.marked(hint, &plan));
+                let hint = if known.iter().any(|it| it.code == finding.code) {
+                    // The command does not clear the refusal that it is advised for.
+                    hint.unchecked_with_flags()
+                } else {
+                    self.marked(hint, &plan)
+                };
+                add_once(&mut finding.help, hint);
             }
             return;
         }
@@ -257,7 +263,7 @@ impl HintChecker<'_> {
         // A plan that is refused without steps has not reached the later checks.
         let stops_early = !plan.applyable && plan.steps.is_empty();
         let lacks_evidence = plan.findings.iter().any(|it| self.is_for_lack_of_evidence(it));
-        if stops_early || lacks_evidence || self.lacks_hosts_of(plan) {
+        if stops_early || lacks_evidence || self.lacks_facts_for(plan) {
             hint.unchecked_with_flags()
         } else {
             hint.planned()
@@ -336,19 +342,16 @@ impl HintChecker<'_> {
         !self.file.members.is_empty() && self.file.members.iter().all(has_it)
     }
 
-    /// Whether the command of this plan will read disks or hosts that have not been read. A refused `recover` has read
-    /// the disks, but has not checked the hosts.
-    fn lacks_hosts_of(self, plan: &PlanDocument) -> bool {
-        let evidence = &self.recording.evidence;
-        if evidence.hosts.is_some() {
-            return false;
+    /// Whether the command of this plan reads something that was not read: the hosts of a recovery, or the members at
+    /// the file's endpoints. A refused `recover` has read only the disks, and has asked the members in its own way.
+    fn lacks_facts_for(self, plan: &PlanDocument) -> bool {
+        let Recording { live, evidence } = self.recording;
+        if !plan.is_recovery() {
+            return live.members.is_empty();
         }
 
         let probes = self.file.driver.capabilities().probes_hosts;
-        if plan.is_recovery() {
-            return probes || evidence.remains.survey.disks.is_empty();
-        }
-        probes && matches!(self.request.task, PlanTask::Recover { .. })
+        evidence.hosts.is_none() && (probes || evidence.remains.survey.disks.is_empty())
     }
 
     /// Whether a refusal may be gone once the command has gathered its own evidence.
