@@ -2,6 +2,7 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::cluster::action::DataLocation;
+use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::evidence::intent::Intent;
 use crate::plan::document::PlanDocument;
@@ -10,7 +11,7 @@ use crate::plan::leftovers::skipped_stop;
 use crate::plan::purpose::PlanPurpose;
 use crate::topology::Hook;
 
-/// Warns of the hosts that an unfinished apply was to give a member, and that this plan no longer looks at.
+/// Warns of the hosts that an unfinished apply was to give a member or take it from, and that this plan no longer looks at.
 pub(super) fn warning(plan: &PlanDocument, intent: &Intent) -> Option<Finding> {
     if plan.purpose() != PlanPurpose::Change || plan.is_refused() {
         return None;
@@ -20,21 +21,32 @@ pub(super) fn warning(plan: &PlanDocument, intent: &Intent) -> Option<Finding> {
         let has_step = Job::all(plan).into_iter().chain(skipped).any(|job| job.place() == at);
         has_step || plan.topology.members.iter().any(|entry| entry.place() == *at)
     };
+    let is_removed = |member: &LiveMember| {
+        plan.steps.iter().any(|it| matches!(it.op(), Op::Remove) && it.member_id == Some(member.id))
+    };
+    let directory = |at: &DataLocation| {
+        at.data_dir.as_ref().map_or("its data directory".to_owned(), |it| format!("`{it}`"))
+    };
 
     let mut lines = Vec::new();
     for step in &intent.steps {
         let member = &step.member;
         match step.op() {
-            Op::MoveData { to, .. } if !is_in_use(to) => {
-                let directory = to
-                    .data_dir
-                    .as_ref()
-                    .map_or("its data directory".to_owned(), |it| format!("`{it}`"));
-                let names = "`member.partial` or `member`";
-                lines.push(format!(
-                    "`{}` may have a copy of the data of {member}, as {names} in {directory}",
-                    to.host
-                ));
+            Op::MoveData { from, to } => {
+                if !is_in_use(to) {
+                    let (host, names) = (&to.host, "`member.partial` or `member`");
+                    lines.push(format!(
+                        "`{host}` may have a copy of the data of {member}, as {names} in {}",
+                        directory(to)
+                    ));
+                }
+                // The member list names the new host before the data has left the old one.
+                if !is_in_use(from) && intent.old_member(member).is_some_and(is_removed) {
+                    let (host, directory) = (&from.host, directory(from));
+                    lines.push(format!(
+                        "`{host}` may still have the data of {member}, in {directory}"
+                    ));
+                }
             }
             Op::Start { at } if !is_in_use(at) && !intent.moves(member) => {
                 lines
