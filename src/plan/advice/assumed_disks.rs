@@ -5,6 +5,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log};
 use crate::evidence::hosts::{DataState, HostFacts, MemberSites, WalOwner};
 use crate::evidence::remains::RecoveryEvidence;
+use crate::evidence::v2::StoredState;
 use crate::plan::diff::pair::fits;
 use crate::topology::Topology;
 
@@ -45,6 +46,10 @@ pub(crate) fn assumed_remains(
             remains.hosts.cut_off.insert(name.clone());
         }
 
+        if disk.is_some() && answers {
+            remains.databases.insert(name.clone(), database(member, live));
+        }
+
         let with_damage = |disk: Disk| {
             let flaw = disk.flaw.or(damaged.contains(name).then_some(Flaw::LostDatabase));
             Disk { flaw, ..disk }
@@ -81,6 +86,13 @@ fn as_probed(facts: &HostFacts, member: Option<&LiveMember>, live: &Observation)
         (disk.log.last, disk.log.committed) = (1, 1);
     }
     Some(disk)
+}
+
+/// Predicts a member's database. That of a member that is down is assumed to be like those of its peers.
+fn database(member: Option<&LiveMember>, live: &Observation) -> StoredState {
+    let of_peers = || live.voters().filter_map(|voter| voter.db_size).max();
+    let db_size = member.and_then(|member| member.db_size).or_else(of_peers);
+    StoredState { cluster_version: live.version, db_size, ..StoredState::default() }
 }
 
 /// Returns what `recover` would find on a member's disk if its data were intact and up to date.
