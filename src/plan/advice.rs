@@ -6,18 +6,14 @@
 
 mod assumed_disks;
 mod offer;
+mod remedy;
 
-use std::collections::BTreeSet;
 use std::mem;
 
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::{
-    Hint, HintCheckStatus, HintCommand, HintFlag, HintMembers, HintOrder, HintStep, HintSubcommand,
-};
-use crate::base::text::{Text, listed};
+use crate::base::help::{Hint, HintCommand};
 use crate::cluster::observation::Observation;
 use crate::evidence::recording::{Evidence, Recording};
-use crate::plan::diff::ChangeKind;
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
 use crate::plan::make::{make, make_with};
@@ -30,10 +26,7 @@ use crate::topology::{MemberSpec, TopologyFile};
 
 pub(crate) use assumed_disks::assumed_remains;
 use offer::HintRequest;
-
-/// How many levels of remedies are followed, since the remedy for a refusal may be refused too. Deeper commands are
-/// omitted.
-const DEPTH: usize = 2;
+use remedy::RemedyWriter;
 
 /// Checks hints by planning their commands from the evidence that was already gathered.
 #[derive(Clone, Copy)]
@@ -126,7 +119,7 @@ impl HintChecker<'_> {
         let shown = findings.to_vec();
         for finding in findings.iter_mut().filter(|finding| is_chosen(finding)) {
             for help in mem::take(&mut finding.help) {
-                self.add_checked(finding, help.hint(), &shown, DEPTH);
+                RemedyWriter::new(self, &shown).add(finding, help.hint());
             }
         }
     }
@@ -134,7 +127,7 @@ impl HintChecker<'_> {
     /// Adds a hint to `finding` or, if its command would be refused, the refusals and their remedies. `settled` has the
     /// refusals that earlier hints resolve.
     pub(crate) fn offer(self, finding: &mut Finding, hint: Hint, settled: &[Finding]) {
-        Self { is_refused: true, ..self }.add_checked(finding, hint, settled, DEPTH);
+        RemedyWriter::new(Self { is_refused: true, ..self }, settled).add(finding, hint);
     }
 
     /// Returns the refusals that a command would get. Empty if it is accepted, or cannot be planned from the available
@@ -149,145 +142,17 @@ impl HintChecker<'_> {
         self.plan(&HintRequest::new(command, self)?).filter(|plan| self.refusals(plan).is_empty())
     }
 
-    /// Plans the hint's command, and adds the hint to `finding`. Refusals that are not already `shown` are added as
-    /// details, and their remedies are checked recursively, up to `depth` levels.
-    fn add_checked(self, finding: &mut Finding, hint: Hint, shown: &[Finding], depth: usize) {
-        let is_addition = hint.command().is_some_and(|command| command.verb.is_none());
-        let hint = hint.without_settings(|name, value| self.file_has(name, value));
-        let hint = hint.fitted(|flags| self.is_refused && offer::accepts(self.request, flags));
-        if hint.check != HintCheckStatus::Pending {
-            return add_once(&mut finding.help, hint);
-        }
-        let Some(command) = hint.command() else { return add_once(&mut finding.help, hint) };
-
-        let planned = HintRequest::new(command, self).and_then(|it| Some((self.plan(&it)?, it)));
-        let Some((plan, offer)) = planned else {
-            return add_once(&mut finding.help, hint.unchecked_with_flags());
-        };
-
-        let (known, new): (Vec<_>, Vec<_>) =
-            self.refusals(&plan).into_iter().partition(|it| it.is_among(shown));
-        if new.iter().any(|obstacle| obstacle.is(Code::MemberNotLost)) && !offer.lost.is_empty() {
-            // The condition of this hint is false. If it is the only way out, `recover` says which members are lost.
-            if depth == DEPTH && !is_addition {
-                add_once(&mut finding.help, hint.run(HintSubcommand::Recover).unchecked());
-            }
-            return;
-        }
-
-        let is_plain_recovery =
-            hint.order == HintOrder::Independent && *command == HintSubcommand::Recover.into();
-        if self.is_refused && is_plain_recovery && new.len() > 1 {
-            // In one list, the remedies of several refusals would not show which member each is for.
-            add_once(&mut finding.help, hint.clone().unchecked());
-            if let Some((for_all, depth)) =
-                self.without_lost_members(command, &new).zip(depth.checked_sub(1))
-            {
-                self.add_checked(finding, for_all, &[shown, &new].concat(), depth);
-            }
-            return;
-        }
-
-        if new.is_empty() {
-            // Several refusals of one plan are fixed together. Anywhere else, the known obstacle has its own hint.
-            // A plain `recover` would only repeat the refusals that are shown.
-            if known.is_empty() || (self.is_refused && !is_plain_recovery) {
-                for effect in surprises(&plan, command, &offer) {
-                    add_once(&mut finding.details, effect);
-                }
-                let hint = if known.iter().any(|it| it.code == finding.code) {
-                    // The command does not clear the refusal that it is advised for.
-                    hint.unchecked_with_flags()
-                } else {
-                    self.marked(hint, &plan)
-                };
-                add_once(&mut finding.help, hint);
-            }
-            return;
-        }
-
-        let mut leads_on = false;
-        // Setting a host up leaves the plan as it is. After any other remedy, a different plan is checked.
-        let keeps_plan = new.iter().all(|obstacle| obstacle.is(Code::HostNotReady));
-        let shown = &[shown, &new].concat();
-        let without_lost = self.without_lost_members(command, &new);
-        for mut obstacle in new {
-            let line = format!("`{}` is refused: {}", command.title(), obstacle.message.as_str());
-            add_once(&mut finding.details, line);
-            // The details of such a refusal list what to set up on the host.
-            let lines = if obstacle.is(Code::HostNotReady) { usize::MAX } else { 2 };
-            for line in obstacle.details.iter().take(lines).cloned() {
-                add_once(&mut finding.details, line);
-            }
-
-            // The name belongs to a member, so it is not a misspelling.
-            if obstacle.is(Code::UnknownMemberInFlag) {
-                obstacle.help =
-                    vec![Hint::new("add that member to `members` in the file").edits_file().into()];
-            }
-
-            // An alternative gives up on the command.
-            for mut remedy in obstacle.hints().take_while(|it| it.order != HintOrder::Alternative) {
-                // Any other remedy only clears the way for the command.
-                leads_on |=
-                    remedy.step == HintStep::ChangeFlags || remedy.runs(HintSubcommand::Recover);
-                let declares_lost = !lost_members(&remedy).is_empty();
-                if let HintStep::Run(added @ HintCommand { verb: None, .. }) = &mut remedy.step {
-                    *added = mem::take(&mut added.flags)
-                        .into_iter()
-                        .fold(command.clone(), HintCommand::with);
-                    leads_on = true;
-                }
-                let remedy = match &without_lost {
-                    Some(for_all) if declares_lost => for_all.clone(),
-                    _ => remedy.under(&hint),
-                };
-                match depth.checked_sub(1) {
-                    Some(depth) => self.add_checked(finding, remedy, shown, depth),
-                    None if remedy.command().is_some() => {}
-                    None => add_once(&mut finding.help, remedy),
-                }
-            }
-        }
-
-        if !leads_on {
-            let again = hint.next();
-            let again =
-                if keeps_plan { self.marked(again, &plan) } else { again.unchecked_with_flags() };
-            add_once(&mut finding.help, again);
-        }
-    }
-
     /// Marks a hint as planned if the `plan` of its command has been through every check, and otherwise as unchecked.
     fn marked(self, hint: Hint, plan: &PlanDocument) -> Hint {
         // A plan that is refused without steps has not reached the later checks.
         let stops_early = !plan.applyable && plan.steps.is_empty();
         let lacks_evidence = plan.findings.iter().any(|it| self.is_for_lack_of_evidence(it));
-        if stops_early || lacks_evidence || self.lacks_facts_for(plan) {
+        let lacks_facts = self.lacks_facts_for(plan) || self.starts_unseen_data(plan);
+        if stops_early || lacks_evidence || lacks_facts {
             hint.unchecked_with_flags()
         } else {
             hint.planned()
         }
-    }
-
-    /// Returns one hint to run `recover` without all the members that its `obstacles` offer to declare lost. A command
-    /// that names only one of them would be refused for the others.
-    fn without_lost_members(self, command: &HintCommand, obstacles: &[Finding]) -> Option<Hint> {
-        let answers = |name: &String| {
-            let members = &self.recording.live.members;
-            members.iter().any(|it| it.endpoint.is_some() && it.to_string() == *name)
-        };
-        let offered =
-            obstacles.iter().flat_map(Finding::hints).flat_map(|hint| lost_members(&hint));
-        let lost: BTreeSet<_> = offered.filter(|name| !answers(name)).collect();
-        if lost.is_empty() || command.verb != Some(HintSubcommand::Recover) {
-            return None;
-        }
-
-        let command = lost.iter().map(HintFlag::lost).fold(command.clone(), HintCommand::with);
-        let all = named_as_lost(&command);
-        let verb = if all.len() == 1 { "is" } else { "are" };
-        Some(Hint::when(format!("if {} {verb} gone permanently", listed(&all))).run(command))
     }
 
     /// Plans a suggested command. Returns `None` if too little is known about the cluster.
@@ -354,6 +219,14 @@ impl HintChecker<'_> {
         evidence.hosts.is_none() && (probes || evidence.remains.survey.disks.is_empty())
     }
 
+    /// Whether the hosts were read, except that of a member which the plan restarts. Only a repair, such as a mount,
+    /// will show that member's data.
+    fn starts_unseen_data(self, plan: &PlanDocument) -> bool {
+        let Some(hosts) = &self.recording.evidence.hosts else { return false };
+        let mut starts = plan.steps.iter().filter(|it| it.op().starts() && !plan.is_join(it));
+        starts.any(|start| hosts.of_entry(&start.action.member).is_none())
+    }
+
     /// Whether a refusal may be gone once the command has gathered its own evidence.
     fn is_for_lack_of_evidence(self, refusal: &Finding) -> bool {
         let Recording { live, evidence } = self.recording;
@@ -368,44 +241,4 @@ impl HintChecker<'_> {
 /// the plan.
 fn is_refusal(finding: &Finding) -> bool {
     finding.severity > Severity::Warning
-}
-
-/// Returns the members that a remedy declares lost by adding `--lost` to the refused command.
-fn lost_members(remedy: &Hint) -> Vec<String> {
-    remedy.command().filter(|added| added.verb.is_none()).map(named_as_lost).unwrap_or_default()
-}
-
-fn named_as_lost(command: &HintCommand) -> Vec<String> {
-    let names = command.flags.iter().flat_map(|flag| match flag {
-        HintFlag::Lost(HintMembers::Named(names)) => names.as_slice(),
-        _ => &[],
-    });
-    names.cloned().collect()
-}
-
-/// Describes the effects of an accepted command that its hint does not mention: other changes in the file, and weaker
-/// TLS.
-fn surprises(plan: &PlanDocument, command: &HintCommand, offer: &HintRequest) -> Vec<String> {
-    let named = offer.request.change().map(|asked| &asked.members.restart | &asked.members.replace);
-    let named = named.filter(|named| !named.is_empty() && command.verb.is_some());
-    let unasked = plan.changes.iter().filter(|change| {
-        let is_asked = |named: &BTreeSet<_>| change.entry.iter().any(|name| named.contains(name));
-        change.kind != ChangeKind::Keep && named.as_ref().is_some_and(|named| !is_asked(named))
-    });
-    let unasked: Vec<_> = unasked.map(|it| format!("{} {}", it.kind, it.member)).collect();
-    let of_file = (!unasked.is_empty())
-        .then(|| format!("the command below also applies the file: {}", unasked.join(", ")));
-
-    let is_grave = |finding: &&Finding| finding.is(Code::WeakensTls);
-    let grave = plan.findings.iter().filter(is_grave);
-    let grave = grave.map(|it| format!("with the command below, {}", it.message.as_str()));
-
-    of_file.into_iter().chain(grave).collect()
-}
-
-fn add_once(lines: &mut Vec<Text>, line: impl Into<Text>) {
-    let line = line.into();
-    if !lines.contains(&line) {
-        lines.push(line);
-    }
 }

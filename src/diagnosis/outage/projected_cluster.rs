@@ -338,12 +338,14 @@ impl ProjectedCluster {
             (facts.process, facts.supervisor_runs_other_data) = (None, false);
         }
 
+        // A mount hides whatever a start without the disk has written.
+        let is_hidden = fault.cause == FailureCause::Mount || !shows_member(facts);
         if fault.has_foreign_data() {
             if fault.needs_rename {
                 (facts.data.state, facts.data.owner, facts.data.first_entry) =
                     (DataState::Empty, None, None);
             }
-        } else if !fault.repairs.is_empty() && !shows_member(facts) {
+        } else if !fault.repairs.is_empty() && is_hidden {
             // Only the repair will show the settings or the data, and the command then reads them itself.
             self.hosts.0.retain(|site| !is_same(site, place.site));
         }
