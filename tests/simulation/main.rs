@@ -48,18 +48,9 @@ use laws::Breach;
 use operator::Life;
 use story::Story;
 
-/// Which laws a life is judged by.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Laws {
-    Usual,
-    /// Also those of `help/acceptance.rs`.
-    WithAdvice,
-}
-
 /// Lives a story, and then looks for the way out, until a law is broken.
-fn live(story: &Story, laws: Laws, transcript: Option<Vec<String>>) -> Life {
+fn live(story: &Story, transcript: Option<Vec<String>>) -> Life {
     let mut life = Life::new(story);
-    life.judges_advice = laws == Laws::WithAdvice;
     life.transcript = transcript;
     for line in &story.lines {
         life.live(line);
@@ -71,46 +62,42 @@ fn live(story: &Story, laws: Laws, transcript: Option<Vec<String>>) -> Life {
     life
 }
 
-fn transcript(story: &Story, laws: Laws) -> String {
-    let life = live(story, laws, Some(Vec::new()));
+fn transcript(story: &Story) -> String {
+    let life = live(story, Some(Vec::new()));
     format!("{}\n{}", life.transcript.unwrap().join("\n"), life.world)
 }
 
-fn simulate(seeds: impl Iterator<Item = u64> + Send) -> Coverage {
-    simulate_with(Laws::Usual, seeds)
-}
-
 /// Lives these seeds on all cores. Each kind of breach is reported once, with the seed of its shortest life and its shrunk story.
-fn simulate_with(laws: Laws, seeds: impl Iterator<Item = u64> + Send) -> Coverage {
+fn simulate(seeds: impl Iterator<Item = u64> + Send) -> Coverage {
     let (seeds, found) =
         (Mutex::new(seeds), Mutex::new((Coverage::default(), BTreeMap::<Breach, Vec<u64>>::new())));
     let next = || seeds.lock().unwrap().next();
     let work = || {
         while let Some(seed) = next() {
             let (story, errands) = generator::life(seed);
-            let judge = live(&story, laws, None).judge;
+            let judge = live(&story, None).judge;
             let (coverage, breaches) = &mut *found.lock().unwrap();
             coverage.add(&judge.coverage);
             coverage.count_errands(&errands);
-            judge
-                .breach
-                .into_iter()
-                .for_each(|breach| breaches.entry(breach).or_default().push(seed));
+            if let Some(breach) = judge.breach {
+                // A long run shows its breaches early.
+                println!("SEEDS={seed}..{}: {breach}", seed + 1);
+                breaches.entry(breach).or_default().push(seed);
+            }
         }
     };
     thread::scope(|scope| {
         (0..thread::available_parallelism().unwrap().get()).for_each(|_| drop(scope.spawn(work)));
     });
     let (coverage, breaches) = found.into_inner().unwrap();
-    let reports: Vec<_> =
-        breaches.iter().map(|(breach, seeds)| report(breach, laws, seeds)).collect();
+    let reports: Vec<_> = breaches.iter().map(|(breach, seeds)| report(breach, seeds)).collect();
     assert!(reports.is_empty(), "\n{}", reports.join("\n\n"));
     coverage
 }
 
-fn report(breach: &Breach, laws: Laws, seeds: &[u64]) -> String {
+fn report(breach: &Breach, seeds: &[u64]) -> String {
     let seed = *seeds.iter().min_by_key(|seed| generator::life(**seed).0.lines.len()).unwrap();
-    let fails = |story: &Story| live(story, laws, None).judge.breach.as_ref() == Some(breach);
+    let fails = |story: &Story| live(story, None).judge.breach.as_ref() == Some(breach);
     let mut story = generator::life(seed).0;
     if env::var("SHRINK").as_deref() != Ok("no") {
         story = shrink::shrink(story, fails);
@@ -118,7 +105,7 @@ fn report(breach: &Breach, laws: Laws, seeds: &[u64]) -> String {
     format!(
         "# {breach} (seed {seed}, of {} that fail so)\n{story}\n\nWhat happened:\n{}",
         seeds.len(),
-        transcript(&story, laws)
+        transcript(&story)
     )
 }
 
@@ -145,34 +132,26 @@ fn many_lives_keep_the_laws() {
     let step = env::var("STEP").map_or(1, |step| step.parse().unwrap());
     let seeds = seeds.step_by(step);
     let coverage = simulate(seeds.clone());
-    println!("{} lives have kept the laws.\n\n{coverage}", seeds.count());
-    // A step selects one kind of life, which cannot cover everything.
-    if step == 1 {
+    let count = seeds.count();
+    println!("{count} lives have kept the laws.");
+    // Fewer lives cannot cover everything, and neither can the one kind that a step selects.
+    if step == 1 && count >= 25_000 {
+        println!("\n{coverage}");
         assert_eq!(coverage.gaps(true), [""; 0]);
     }
-}
-
-#[test]
-#[ignore = "many: it needs an optimized build"]
-fn all_advice_is_accepted() {
-    let step = env::var("STEP").map_or(1, |step| step.parse().unwrap());
-    let seeds = seeds_from_environment(0..100_000).step_by(step);
-    let coverage = simulate_with(Laws::WithAdvice, seeds.clone());
-    println!("{} lives have kept the laws about advice.\n\n{coverage}", seeds.count());
 }
 
 /// Each of these stories has once broken a law. `STORY=FILE` prints what happens in the stories of another file.
 #[test]
 fn stories_keep_the_laws() {
     let other = env::var("STORY").ok().map(|file| std::fs::read_to_string(file).unwrap());
-    let laws = if other.is_some() { Laws::WithAdvice } else { Laws::Usual };
     for text in other.as_deref().unwrap_or(include_str!("stories.txt")).trim().split("\n\n") {
         let story: Story = text.parse().unwrap_or_else(|why| panic!("{why}:\n{text}"));
         if other.is_some() {
-            println!("{}", transcript(&story, laws));
+            println!("{}", transcript(&story));
         }
-        if let Some(breach) = live(&story, laws, None).judge.breach {
-            panic!("{breach}\n{text}\n\nWhat happened:\n{}", transcript(&story, laws));
+        if let Some(breach) = live(&story, None).judge.breach {
+            panic!("{breach}\n{text}\n\nWhat happened:\n{}", transcript(&story));
         }
     }
 }

@@ -60,8 +60,6 @@ pub struct Life {
     pub unfinished: Option<(File, Command)>,
     /// Everything that was done and printed, if someone wants to read it.
     pub transcript: Option<Vec<String>>,
-    /// Whether the laws about all advice apply, which take a copy of the life for each command that is advised.
-    pub judges_advice: bool,
     topology: Rc<Topology>,
     /// Each with the time at which it was made.
     saved: Vec<(Rc<PlanDocument>, Duration)>,
@@ -103,7 +101,6 @@ impl Life {
             last: None,
             unfinished: None,
             transcript: None,
-            judges_advice: false,
             saved: Vec::new(),
             review: None,
             before_edit: None,

@@ -25,8 +25,7 @@ impl Life {
             Command::Doctor => true,
             Command::ApplySaved(_) | Command::Backup | Command::Status | Command::Help => false,
         };
-        if !self.judges_advice || !has_host_facts || output.has_acted || self.judge.breach.is_some()
-        {
+        if !has_host_facts || output.has_acted || self.judge.breach.is_some() {
             return;
         }
 
@@ -49,7 +48,7 @@ impl Life {
 
     /// Judges what `status --hosts` prints now.
     pub fn check_one_remedy(&mut self) {
-        if !self.judges_advice || self.judge.breach.is_some() {
+        if self.judge.breach.is_some() {
             return;
         }
 
@@ -62,6 +61,8 @@ impl Life {
             let first_way =
                 remedies(finding, true).into_iter().take_while(|it| !is_alternative(it));
             for remedy in first_way.filter(|it| !has_condition(it)) {
+                // In "do this; if that holds, do the other", the second clause is an alternative.
+                let remedy: Vec<_> = remedy.iter().map(|help| clauses(help)[0]).collect();
                 let steps = later.read_remedy(finding, &remedy, &Command::Status);
                 let last = steps.iter().flatten().last().filter(|it| applies_members(&it.command));
                 member_lists.extend(last.map(|step| {
@@ -176,9 +177,10 @@ fn names_command(help: &str) -> bool {
         .any(|words| help.contains(words))
 }
 
-/// No check can know which backup the operator will choose.
+/// No check can know which backup or address the operator will fill in.
 fn names_checked_command(help: &str) -> bool {
-    names_command(help) && !help.contains("(unchecked)") && !help.contains("--backup ")
+    let open_ends = ["(unchecked)", "--backup ", "`--endpoints`"];
+    names_command(help) && !open_ends.iter().any(|words| help.contains(words))
 }
 
 fn is_alternative(remedy: &[&str]) -> bool {

@@ -17,6 +17,8 @@ use crate::world::{Host, NETWORK, Power, Wal};
 pub(super) enum Chore {
     /// Also a restart.
     Start(u8),
+    /// Leaves an etcd alone that an earlier step has stopped.
+    RestartIfRunning(u8),
     Install {
         host: u8,
         minor: u16,
@@ -89,7 +91,7 @@ const WORK: &[Work] = &[
     }),
     (&["on each host"], |it| {
         let running = it.world().hosts.iter().filter(|(_, host)| host.process.is_some());
-        running.map(|(number, _)| Chore::Start(*number)).collect()
+        running.map(|(number, _)| Chore::RestartIfRunning(*number)).collect()
     }),
     (&["move it away", "data away", "move the data out", "to another place", "`mv "], |it| {
         it.of_strangers(Chore::MoveDataAway)
@@ -121,7 +123,9 @@ impl Reader<'_> {
     }
 
     fn on_each_host(self, chore: fn(u8) -> Chore) -> Vec<Chore> {
-        self.hosts().into_iter().map(chore).collect()
+        // Nobody repairs the hosts that the condition declares gone.
+        let help = self.help.rsplit("gone permanently, ").next().unwrap();
+        Reader { help, ..self }.hosts().into_iter().map(chore).collect()
     }
 
     fn install(self, minor: Option<u16>) -> Vec<Chore> {
@@ -200,7 +204,8 @@ impl Reader<'_> {
 impl Life {
     pub(super) fn do_chore(&mut self, chore: Chore) {
         match chore {
-            Chore::Start(host) => {
+            Chore::RestartIfRunning(host) if self.world.host(host).process.is_none() => {}
+            Chore::Start(host) | Chore::RestartIfRunning(host) => {
                 self.world.host(host).process = None;
                 let _ = self.world.launch(host);
             }
