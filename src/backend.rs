@@ -193,8 +193,9 @@ pub trait Etcd: Clock + Sized {
     /// not polled.
     fn is_silent(&self, member: &LiveMember) -> impl Future<Output = bool>;
 
-    /// Reads how much the members have received from their peers, so that a later observation can tell who is silent.
-    fn count_traffic(&self) -> impl Future<Output = ()>;
+    /// Starts the waits by which a later observation tells who is silent: reads how much the members have received
+    /// from their peers, and begins to connect to those peers.
+    fn watch_for_silence(&self) -> impl Future<Output = ()>;
 
     /// Whether a member of the last observation will count as silent if it sends nothing for a little longer.
     fn awaits_silence(&self) -> bool;

@@ -94,7 +94,7 @@ pub struct Cluster {
     state: Mutex<ClientState>,
     /// The unresponsive ports that are polled in the background. The wrapper keeps `Cluster`, a public type, unwind
     /// safe, which tokio's channels are not.
-    silent: AssertUnwindSafe<SilentPorts>,
+    silent: AssertUnwindSafe<Arc<SilentPorts>>,
 }
 
 /// The client's mutable state: its connections, and the cached results of earlier observations and calls.
@@ -162,7 +162,7 @@ impl Cluster {
             connector: Mutex::new(Connector::new(network.clone(), &settings, &files)?.into()),
             credentials: None,
             state: Mutex::default(),
-            silent: AssertUnwindSafe(SilentPorts::new(network)),
+            silent: AssertUnwindSafe(SilentPorts::new(network).into()),
             settings,
             files,
         })
@@ -179,9 +179,10 @@ impl Cluster {
         more: &Urls,
     ) -> Result<Self, Finding> {
         let members = self.settings.members.iter().chain(more).cloned().collect();
-        let cluster =
+        let mut cluster =
             self.with_settings(Settings { lost: lost.clone(), members, ..self.settings.clone() })?;
         cluster.state().traffic = self.state().traffic.clone();
+        cluster.silent.0 = Arc::clone(&self.silent);
         cluster.watch_lost_members();
         Ok(cluster)
     }

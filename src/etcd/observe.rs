@@ -95,6 +95,27 @@ impl Cluster {
         }
     }
 
+    /// Begins to poll the ports of the peers that each survivor lists, before any disk has named them.
+    pub(crate) async fn watch_peers_of_survivors(&self) {
+        let Settings { endpoints, members, cluster, .. } = &self.settings;
+        let named: BTreeSet<_> = endpoints.iter().chain(members).collect();
+        let survivors = named.into_iter().map(async |endpoint| {
+            let list = async |mut client: Client| client.member_list().await;
+            let Ok(list) = self.ask(endpoint, timeouts::ANSWER, list).await else { return };
+            let from = list.0.header.unwrap_or_default();
+            if cluster.is_some_and(|id| id.0 != from.cluster_id) {
+                return;
+            }
+
+            for member in list.0.members.iter().filter(|it| it.id != from.member_id) {
+                for url in member.client_ur_ls.iter().chain(&member.peer_ur_ls) {
+                    self.silent.watch(&Url::observed(url));
+                }
+            }
+        });
+        join_all(survivors).await;
+    }
+
     /// Whether the background polls of all of a member's client URLs time out. False for a member that is not polled.
     pub(crate) async fn is_silent(&self, member: &LiveMember) -> bool {
         let ports = join_all(member.client_urls.iter().map(|url| self.silent.is_silent(url))).await;

@@ -53,19 +53,19 @@ pub(crate) async fn look_past_silence(cluster: &impl Etcd) -> Result<Observation
     }
 }
 
-/// Runs `work` while peer traffic is counted, so that the wait to recognize a silent member overlaps with it.
-pub(super) async fn while_counting_traffic<T>(
+/// Runs `work`, and overlaps it with the waits that it takes to recognize a silent member.
+pub(super) async fn while_watching_for_silence<T>(
     cluster: &impl Etcd,
     work: impl Future<Output = T>,
 ) -> T {
-    let count = async {
-        cluster.count_traffic().await;
+    let watch = async {
+        cluster.watch_for_silence().await;
         pending().await
     };
     tokio::select! {
         biased;
         done = Box::pin(work) => done,
-        never = Box::pin(count) => never,
+        never = Box::pin(watch) => never,
     }
 }
 

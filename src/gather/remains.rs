@@ -17,7 +17,7 @@ use crate::evidence::disks::DiskInspections;
 use crate::evidence::recording::Recording;
 use crate::evidence::remains::{HalfDoneRestore, RecoveryEvidence};
 use crate::evidence::v2::{Inspection, V2KeysReport};
-use crate::gather::look::{START, look_until_settled, while_counting_traffic};
+use crate::gather::look::{START, look_until_settled, while_watching_for_silence};
 use crate::plan::document::PlanDocument;
 use crate::plan::make::make;
 use crate::plan::purpose::PlanPurpose;
@@ -41,7 +41,7 @@ pub async fn survey(
     let began = cluster.now();
     remains.survey.observed_at = cluster.date();
 
-    let mut disks = while_counting_traffic(cluster, hosts.inspect_disks(topology)).await;
+    let mut disks = while_watching_for_silence(cluster, hosts.inspect_disks(topology)).await;
     // The plan reports a lost host. But if that host answers, the operator must hear why its disk was not read.
     let is_lost =
         |name: &Name| remains.survey.lost.contains(name) && disks.hosts.unreachable.contains(name);

@@ -136,8 +136,8 @@ impl Etcd for Cluster {
         self.is_silent(member).await
     }
 
-    async fn count_traffic(&self) {
-        self.count_traffic().await;
+    async fn watch_for_silence(&self) {
+        tokio::join!(self.count_traffic(), self.watch_peers_of_survivors());
     }
 
     fn awaits_silence(&self) -> bool {

@@ -295,7 +295,7 @@ impl Etcd for Client {
         self.scene.with(|state| state.world.host(number).power != Power::On)
     }
 
-    async fn count_traffic(&self) {}
+    async fn watch_for_silence(&self) {}
 
     fn awaits_silence(&self) -> bool {
         false
