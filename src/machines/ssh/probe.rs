@@ -61,6 +61,7 @@ use installation::Installation;
 use inventory::HostInventory;
 use last_start::LastStartRelevance;
 use parse::DataAndWalDirs;
+use readiness::ReadinessScope;
 use relocation::DisplacedMember;
 use session::{ProbeSession, question};
 
@@ -250,7 +251,7 @@ impl<'a> ProbedHost<'a> {
     pub(super) async fn add_readiness(&mut self, wanted: &StartSettings) -> Result<(), Finding> {
         let own = self.found.installation.as_ref();
         self.inventory
-            .add_readiness(&self.target, &mut self.facts, own, wanted, &BTreeSet::new())
+            .add_readiness(&self.target, &mut self.facts, own, wanted, ReadinessScope::Start)
             .await
     }
 
@@ -291,7 +292,8 @@ impl<'a> ProbedHost<'a> {
     /// Reports on the host with its current settings, on the member's last start, and on whether it can reach `peers`.
     pub(super) async fn report(mut self, peers: &BTreeSet<&str>) -> Result<HostReport, Finding> {
         let (own, as_it_is) = (self.found.installation.as_ref(), &StartSettings::planned(&[]));
-        self.inventory.add_readiness(&self.target, &mut self.facts, own, as_it_is, peers).await?;
+        let scope = ReadinessScope::Whole { peers };
+        self.inventory.add_readiness(&self.target, &mut self.facts, own, as_it_is, scope).await?;
         self.facts.crash_history = self.inventory.session.crash_history(&self.facts).await?;
         let last_start =
             self.inventory.session.last_start(&self.facts, own, LastStartRelevance::Down).await?;
@@ -481,8 +483,8 @@ impl FirstProbeRound<'_> {
         }
 
         let own = found.installation.as_ref();
-        let peers = self.peers_of(target);
-        inventory.add_readiness(target, &mut facts, own, &wanted, &peers).await?;
+        let scope = ReadinessScope::Whole { peers: &self.peers_of(target) };
+        inventory.add_readiness(target, &mut facts, own, &wanted, scope).await?;
         Ok(facts)
     }
 

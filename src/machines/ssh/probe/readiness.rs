@@ -53,16 +53,24 @@ impl ReadinessQuestion {
     }
 }
 
+/// How much a readiness check covers.
+#[derive(Clone, Copy)]
+pub(super) enum ReadinessScope<'a> {
+    /// Only what the host needs to start etcd. This is repeated before each start.
+    Start,
+    /// Also the programs for a restore, and connections to these peers, each given as `host:port`.
+    Whole { peers: &'a BTreeSet<&'a str> },
+}
+
 impl HostInventory<'_> {
-    /// Checks whether the host can start etcd with the `wanted` settings, and adds the results to `facts`. `peers` has
-    /// the `host:port` of each member to connect to.
+    /// Checks whether the host can start etcd with the `wanted` settings, and adds the results to `facts`.
     pub(super) async fn add_readiness(
         &self,
         target: &ProbeTarget,
         facts: &mut HostFacts,
         own: Option<&Installation>,
         wanted: &StartSettings,
-        peers: &BTreeSet<&str>,
+        scope: ReadinessScope<'_>,
     ) -> Result<(), Finding> {
         use ReadinessQuestion::{
             Account, Architecture, Dependents, Doubt, FileSystems, Images, Links, Mentions,
@@ -78,9 +86,13 @@ impl HostInventory<'_> {
             own.and_then(|own| own.consumer_question(edited.as_deref().unwrap_or_default()));
         facts.unwritable = edited.err();
 
+        let (peers, of_tools) = match scope {
+            ReadinessScope::Start => (&BTreeSet::new(), None),
+            ReadinessScope::Whole { peers } => (peers, tools_of_unit(facts)),
+        };
         let mut questions = questions(facts, own, peers);
         questions.extend(of_program);
-        questions.extend(validation.map(|question| (Validation, question)));
+        questions.extend(applicable([(Tools, of_tools.clone()), (Validation, validation)]));
         let paths = file_questions(facts, &values);
         for (path, question) in &paths {
             questions.push((ReadinessQuestion::File(path.clone()), question.clone()));
@@ -134,7 +146,7 @@ impl HostInventory<'_> {
             images: listed(answer(Images), &values),
             helper_architecture: answer(Architecture).0.lines().next().map(str::to_owned),
             lacks_etcdutl: answer(Restorer).get("missing").is_some(),
-            tools: tools_of_unit(facts).map(|_| tools(answer(Tools))),
+            tools: of_tools.map(|_| tools(answer(Tools))),
             dependents: answer(Dependents)
                 .0
                 .lines()
@@ -272,7 +284,6 @@ fn questions(
                 .as_ref()
                 .map(|it| question("restorer", [&it.pid.to_string(), &data.path])),
         ),
-        (ReadinessQuestion::Tools, tools_of_unit(facts)),
         (
             ReadinessQuestion::Dependents,
             facts.unit_to_stop().map(|unit| question("dependents", [unit])),
