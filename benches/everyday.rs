@@ -17,8 +17,6 @@
 )]
 
 #[expect(dead_code, reason = "other benchmarks ask for more")]
-mod figures;
-#[expect(dead_code, reason = "other benchmarks ask for more")]
 mod on_hosts;
 
 use std::process::Command;
@@ -29,7 +27,6 @@ use futures_util::future::join_all;
 use support::bed::{self, Bed, cluster, writers};
 use tokio::time::{Instant, sleep, timeout};
 
-use figures::spread;
 use on_hosts::shell;
 
 const BENCHES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/benches");
@@ -132,4 +129,12 @@ fn longest_write_pause(job: &(dyn Fn() + Sync)) -> Duration {
         }
         longest
     })
+}
+
+/// The median, the least and the most.
+fn spread(mut times: Vec<Duration>) -> String {
+    times.sort_unstable();
+    let [median, least, most] = [times.get(times.len() / 2), times.first(), times.last()]
+        .map(|it| it.unwrap().as_secs_f64());
+    format!("{median:6.3} s ({least:6.3} to {most:6.3})")
 }

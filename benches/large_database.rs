@@ -14,10 +14,9 @@
     reason = "a benchmark may panic, and prints its figures"
 )]
 
-#[expect(dead_code, reason = "other benchmarks ask for more")]
-mod figures;
-
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
+use std::thread::sleep;
+use std::time::Duration;
 use std::{env, fs, iter};
 
 use etcd_client::{Client, Txn, TxnOp};
@@ -108,8 +107,26 @@ fn measure(servers: &Servers, program: &str, (name, script): Task) {
     // What earlier tasks have written must not slow this one down.
     shell(servers, "", "rm -rf out; mkdir out; sync -f .").status().unwrap();
     let began = Instant::now();
-    let (status, peak) = figures::with_peak_memory(&mut shell(servers, program, script));
+    let (status, peak) = with_peak_memory(&mut shell(servers, program, script));
     let (seconds, failed) =
         (began.elapsed().as_secs_f64(), if status.success() { "" } else { " FAILED" });
     println!("  {seconds:6.2} s  {peak:5} MiB  {name:22} {program}{failed}");
+}
+
+/// Runs a program, and returns how it ended and the most memory that it had, in MiB.
+fn with_peak_memory(program: &mut Command) -> (ExitStatus, u64) {
+    let (mut process, mut peak) = (program.spawn().unwrap(), 0);
+    loop {
+        peak = peak.max(peak_kib(process.id()).unwrap_or_default());
+        match process.try_wait().unwrap() {
+            Some(status) => return (status, peak >> 10),
+            None => sleep(Duration::from_millis(2)),
+        }
+    }
+}
+
+/// The most memory that a process has had so far. `wait4` would count its children too.
+fn peak_kib(process: u32) -> Option<u64> {
+    let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
+    status.split_once("VmHWM:")?.1.split_whitespace().next()?.parse().ok()
 }

@@ -59,10 +59,6 @@ pub(crate) fn shell(script: &str) -> Command {
 
 /// Runs a script that must succeed, and returns the largest resident size of its process.
 pub(crate) fn peak_mib(script: &str) -> u64 {
-    peak_mib_with_exit_code(script, 0)
-}
-
-pub(crate) fn peak_mib_with_exit_code(script: &str, code: i32) -> u64 {
     let log = File::create(bed::folder().join("log")).unwrap();
     let mut child = shell(script).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
     let mut kib: u64 = 0;
@@ -71,7 +67,7 @@ pub(crate) fn peak_mib_with_exit_code(script: &str, code: i32) -> u64 {
         let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
         kib = line.map_or(kib, |line| line.trim_end_matches("kB").trim().parse().unwrap());
         if let Some(status) = child.try_wait().unwrap() {
-            assert_eq!(status.code(), Some(code), "{}", said());
+            assert!(status.success(), "{}", said());
             return kib.div_ceil(1024);
         }
         thread::sleep(Duration::from_millis(20));
