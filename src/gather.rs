@@ -1,6 +1,7 @@
 //! Gathers the evidence that a plan is made from. `plan/decision.rs` then judges it, without any I/O.
 
 pub(crate) mod look;
+pub(crate) mod lost_members;
 mod outage;
 pub(crate) mod planning;
 pub(crate) mod remains;

@@ -15,6 +15,7 @@ use crate::cluster::survey::DiskState;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::v2;
 use crate::gather::look::look_past_silence;
+use crate::gather::lost_members;
 use crate::gather::remains::{add_disks, client_urls_to_ask};
 use crate::plan::Step;
 use crate::plan::document::PlanDocument;
@@ -197,6 +198,7 @@ pub(super) async fn check_disks_and_upload(
         }
     }
     check_disks(plan, disks)?;
+    permit(Box::pin(lost_members::still_running(plan, cluster)).await)?;
 
     let found = || remains.inspections.values().flatten();
     let last_index = found().map(|it| it.disk.log.last).max();

@@ -13,7 +13,7 @@ use crate::evidence::remains::RecoveryEvidence;
 use crate::gather::look::is_no_answer;
 use crate::gather::outage::{self, PlanResult};
 use crate::gather::remains::survey;
-use crate::gather::{self, TopologyWithHosts};
+use crate::gather::{self, TopologyWithHosts, lost_members};
 use crate::plan::decision::{
     Decision, EvidenceFlags, EvidenceKind, Gathered, HostCheck, MissingEvidence,
 };
@@ -166,7 +166,8 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
     }
 
     async fn check_hosts(&mut self, plan: &PlanDocument) -> HostCheck {
-        let (Ok(findings) | Err(findings)) = self.hosts.check(plan).await;
+        let (Ok(mut findings) | Err(mut findings)) = self.hosts.check(plan).await;
+        findings.extend(Box::pin(lost_members::still_running(plan, self.cluster)).await);
         let sites = self.hosts.checked().map(|checked| checked.sites);
         HostCheck { findings, sites, quotas: self.hosts.next_quotas() }
     }
