@@ -194,6 +194,15 @@ pub(super) fn version_fits(start: &StartContext<'_>) -> Vec<Finding> {
         return Vec::from_iter(differs_from_pin(start.host(), installed, pinned));
     }
 
+    // The file asks for a downgrade, which only a plan can do. Until then, its version cannot open the data.
+    if start.occasion != StartTrigger::AsPlanned
+        && let Some((pinned, runs)) = start.topology.cluster.version.zip(runs)
+        && pinned.is_minor_before(runs)
+        && installed == runs
+    {
+        return Vec::new();
+    }
+
     // A start that is no upgrade runs whatever is installed. That version must not skip a minor version, nor be a later
     // minor version than `cluster.version`.
     let needed_instead = |installed: Version| {
