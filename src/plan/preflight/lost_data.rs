@@ -2,7 +2,7 @@
 
 use crate::base::help::{HintCommand, HintFlag};
 use crate::base::text::Text;
-use crate::evidence::hosts::MemberSites;
+use crate::evidence::hosts::{DataState, MemberSites};
 use crate::plan::Plan;
 use crate::plan::start_obstacles::ways_to_find_data;
 
@@ -12,7 +12,9 @@ pub(super) fn withdraw_starts(plan: &mut Plan, sites: &MemberSites) {
         let (Some(name), Ok(facts)) = (&site.entry, site.facts()) else { continue };
         let member = site.member_id.and_then(|id| plan.base.member(id));
         let is_down = member.is_some_and(|it| it.name.is_some() && !it.health.may_run());
-        if !is_down || !facts.has_no_data(plan.topology.driver.kind) {
+        // A start without the data leaves a few files in its place.
+        let lacks_log = matches!(facts.data.state, DataState::WithoutLog | DataState::EmptyLog);
+        if !is_down || !(lacks_log || facts.has_no_data(plan.topology.driver.kind)) {
             continue;
         }
 

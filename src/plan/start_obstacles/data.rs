@@ -166,6 +166,10 @@ pub(super) fn belongs_to_member(start: &StartContext<'_>) -> Vec<Finding> {
             .into(),
         DataState::Unreadable => Vec::new(),
         state => {
+            // A start without the disk leaves a few files in its place.
+            if let Some(refusal) = missing_data::not_mounted(start) {
+                return refusal.into();
+            }
             let mut refusal = missing_data::lost(start);
             refusal.help = missing_data::ways_to_find_data(start.host(), start.facts);
             let place = job.place();

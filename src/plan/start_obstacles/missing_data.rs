@@ -18,11 +18,8 @@ pub(super) fn refusal(start: &StartContext<'_>) -> Option<Finding> {
         return None;
     }
 
-    if let Some(mount) = facts.boot.mounts.iter().find(|mount| mount.awaits_mount()) {
-        let refusal = start.refusal(format!("the disk of {} is not mounted", job.member));
-        let new_disk = Hint::alternative("if that disk is lost")
-            .say("mount an empty one there, and run this again");
-        return Some(mount.explain(refusal, start.host()).help(new_disk));
+    if let Some(refusal) = not_mounted(start) {
+        return Some(refusal);
     }
 
     let lacks_etcd = facts.supervisor == Supervisor::Unknown && facts.stored.is_none();
@@ -31,6 +28,15 @@ pub(super) fn refusal(start: &StartContext<'_>) -> Option<Finding> {
     );
     refusal.help = ways_to_find_data(start.host(), facts);
     Some(refusal.help(Hint::new("replace it").run(HintFlag::replace(&job.member)).next()))
+}
+
+/// Builds the refusal for data that may only be missing because its disk is not mounted.
+pub(super) fn not_mounted(start: &StartContext<'_>) -> Option<Finding> {
+    let mount = start.facts.boot.mounts.iter().find(|mount| mount.awaits_mount())?;
+    let refusal = start.refusal(format!("the disk of {} is not mounted", start.job.member));
+    let new_disk = Hint::alternative("if that disk is lost")
+        .say("mount an empty one there, and run this again");
+    Some(mount.explain(refusal, start.host()).help(new_disk))
 }
 
 /// Builds the refusal for data that is missing in whole or in part, without hints.
