@@ -33,6 +33,9 @@ impl SshDriver {
         states.api_servers.extend(probed.facts.api_server.clone().map(|server| (name(), server)));
         probed.find_orphaned_data().await?;
         probed.add_crashes().await?;
+        if probed.facts.data.state != DataState::Whole {
+            probed.add_mounts().await?;
+        }
 
         states.crashing.extend(probed.facts.may_crash_again().then(name));
         states.supervised.extend(probed.is_supervised().then(name));

@@ -289,6 +289,13 @@ impl<'a> ProbedHost<'a> {
         Ok(())
     }
 
+    /// Reads which disks the host should have mounted for the member's data, and adds that to the facts.
+    pub(super) async fn add_mounts(&mut self) -> Result<(), Finding> {
+        let answer = self.inventory.session.ask_one(boot::mounts(&self.facts)).await?;
+        self.facts.boot.mounts = self.inventory.boot_facts(&self.facts, &answer).mounts;
+        Ok(())
+    }
+
     /// Reports on the host with its current settings, on the member's last start, and on whether it can reach `peers`.
     pub(super) async fn report(mut self, peers: &BTreeSet<&str>) -> Result<HostReport, Finding> {
         let (own, as_it_is) = (self.found.installation.as_ref(), &StartSettings::planned(&[]));

@@ -38,8 +38,11 @@ pub(super) fn next_boot(facts: &HostFacts) -> String {
         },
         Supervisor::Unknown => ":".to_owned(),
     };
-    let mounts = question("mounts", [&facts.data.path].into_iter().chain(&facts.data.wal_dir));
-    format!("{units}; {mounts}; login")
+    format!("{units}; {}; login", mounts(facts))
+}
+
+pub(super) fn mounts(facts: &HostFacts) -> String {
+    question("mounts", [&facts.data.path].into_iter().chain(&facts.data.wal_dir))
 }
 
 impl HostInventory<'_> {
