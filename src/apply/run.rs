@@ -182,7 +182,7 @@ impl<'p> Run<'p> {
         if let Some(failed_join) = &mut self.failed_join {
             return failed_join.record_answer(answer, took);
         }
-        self.forget_failure(&action, &answer);
+        self.record_retry(&action, &answer);
         self.turn.sent = Some(action);
         self.turn.answer = Some(answer);
         self.pass(took);

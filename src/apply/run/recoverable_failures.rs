@@ -43,20 +43,18 @@ impl Run<'_> {
     }
 
     /// Returns the next failed clean-up to retry. Each is retried once at the end, because its machine may be back.
-    pub(super) fn try_again(&mut self) -> Option<Action> {
-        let (step, failure) = self.failed.iter_mut().find(|(_, failure)| !failure.tried_again)?;
-        failure.tried_again = true;
+    pub(super) fn try_again(&self) -> Option<Action> {
+        let (step, _) = self.failed.iter().find(|(_, failure)| !failure.tried_again)?;
         self.plan.steps.get(step - 1).map(|step| step.action.clone())
     }
 
-    /// Forgets the failure of a clean-up that succeeded on retry.
-    pub(super) fn forget_failure(&mut self, action: &Action, answer: &Result<(), Finding>) {
-        if answer.is_err() {
-            return;
-        }
-        for step in &self.plan.steps {
-            if step.action == *action {
+    /// Records the answer to a retry. Only an answer counts, because other work may postpone an action.
+    pub(super) fn record_retry(&mut self, action: &Action, answer: &Result<(), Finding>) {
+        for step in self.plan.steps.iter().filter(|step| step.action == *action) {
+            if answer.is_ok() {
                 self.failed.remove(&step.id);
+            } else if let Some(failure) = self.failed.get_mut(&step.id) {
+                failure.tried_again = true;
             }
         }
     }
