@@ -123,8 +123,11 @@ fn stored_member(
         anchor.and_then(MemberSite::history).map(|it| it.members.as_slice()).unwrap_or_default();
     let fitting = list.iter().map(LiveMember::from).filter(|member| fits(entry, member));
     let Some(listed) = fitting.max_by_key(|member| Some(member.id) == owner) else {
-        // That list may be older than the member.
-        let is_ours = owner.is_some() && anchor.is_some_and(|it| !it.is_apart_from(site, &[]));
+        // That list may be older than the member. But data of the reference member is a copy on any other host.
+        let is_copy =
+            anchor.is_some_and(|it| it.owner() == site.owner() && !it.is_same_place_as(site));
+        let is_ours =
+            owner.is_some() && !is_copy && anchor.is_some_and(|it| !it.is_apart_from(site, &[]));
         let id = owner.unwrap_or_else(|| first_member(&entry.peer_urls, "").0);
         return (list.is_empty() || is_ours).then(|| as_member(entry, id));
     };
