@@ -103,11 +103,9 @@ impl<'a> RemedyWriter<'a> {
         let pending = &[self.pending, obstacles].concat();
         let nested = RemedyWriter { pending, depth: self.depth + 1, ..self };
         let without_lost = self.without_lost_members(command, obstacles);
-        // Setting a host up leaves the plan as it is. After any other remedy, a different plan is checked.
-        let keeps_plan = obstacles.iter().all(|obstacle| obstacle.is(Code::HostNotReady));
 
         let is_nested_recovery =
-            self.depth > 0 && hint.runs(HintSubcommand::Recover) && !keeps_plan;
+            self.depth > 0 && hint.runs(HintSubcommand::Recover) && plan.steps.is_empty();
         let explains_itself = is_plain_recovery(hint) || is_nested_recovery;
         if self.checker.is_refused && explains_itself && obstacles.len() > 1 {
             // In one list, the remedies of several refusals would not show which member each is for.
@@ -145,6 +143,8 @@ impl<'a> RemedyWriter<'a> {
         }
 
         if !leads_on {
+            // Setting a host up leaves the plan as it is. After any other remedy, a different plan is checked.
+            let keeps_plan = obstacles.iter().all(|obstacle| obstacle.is(Code::HostNotReady));
             let again = hint.clone().next();
             let again =
                 if keeps_plan { self.marked(again, plan) } else { again.unchecked_with_flags() };
