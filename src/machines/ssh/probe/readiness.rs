@@ -127,12 +127,6 @@ impl HostInventory<'_> {
         let (account, space) = (answer(Account), answer(Space));
         let version = answer(ReadinessQuestion::Version);
         let tried_image = facts.supervisor.container().and(values.get(&SettingName::IMAGE));
-        let kib = |name| {
-            space
-                .all(name)
-                .filter_map(|line| line.split_whitespace().next()?.parse::<u64>().ok())
-                .sum()
-        };
         let file_systems = disks::file_systems(answer(FileSystems));
         let image_of_pod =
             if tried_image.is_some() { None } else { values.get(&SettingName::IMAGE) };
@@ -156,8 +150,8 @@ impl HostInventory<'_> {
             has_made_up_user: account.get("made-up").is_some(),
             links: answer(Links).records("path").iter().filter_map(link).collect(),
             lacks_account: account.get("missing").is_some(),
-            used_kib: kib("du"),
-            wal_kib: kib("wal"),
+            used_kib: total_kib(space, "du"),
+            wal_kib: total_kib(space, "wal"),
             wal_files: space.all("segment").map(|name| first_index(name.as_ref())).collect(),
             free_kib: file_systems.get(&facts.data.path).and_then(|disk| disk.free_kib),
             file_systems,
@@ -297,6 +291,11 @@ fn questions(
         (ReadinessQuestion::Architecture, Some("architecture".to_owned())),
         (ReadinessQuestion::NextBoot, Some(boot::next_boot(facts))),
     ])
+}
+
+/// Adds up the sizes that `du` has printed under this name.
+fn total_kib(answer: &ProbeAnswer, name: &str) -> u64 {
+    answer.all(name).filter_map(|line| line.split_whitespace().next()?.parse::<u64>().ok()).sum()
 }
 
 fn applicable<const N: usize>(
