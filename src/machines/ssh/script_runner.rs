@@ -1,6 +1,7 @@
 //! Runs scripts on hosts, over one connection to each, so that a command logs in once and sudo asks once.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
@@ -116,6 +117,7 @@ impl SshClient {
         let (awaited, host) = (AwaitedGuard::new(host), host.to_owned());
         // The script may hold secrets, so the log only says what it is for.
         let logged = LoggedOperation::begin(format!("ssh: {purpose} on `{host}`"));
+        log_sent(&host, script.len(), purpose);
 
         // Log in again if the old shell is dead, as after a reboot. Every script is safe to run twice.
         if let Some(mut shell) = slot.take()
@@ -146,7 +148,9 @@ impl SshClient {
 
         let mut call =
             RunningScript { host, shell, slot, limit, failed, logged, _awaited: awaited };
-        let script = format!("{PROBE_FUNCTIONS}={}\n{script}", quote(&probe_functions()));
+        let functions = quote(&probe_functions());
+        log_sent(&call.host, functions.len(), "define the probe's functions");
+        let script = format!("{PROBE_FUNCTIONS}={functions}\n{script}");
         match call.shell.begin(&script, BEGIN_TIMEOUT).await {
             Ok(()) => Ok(call),
             Err(broken) => Err(call.explain(broken)),
@@ -166,6 +170,11 @@ impl SshClient {
         let mut shells = self.shells.lock().unwrap_or_else(PoisonError::into_inner);
         Arc::clone(shells.entry(host.to_owned()).or_default())
     }
+}
+
+/// Logs the size of a script or a file that goes to a host.
+pub(super) fn log_sent(host: &str, bytes: impl Display, purpose: &str) {
+    debug_log::note(format_args!("sending {host} {bytes} bytes to {purpose}"));
 }
 
 impl RunningScript {

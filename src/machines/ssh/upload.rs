@@ -11,7 +11,7 @@ use tokio::io::AsyncReadExt as _;
 
 use crate::base::finding::{Code, Finding};
 use crate::machines::script::{UNLIMITED, quote};
-use crate::machines::ssh::script_runner::SshClient;
+use crate::machines::ssh::script_runner::{SshClient, log_sent};
 
 /// How long a host may take to create a directory.
 const FOLDER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -71,6 +71,7 @@ impl Upload {
         let script =
             format!("FILE={} SIZE={size} SHA256={sha256} MODE={mode}\n{script}", quote(to));
         let mut call = ssh.start(host, &script, UNLIMITED, "write a file", cannot()).await?;
+        log_sent(host, size, "fill that file");
 
         let mut block = Vec::with_capacity(1 << 20);
         while file.limit() > 0 {

@@ -131,6 +131,8 @@ impl ProbeSession<'_> {
                 recent.insert(&self.host, key(set_up, &question), &answer);
                 known.insert(question, answer);
             }
+        } else if !questions.is_empty() {
+            debug_log::note(format_args!("reused the recent answers of {}", self.host));
         }
 
         Ok(questions
