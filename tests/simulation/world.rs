@@ -24,6 +24,7 @@ use etcdplan::survey::ListedMember;
 use etcdplan::topology::Topology;
 use etcdplan::url::Urls;
 
+use crate::costs::Costs;
 use crate::story::{Fault, FaultKind, File, Misdeed, Poison};
 
 use bare_hosts::{Lack, Unconfigured};
@@ -51,6 +52,7 @@ const LIVE_DATA: u64 = 1 << 20;
 #[derive(Clone, Debug, Default)]
 pub struct World {
     pub now: Duration,
+    pub costs: Costs,
     /// By the last number of their address.
     pub hosts: BTreeMap<u8, Host>,
     /// What a host has installed that nothing has touched yet.

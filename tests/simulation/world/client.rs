@@ -133,6 +133,7 @@ impl Clock for Client {
 
     async fn sleep(&self, span: Duration) {
         self.scene.sleep(span).await;
+        self.scene.with(|state| state.world.costs.slept_ms += span.as_millis());
     }
 }
 
@@ -158,6 +159,7 @@ impl Etcd for Client {
 
     async fn ask_members(&self) -> Result<Observation, Vec<Finding>> {
         self.scene.with(|state| {
+            state.world.costs.observations += 1;
             // A run that observes without a pause must not stop the clock.
             state.world.now += Duration::from_millis(10);
             let is_asked = |answer: Answer<'_>| {
@@ -237,6 +239,7 @@ impl Etcd for Client {
 
     async fn verify(&self, live: &Observation) -> Verification {
         self.scene.with(|state| {
+            state.world.costs.comparisons += 1;
             let gives_hash = |voter: &&LiveMember| {
                 let home = state.world.home(live.cluster_id, voter.id);
                 home.is_some_and(|(_, host)| host.leader().is_some() && !host.gives_no_hash)
