@@ -10,14 +10,13 @@ concurrency:
   group: nightly
 
 jobs:
-  everything:
+  sweep:
     runs-on: ubuntu-24.04
-    # Together, the halves may need more than the six hours that GitHub allows a job.
     strategy:
       fail-fast: false
       matrix:
-        half: [machines, others]
-    timeout-minutes: 360
+        shard: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24]
+    timeout-minutes: 120
     # The tests fetch etcd from Debian's mirror, and boot machines in namespaces as root.
     container:
       image: rust:1.95-bookworm # zizmor: ignore[unpinned-images] the tag follows Debian's security updates
@@ -42,6 +41,6 @@ jobs:
           micromamba-version: 2.9.0-0
           init-shell: none
       # A skipped test fails this step.
-      - run: tests/run --everything "$HALF"
+      - run: tests/run --shard "$SHARD"
         env:
-          HALF: ${{ matrix.half }}
+          SHARD: ${{ matrix.shard }}/${{ strategy.job-total }}

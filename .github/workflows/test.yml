@@ -33,6 +33,11 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           rustup component add clippy rustfmt
           apt-get update
+      # With micromamba, the tests install Kubernetes, podman, act and Gitea. They install all other tools themselves.
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+        with:
+          micromamba-version: 2.9.0-0
+          init-shell: none
       - run: .ci/run
       - run: tests/archive
       - run: tests/released/semver

@@ -788,7 +788,7 @@ fn a_cluster_is_bootstrapped() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "exhaustive"]
 fn every_kind_of_plan() {
     for (live, wanted) in [
         ("voters=(m1* m2 m3)", "m1 m2 m3 m4 m5"),

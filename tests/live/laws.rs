@@ -94,7 +94,7 @@ fn trial(kind: Kind, mishap: Mishap) -> Result<fn(&Scene), &'static str> {
 }
 
 #[test]
-#[ignore = "mixed: needs 3.5 to 3.7"]
+#[ignore = "upgrades: needs 3.5 to 3.7"]
 fn every_kind_of_plan_keeps_every_law() {
     let chosen = env::var("LAWS").unwrap_or_default();
     let kinds = || PlanPurpose::iter().flat_map(Kind::all_for).copied();

@@ -275,7 +275,7 @@ fn a_plan_that_a_release_stopped_is_finished() {
 }
 
 #[test]
-#[ignore = "format-2"]
+#[ignore = "handover"]
 fn a_release_before_format_3_refuses_a_plan_of_which_it_would_skip_a_part() {
     let desk = sandbox(Network::free());
     replace_with_a_requirement(&desk);
@@ -285,7 +285,7 @@ fn a_release_before_format_3_refuses_a_plan_of_which_it_would_skip_a_part() {
 }
 
 #[test]
-#[ignore = "format-3"]
+#[ignore = "handover"]
 fn what_a_release_since_format_3_began_is_finished() {
     let desk = sandbox(Network::free());
     // The release stops after the first step of this kind. Returns its plan.
@@ -323,7 +323,7 @@ fn what_a_release_since_format_3_began_is_finished() {
 }
 
 #[test]
-#[ignore = "change-id"]
+#[ignore = "handover"]
 fn what_a_release_began_continues_under_its_change_id() {
     let desk = sandbox(Network::free());
     let path = |name: &str| desk.folder.path().join("sandbox").join(name);
@@ -374,7 +374,7 @@ fn what_a_release_began_continues_under_its_change_id() {
 }
 
 #[test]
-#[ignore = "before-originals"]
+#[ignore = "handover"]
 fn a_setting_that_a_release_applied_has_no_original() {
     let desk = sandbox(Network::free());
     let set = |values: &[(&str, &str)]| {

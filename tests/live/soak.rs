@@ -1,4 +1,4 @@
-//! Random changes under random faults: `tests/run --soak [SEED [ROUNDS]]`.
+//! Random changes under random faults: `SOAK='SEED ROUNDS' tests/tier live many --nocapture`.
 //!
 //! Members crash and freeze; etcdplan is killed, frozen and raced by another apply; and an operator changes
 //! the membership by hand. No acknowledged write may be lost, quorum must return by itself, and a final apply
@@ -72,7 +72,7 @@ struct Round {
 }
 
 #[tokio::test]
-#[ignore = "soak"]
+#[ignore = "many"]
 async fn nothing_is_lost_whatever_happens() {
     let numbers = env::var("SOAK").unwrap_or_default();
     let mut numbers = numbers.split(' ').filter_map(|number| number.parse().ok());

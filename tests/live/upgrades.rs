@@ -160,7 +160,7 @@ fn with_removed_member_back(snapshot_count: u32) -> Sandbox {
 }
 
 #[test]
-#[ignore = "mixed: needs 3.5.16, a later 3.5, and 3.6"]
+#[ignore = "upgrades: needs 3.5.16, a later 3.5, and 3.6"]
 fn removed_members_do_not_come_back_with_3_6() {
     let sandbox = with_removed_member_back(100_000);
     for etcd in ["3.5.16", "3.5.", "3.6."].map(Program::release) {

@@ -1,6 +1,6 @@
 //! Defragmenting, a full database and damaged data, while clients write.
 //!
-//! The stories with kills wait for the lock of each killed run, so they run in `tests/run --all`, or by name:
+//! The stories with kills wait for the lock of each killed run, so they run in the tier `kills`, or by name:
 //! `cargo test --test live upkeep -- --include-ignored --nocapture`.
 
 use std::collections::BTreeSet;

@@ -1,5 +1,5 @@
 //! Tests on machines that etcdplan manages over ssh, as a user with sudo. Run as root:
-//! `cargo test --test machines [NAME]`.
+//! `cargo test --test machines NAME[,NAME...]`.
 //!
 //! Each trial boots a bed of five machines, then runs this program again on their network. `tests/README.md`
 //! lists the trials.
@@ -23,6 +23,7 @@ mod container_refusals;
 mod containers;
 mod convergence;
 mod copies;
+mod costs;
 mod cuts;
 mod downgrades;
 mod durability;
@@ -30,6 +31,7 @@ mod engine;
 mod game_day;
 mod hard_recoveries;
 mod hardened;
+mod hidden_survivors;
 mod hints;
 mod interruptions;
 mod kubernetes;
@@ -81,282 +83,162 @@ use layouts::{
 struct Story {
     name: &'static str,
     run: fn(&'static Layout),
-    by_default: &'static [Layout],
-    by_name: &'static [Layout],
+    layouts: &'static [Layout],
 }
 
 /// The slowest come first, so that the others run beside them.
 const STORIES: &[Story] = &[
-    Story { name: "kubernetes-page", run: kubernetes::page, by_default: &[], by_name: &[KUBEADM] },
+    Story { name: "kubernetes-page", run: kubernetes::page, layouts: &[KUBEADM] },
     Story {
         name: "containers",
         run: containers::life,
-        by_default: &[],
-        by_name: &[COMPOSE, KUBESPRAY_DOCKER, PODMAN_UNIT],
+        layouts: &[COMPOSE, KUBESPRAY_DOCKER, PODMAN_UNIT],
     },
     Story {
         name: "convergence",
         run: convergence::run,
-        by_default: &[],
-        by_name: &[DEBIAN, KUBESPRAY, CONFIG_FILE, STATIC_PODS, COMPOSE],
+        layouts: &[DEBIAN, KUBESPRAY, CONFIG_FILE, STATIC_PODS, COMPOSE],
     },
-    Story {
-        name: "convergence-basics",
-        run: convergence::basics,
-        by_default: &[DEBIAN],
-        by_name: &[],
-    },
+    Story { name: "convergence-basics", run: convergence::basics, layouts: &[DEBIAN] },
     Story {
         name: "recovery",
         run: recovery::at_once,
-        by_default: &[DEBIAN],
-        by_name: &[CONFIG_FILE, STATIC_PODS, KUBESPRAY, HARD_WAY, RPM, AUTOBASE],
+        layouts: &[DEBIAN, CONFIG_FILE, STATIC_PODS, KUBESPRAY, HARD_WAY, RPM, AUTOBASE],
     },
     Story {
         name: "lifecycle",
         run: lifecycle::run,
-        by_default: &[STATIC_PODS],
-        by_name: &[CONFIG_FILE, KUBESPRAY, DEBIAN, HARD_WAY, RPM, AUTOBASE],
+        layouts: &[STATIC_PODS, CONFIG_FILE, KUBESPRAY, DEBIAN, HARD_WAY, RPM, AUTOBASE],
     },
-    Story { name: "undos", run: undos::run, by_default: &[], by_name: &[DEBIAN] },
-    Story { name: "reverts", run: reverts::run, by_default: &[DEBIAN], by_name: &[] },
-    Story {
-        name: "kubernetes-restore",
-        run: kubernetes::restore,
-        by_default: &[KUBEADM_SINGLE],
-        by_name: &[],
-    },
-    Story { name: "tasks", run: |_| tasks(stories::EVERYDAY), by_default: &[], by_name: &[DEBIAN] },
-    Story { name: "everything", run: hardened::run, by_default: &[], by_name: &[HARDENED] },
-    Story { name: "userlands", run: userlands::run, by_default: &[RED_HAT], by_name: &[UBUNTU] },
-    Story { name: "logins", run: |_| logins::run(), by_default: &[], by_name: &[HARDENED] },
-    Story {
-        name: "supervisors",
-        run: |_| tasks(stories::ALL.len()),
-        by_default: &[],
-        by_name: &[DEBIAN],
-    },
-    Story { name: "power-cuts", run: power_cuts::story, by_default: &[], by_name: &[DEBIAN] },
-    Story {
-        name: "durability",
-        run: durability::story,
-        by_default: &[DEBIAN],
-        by_name: &[STATIC_PODS, COMPOSE],
-    },
+    Story { name: "costs", run: costs::run, layouts: &[DEBIAN] },
+    Story { name: "undos", run: undos::run, layouts: &[DEBIAN] },
+    Story { name: "reverts", run: reverts::run, layouts: &[DEBIAN] },
+    Story { name: "kubernetes-restore", run: kubernetes::restore, layouts: &[KUBEADM_SINGLE] },
+    Story { name: "tasks", run: |_| tasks(stories::EVERYDAY), layouts: &[DEBIAN] },
+    Story { name: "everything", run: hardened::run, layouts: &[HARDENED] },
+    Story { name: "userlands", run: userlands::run, layouts: &[RED_HAT, UBUNTU] },
+    Story { name: "logins", run: |_| logins::run(), layouts: &[HARDENED] },
+    Story { name: "supervisors", run: |_| tasks(stories::ALL.len()), layouts: &[DEBIAN] },
+    Story { name: "power-cuts", run: power_cuts::story, layouts: &[DEBIAN] },
+    Story { name: "durability", run: durability::story, layouts: &[DEBIAN, STATIC_PODS, COMPOSE] },
     Story {
         name: "crashing-canary",
         run: canaries::a_crash_stops_the_run,
-        by_default: &[COMPOSE],
-        by_name: &[DEBIAN, STATIC_PODS],
+        layouts: &[COMPOSE, DEBIAN, STATIC_PODS],
     },
-    Story {
-        name: "jump-host",
-        run: tunnels::story,
-        by_default: &[],
-        by_name: &[KUBESPRAY, DEBIAN],
-    },
-    Story { name: "ssh-faults", run: tunnels::faults, by_default: &[], by_name: &[DEBIAN] },
+    Story { name: "jump-host", run: tunnels::story, layouts: &[KUBESPRAY, DEBIAN] },
+    Story { name: "ssh-faults", run: tunnels::faults, layouts: &[DEBIAN] },
     Story {
         name: "from-host",
         run: tunnels::first_steps,
-        by_default: &[],
-        by_name: &[STATIC_PODS, CONFIG_FILE, HARD_WAY, RPM, AUTOBASE],
+        layouts: &[STATIC_PODS, CONFIG_FILE, HARD_WAY, RPM, AUTOBASE],
     },
-    Story {
-        name: "around-compose",
-        run: containers::surroundings,
-        by_default: &[],
-        by_name: &[COMPOSE],
-    },
-    Story { name: "laws", run: laws::story, by_default: &[], by_name: &[DEBIAN] },
-    Story {
-        name: "hard-recoveries",
-        run: hard_recoveries::story,
-        by_default: &[],
-        by_name: &[DEBIAN, CONFIG_FILE],
-    },
+    Story { name: "around-compose", run: containers::surroundings, layouts: &[COMPOSE] },
+    Story { name: "laws", run: laws::story, layouts: &[DEBIAN] },
+    Story { name: "hard-recoveries", run: hard_recoveries::story, layouts: &[DEBIAN, CONFIG_FILE] },
     Story {
         name: "former-member",
         run: hard_recoveries::with_a_former_member,
-        by_default: &[],
-        by_name: &[KUBESPRAY, DEBIAN],
+        layouts: &[KUBESPRAY, DEBIAN],
     },
     Story {
         name: "apiserver-recovery",
         run: apiserver::continues_after_a_recovery,
-        by_default: &[],
-        by_name: &[STATIC_PODS],
+        layouts: &[STATIC_PODS],
     },
     Story {
         name: "interrupted-recoveries",
         run: recovery::interrupted,
-        by_default: &[],
-        by_name: &[DEBIAN, CONFIG_FILE, STATIC_PODS],
+        layouts: &[DEBIAN, CONFIG_FILE, STATIC_PODS],
     },
-    Story {
-        name: "certificates",
-        run: certificates::run,
-        by_default: &[],
-        by_name: &[DEBIAN, KUBESPRAY],
-    },
-    Story {
-        name: "upgrades",
-        run: upgrades::run,
-        by_default: &[],
-        by_name: &[HARD_WAY, DEBIAN, CONFIG_FILE],
-    },
-    Story { name: "downgrades", run: downgrades::run, by_default: &[], by_name: &[HARD_WAY] },
+    Story { name: "certificates", run: certificates::run, layouts: &[DEBIAN, KUBESPRAY] },
+    Story { name: "upgrades", run: upgrades::run, layouts: &[HARD_WAY, DEBIAN, CONFIG_FILE] },
+    Story { name: "downgrades", run: downgrades::run, layouts: &[HARD_WAY] },
     Story {
         name: "reboots",
         run: reboots::with_kills,
-        by_default: &[],
-        by_name: &[DEBIAN, STATIC_PODS, CONFIG_FILE, HARD_WAY],
+        layouts: &[DEBIAN, STATIC_PODS, CONFIG_FILE, HARD_WAY],
     },
     Story {
         name: "reboot-obstacles",
         run: reboots::with_obstacles,
-        by_default: &[],
-        by_name: &[DEBIAN, STATIC_PODS],
+        layouts: &[DEBIAN, STATIC_PODS],
     },
-    Story { name: "wrong-repairs", run: wrong_repairs::story, by_default: &[], by_name: &[DEBIAN] },
-    Story {
-        name: "game-day",
-        run: game_day::story,
-        by_default: &[],
-        by_name: &[DEBIAN, STATIC_PODS, COMPOSE],
-    },
-    Story { name: "outages", run: outages::story, by_default: &[], by_name: &[DEBIAN] },
-    Story {
-        name: "fresh-package",
-        run: packages::fresh_hosts,
-        by_default: &[DEBIAN],
-        by_name: &[],
-    },
-    Story { name: "bare-host", run: bare_hosts::replacement, by_default: &[DEBIAN], by_name: &[] },
-    Story { name: "bare-life", run: bare_hosts::life, by_default: &[], by_name: &[DEBIAN] },
-    Story { name: "bare-faults", run: bare_hosts::faults, by_default: &[], by_name: &[DEBIAN] },
+    Story { name: "wrong-repairs", run: wrong_repairs::story, layouts: &[DEBIAN] },
+    Story { name: "game-day", run: game_day::story, layouts: &[DEBIAN, STATIC_PODS, COMPOSE] },
+    Story { name: "outages", run: outages::story, layouts: &[DEBIAN] },
+    Story { name: "hidden-survivors", run: hidden_survivors::story, layouts: &[DEBIAN] },
+    Story { name: "fresh-package", run: packages::fresh_hosts, layouts: &[DEBIAN] },
+    Story { name: "bare-host", run: bare_hosts::replacement, layouts: &[DEBIAN] },
+    Story { name: "bare-life", run: bare_hosts::life, layouts: &[DEBIAN] },
+    Story { name: "bare-faults", run: bare_hosts::faults, layouts: &[DEBIAN] },
     Story {
         name: "bare-layouts",
         run: bare_hosts::layouts,
-        by_default: &[],
-        by_name: &[DEBIAN, KUBESPRAY, HARD_WAY, CONFIG_FILE, RPM, AUTOBASE],
+        layouts: &[DEBIAN, KUBESPRAY, HARD_WAY, CONFIG_FILE, RPM, AUTOBASE],
     },
-    Story {
-        name: "older-binary",
-        run: packages::older_binary,
-        by_default: &[],
-        by_name: &[DEBIAN],
-    },
-    Story { name: "new-subnet", run: outages::new_subnet, by_default: &[], by_name: &[DEBIAN] },
-    Story {
-        name: "separate-clusters",
-        run: packages::separate_clusters,
-        by_default: &[],
-        by_name: &[DEBIAN],
-    },
-    Story { name: "claims", run: claims::run, by_default: &[], by_name: &[DEBIAN] },
-    Story {
-        name: "two-starts",
-        run: starts::two_scripts_start_a_member_once,
-        by_default: &[],
-        by_name: &[DEBIAN],
-    },
+    Story { name: "older-binary", run: packages::older_binary, layouts: &[DEBIAN] },
+    Story { name: "new-subnet", run: outages::new_subnet, layouts: &[DEBIAN] },
+    Story { name: "separate-clusters", run: packages::separate_clusters, layouts: &[DEBIAN] },
+    Story { name: "claims", run: claims::run, layouts: &[DEBIAN] },
+    Story { name: "two-starts", run: starts::two_scripts_start_a_member_once, layouts: &[DEBIAN] },
     Story {
         name: "bad-restarts",
         run: starts::a_rolling_restart_stops_in_time,
-        by_default: &[DEBIAN],
-        by_name: &[],
+        layouts: &[DEBIAN],
     },
-    Story {
-        name: "good-changes",
-        run: canaries::good_changes_raise_no_alarm,
-        by_default: &[],
-        by_name: &[DEBIAN],
-    },
-    Story {
-        name: "slow-stop",
-        run: starts::a_slow_stop_is_waited_for,
-        by_default: &[],
-        by_name: &[CONFIG_FILE],
-    },
-    Story { name: "copy", run: copies::run, by_default: &[], by_name: &[DEBIAN] },
-    Story { name: "pods", run: pods::run, by_default: &[], by_name: &[STATIC_PODS] },
-    Story {
-        name: "doctor",
-        run: apiserver::keys_are_counted,
-        by_default: &[],
-        by_name: &[STATIC_PODS],
-    },
-    Story { name: "apiserver", run: apiserver::run, by_default: &[], by_name: &[STATIC_PODS] },
+    Story { name: "good-changes", run: canaries::good_changes_raise_no_alarm, layouts: &[DEBIAN] },
+    Story { name: "slow-stop", run: starts::a_slow_stop_is_waited_for, layouts: &[CONFIG_FILE] },
+    Story { name: "copy", run: copies::run, layouts: &[DEBIAN] },
+    Story { name: "pods", run: pods::run, layouts: &[STATIC_PODS] },
+    Story { name: "doctor", run: apiserver::keys_are_counted, layouts: &[STATIC_PODS] },
+    Story { name: "apiserver", run: apiserver::run, layouts: &[STATIC_PODS] },
     Story {
         name: "cut-edit",
         run: cuts::of_an_edit,
-        by_default: &[],
-        by_name: &[KUBESPRAY, HARD_WAY, CONFIG_FILE, STATIC_PODS, COMPOSE],
+        layouts: &[KUBESPRAY, HARD_WAY, CONFIG_FILE, STATIC_PODS, COMPOSE],
     },
     Story {
         name: "cut-replacement",
         run: cuts::of_a_replacement,
-        by_default: &[],
-        by_name: &[KUBESPRAY, HARD_WAY, CONFIG_FILE, STATIC_PODS, COMPOSE],
+        layouts: &[KUBESPRAY, HARD_WAY, CONFIG_FILE, STATIC_PODS, COMPOSE],
     },
     Story {
         name: "move",
         run: moves::run,
-        by_default: &[],
-        by_name: &[DEBIAN, CONFIG_FILE, STATIC_PODS, KUBESPRAY, HARD_WAY, RPM, AUTOBASE],
+        layouts: &[DEBIAN, CONFIG_FILE, STATIC_PODS, KUBESPRAY, HARD_WAY, RPM, AUTOBASE],
     },
     Story {
         name: "only-voter",
         run: moves::of_the_only_voter,
-        by_default: &[],
-        by_name: &[DEBIAN, CONFIG_FILE, STATIC_PODS],
+        layouts: &[DEBIAN, CONFIG_FILE, STATIC_PODS],
     },
-    Story { name: "by-hand", run: moves::by_hand, by_default: &[], by_name: &[DEBIAN] },
-    Story {
-        name: "cut-copy",
-        run: cuts::of_a_move,
-        by_default: &[],
-        by_name: &[DEBIAN, CONFIG_FILE, STATIC_PODS],
-    },
+    Story { name: "by-hand", run: moves::by_hand, layouts: &[DEBIAN] },
+    Story { name: "cut-copy", run: cuts::of_a_move, layouts: &[DEBIAN, CONFIG_FILE, STATIC_PODS] },
     Story {
         name: "cut-outage",
         run: cuts::of_a_move_of_the_only_voter,
-        by_default: &[],
-        by_name: &[DEBIAN, CONFIG_FILE, STATIC_PODS],
+        layouts: &[DEBIAN, CONFIG_FILE, STATIC_PODS],
     },
     Story {
         name: "refusals",
         run: refusals::run,
-        by_default: &[],
-        by_name: &[RPM, HARD_WAY, CONFIG_FILE, STATIC_PODS],
+        layouts: &[RPM, HARD_WAY, CONFIG_FILE, STATIC_PODS],
     },
     Story {
         name: "settings",
         run: settings::run,
-        by_default: &[],
-        by_name: &[AUTOBASE, HARD_WAY, CONFIG_FILE, STATIC_PODS],
+        layouts: &[AUTOBASE, HARD_WAY, CONFIG_FILE, STATIC_PODS],
     },
-    Story {
-        name: "return",
-        run: returning::run,
-        by_default: &[],
-        by_name: &[KUBESPRAY, HARD_WAY, STATIC_PODS],
-    },
+    Story { name: "return", run: returning::run, layouts: &[KUBESPRAY, HARD_WAY, STATIC_PODS] },
     Story {
         name: "container-basics",
         run: containers::basics,
-        by_default: &[],
-        by_name: &[COMPOSE_BRIDGE, DOCKER_RUN, FLATCAR, QUADLET],
+        layouts: &[COMPOSE_BRIDGE, DOCKER_RUN, FLATCAR, QUADLET],
     },
-    Story {
-        name: "container-refusals",
-        run: container_refusals::run,
-        by_default: &[],
-        by_name: &[COMPOSE],
-    },
-    Story { name: "unusual-hosts", run: unusual_hosts::run, by_default: &[], by_name: &[DEBIAN] },
-    Story { name: "ansible", run: ansible::run, by_default: &[], by_name: &[KUBESPRAY] },
+    Story { name: "container-refusals", run: container_refusals::run, layouts: &[COMPOSE] },
+    Story { name: "unusual-hosts", run: unusual_hosts::run, layouts: &[DEBIAN] },
+    Story { name: "ansible", run: ansible::run, layouts: &[KUBESPRAY] },
 ];
 
 /// Names the trial in the process that runs on the hosts' network.
@@ -366,28 +248,54 @@ const TRIAL: &str = "ETCDPLAN_TEST_TRIAL";
 const MICROMAMBA: &str = "micromamba and x86-64";
 
 fn main() {
+    if let Ok(trial) = env::var(TRIAL) {
+        let (_, story, layout) = all_trials().find(|(name, ..)| *name == trial).unwrap();
+        return (story.run)(layout);
+    }
+    assert_sweep_is_complete();
+
     let mut arguments = Arguments::from_args();
     // A bed mostly waits, so run more of them than there are cores.
     arguments.test_threads.get_or_insert(3);
-    let (inside, has_micromamba) = (env::var(TRIAL).ok(), has_micromamba());
-    let (is_chosen, shows_output) = (arguments.filter.is_some(), arguments.nocapture);
+    let (has_micromamba, shows_output) = (has_micromamba(), arguments.nocapture);
     let mut trials = Vec::new();
-    for story in STORIES {
-        for layout in story.by_default.iter().chain(story.by_name) {
-            let name = format!("{}::{}", story.name, layout.name);
-            if inside.as_ref() == Some(&name) {
-                return (story.run)(layout);
-            }
-            let is_wanted = is_chosen || story.by_default.contains(layout);
-            let can_run = has_micromamba || !layout.needs_micromamba();
-            let trial = Trial::test(name.clone(), move || run(&name, layout, shows_output));
-            if is_wanted && !can_run && !arguments.list && !arguments.is_filtered_out(&trial) {
-                report_skipped(&format!("the trial {}", trial.name()), MICROMAMBA);
-            }
-            trials.push(trial.with_ignored_flag(!is_wanted || !can_run));
+    for (name, _, layout) in chosen_trials(arguments.filter.take().as_deref()) {
+        let can_run = has_micromamba || !layout.needs_micromamba();
+        if !can_run && !arguments.list {
+            report_skipped(&format!("the trial {name}"), MICROMAMBA);
         }
+        let trial = Trial::test(name.clone(), move || run(&name, layout, shows_output));
+        trials.push(trial.with_ignored_flag(!can_run));
     }
     libtest_mimic::run(&arguments, trials).exit();
+}
+
+type NamedTrial = (String, &'static Story, &'static Layout);
+
+fn all_trials() -> impl Iterator<Item = NamedTrial> {
+    STORIES.iter().flat_map(|story| {
+        story.layouts.iter().map(move |it| (format!("{}::{}", story.name, it.name), story, it))
+    })
+}
+
+/// Returns the trials in a comma-separated list of stories and trials, or all of them.
+fn chosen_trials(list: Option<&str>) -> Vec<NamedTrial> {
+    let Some(list) = list else { return all_trials().collect() };
+    let is_named = |(name, story, _): &NamedTrial, word: &str| name == word || story.name == word;
+    for word in list.split(',') {
+        assert!(all_trials().any(|it| is_named(&it, word)), "`{word}` is no story and no trial");
+    }
+    all_trials().filter(|it| list.split(',').any(|word| is_named(it, word))).collect()
+}
+
+/// The sweep must run every story, and use every layout.
+fn assert_sweep_is_complete() {
+    let lists = include_str!("../jobs").lines().filter_map(|it| it.split_once("--test machines "));
+    let swept: Vec<_> = lists.flat_map(|(_, list)| chosen_trials(Some(list))).collect();
+    for (_, Story { name, .. }, layout) in all_trials() {
+        assert!(swept.iter().any(|(_, it, _)| it.name == *name), "tests/jobs lacks `{name}`");
+        assert!(swept.iter().any(|(.., it)| *it == layout), "tests/jobs lacks `{}`", layout.name);
+    }
 }
 
 fn has_micromamba() -> bool {

@@ -33,12 +33,19 @@ impl Program {
     }
 
     fn get(arguments: &[&str], prefix: &str) -> Self {
+        let newest =
+            Self::fetched(arguments).into_iter().rfind(|it| it.version.starts_with(prefix));
+        newest.expect("tests/servers/get finds an etcd")
+    }
+
+    /// The versions that `tests/servers/get` lists, oldest first.
+    pub(crate) fn fetched(arguments: &[&str]) -> Vec<Self> {
         let get = Path::new(env!("CARGO_MANIFEST_DIR")).join("../servers/get");
         let got = Command::new(get).args(arguments).output().unwrap();
         let lines = String::from_utf8(got.stdout).unwrap();
-        let newest = lines.lines().rfind(|line| line.starts_with(prefix));
-        let newest = newest.and_then(|line| line.split_once(' '));
-        Self::new(newest.expect("tests/servers/get finds an etcd").1.into())
+        let all = lines.lines().filter_map(|line| line.split_once(' '));
+        all.map(|(version, folder)| Self { version: version.into(), folder: folder.into() })
+            .collect()
     }
 
     fn new(folder: PathBuf) -> Self {

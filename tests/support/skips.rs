@@ -1,4 +1,4 @@
-//! Reports of tests that do not run. `tests/support/print-skips` sums them up at the end of `tests/run`.
+//! Reports of tests that do not run. `tests/run` prints them at its end.
 
 use std::env;
 use std::fs::File;
@@ -8,12 +8,12 @@ use std::process::Command;
 
 use crate::Program;
 
-/// Names the file that collects the reports. `tests/support/print-skips` describes its lines.
+/// Names the file that collects the reports.
 const REPORTS: &str = "ETCDPLAN_TEST_SKIPS";
 
-/// Reports a test that this machine cannot run. That fails `tests/run --everything`.
+/// Reports a test that this machine cannot run. That fails CI and the sweep.
 pub fn report_skipped(test: &str, need: &str) {
-    report("skipped", &format!("{test}, which needs {need}"), "this machine");
+    report(&format!("skipped: {test}, which needs {need}"));
 }
 
 /// Whether shellcheck is installed. If it is not, reports that `test` is skipped.
@@ -26,38 +26,45 @@ pub fn has_shellcheck(test: &str) -> bool {
 }
 
 impl Program {
-    /// Those of [`Program::all`] that have what the calling test needs. The others are reported.
+    /// Those of [`Program::all`] that have what the calling test needs, or else the newest fetched version that has it.
     #[track_caller]
     pub fn all_with(need: &str, has_it: impl Fn(&Self) -> bool) -> Vec<Self> {
-        let mut programs = Vec::new();
-        // A closure would hide the caller from `meets`.
-        for program in Self::all() {
-            if program.meets(need, &has_it) {
-                programs.push(program);
-            }
+        let mut programs: Vec<_> = Self::all().into_iter().filter(&has_it).collect();
+        if programs.is_empty() {
+            programs.extend(Self::fetched(&[]).into_iter().rfind(has_it));
+        }
+        if programs.is_empty() {
+            report_skipped(&caller(), need);
         }
         programs
     }
 
-    /// Whether this version has what a part of the calling test needs. If not, that is reported. A need that no
-    /// version meets fails `tests/run --everything`.
+    /// Whether this version has what a part of the calling test needs. If not, that is reported.
     #[track_caller]
     pub fn meets(&self, need: &str, has_it: impl Fn(&Self) -> bool) -> bool {
-        let (caller, is_met) = (Location::caller(), has_it(self));
-        let test = format!("{}:{}, which needs {need}", caller.file(), caller.line());
-        report(if is_met { "met" } else { "unmet" }, &test, &self.version);
+        let is_met = has_it(self);
+        if !is_met {
+            let version = &self.version;
+            report(&format!("not applicable to etcd {version}: {}, which needs {need}", caller()));
+        }
         is_met
     }
 }
 
-fn report(outcome: &str, test: &str, on: &str) {
+#[track_caller]
+fn caller() -> String {
+    let caller = Location::caller();
+    format!("{}:{}", caller.file(), caller.line())
+}
+
+fn report(line: &str) {
+    // Tests run side by side, so each line is one write.
+    let line = format!("{line}\n");
     if let Some(path) = env::var_os(REPORTS) {
-        // Tests run side by side, so each line is appended in one write.
         let mut file = File::options().create(true).append(true).open(path).unwrap();
-        file.write_all(format!("{outcome}\t{test}\t{on}\n").as_bytes()).unwrap();
-    } else if outcome != "met" {
+        file.write_all(line.as_bytes()).unwrap();
+    } else {
         // The harness would hide the output of `eprintln!`, because the test passes.
-        let line = format!("not run on {on}: {test}\n");
         io::stderr().write_all(line.as_bytes()).unwrap();
     }
 }

@@ -1,0 +1,42 @@
+//! How `tests/run` chooses from `tests/jobs`.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+
+fn chosen(arguments: &str) -> Vec<String> {
+    let output = Command::new("tests/choose-jobs").args(arguments.split(' ')).output().unwrap();
+    assert!(output.status.success(), "{arguments}");
+    String::from_utf8(output.stdout).unwrap().lines().map(str::to_owned).collect()
+}
+
+fn rows() -> impl Iterator<Item = &'static str> {
+    include_str!("../jobs").lines().filter(|line| !line.is_empty() && !line.starts_with('#'))
+}
+
+#[test]
+fn the_shards_have_every_job_once() {
+    for count in [1, 7, 24] {
+        let jobs: Vec<_> =
+            (1..=count).flat_map(|it| chosen(&format!("--shard {it}/{count}"))).collect();
+        assert_eq!(jobs.len(), rows().count());
+        assert_eq!(BTreeSet::from_iter(&jobs).len(), jobs.len());
+    }
+}
+
+#[test]
+fn the_seeds_reach_every_slice_and_both_versions() {
+    let slices = rows().filter(|row| row.starts_with("slice ")).count();
+    let jobs: BTreeSet<_> =
+        (0..2 * slices).flat_map(|seed| chosen(&format!("--all {seed}"))).collect();
+    let count = |words: &str| jobs.iter().filter(|job| job.contains(words)).count();
+    assert_eq!((count("slice "), count("tier live long")), (slices, 2));
+    assert_eq!((count("sweep "), count("$")), (0, 0));
+}
+
+#[test]
+fn a_shard_that_does_not_exist_is_no_success() {
+    for shard in ["0/4", "5/4", "1/0", "1", "a/b"] {
+        let output = Command::new("tests/choose-jobs").args(["--shard", shard]).output().unwrap();
+        assert_eq!(output.status.code(), Some(64), "{shard}");
+    }
+}

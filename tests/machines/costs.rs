@@ -1,0 +1,115 @@
+//! Pins what the `ssh` driver spends on the main jobs, as the debug log counts it. `tests/simulation/costs.rs` does the
+//! same for the engine.
+//!
+//! To raise a number, give the reason in the commit.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use crate::bed;
+use crate::cluster::make_leader;
+use crate::layouts::Layout;
+use crate::operator::{self, Output, TOPOLOGY, apply, etcdplan, plan};
+
+const PLAN: Costs = Costs { logins: 3, round_trips: 7, scripts_kib: 190, programs: 0 };
+const ROLLING_CHANGE: Costs = Costs { logins: 3, round_trips: 31, scripts_kib: 250, programs: 0 };
+const REPLACEMENT: Costs = Costs { logins: 4, round_trips: 13, scripts_kib: 290, programs: 0 };
+const RECOVER: Costs = Costs { logins: 3, round_trips: 19, scripts_kib: 195, programs: 1 };
+/// Until the first member serves. After that, timing decides whether a learner stalls and is restarted.
+const RECOVERY: Costs = Costs { logins: 3, round_trips: 65, scripts_kib: 260, programs: 1 };
+
+#[derive(Clone, Copy, Debug)]
+struct Costs {
+    logins: usize,
+    /// The requests to the busiest host. Those that the cache has answered count too, because it expires on a slow
+    /// machine. Polls do not count, and nor do reads of database pages, whose number depends on the data.
+    round_trips: usize,
+    /// The size of all scripts, without the questions of the probes and the polls.
+    scripts_kib: u64,
+    /// The size of the uploaded files, in copies of etcdplan.
+    programs: u64,
+}
+
+pub(crate) fn run(_: &Layout) {
+    operator::adopt();
+    make_leader(1, &[1, 2, 3]);
+    operator::export("ETCDPLAN_LOG", "debug");
+    PLAN.assert_covers(&plan("", 0));
+
+    operator::replace(3, 4);
+    REPLACEMENT.assert_covers(&apply("", 0));
+    bed::run(3, "rm -r /var/lib/etcd/default/member");
+
+    operator::set_variable("ETCD_SNAPSHOT_COUNT", "20000");
+    ROLLING_CHANGE.assert_covers(&apply("", 0));
+
+    for (lost, spare) in [(2, 3), (4, 5)] {
+        bed::run(lost, "systemctl stop etcd");
+        bed::cut(lost);
+        operator::replace(lost, spare);
+    }
+    let recover = format!("recover -f {TOPOLOGY} --lost h2 --lost h4 -o plan.json");
+    RECOVER.assert_covers(&etcdplan(&recover, 0));
+    let applied =
+        etcdplan("apply plan.json --yes --confirm-lost h2 --confirm-lost h4 --until 4", 0);
+    applied.mentions(&["start h1: 1 voter"]);
+    RECOVERY.assert_covers(&applied);
+}
+
+impl Costs {
+    #[track_caller]
+    fn assert_covers(self, output: &Output) {
+        let spent = Self::in_log(&output.all);
+        println!("== `{}`: {spent:?}", output.line);
+        assert!(spent.round_trips > 0 && spent.scripts_kib > 0, "the log has changed its wording");
+        let is_covered = spent.logins == self.logins
+            && spent.round_trips <= self.round_trips
+            && spent.scripts_kib <= self.scripts_kib
+            && spent.programs == self.programs;
+        assert!(is_covered, "`{}` has {spent:?}, and is pinned at {self:?}", output.line);
+    }
+
+    fn in_log(log: &str) -> Self {
+        let (mut logins, mut script_bytes, mut file_bytes) = (0, 0, 0);
+        let mut requests = BTreeMap::<&str, usize>::new();
+        // A background probe that is too slow loses its connection.
+        let mut abandoned = Vec::new();
+
+        for (_, event) in log.lines().filter_map(|line| line.split_once(" DEBUG ")) {
+            let words: Vec<_> = event.split(' ').map(|it| it.trim_matches(['`', ':'])).collect();
+            match words[..] {
+                ["ssh", "log", "in", "to", host, .., "begins"] => {
+                    logins += usize::from(!abandoned.contains(&host));
+                }
+                ["ssh", .., host, "after", _, "no", "longer", "waited", "for"] => {
+                    abandoned.push(host)
+                }
+                ["reused", .., host] | ["sending", host, _, "bytes", "to", "probe"] => {
+                    *requests.entry(host).or_default() += 1;
+                }
+                ["asked", host, "database_header", ..] => *requests.entry(host).or_default() -= 1,
+                ["sending", host, bytes, "bytes", "to", verb, ..] => {
+                    let bytes: u64 = bytes.parse().unwrap();
+                    match verb {
+                        "inspect" => {}
+                        "fill" => file_bytes += bytes,
+                        "define" if abandoned.contains(&host) => {}
+                        "define" => script_bytes += bytes,
+                        _ => {
+                            script_bytes += bytes;
+                            *requests.entry(host).or_default() += 1;
+                        }
+                    }
+                }
+                _ => {}
+            }
+        }
+
+        Self {
+            logins,
+            round_trips: requests.into_values().max().unwrap_or_default(),
+            scripts_kib: script_bytes.div_ceil(1024),
+            programs: file_bytes.div_ceil(fs::metadata(operator::program()).unwrap().len()),
+        }
+    }
+}
