@@ -98,7 +98,9 @@ impl<'a> RemedyWriter<'a> {
     /// Adds the obstacles as details, then their remedies, and then the command itself.
     fn add_refused(self, finding: &mut Finding, mut refused: RefusedHint<'_>) {
         // Manual work comes before any command.
-        refused.obstacles.sort_by_key(|it| it.hints().any(|remedy| remedy.command().is_some()));
+        refused
+            .obstacles
+            .sort_by_key(|it| it.hints().next().is_some_and(|first| first.command().is_some()));
         let RefusedHint { hint, command, plan, ref obstacles } = refused;
         let pending = &[self.pending, obstacles].concat();
         let nested = RemedyWriter { pending, depth: self.depth + 1, ..self };
