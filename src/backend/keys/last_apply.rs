@@ -1,27 +1,29 @@
 //! The permanent key that records the last apply, its intent until it has finished, the members' settings and the
 //! cluster's name.
 
+mod settings;
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::Value;
 
-use crate::backend::keys::deferred::{self, DeferredWrites, START_ORIGINALS, STARTS};
+use crate::backend::keys::deferred::{self, DeferredWrites};
 use crate::backend::{Etcd, Keys};
 use crate::base::finding::{Code, Finding};
 use crate::base::json;
-use crate::cluster::member::{ClusterId, MemberId};
+use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LastApply, Observation};
 use crate::cluster::op::Op;
-use crate::config::SettingValues;
-use crate::etcd::{is_auth_error, key_unavailable};
-use crate::evidence::given_settings::GivenSettings;
+use crate::etcd::key_unavailable;
 use crate::evidence::intent::{Intent, LAST_APPLY_KEY};
 use crate::evidence::last_change::{ApplyOutcome, LastChange, RecordedFailure};
 use crate::evidence::reboots::Reboots;
-use crate::evidence::settings_record::{RecordedOriginals, SettingsRecord};
-use crate::evidence::unread_keys::UnreadKeys;
-use crate::topology::MemberSpec;
+use crate::evidence::settings_record::SettingsRecord;
+
+use settings::{LastApplySettings, forget_noted_starts, settings_to_store};
+
+pub(crate) use settings::{has_noted_starts, note_start, settings, write_settings};
 
 /// The value of the last-apply key. All parts share one value. An earlier release therefore drops those that it does
 /// not know with its first write, and never leaves a stale one.
@@ -41,28 +43,6 @@ struct LastApplyValue<'a> {
     outcome: ApplyOutcome,
 }
 
-#[derive(Serialize, Deserialize)]
-struct LastApplySettings {
-    #[serde(rename = "clusterID")]
-    cluster: ClusterId,
-    members: GivenSettings,
-    #[serde(default, skip_serializing_if = "json::is_default")]
-    originals: RecordedOriginals,
-    #[serde(default, skip_serializing_if = "json::is_default")]
-    kubespray: bool,
-}
-
-impl From<LastApplySettings> for SettingsRecord {
-    fn from(settings: LastApplySettings) -> Self {
-        Self {
-            given: settings.members,
-            originals: settings.originals,
-            is_managed_by_kubespray: settings.kubespray,
-            cluster_name: None,
-        }
-    }
-}
-
 /// The `intent` field of the record. Each field is parsed separately, so an unknown format in one does not hide the
 /// others.
 #[derive(Deserialize)]
@@ -73,17 +53,6 @@ struct IntentPart {
 #[derive(Deserialize)]
 struct ChangePart {
     change: Option<LastChange>,
-}
-
-#[derive(Deserialize)]
-struct SettingsPart {
-    settings: Option<LastApplySettings>,
-}
-
-#[derive(Deserialize)]
-struct NamePart {
-    #[serde(rename = "clusterName")]
-    name: String,
 }
 
 /// The state to record for an apply: begun, with its intent, or finished.
@@ -319,174 +288,4 @@ pub(crate) async fn reopen_change(etcd: &impl Etcd, plan_id: &str) -> Result<(),
     let Some(finished) = record.pointer_mut("/change/finished") else { return Ok(()) };
     *finished = false.into();
     etcd.write_key(LAST_APPLY_KEY, &record.to_string()).await
-}
-
-/// Replaces only the settings and the name in the record, and leaves its apply as it is. The error is etcd's message.
-///
-/// A missing record is created without an apply. Every release reads that as "never applied", so no plan becomes stale.
-pub(crate) async fn write_settings(
-    etcd: &impl Etcd,
-    observation: &Observation,
-    settings: &SettingsRecord,
-) -> Result<(), String> {
-    let mut record: Map<String, Value> = match in_cluster(etcd, observation).await? {
-        Some(found) => serde_json::from_slice(&found)
-            .map_err(|why| format!("`{LAST_APPLY_KEY}` is damaged: {why}"))?,
-        None => Map::new(),
-    };
-
-    if let Some(name) = &settings.cluster_name {
-        record.insert("clusterName".into(), name.as_str().into());
-    }
-    record.insert("settings".into(), serde_json::json!(settings_to_store(settings, observation)));
-    etcd.write_key(LAST_APPLY_KEY, &Value::Object(record).to_string()).await?;
-    forget_noted_starts(etcd, observation);
-    Ok(())
-}
-
-/// Builds the settings part of the record for the members that still exist. Returns `None` if there is nothing to
-/// store.
-fn settings_to_store(
-    settings: &SettingsRecord,
-    observation: &Observation,
-) -> Option<LastApplySettings> {
-    let SettingsRecord {
-        given: mut members,
-        mut originals,
-        is_managed_by_kubespray: kubespray,
-        ..
-    } = settings.clone();
-    members.0.retain(|id, _| observation.member(*id).is_some());
-    originals.retain(|id, key| members.contains(id, key));
-    (kubespray || !members.0.is_empty()).then_some(LastApplySettings {
-        cluster: observation.cluster_id,
-        members,
-        originals,
-        kubespray,
-    })
-}
-
-/// Reads the settings that the members were last given, and the cluster's name. Settings that were restored from a
-/// backup are ignored. The name stays with the data, so a restored cluster is still protected by it.
-pub(crate) async fn settings(
-    etcd: &impl Etcd,
-    observation: &Observation,
-) -> Result<SettingsRecord, UnreadKeys> {
-    // Do not prolong an outage by requesting a key that the observation did not find.
-    if observation.leader.is_none() && observation.last_apply.is_none() {
-        return Ok(SettingsRecord::default());
-    }
-
-    let found = match read(etcd, observation).await {
-        Ok(found) => found,
-        Err(why) if is_auth_error(&why) => return Err(UnreadKeys::Denied(why.into())),
-        Err(why) => return Err(UnreadKeys::Failed(why.into())),
-    };
-
-    let Some(value) = &found else { return Ok(SettingsRecord::default()) };
-    let SettingsPart { settings } = json::read(&String::from_utf8_lossy(value)).map_err(|why| {
-        UnreadKeys::Failed(format!("`{LAST_APPLY_KEY}` is damaged: {why}").into())
-    })?;
-
-    let settings = settings
-        .filter(|settings| settings.cluster == observation.cluster_id && !has_new_log(observation));
-    let mut record = settings.map(SettingsRecord::from).unwrap_or_default();
-    record.cluster_name = serde_json::from_slice::<NamePart>(value).ok().map(|part| part.name);
-
-    // A run on another machine cannot know of the starts whose record is deferred here.
-    if let Some(waiting) = DeferredWrites::load(etcd, observation).last_value(LAST_APPLY_KEY)
-        && let Ok(SettingsPart { settings: Some(waiting) }) = json::read(waiting)
-    {
-        add_unrecorded_starts(&mut record, &waiting.into());
-    }
-    add_unrecorded_starts(&mut record, &noted_starts(etcd, observation));
-
-    Ok(record)
-}
-
-/// Merges the starts that only this machine knows into `record`: adds their originals, and marks differing values as
-/// unknown.
-fn add_unrecorded_starts(record: &mut SettingsRecord, starts: &SettingsRecord) {
-    for (id, originals) in &starts.originals.0 {
-        let mut new = originals.clone();
-        new.retain(|key, _| record.originals.get(*id, key).is_none());
-        record.add_originals(*id, &new);
-    }
-
-    record.given.forget_what_differs(&starts.given);
-    record.originals.retain(|id, key| record.given.contains(id, key));
-}
-
-/// Saves on this machine the settings that a member is about to start with, and their original values. Used while the
-/// cluster has no leader, and so cannot record them.
-pub(crate) fn note_start(
-    etcd: &impl Etcd,
-    observation: &Observation,
-    id: MemberId,
-    entry: &MemberSpec,
-    originals: &SettingValues,
-) -> Result<(), Finding> {
-    let earlier = noted_starts(etcd, observation);
-    let mut starts = earlier.clone();
-    starts.add_originals(id, originals);
-    starts.given.confirm(id, entry);
-    starts.given.forget_what_differs(&earlier.given);
-
-    if starts.originals != earlier.originals {
-        deferred::add(etcd, observation, START_ORIGINALS, json::write(&starts.originals), None)?;
-    }
-    deferred::add(etcd, observation, STARTS, json::write(&starts.given), None)
-}
-
-pub(crate) fn has_noted_starts(etcd: &impl Etcd, observation: &Observation) -> bool {
-    noted_starts(etcd, observation).given.0.values().any(|settings| !settings.is_empty())
-}
-
-/// Reads the settings that `note_start` saved on this machine.
-fn noted_starts(etcd: &impl Etcd, observation: &Observation) -> SettingsRecord {
-    let deferred = DeferredWrites::load(etcd, observation);
-    let given = deferred.last_value(STARTS).and_then(|text| json::read(text).ok());
-    let originals = deferred.last_value(START_ORIGINALS).and_then(|text| json::read(text).ok());
-    SettingsRecord {
-        given: given.unwrap_or_default(),
-        originals: originals.unwrap_or_default(),
-        ..SettingsRecord::default()
-    }
-}
-
-fn forget_noted_starts(etcd: &impl Etcd, observation: &Observation) {
-    deferred::remove(etcd, observation, STARTS);
-    deferred::remove(etcd, observation, START_ORIGINALS);
-}
-
-/// Whether the raft index is lower than at the last apply. A manual restore can keep the old ids, but starts a new log.
-fn has_new_log(observation: &Observation) -> bool {
-    let indexes =
-        observation.leader.and(observation.raft_index).zip(observation.last_apply.as_ref());
-    indexes.is_some_and(|(now, last)| now < last.raft_index)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_originals_in_a_released_record_are_read() {
-        let sample = |name: &str| {
-            std::fs::read_to_string(format!("tests/released/43f365d7/keys/{name}.json")).unwrap()
-        };
-        let finished: SettingsPart = json::read(&sample("originals")).unwrap();
-        let unfinished: IntentPart = json::read(&sample("unfinished")).unwrap();
-        let expected =
-            serde_json::json!({ "ETCD_MAX_WALS": "", "ETCD_QUOTA_BACKEND_BYTES": "4294967296" });
-        for originals in
-            [finished.settings.unwrap().originals, unfinished.intent.unwrap().originals]
-        {
-            let members: Vec<_> = originals.0.values().collect();
-            assert_eq!(
-                serde_json::json!(members),
-                serde_json::json!([expected, expected, expected])
-            );
-        }
-    }
 }
