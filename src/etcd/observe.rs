@@ -198,13 +198,9 @@ impl Cluster {
         state.databases = observation.map(|it| databases(answers, it)).unwrap_or_default();
 
         if let Some(observation) = observation {
-            let mut members: Vec<_> = observation.members.iter().collect();
-            members.sort_by_key(|member| {
-                (!observation.leads(member), member.health != Health::Healthy)
-            });
             state.process_counters = process_counters(answers, observation);
             state.members = observation.members.iter().map(listed).collect();
-            state.endpoints = members.into_iter().flat_map(endpoints).collect();
+            state.endpoints = endpoints_by_preference(observation);
             // If the cluster still lists a member, then its unanswered removal did not take effect.
             state
                 .removed
@@ -284,6 +280,15 @@ fn process_counters(
     observation.members.iter().filter_map(counters).collect()
 }
 
+/// Returns where to send a request that any member can answer, the leader first. Members that did not answer come last,
+/// because each host that is off costs a timeout.
+fn endpoints_by_preference(live: &Observation) -> Vec<Url> {
+    let mut members: Vec<_> = live.members.iter().collect();
+    members
+        .sort_by_key(|it| (it.endpoint.is_none(), !live.leads(it), it.health != Health::Healthy));
+    members.into_iter().flat_map(endpoints).collect()
+}
+
 /// Where to query a member next time: the URL where it answered, or else all its advertised URLs.
 fn endpoints(member: &LiveMember) -> Vec<Url> {
     let advertised = || member.client_urls.iter().cloned().collect();
@@ -294,4 +299,20 @@ fn endpoints(member: &LiveMember) -> Vec<Url> {
 fn urls_of_impersonated(live: &Observation) -> BTreeSet<Url> {
     let all = live.members.iter().filter(|member| member.is_impersonated(&live.members));
     all.filter_map(|it| Some(it.client_urls.first()?.on_host(it.peer_urls.first_host()))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_survivor_is_asked_before_the_lost_members() {
+        let mut live: Observation = "voters=(m1! m2! m3^)".parse().unwrap();
+        let survivor = live.members.last_mut().unwrap();
+        survivor.endpoint = survivor.client_urls.first().cloned();
+
+        let urls = endpoints_by_preference(&live);
+        let hosts: Vec<_> = urls.iter().map(Url::host).collect();
+        assert_eq!(hosts, ["10.0.0.3", "10.0.0.1", "10.0.0.2"]);
+    }
 }
