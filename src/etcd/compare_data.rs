@@ -204,7 +204,9 @@ impl Cluster {
     ) -> Result<KeyspaceHash, String> {
         // After a linearizable read, a correct member has every revision that another member had before the
         // read.
-        self.read(replica.endpoint, true).await;
+        if replica.samples.last().is_none_or(|last| last.revision < revision) {
+            self.read(replica.endpoint, true).await;
+        }
         // Revision 0 requests the current revision. If that revision is requested by number, etcd refuses once
         // it is compacted.
         let is_past = self.sample(replica).await?.revision > revision;
