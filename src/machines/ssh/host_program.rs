@@ -5,7 +5,8 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::thread;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
@@ -22,12 +23,21 @@ pub(super) struct HostProgramUploads {
     /// The binary to upload. If `None`, only an installed etcdplan is used.
     pub program: Option<PathBuf>,
     /// The size and digest of `program`, computed on first use.
-    source: OnceLock<io::Result<Upload>>,
+    source: Arc<OnceLock<io::Result<Upload>>>,
     /// Notices of uploads that have not been shown to the operator yet.
     notices: Mutex<Vec<Text>>,
 }
 
 impl HostProgramUploads {
+    /// Begins to compute the program's digest, so that an upload does not have to wait for it.
+    pub(super) fn hash_ahead(&self) {
+        let Some(path) = self.program.clone() else { return };
+        let source = Arc::clone(&self.source);
+        // Without that thread, the upload computes the digest itself.
+        let _ =
+            thread::Builder::new().spawn(move || _ = source.get_or_init(|| Upload::open(&path)));
+    }
+
     /// Returns the path of etcdplan on a host, after uploading it if necessary.
     pub(super) async fn program(
         &self,

@@ -20,6 +20,7 @@ impl SshDriver {
         job: &Job,
         states: &mut HostStates,
     ) -> Result<InspectedData, Finding> {
+        self.uploads.hash_ahead();
         let name = || job.member.clone();
         let mut probed = match self.try_probe(job).await {
             Ok(probed) => probed,
