@@ -101,7 +101,8 @@ fn a_backup_is_restored_and_read() {
 /// A restore raises the revision by an entry without a key.
 #[test]
 fn a_backup_of_a_restored_cluster_passes() {
-    let program = Program::all().pop().unwrap();
+    let bumps = |program: &Program| !program.version.starts_with("3.4");
+    let Some(program) = Program::all_with("`--bump-revision`", bumps).pop() else { return };
     let mut servers = Servers::start(&program, 1, None, &[]);
     let save = |servers: &Servers, name| {
         servers.etcdctl(&["put", "key", name]);

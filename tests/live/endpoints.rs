@@ -145,9 +145,11 @@ fn a_process_at_the_place_of_a_new_member_is_named() {
 
 #[tokio::test]
 async fn a_user_without_a_role_is_told_that_the_metrics_are_elsewhere() {
-    // Other releases give every user the status.
-    let hides_status = |program: &Program| program.version == "3.5.30";
-    let Some(program) = Program::all_with("etcd 3.5.30", hides_status).pop() else { return };
+    // Other releases give every user the status, and Debian will not always have this one.
+    let program = Program::all().pop().unwrap();
+    if !program.meets("etcd 3.5.30", |program| program.version == "3.5.30") {
+        return;
+    }
     let network = support::Network::free();
     let flags = ["--listen-client-http-urls", &format!("http://{network}.1:2382")];
     let mut servers = Servers::start(&program, 1, None, &flags);

@@ -182,8 +182,8 @@ fn a_rejected_lock_or_record_has_a_way_out() {
 #[ignore = "long"]
 fn a_lock_that_outlives_its_lease_has_a_way_out() {
     // From 3.6 on, a member with this limit cannot publish its URLs, and so never serves.
-    for program in Program::all().iter().filter(|program| program.version.starts_with("3.5")) {
-        let desk = desk_with_hidden_flag(program, "--max-request-bytes=20");
+    for program in Program::all_with("etcd 3.5", |program| program.version.starts_with("3.5")) {
+        let desk = desk_with_hidden_flag(&program, "--max-request-bytes=20");
         let told = revert_without_the_lock(&desk, "ETCD_MAX_WALS", "7");
         assert!(told.contains("the lock is stuck"), "{told}");
         desk.run("apply -f sandbox/topology.yaml --yes --allow-outage --restart all", 0);

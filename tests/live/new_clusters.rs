@@ -60,7 +60,9 @@ fn a_cluster_is_created_once_and_rolled_back() {
 
 #[test]
 fn a_second_restore_does_not_lower_the_revision() {
-    let stage = empty(&Program::all().pop().unwrap(), "m2");
+    let bumps = |program: &Program| !program.version.starts_with("3.4");
+    let Some(program) = Program::all_with("`--bump-revision`", bumps).pop() else { return };
+    let stage = empty(&program, "m2");
     stage.run("apply -f test.yaml --bootstrap --yes", 0);
     let backup = stage.run("backup -q -f test.yaml .", 0);
     let restore = || {
