@@ -3,7 +3,7 @@
 //!
 //! To raise a number, give the reason in the commit.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 use crate::bed;
@@ -50,9 +50,9 @@ pub(crate) fn run(_: &Layout) {
     }
     let recover = format!("recover -f {TOPOLOGY} --lost h2 --lost h4 -o plan.json");
     RECOVER.assert_covers(&etcdplan(&recover, 0));
-    let applied =
-        etcdplan("apply plan.json --yes --confirm-lost h2 --confirm-lost h4 --until 4", 0);
-    applied.mentions(&["start h1: 1 voter"]);
+    let mut applied = etcdplan("apply plan.json --yes --confirm-lost h2 --confirm-lost h4", 0);
+    assert_eq!(Costs::in_log(&applied.all).logins, RECOVERY.logins, "logins of the whole recovery");
+    applied.all.truncate(applied.all.find("start h1: 1 voter").unwrap());
     RECOVERY.assert_covers(&applied);
 }
 
@@ -72,17 +72,19 @@ impl Costs {
     fn in_log(log: &str) -> Self {
         let (mut logins, mut script_bytes, mut file_bytes) = (0, 0, 0);
         let mut requests = BTreeMap::<&str, usize>::new();
-        // A background probe that is too slow loses its connection.
-        let mut abandoned = Vec::new();
+        // A background probe that is too slow loses its connection. Setting up the next one is free.
+        let mut abandoned = BTreeSet::new();
+        let mut reconnecting = BTreeSet::new();
 
         for (_, event) in log.lines().filter_map(|line| line.split_once(" DEBUG ")) {
             let words: Vec<_> = event.split(' ').map(|it| it.trim_matches(['`', ':'])).collect();
             match words[..] {
-                ["ssh", "log", "in", "to", host, .., "begins"] => {
-                    logins += usize::from(!abandoned.contains(&host));
+                ["starting", "ssh", "to", host] if abandoned.remove(host) => {
+                    reconnecting.insert(host);
                 }
+                ["starting", "ssh", "to", _] => logins += 1,
                 ["ssh", .., host, "after", _, "no", "longer", "waited", "for"] => {
-                    abandoned.push(host)
+                    abandoned.insert(host);
                 }
                 ["reused", .., host] | ["sending", host, _, "bytes", "to", "probe"] => {
                     *requests.entry(host).or_default() += 1;
@@ -93,7 +95,7 @@ impl Costs {
                     match verb {
                         "inspect" => {}
                         "fill" => file_bytes += bytes,
-                        "define" if abandoned.contains(&host) => {}
+                        "define" if reconnecting.remove(host) => {}
                         "define" => script_bytes += bytes,
                         _ => {
                             script_bytes += bytes;

@@ -18,6 +18,7 @@ use tempfile::TempDir;
 use tokio::process::Command;
 
 use crate::base::finding::{Code, Finding};
+use crate::evidence::debug_log;
 use crate::machines::LoginTerminal;
 use crate::machines::ssh::shell::{
     FIRST_COMMAND, LoginGreeting, PROMPT, RootShell, SSH_FAILED, ShellFailure,
@@ -265,6 +266,7 @@ impl SshDestination {
         let as_root = format!(
             r#"cd /; export LC_ALL=C; [ "$(id -u)" = 0 ] && exec sh -c "$0"; exec sudo {sudo_options} sh -c "$0""#
         );
+        debug_log::note(format_args!("starting ssh to {}", self.host));
         let mut ssh = Command::new("ssh");
         ssh.args(self.options()).args(["--", &self.name]);
         ssh.arg(format!("sh -c '{as_root}' '{FIRST_COMMAND}'"));
