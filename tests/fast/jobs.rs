@@ -1,6 +1,7 @@
 //! How `tests/run` chooses from `tests/jobs`.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::process::Command;
 
 fn chosen(arguments: &str) -> Vec<String> {
@@ -35,8 +36,32 @@ fn the_seeds_reach_every_slice_and_both_versions() {
 
 #[test]
 fn a_shard_that_does_not_exist_is_no_success() {
-    for shard in ["0/4", "5/4", "1/0", "1", "a/b"] {
+    for shard in ["0/4", "5/4", "1/0", "1", "a/b", "999/999"] {
         let output = Command::new("tests/choose-jobs").args(["--shard", shard]).output().unwrap();
         assert_eq!(output.status.code(), Some(64), "{shard}");
+    }
+}
+
+#[test]
+fn every_tier_and_every_release_has_a_job() {
+    let jobs: Vec<_> = rows().chain(include_str!("../released/handover").lines()).collect();
+    let runs = |target: &str, tier: &str| {
+        let calls = jobs.iter().flat_map(|job| job.split("tests/tier ").skip(1));
+        let lists = calls.filter_map(|call| call.strip_prefix(target)?.split_whitespace().next());
+        lists.flat_map(|list| list.split(',')).any(|listed| listed == tier)
+    };
+    for target in ["lib", "fast", "live", "simulation"] {
+        let folder = if target == "lib" { "src".into() } else { Path::new("tests").join(target) };
+        for (path, text) in crate::sources(&folder) {
+            for rest in text.lines().filter_map(|it| it.trim().strip_prefix("#[ignore = \"")) {
+                let tier = rest.split([':', '"']).next().unwrap();
+                assert!(runs(target, tier), "no job runs the tier `{tier}` of {}", path.display());
+            }
+        }
+    }
+
+    // Handovers begin with the second release.
+    for release in include_str!("../released/list").lines().skip(1) {
+        assert!(rows().any(|row| row.ends_with(&format!("handover {release}"))), "{release}");
     }
 }

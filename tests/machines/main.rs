@@ -290,7 +290,8 @@ fn chosen_trials(list: Option<&str>) -> Vec<NamedTrial> {
 
 /// The sweep must run every story, and use every layout.
 fn assert_sweep_is_complete() {
-    let lists = include_str!("../jobs").lines().filter_map(|it| it.split_once("--test machines "));
+    let rows = include_str!("../jobs").lines().filter(|it| !it.starts_with('#'));
+    let lists = rows.filter_map(|it| it.split_once("--test machines "));
     let swept: Vec<_> = lists.flat_map(|(_, list)| chosen_trials(Some(list))).collect();
     for (_, Story { name, .. }, layout) in all_trials() {
         assert!(swept.iter().any(|(_, it, _)| it.name == *name), "tests/jobs lacks `{name}`");
