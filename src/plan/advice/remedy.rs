@@ -97,6 +97,9 @@ impl<'a> RemedyWriter<'a> {
 
     /// Adds the obstacles as details, then their remedies, and then the command itself.
     fn add_refused(self, finding: &mut Finding, mut refused: RefusedHint<'_>) {
+        if let Some(root) = self.root_obstacle(&refused) {
+            refused.obstacles = vec![root];
+        }
         // Manual work comes before any command.
         refused
             .obstacles
@@ -152,6 +155,24 @@ impl<'a> RemedyWriter<'a> {
                 if keeps_plan { self.marked(again, plan) } else { again.unchecked_with_flags() };
             add_once(&mut finding.help, again);
         }
+    }
+
+    /// Returns the obstacle whose flag also removes all the others. Their remedies are then needless, and an edit among
+    /// them could break the command.
+    fn root_obstacle(self, refused: &RefusedHint<'_>) -> Option<Finding> {
+        let RefusedHint { command, obstacles, .. } = refused;
+        let suffices = |added: &HintCommand| {
+            let command = added.flags.iter().cloned().fold((*command).clone(), HintCommand::with);
+            let plan =
+                HintRequest::new(&command, self.checker).and_then(|it| self.checker.plan(&it));
+            plan.is_some_and(|plan| self.checker.refusals(&plan).iter().all(|it| self.is_known(it)))
+        };
+        let is_root = |obstacle: &&Finding| {
+            let remedies = remedies_for(obstacle);
+            let unconditional = remedies.iter().filter(|it| it.conditions.is_empty());
+            unconditional.filter_map(Hint::command).filter(|it| it.verb.is_none()).any(suffices)
+        };
+        obstacles.iter().filter(|_| obstacles.len() > 1).find(is_root).cloned()
     }
 
     /// Marks a hint as planned or unchecked. A command that shares a refusal with an outer one is not accepted yet.
