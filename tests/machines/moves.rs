@@ -3,8 +3,8 @@
 use std::fs;
 
 use etcdplan::action::{Kind, MemberCall};
+use etcdplan::internal::PlanDocument;
 use etcdplan::machines::{Job, Machines};
-use etcdplan::plan::Plan;
 
 use crate::bed::{self, address, wait_for, write};
 use crate::cluster::{await_health, endpoint, leader, process, processes, quota, status};
@@ -103,7 +103,8 @@ pub(crate) fn by_hand(layout: &Layout) {
     bed::run(3, "install -D -m 600 ~ops/.ssh/authorized_keys /root/.ssh/authorized_keys");
     send(3, 4);
     plan("-o move.json", 0);
-    let plan = Plan::from_json(&fs::read_to_string(desk().join("move.json")).unwrap()).unwrap();
+    let plan =
+        PlanDocument::from_json(&fs::read_to_string(desk().join("move.json")).unwrap()).unwrap();
     let machines = Machines::new(&plan.topology, &desk()).unwrap();
     for step in &plan.steps {
         if let Some(job) = Job::new(&plan, step, &plan.base) {
