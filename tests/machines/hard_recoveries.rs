@@ -1,7 +1,7 @@
 //! Recoveries with hosts that are off, with a log on a disk of its own, and with supervisors that start etcd on
 //! empty directories.
 
-use crate::bed::{cut, power_on, run, wait_for};
+use crate::bed::{self, cut, power_on, run, wait_for};
 use crate::cluster::{await_health, processes, voters};
 use crate::layouts::Layout;
 use crate::operator::{self, TOPOLOGY, apply, edit_member, etcdplan};
@@ -82,6 +82,8 @@ fn a_roll_back_does_without_a_minority(layout: &Layout) {
 pub(crate) fn with_a_former_member(_: &Layout) {
     operator::adopt();
     put("first");
+    // Some units restart a removed member every 10 s, and `recover` rightly refuses while it runs.
+    bed::write(2, "/etc/systemd/system/etcd.service.d/slow.conf", "[Service]\nRestartSec=1h\n");
     cut(2);
     operator::replace(2, 4);
     let plan = || operator::Run::start(&format!("plan -f {TOPOLOGY}")).finish();
