@@ -114,11 +114,10 @@ const STORIES: &[Story] = &[
     Story { name: "undos", run: undos::run, layouts: &[DEBIAN] },
     Story { name: "reverts", run: reverts::run, layouts: &[DEBIAN] },
     Story { name: "kubernetes-restore", run: kubernetes::restore, layouts: &[KUBEADM_SINGLE] },
-    Story { name: "tasks", run: |_| tasks(stories::EVERYDAY), layouts: &[DEBIAN] },
     Story { name: "everything", run: hardened::run, layouts: &[HARDENED] },
     Story { name: "userlands", run: userlands::run, layouts: &[RED_HAT, UBUNTU] },
     Story { name: "logins", run: |_| logins::run(), layouts: &[HARDENED] },
-    Story { name: "supervisors", run: |_| tasks(stories::ALL.len()), layouts: &[DEBIAN] },
+    Story { name: "supervisors", run: |_| tasks(), layouts: &[DEBIAN] },
     Story { name: "power-cuts", run: power_cuts::story, layouts: &[DEBIAN] },
     Story { name: "durability", run: durability::story, layouts: &[DEBIAN, STATIC_PODS, COMPOSE] },
     Story {
@@ -337,9 +336,9 @@ fn run(name: &str, layout: &Layout, shows_output: bool) -> Result<(), Failed> {
     Err(format!("{last}\n\nThe whole output is in {}", log.display()).into())
 }
 
-/// The first `count` of an operator's tasks on Debian's layout. Each one builds on the previous one.
-fn tasks(count: usize) {
-    for (name, story) in &stories::ALL[..count] {
+/// An operator's tasks on Debian's layout. Each one builds on the previous one.
+fn tasks() {
+    for (name, story) in stories::ALL {
         if *name != stories::WITH_KUBELET || has_micromamba() {
             println!("== {name}");
             story();

@@ -9,9 +9,6 @@ use std::process::Command;
 use crate::bed::{address, cut, folder, reboot, run};
 use crate::supervisors;
 
-/// How many of [`ALL`] run by default.
-pub(crate) const EVERYDAY: usize = 11;
-
 /// Every story, with its name.
 pub(crate) const ALL: &[(&str, fn())] = &[
     ("a cluster is adopted", a_cluster_is_adopted),
@@ -71,9 +68,9 @@ fn a_host_is_not_ready() {
     edit("h3", "h4", true);
     let file = topology().display().to_string();
     let (comment, _) = etcdplan(&["plan", "-f", &file, "--check-hosts", "--format", "markdown"], 3);
-    assert!(comment.contains("has the data of another member"), "{comment}");
+    assert!(comment.contains("has the data of an unconfigured etcd"), "{comment}");
     let refused = apply(3);
-    assert!(refused.contains("has the data of another member"), "{refused}");
+    assert!(refused.contains("has the data of an unconfigured etcd"), "{refused}");
     assert!(!members().contains("10.77.0.14"));
     run(4, "pkill -x etcd; sleep 1; cd /var/lib/etcd/default; mv member member.old");
 }
