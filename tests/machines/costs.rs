@@ -32,6 +32,7 @@ struct Costs {
 
 pub(crate) fn run(_: &Layout) {
     operator::adopt();
+    operator::upload_whole_program();
     make_leader(1, &[1, 2, 3]);
     operator::export("ETCDPLAN_LOG", "debug");
     PLAN.assert_covers(&plan("", 0));

@@ -47,6 +47,7 @@ fn the_cluster_is_adopted() -> Master {
     operator::export("TMPDIR", long.to_str().unwrap());
     operator::export("ETCDPLAN_SUDO_PASSWORD", PASSWORD);
     operator::adopt_with(&config);
+    operator::upload_whole_program();
     crate::game_day::assert_hosts_are_well();
     assert_no_changes();
     master

@@ -9,15 +9,19 @@ use crate::operator;
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machines/kubernetes-page");
 
 pub(crate) fn restore(_: &Layout) {
+    operator::install();
+    operator::upload_whole_program();
     follow("restore");
 }
 
 /// The parts that `PARTS` names, or else all of them.
 pub(crate) fn page(_: &Layout) {
+    operator::install();
     follow(&env::var("PARTS").unwrap_or_default());
 }
 
 fn follow(parts: &str) {
-    operator::install();
-    assert!(Command::new(SCRIPT).args(parts.split_whitespace()).status().unwrap().success());
+    let mut script = Command::new(SCRIPT);
+    script.args(parts.split_whitespace()).envs(operator::environment());
+    assert!(script.status().unwrap().success());
 }

@@ -321,7 +321,7 @@ fn run(name: &str, layout: &Layout, shows_output: bool) -> Result<(), Failed> {
     } else {
         Bed::boot(&folder, layout.name)
     };
-    bed.use_cheap_logins();
+    bed.use_cheap_encryption();
     let mut inside = bed.enter();
     if !shows_output {
         inside.stdout(file.try_clone()?).stderr(file);

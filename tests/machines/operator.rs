@@ -19,6 +19,8 @@ pub(crate) const TOPOLOGY: &str = "bed.yaml";
 /// How long a canary is watched. The default would add about 20 s to each rolling change.
 pub(crate) const MIN_HEALTHY_TIME: &str = "1s";
 
+const HOST_PROGRAM: &str = "ETCDPLAN_HOST_PROGRAM";
+
 /// The variables of the operator's shell.
 static ENVIRONMENT: Mutex<BTreeMap<&str, String>> = Mutex::new(BTreeMap::new());
 
@@ -73,8 +75,19 @@ pub(crate) fn move_outside() {
 
 pub(crate) fn install() {
     fs::create_dir(desk()).unwrap();
-    // A recovery copies the program to the hosts, and debug information is most of it.
+    // Debug information is most of the program.
     succeed(Command::new("strip").arg("-o").arg(program()).arg(env!("CARGO_BIN_EXE_etcdplan")));
+
+    // Uploading an unoptimized program takes most of a recovery's time, so by default only a launcher is uploaded.
+    fs::hard_link(program(), folder().join("common/etcdplan")).unwrap();
+    let launcher = folder().join("launcher");
+    fs::write(&launcher, "#!/bin/sh\nexec /mnt/common/etcdplan \"$@\"\n").unwrap();
+    export(HOST_PROGRAM, launcher.to_str().unwrap());
+}
+
+/// Has etcdplan upload itself to the hosts, as it does for users.
+pub(crate) fn upload_whole_program() {
+    ENVIRONMENT.lock().unwrap().remove(HOST_PROGRAM).unwrap();
 }
 
 /// Runs etcdplan with these words as its arguments, and checks its exit code.

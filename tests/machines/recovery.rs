@@ -22,6 +22,10 @@ pub(crate) fn interrupted(layout: &Layout) {
 
 fn story(layout: &Layout, pace: Pace) {
     operator::adopt();
+    if pace == Pace::AtOnce {
+        operator::upload_whole_program();
+        another_cpu_is_named_beforehand();
+    }
     assert!(operator::topology()["host"]["dataDir"].is_null());
     put("first");
     two_of_three_are_lost(layout, pace);
@@ -45,7 +49,6 @@ fn story(layout: &Layout, pace: Pace) {
 /// The survivor starts again without a quorum, so it answers nobody.
 fn two_of_three_are_lost(layout: &Layout, pace: Pace) {
     println!("== two of three are lost");
-    another_cpu_is_named_beforehand();
     cut(2);
     cut(3);
     bed::reboot(1);

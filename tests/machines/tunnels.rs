@@ -16,6 +16,7 @@ const JUMP_HOST: usize = 5;
 /// Adopts the cluster, and restarts a member.
 pub(crate) fn first_steps(layout: &Layout) {
     operator::move_outside();
+    operator::upload_whole_program();
     let certificate =
         if layout.syntax == Syntax::Manifest { "healthcheck-client.crt" } else { "cp1:/" };
     configure("");

@@ -20,6 +20,7 @@ pub(crate) fn run(layout: &Layout) {
     let log = moves::give_the_log_a_directory(layout, 2);
     operator::export("ETCDPLAN_SUDO_PASSWORD", PASSWORD);
     operator::adopt();
+    operator::upload_whole_program();
     assert_hosts_are_well();
     a_member_is_replaced();
     a_member_moves(layout, &log);

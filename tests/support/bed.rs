@@ -41,11 +41,11 @@ impl Bed {
         bed
     }
 
-    /// Saves the CPU time of ssh's default key exchange. A benchmark must pay it, as users do.
-    pub fn use_cheap_logins(&self) {
+    /// Saves the CPU time of ssh's default key exchange and cipher. A benchmark must pay it, as users do.
+    pub fn use_cheap_encryption(&self) {
         let config = self.folder.join("ssh/config");
-        let cheap = fs::read_to_string(&config).unwrap() + "KexAlgorithms curve25519-sha256\n";
-        fs::write(config, cheap).unwrap();
+        let cheap = "KexAlgorithms curve25519-sha256\nCiphers aes128-gcm@openssh.com\n";
+        fs::write(&config, fs::read_to_string(&config).unwrap() + cheap).unwrap();
     }
 
     /// A command that runs this program again, on the hosts' network.
