@@ -42,9 +42,6 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             // The last action may have ended the quorum, without which no lock is renewed or taken. It may also have
             // given the members other URLs, which the renewal learns from an observation.
             let look = self.etcd.look().await;
-            if look.is_err() && !self.plan.allows_outage() {
-                return Err(no_lock.into());
-            }
             let cluster = self.progress.observe(look);
             return if self.can_lock() { Err(no_lock.into()) } else { cluster };
         }
