@@ -91,6 +91,11 @@ impl HintCommand {
         self
     }
 
+    /// Adds each flag as [`Self::with`] does.
+    pub(crate) fn with_all(&self, flags: impl IntoIterator<Item = HintFlag>) -> Self {
+        flags.into_iter().fold(self.clone(), Self::with)
+    }
+
     /// Returns the subcommand that previews this command, such as `plan` for `apply`. For bare flags, it is inferred
     /// from the flags.
     pub(crate) fn planner(&self) -> Option<HintSubcommand> {

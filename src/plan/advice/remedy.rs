@@ -133,8 +133,7 @@ impl<'a> RemedyWriter<'a> {
                     remedy.step == HintStep::ChangeFlags || remedy.runs(HintSubcommand::Recover);
                 let declares_lost = !lost_members(&remedy).is_empty();
                 if let HintStep::Run(added @ HintCommand { verb: None, .. }) = &mut remedy.step {
-                    let flags = mem::take(&mut added.flags);
-                    *added = flags.into_iter().fold(command.clone(), HintCommand::with);
+                    *added = command.with_all(mem::take(&mut added.flags));
                     leads_on = true;
                 }
                 let remedy = match &without_lost {
@@ -162,7 +161,7 @@ impl<'a> RemedyWriter<'a> {
     fn root_obstacle(self, refused: &RefusedHint<'_>) -> Option<Finding> {
         let RefusedHint { command, obstacles, .. } = refused;
         let suffices = |added: &HintCommand| {
-            let command = added.flags.iter().cloned().fold((*command).clone(), HintCommand::with);
+            let command = command.with_all(added.flags.iter().cloned());
             let plan =
                 HintRequest::new(&command, self.checker).and_then(|it| self.checker.plan(&it));
             plan.is_some_and(|plan| self.checker.refusals(&plan).iter().all(|it| self.is_known(it)))
@@ -197,7 +196,7 @@ impl<'a> RemedyWriter<'a> {
             return None;
         }
 
-        let command = lost.iter().map(HintFlag::lost).fold(command.clone(), HintCommand::with);
+        let command = command.with_all(lost.iter().map(HintFlag::lost));
         let all = named_as_lost(&command);
         let verb = if all.len() == 1 { "is" } else { "are" };
         Some(Hint::when(format!("if {} {verb} gone permanently", listed(&all))).run(command))
