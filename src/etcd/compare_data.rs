@@ -25,7 +25,7 @@ use divergence::{
     groups, matched, suspects,
 };
 
-/// The database size up to which every comparison requests hashes.
+/// The database size up to which every comparison requests hashes, from all members at once.
 const SMALL: Size = Size(16 << 20);
 
 /// How long a hash may take for each GiB or part of one: enough for a slow disk.
@@ -109,8 +109,7 @@ impl Cluster {
         let is_suspect =
             suspects(&replicas).any(|pair| pair.iter().all(|member| member.role == Role::Voter));
         if is_small || is_suspect || hashing == HashPolicy::Always {
-            let at_once = is_small && hashing != HashPolicy::Always;
-            Box::pin(self.hash_all(&mut replicas, is_small, at_once)).await;
+            Box::pin(self.hash_all(&mut replicas, is_small)).await;
         }
 
         let groups = groups(&replicas);
@@ -168,7 +167,7 @@ impl Cluster {
         })
     }
 
-    async fn hash_all(&self, replicas: &mut [Replica<'_>], is_small: bool, at_once: bool) {
+    async fn hash_all(&self, replicas: &mut [Replica<'_>], is_small: bool) {
         // Hash at the newest revision, because members that differ may share their older history.
         let newest =
             replicas.iter().filter_map(|replica| Some(replica.samples.last()?.revision)).max();
@@ -186,7 +185,7 @@ impl Cluster {
             }
         });
 
-        if at_once {
+        if is_small {
             join_all(hashes).await;
         } else {
             for hash in hashes {

@@ -11,7 +11,7 @@ use crate::story::Story;
 pub struct Costs {
     /// Each takes three sequential round trips to the members.
     pub observations: u32,
-    /// The comparisons of the members' hashes, each of four round trips.
+    /// The comparisons of the members' hashes, each of three round trips for a small database.
     pub comparisons: u32,
     /// The sum of the engine's sleeps. Unlike the elapsed time, it also shows one that a later wait absorbs.
     pub slept_ms: u128,

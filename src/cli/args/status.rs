@@ -24,7 +24,7 @@ pub(in crate::cli) struct StatusArgs {
     #[arg(long, value_name = "INTERVAL", value_parser = interval)]
     #[arg(num_args = 0..=1, default_missing_value = "2s", conflicts_with = "hosts")]
     pub watch: Option<TimeSpan>,
-    /// Compare hashes of the members' data. Each member pauses in turn to compute its hash
+    /// Compare hashes of the members' data. Each member pauses to compute its hash
     #[arg(long, conflicts_with = "watch")]
     pub check_data: bool,
     /// Topology files or directories containing them. With multiple clusters, prints one line each
