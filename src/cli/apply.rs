@@ -132,6 +132,9 @@ impl ClusterApply<'_> {
 
         let (plan, age) = self.plan(&cluster, &mut machines).await?;
         recorder.record(|result| result.set_plan(&plan));
+        if plan.is_recovery() {
+            machines.hash_host_program_ahead();
+        }
 
         let cluster = Arc::new(client_for(&plan, cluster)?);
         let ended = Box::pin(self.check_and_perform(&plan, age, &cluster, machines)).await;

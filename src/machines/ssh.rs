@@ -96,6 +96,13 @@ impl Machines {
         self
     }
 
+    /// Starts computing the digest of that binary, so that its upload does not have to wait.
+    pub(crate) fn hash_host_program_ahead(&self) {
+        if let HostDriver::Ssh(ssh) = &self.driver {
+            ssh.uploads.hash_ahead();
+        }
+    }
+
     /// Starts logging in to the hosts in the topology file, without waiting for the logins to finish.
     pub(crate) async fn log_in_ahead(&self) {
         let HostDriver::Ssh(ssh) = &self.driver else { return };

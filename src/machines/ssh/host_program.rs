@@ -22,7 +22,7 @@ const VERSION: &str = concat!("etcdplan ", env!("CARGO_PKG_VERSION"));
 pub(super) struct HostProgramUploads {
     /// The binary to upload. If `None`, only an installed etcdplan is used.
     pub program: Option<PathBuf>,
-    /// The size and digest of `program`, computed on first use.
+    /// The size and digest of `program`, computed once.
     source: Arc<OnceLock<io::Result<Upload>>>,
     /// Notices of uploads that have not been shown to the operator yet.
     notices: Mutex<Vec<Text>>,
