@@ -49,6 +49,9 @@ use laws::Breach;
 use operator::Life;
 use story::Story;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Lives a story, and then looks for the way out, until a law is broken.
 fn live(story: &Story, transcript: Option<Vec<String>>) -> Life {
     let mut life = Life::new(story);
