@@ -196,7 +196,7 @@ async fn a_certificate_is_a_login() {
 
 /// Checking a password takes long at this cost, as it does on a member that is short of CPU.
 #[tokio::test]
-#[ignore = "long"]
+#[ignore = "quiet: on a busy machine, etcd times out while it adds the users"]
 async fn a_slow_login_is_not_sent_again() {
     let mut servers =
         Servers::start(&Program::all().pop().unwrap(), 3, None, &["--bcrypt-cost=13"]);
