@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{env, fs, thread};
 
+use etcdplan::version::Version;
 use support::{Network, PASSWORD, Program, Servers, Tls, advice};
 use tempfile::TempDir;
 
@@ -34,22 +35,25 @@ impl Drop for Workdir {
 #[test]
 #[ignore = "long"]
 fn advice_leads_on() {
+    let needs_login =
+        |it: &Program| it.version.parse::<Version>().unwrap() >= Version::new(3, 5, 28);
+    let Some(program) = &Program::all_with("a login for the status", needs_login).pop() else {
+        return;
+    };
     thread::scope(|scope| {
         for stories in include_str!("advice.txt").split("\n## ") {
             let (_heading, stories) = stories.split_once('\n').unwrap();
-            scope.spawn(move || follow(stories));
+            scope.spawn(move || follow(program, stories));
         }
     });
 }
 
 /// Follows the stories on new servers.
-fn follow(stories: &str) {
+fn follow(program: &Program, stories: &str) {
     let network = Network::free();
-    // Use one etcd version: help does not depend on it.
-    let program = Program::all().pop().unwrap();
-    let mut users = Servers::start(&program, 1, None, &[]);
+    let mut users = Servers::start(program, 1, None, &[]);
     users.enable_users();
-    let tls = Servers::start(&program, 1, Some(Tls::MUTUAL), &[]);
+    let tls = Servers::start(program, 1, Some(Tls::MUTUAL), &[]);
     let folder = tempfile::tempdir().unwrap();
     let etcdplan = Path::new(env!("CARGO_BIN_EXE_etcdplan"));
     let path = [etcdplan, &program.path("etcd")].map(|it| it.parent().unwrap().to_owned());

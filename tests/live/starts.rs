@@ -38,7 +38,9 @@ fn a_wrapper_that_keeps_a_removed_setting_stops_the_run() {
 
 #[test]
 fn an_only_voter_that_does_not_start_again_stops_the_run_with_its_log() {
-    let desk = Desk::new(&Program::all().pop().unwrap());
+    let logs_to_files = |program: &Program| !program.version.starts_with("3.4.");
+    let Some(program) = Program::all_with("a log file", logs_to_files).pop() else { return };
+    let desk = Desk::new(&program);
     desk.start_sandbox(1);
     desk.edit("topology.yaml", "bad.yaml", |file| {
         file["policy"]["allowOutage"] = true.into();
