@@ -193,7 +193,10 @@ const INCIDENTS: &[Incident] = &[
         says: &["of 1024 files open", "LimitNOFILE"],
         breaks: &[
             (2, "drop_in LimitNOFILE=1024; systemctl restart etcd"),
-            (4, "systemd-run -q --unit leak -p LimitNOFILE=4096 bash -c 'for i in $(seq 1000); do exec {fd}<>/dev/tcp/10.77.0.12/2379; done; sleep infinity'; sleep 4"),
+            // etcd ends a connection without a TLS handshake after 10 s, so the leak must keep its backlog filled.
+            (4, "systemd-run -q --unit leak -p LimitNOFILE=4096 bash -c 'while :; do
+                   (for i in $(seq 1000); do exec {fd}<>/dev/tcp/10.77.0.12/2379; done; sleep 24) & sleep 6
+                 done'; sleep 4"),
         ],
         by_hand: &[(4, "systemctl stop leak"), (2, "drop_in")],
     },
