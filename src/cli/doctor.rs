@@ -40,6 +40,9 @@ pub(super) fn run(args: &DoctorArgs, console: Console) -> Result<Exit, Vec<Findi
         None => block_on(Box::pin(of_cluster(args, console)))?,
     };
 
+    if args.format == DoctorFormat::Text && !args.verbose && args.cluster.file.is_none() {
+        checkup.abridge_last_resorts();
+    }
     if args.format != DoctorFormat::Json {
         console.invocation.complete(&mut checkup.findings);
         console.invocation.complete(&mut checkup.warnings);

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::base::amount::now;
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::HintSubcommand;
+use crate::base::help::{Hint, HintOrder, HintSubcommand};
 use crate::base::text::Text;
 use crate::base::version::unknown;
 use crate::cluster::member::{ClusterId, Health, MemberId};
@@ -207,6 +207,19 @@ impl DoctorReport {
                 },
                 &self.causes,
             );
+        }
+    }
+
+    /// Replaces the steps of each last resort with a pointer to `-v`. Without a topology file, every remedy needs its
+    /// own `adopt`, and two of them do not fit in [`OUTAGE_LINES`].
+    pub(crate) fn abridge_last_resorts(&mut self) {
+        for finding in &mut self.findings {
+            let first =
+                finding.hints().enumerate().find(|(_, it)| it.order == HintOrder::LastResort);
+            if let Some((index, Hint { order, title, .. })) = first {
+                finding.help.truncate(index);
+                finding.help.push(Hint { order, title, ..Hint::new("see `-v`") }.into());
+            }
         }
     }
 
@@ -411,6 +424,25 @@ fn in_one_line(label: &str, finding: &Finding) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_last_resort_is_abridged() {
+        let abridged = |other: Hint| {
+            let mut finding = Finding::error("W0305", "h2 is down").help("repair it");
+            finding.help.extend([other.into(), Hint::new("remove it").next().into()]);
+            let mut report = DoctorReport { findings: vec![finding], ..DoctorReport::default() };
+            report.abridge_last_resorts();
+            report.findings[0].help.iter().map(Text::as_str).collect::<Vec<_>>().join("; ")
+        };
+        assert_eq!(
+            abridged(Hint::new("edit the file").last_resort("if it is retired")),
+            "repair it; or, if it is retired: see `-v`"
+        );
+        assert_eq!(
+            abridged(Hint::alternative("if it is gone").say("edit the file")),
+            "repair it; or, if it is gone: edit the file; then remove it"
+        );
+    }
 
     #[test]
     fn the_first_verdict_does_not_take_an_election_for_a_lost_quorum() {

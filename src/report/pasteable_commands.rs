@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use crate::base::finding::Finding;
 use crate::base::help::markup::{HintMarkup, HintProgram, MarkupSpan};
-use crate::base::help::{Hint, HintOrder, HintStep};
+use crate::base::help::{Hint, HintStep};
 use crate::base::text::{Text, acts};
 use crate::report::Report;
 use crate::report::plan::FILE;
@@ -62,7 +62,7 @@ pub(crate) fn complete_without_file(
         let (mut file, has_command) = (None, finding.help.iter().any(needs_file));
         for mut help in mem::take(&mut finding.help) {
             let hint = help.hint();
-            if hint.order == HintOrder::Alternative {
+            if hint.order.is_alternative() {
                 file = None;
             }
             if file.is_none()
@@ -123,7 +123,7 @@ fn place_of_file(arguments: &[String]) -> Option<Range<usize>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::help::{HintFlag, HintSubcommand};
+    use crate::base::help::{HintFlag, HintOrder, HintSubcommand};
 
     fn completed(help: &str, file: &str) -> String {
         let mut findings = [Finding::error("E0001", "").help(help)];

@@ -33,6 +33,14 @@ pub(crate) enum HintOrder {
     Independent,
     Next,
     Alternative,
+    /// An alternative that gives up a member whose host could be repaired. The quorum does not depend on it.
+    LastResort,
+}
+
+impl HintOrder {
+    pub(crate) const fn is_alternative(self) -> bool {
+        matches!(self, Self::Alternative | Self::LastResort)
+    }
 }
 
 /// The action that a hint asks for.
@@ -78,6 +86,11 @@ impl Hint {
     /// Creates the first step of an alternative remedy.
     pub(crate) fn alternative(title: impl Into<String>) -> Self {
         Self { order: HintOrder::Alternative, title: Some(title.into()), ..Self::default() }
+    }
+
+    /// Makes this hint the first step of a last resort.
+    pub(crate) fn last_resort(self, title: impl Into<String>) -> Self {
+        Self { order: HintOrder::LastResort, title: Some(title.into()), ..self }
     }
 
     pub(crate) fn say(self, words: impl Into<String>) -> Self {
@@ -193,7 +206,7 @@ impl Hint {
         let order = match self.order {
             HintOrder::Independent => "",
             HintOrder::Next => "then ",
-            HintOrder::Alternative => "or, ",
+            HintOrder::Alternative | HintOrder::LastResort => "or, ",
         };
 
         let clauses = self.conditions.iter().chain(&self.words).cloned();

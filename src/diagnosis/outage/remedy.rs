@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::projected_cluster::ProjectedCluster;
 use super::{DiagnosedHost, MemberFault, OutageContext};
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{HOW_TO_REPORT, Hint, HintFlag, HintOrder};
+use crate::base::help::{HOW_TO_REPORT, Hint, HintFlag};
 use crate::base::text::{Text, listed};
 use crate::cluster::member::{Name, Role};
 use crate::cluster::quorum::Standing;
@@ -139,7 +139,7 @@ impl<'a> RemedyPlanner<'a> {
             listed(kept)
         ));
         let help = &mut last.finding.help;
-        let steps = help.iter().take_while(|it| it.hint().order != HintOrder::Alternative).count();
+        let steps = help.iter().take_while(|it| !it.hint().order.is_alternative()).count();
         help.insert(steps, hint.next().into());
     }
 

@@ -225,7 +225,7 @@ fn remedies_for(obstacle: &Finding) -> Vec<Hint> {
         return vec![Hint::new("add that member to `members` in the file").edits_file()];
     }
     // An alternative gives up on the command.
-    obstacle.hints().take_while(|hint| hint.order != HintOrder::Alternative).collect()
+    obstacle.hints().take_while(|hint| !hint.order.is_alternative()).collect()
 }
 
 /// Whether `finding` already has a hint in the same words.

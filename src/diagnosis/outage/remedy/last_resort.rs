@@ -3,7 +3,7 @@
 use super::commands::apply;
 use super::{HostFaultSlice, QuorumRemedy, RemedyPlanner, can_come_back};
 use crate::base::finding::Finding;
-use crate::base::help::{Hint, HintCommand, HintFlag, HintOrder, HintSubcommand};
+use crate::base::help::{Hint, HintCommand, HintFlag, HintSubcommand};
 use crate::base::text::{Text, listed};
 use crate::cluster::member::MemberId;
 use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
@@ -89,7 +89,7 @@ impl<'a> RemedyPlanner<'a> {
     /// Offers to replace members whose disk cannot be mounted, or turns out to be empty.
     fn add_new_disk(&self, finding: &mut Finding, group: &HostFaultSlice<'a>) {
         let mount =
-            Hint::alternative("if the data on that disk is lost").say("mount an empty disk there");
+            Hint::new("mount an empty disk there").last_resort("if the data on that disk is lost");
         finding.help.push(mount.into());
 
         let members: Vec<_> = group.iter().collect();
@@ -123,9 +123,7 @@ impl<'a> RemedyPlanner<'a> {
         let removal = if is_accepted { removal.planned() } else { removal.unchecked() };
 
         let mut steps = retirement.edit().into_iter().chain([removal]);
-        let title = Some(retirement.condition());
-        let first =
-            steps.next().map(|first| Hint { order: HintOrder::Alternative, title, ..first });
+        let first = steps.next().map(|first| first.last_resort(retirement.condition()));
         finding.help.extend(first.into_iter().chain(steps.map(Hint::next)).map(Text::from));
     }
 
