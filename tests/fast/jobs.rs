@@ -16,7 +16,7 @@ fn rows() -> impl Iterator<Item = &'static str> {
 
 #[test]
 fn the_shards_have_every_job_once() {
-    for count in [1, 7, 24] {
+    for count in [1, 7, 25] {
         let jobs: Vec<_> =
             (1..=count).flat_map(|it| chosen(&format!("--shard {it}/{count}"))).collect();
         assert_eq!(jobs.len(), rows().count());
