@@ -13,6 +13,7 @@ use etcdplan::version::Version;
 use support::{Program, Servers, Tls};
 use tokio::time::{Instant, sleep};
 
+use crate::calls::insist;
 use crate::{PATIENCE, connect, log_in, name, notation, settings, until};
 
 const HEALTHY: &str = "voters=(m1 m2 m3)";
@@ -169,13 +170,17 @@ async fn a_login_outlives_its_token() {
         until(&cluster, HEALTHY).await;
         // Leave the token idle until it expires.
         sleep(Duration::from_secs(3)).await;
-        let live = until(&cluster, HEALTHY).await;
-        // Restarted members forget the token.
-        (1..=3).for_each(|i| servers.restart(i));
+        until(&cluster, HEALTHY).await;
+        // Restarted members forget the token, and a login fails while there is no leader.
+        (2..=3).for_each(|i| servers.kill(i));
+        servers.restart(1);
+        let _ = cluster.look().await;
+        (2..=3).for_each(|i| servers.restart(i));
         until(&cluster, HEALTHY).await;
         let update =
             MemberCall::UpdatePeerUrls { peer_urls: Urls::observed(&[servers.peer_url(1)]) };
-        assert_eq!(cluster.call(&live, &"m1".into(), &update, name).await, Ok(()));
+        // The next login is 3 s after the failed one. Until then, the answer is "not yet".
+        assert_eq!(insist(&cluster, "m1", &update).await, Ok(()));
     }
 }
 
