@@ -32,6 +32,7 @@ async fn the_data_agrees_after_the_restart() {
         // The released type keeps only what the plans of earlier releases have, and takes no policy that is newer.
         let path = desk.folder.path().join("sandbox/topology.yaml");
         let file = fs::read_to_string(&path).unwrap().replace("etcdplan/v2", "etcdplan/v1");
+        let file = file.replace("minHealthyTime: 1s, ", "");
         fs::write(path, file.replace("syncSettings: true", "syncSettings: false")).unwrap();
         desk.run(&format!("plan {FILE} --replace infra2 -o plan.json"), 0);
         let path = desk.folder.path().join("plan.json");
