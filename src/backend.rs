@@ -208,7 +208,7 @@ pub trait Etcd: Clock + Sized {
     /// silence.
     fn continue_silence(&self, earlier: &Silence);
 
-    /// Whether something accepts connections at a URL.
+    /// Whether something accepts connections at a URL. If a background poll of that URL still times out, this does not wait.
     fn accepts_connections(&self, url: &Url) -> impl Future<Output = bool>;
 
     /// Returns the addresses of a host name.

@@ -48,7 +48,8 @@ impl Cluster {
     }
 
     pub(crate) async fn accepts_connections(&self, url: &Url) -> bool {
-        self.connector().network.try_port(url).await == PortState::Open
+        !self.silent.is_silent(url).await
+            && self.connector().network.try_port(url).await == PortState::Open
     }
 
     /// Resolves a host name to its IP addresses. Returns `None` if the lookup fails.

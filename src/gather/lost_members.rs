@@ -51,21 +51,25 @@ pub(crate) async fn still_running(plan: &PlanDocument, cluster: &impl Etcd) -> V
     running.into_iter().map(refusal).collect()
 }
 
-/// Returns the peer URL at which a member's etcd answers. An open port is not enough, because a proxy may hold it.
+/// Returns a peer URL at which a member's etcd answers.
 async fn answering_url<'m>(
     member: &'m LiveMember,
     plan: &PlanDocument,
     cluster: &impl Etcd,
 ) -> Option<&'m Url> {
-    let url = member.peer_urls.first()?;
-    if cluster.is_silent(member).await || !cluster.accepts_connections(url).await {
-        return None;
+    let ask = async |url| old_etcd_answers(url, plan, cluster).await.then_some(url);
+    join_all(member.peer_urls.iter().map(ask)).await.into_iter().flatten().next()
+}
+
+/// Whether an etcd of the lost cluster answers at a peer URL. An open port is not enough, because a proxy may hold it.
+async fn old_etcd_answers(url: &Url, plan: &PlanDocument, cluster: &impl Etcd) -> bool {
+    if !cluster.accepts_connections(url).await {
+        return false;
     }
 
-    let answers = match join(cluster.cluster_at_peer_url(url), cluster.rejection_at(url)).await {
+    match join(cluster.cluster_at_peer_url(url), cluster.rejection_at(url)).await {
         (Some(id), _) => !id.is_other_than(plan.base.cluster_id) && plan.new_cluster() != Some(id),
         // Peers may have their own CA.
         (None, rejection) => matches!(rejection, Some(EndpointRejection::Handshake(_))),
-    };
-    answers.then_some(url)
+    }
 }

@@ -60,9 +60,15 @@ fn a_member_that_waits_for_a_quorum_is_not_lost() {
     });
 
     let saved = "apply plan.json --yes --confirm-lost h2 --confirm-lost h3 --until 4";
-    for line in [&recover, saved] {
-        etcdplan(line, 3).mentions(&["h3 is not lost: its peer port answers"]);
-    }
+    let both_refuse = || {
+        for line in [&recover, saved] {
+            etcdplan(line, 3).mentions(&["h3 is not lost: its peer port answers"]);
+        }
+    };
+    both_refuse();
+    // Behind a firewall, its client port looks like that of a host without power.
+    run(3, "ip rule add sport 2379 blackhole");
+    both_refuse();
     run(3, "systemctl disable --now etcd");
     etcdplan(saved, 0).mentions(&["start h1: 1 voter"]);
 }
