@@ -1,8 +1,10 @@
 //! How `tests/run` chooses from `tests/jobs`.
 
 use std::collections::BTreeSet;
+use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
+use std::{env, fs};
 
 fn chosen(arguments: &str) -> Vec<String> {
     let output = Command::new("tests/choose-jobs").args(arguments.split(' ')).output().unwrap();
@@ -64,5 +66,32 @@ fn every_tier_and_every_release_has_a_job() {
     // Handovers begin with the second release.
     for release in include_str!("../released/list").lines().skip(1) {
         assert!(rows().any(|row| row.ends_with(&format!("handover {release}"))), "{release}");
+    }
+}
+
+/// Whether `tests/run` passes with this one job, in a checkout that has nothing to build.
+fn passes(job: &str) -> bool {
+    let checkout = tempfile::tempdir().unwrap();
+    let at = |path: &str| checkout.path().join(path);
+    for folder in ["tests/servers", "tools", "bin"] {
+        fs::create_dir_all(at(folder)).unwrap();
+    }
+    for program in ["tests/servers/get", "tools/toolchain", "tools/install", "bin/cargo"] {
+        symlink("/bin/true", at(program)).unwrap();
+    }
+    for script in ["tests/run", "tests/choose-jobs"] {
+        symlink(fs::canonicalize(script).unwrap(), at(script)).unwrap();
+    }
+    fs::write(at("tests/jobs"), format!("quick 1 {job}\n")).unwrap();
+
+    let path = format!("{}:{}", at("bin").display(), env::var("PATH").unwrap());
+    Command::new(at("tests/run")).env("PATH", path).output().unwrap().status.success()
+}
+
+#[test]
+fn a_failed_job_fails_the_run_even_if_the_report_is_lost() {
+    assert!(passes("true"));
+    for job in ["false | cat", "false; true", r#"rm -r "${ETCDPLAN_TEST_SKIPS%/*}"; false"#] {
+        assert!(!passes(job), "{job}");
     }
 }
