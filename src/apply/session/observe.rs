@@ -3,7 +3,7 @@
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd as _};
-use crate::base::finding::{Code, Finding};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::cluster::model::ClusterModel;
 use crate::plan::purpose::PlanPurpose;
 
@@ -42,6 +42,15 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             // The last action may have ended the quorum, without which no lock is renewed or taken. It may also have
             // given the members other URLs, which the renewal learns from an observation.
             let look = self.etcd.look().await;
+            // A broken tunnel is no sign of an outage, so the run waits only as long as its lock may last.
+            if let Err(why) = &look
+                && why.iter().any(|finding| finding.is(Code::NoSshTunnel))
+                && !self.plan.allows_outage()
+            {
+                let may_last = no_lock.severity == Severity::NotYet;
+                return Err(if may_last { why.clone() } else { no_lock.into() });
+            }
+
             let cluster = self.progress.observe(look);
             return if self.can_lock() { Err(no_lock.into()) } else { cluster };
         }
