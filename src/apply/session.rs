@@ -234,10 +234,15 @@ impl<B: Backend, O: Operator + Send> RunEnvironment for ApplySession<'_, B, O> {
             since = since.min(self.now().saturating_sub(age));
         }
 
-        let waits_for_lock = cluster
-            .as_ref()
-            .is_err_and(|why| why.iter().any(|finding| finding.is(Code::LockIsHeld)));
-        let evidence = recording.live.members.iter().filter_map(model::evidence).collect();
+        let fails_with =
+            |codes| cluster.as_ref().is_err_and(|why| why.iter().any(|it| it.is_any_of(codes)));
+        let waits_for_lock = fails_with(&[Code::LockIsHeld]);
+        // If no member answers, what the last observation said about them is out of date.
+        let evidence = if fails_with(&[Code::NoMemberResponds, Code::NoSshTunnel]) {
+            Vec::new()
+        } else {
+            recording.live.members.iter().filter_map(model::evidence).collect()
+        };
         let look = Look { since, cluster, evidence, interrupts: *self.limits.interrupts.borrow() };
 
         let failed_member = self.auxiliary.changed.failed.clone();

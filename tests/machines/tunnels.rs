@@ -105,8 +105,10 @@ fn the_leader_is_replaced_in_spite_of_a_cut() {
     run(4, "touch /go");
     let ended = first.finish();
     assert_ne!(ended.code, Some(0));
-    ended.mentions(&["ssh reaches no member"]);
+    ended.mentions(&["the lock was not renewed", "ssh reaches no member"]);
     assert!(!ended.all.contains("etcdplan recover"));
+    let last_wait = ended.all.lines().rfind(|line| line.contains("start h4: waiting"));
+    assert!(!last_wait.unwrap().contains("it has not started"), "{last_wait:?} is out of date");
     [1, 2, 3].into_iter().for_each(await_health);
 
     run(JUMP_HOST, "ip route del blackhole 10.78.0.2/32");
