@@ -74,7 +74,14 @@ const ON_A_UNIT: &[Incident] = &[
         "",
     ),
     on_h2("damaged-database", "damagedData", "systemctl stop etcd; scramble $DATA/member/snap/db 0; restart", ""),
-    on_h2("damaged-log", "damagedData", "systemctl stop etcd; printf XXXX | dd of=$(ls $DATA/member/wal/*.wal | tail -n 1) bs=1 seek=300 conv=notrunc; restart", ""),
+    // This hits a URL inside an entry. A fixed offset may hit the length of a record, and etcd then truncates the log.
+    on_h2(
+        "damaged-log",
+        "damagedData",
+        "systemctl stop etcd; wal=$(ls $DATA/member/wal/*.wal | tail -n 1); url=$(grep -abo -m 1 https $wal)
+         printf XXXX | dd of=$wal bs=1 seek=${url%%:*} conv=notrunc; restart",
+        "",
+    ),
     on_h2("deleted-data", "missingData", "systemctl stop etcd; rm -r $DATA/member; restart", ""),
     on_h2("unreadable-key", "certificates", "cp -a /etc/etcd/server.key /root; chown root: /etc/etcd/server.key; chmod 600 /etc/etcd/server.key; restart", "cp -a /root/server.key /etc/etcd"),
     on_h2(
