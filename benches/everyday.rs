@@ -27,7 +27,7 @@ use futures_util::future::join_all;
 use support::bed::{self, Bed, cluster, writers};
 use tokio::time::{Instant, sleep, timeout};
 
-use on_hosts::shell;
+use on_hosts::{print_etcd_version, shell};
 
 const BENCHES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/benches");
 
@@ -54,6 +54,7 @@ fn main() {
 }
 
 fn at_each_distance() {
+    print_etcd_version();
     for round_trip in env::var("RTT_MS").unwrap_or("0 50".to_owned()).split_whitespace() {
         println!("{round_trip} ms away: the script, etcdplan, and the ratio of their medians");
         if round_trip == "0" {

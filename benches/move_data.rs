@@ -24,7 +24,7 @@ use support::bed::{self, cluster, writers};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use bed::Bed;
-use on_hosts::{fill, peak_mib, random, set_up, shell};
+use on_hosts::{fill, peak_mib, print_etcd_version, random, set_up, shell};
 use writers::{connect, runtime};
 
 /// The settings of the new host are ready before the clock starts, and so are the connections.
@@ -53,6 +53,7 @@ fn main() {
 
 /// Runs on the hosts' network. h1 leads and takes the writes, and h3 moves from host to host.
 fn measure() {
+    print_etcd_version();
     set_up();
     fill(1, 200);
     println!("200 MiB: {}", with_etcdplan(3, 4, ""));

@@ -22,6 +22,11 @@ done
 /// The size of the values that fill the database.
 const VALUE: usize = 32 << 10;
 
+/// The hosts' etcd depends on what this checkout has fetched, and the results depend on it.
+pub(crate) fn print_etcd_version() {
+    println!("etcd {}", cluster::status(1).version);
+}
+
 /// Writes `bed.yaml`, and has h1 lead.
 pub(crate) fn set_up() {
     bed::succeed(&mut shell(SET_UP));

@@ -25,7 +25,7 @@ use support::bed::{self, cluster, writers};
 use tokio::time::{Instant, sleep, timeout};
 
 use bed::Bed;
-use on_hosts::{fill, peak_mib, set_up, shell};
+use on_hosts::{fill, peak_mib, print_etcd_version, set_up, shell};
 use writers::{connect, runtime};
 
 const RECOVER: &str = r#"exec "$ETCDPLAN" recover -f bed.yaml --lost h$1 --lost h$2 -o plan.json"#;
@@ -69,6 +69,7 @@ fn main() {
 
 /// Runs on the hosts' network.
 fn measure() {
+    print_etcd_version();
     set_up();
     // Each recovery makes a cluster with another id.
     bed::succeed(&mut shell("sed -i '/^  id:/d' bed.yaml"));
