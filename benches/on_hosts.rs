@@ -22,7 +22,7 @@ done
 /// The size of the values that fill the database.
 const VALUE: usize = 32 << 10;
 
-/// The hosts' etcd depends on what this checkout has fetched, and the results depend on it.
+/// Results differ between etcd versions, and by default the hosts run the newest 3.5 or 3.6 that is present.
 pub(crate) fn print_etcd_version() {
     println!("etcd {}", cluster::status(1).version);
 }
