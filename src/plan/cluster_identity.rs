@@ -14,12 +14,11 @@ use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::draft::PlanDraft;
 use crate::plan::request::ChangeRequest;
 use crate::plan::situation::Situation;
-use crate::topology::{MemberSpec, Topology, TopologyFile};
+use crate::topology::{MemberSpec, Topology};
 
 /// Refuses a change if the cluster is not the one that the file describes.
 pub(super) fn check_for_change(
     draft: &PlanDraft,
-    file: &TopologyFile,
     asked: &ChangeRequest,
     recorded_name: Option<&str>,
 ) -> Result<(), Finding> {
@@ -27,16 +26,16 @@ pub(super) fn check_for_change(
     if asked.bootstrap {
         has_only_entries(draft, recorded_name)?;
     }
-    if !draft.keeps_a_member(&asked.members.replace) || is_lookalike(file, &draft.base) {
+    if !draft.keeps_a_member(&asked.members.replace) || is_lookalike(&draft.topology, &draft.base) {
         draft.require_same_name(recorded_name)?;
     }
 
-    if !file.extra_policy.refuses_unproven_cluster || is_tied_to_file(draft) {
+    if is_tied_to_file(draft) {
         return Ok(());
     }
     let refusal = unrelated_cluster(draft);
     // `cluster.id` cannot prove such a cluster, so it needs another way out.
-    if is_lookalike(file, &draft.base) {
+    if is_lookalike(&draft.topology, &draft.base) {
         let help = "if it is the right one, keep one of its members, and replace that member in a second apply";
         return Err(refusal.help(help));
     }
@@ -78,7 +77,7 @@ pub(super) fn check_changes(
 }
 
 /// Warns of a change that keeps no member, unless both an id and the recorded name tie the cluster to the file. It may
-/// be on purpose, but a copied file gives the same plan. Without an id, `etcdplan/v2` has refused it.
+/// be on purpose, but a copied file gives the same plan.
 pub(super) fn warning(
     draft: &PlanDraft,
     situation: Situation<'_>,
@@ -86,14 +85,6 @@ pub(super) fn warning(
 ) -> Option<Finding> {
     if !matches!(situation, Situation::Change(_) | Situation::Continuation(_)) {
         return None;
-    }
-    if !is_tied_to_file(draft) {
-        let Finding { message, details, help, .. } = unrelated_cluster(draft);
-        return Some(Finding {
-            details,
-            help,
-            ..Code::MayBeWrongCluster.warning(message.as_str())
-        });
     }
 
     (recorded_name.is_none() && !draft.keeps_a_member(&BTreeSet::new())).then(|| {

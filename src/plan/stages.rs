@@ -87,7 +87,7 @@ impl Planner<'_> {
         let proposal = match situation {
             Situation::Change(asked) | Situation::Continuation(asked) => {
                 divergence::choose_trusted_data(draft, &evidence.data, asked.trust.as_deref())?;
-                cluster_identity::check_for_change(draft, self.file, asked, recorded_name)?;
+                cluster_identity::check_for_change(draft, asked, recorded_name)?;
                 let drifted = recorded::drifted(draft, self, scope.drift, begun)?;
                 self.propose_change(draft, asked, drifted, scope, begun)?
             }

@@ -28,10 +28,6 @@ pub struct ExtraPolicy {
     /// Whether every plan reads the hosts, and corrects their settings (`refresh`).
     #[serde(skip_serializing_if = "is_default")]
     pub refreshes: bool,
-    /// Whether a change is refused if neither `cluster.id` nor a peer URL ties the cluster to the file. It has no key:
-    /// `etcdplan/v2` turns it on. It can only refuse a plan, so no digest covers it.
-    #[serde(skip)]
-    pub refuses_unproven_cluster: bool,
     /// Whether restarts may stop all writes in a cluster with fewer than three voters (`allowOutage`).
     #[serde(skip_serializing_if = "is_default")]
     pub allows_restart_outage: bool,
@@ -69,7 +65,6 @@ pub(super) fn take(
         removes_failed_joins: on_failed_join == Some("remove"),
         syncs_settings: sync_settings == Some(true) || refreshes,
         refreshes,
-        refuses_unproven_cluster: version == ApiVersion::V2,
         allows_restart_outage: switch(file, "allowOutage", out) == Some(true),
         min_healthy_time: min_healthy_time(file, out),
         listed_listeners: listed_listeners(file),

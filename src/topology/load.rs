@@ -96,9 +96,6 @@ pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
     } else if extra_policy.syncs_settings {
         warn("`policy.syncSettings` takes effect only in plans that the command line makes");
     }
-    if extra_policy.refuses_unproven_cluster && topology.cluster.id.is_none() {
-        warn("only the command line refuses a cluster that has none of the file's peer URLs");
-    }
     if extra_policy.min_healthy_time.is_some() {
         warn("`policy.minHealthyTime` takes effect only in plans that the command line makes");
     }

@@ -97,9 +97,9 @@ fn v2_cannot_stop_comparing_settings() {
 }
 
 #[test]
-fn only_v2_refuses_a_cluster_that_nothing_ties_to_the_file() {
+fn every_version_refuses_a_cluster_that_nothing_ties_to_the_file() {
     for (version, id, expected) in [
-        ("v1", "", Some("W0544")),
+        ("v1", "", Some("E0544")),
         ("v2", "", Some("E0544")),
         // The recording has no name, so a copy of the id cannot be ruled out.
         ("v2", ", id: '000000000000001d'", Some("W0544")),

@@ -22,9 +22,8 @@ fn finding<'p>(plan: &'p PlanDocument, code: &str) -> Option<&'p Finding> {
 #[test]
 fn a_different_name_must_keep_a_member() {
     for wanted in [
-        "m4 m5 m6",
         "m4 m5 m6 --cluster-id 1d",
-        "m1@11 m2@12 m3@13",
+        "m1@11 m2@12 m3@13 --cluster-id 1d",
         "m1@11/copy m2@12/copy m3@13/copy --cluster-id 1d",
         "m1 m2 m3 --replace m1 m2 m3",
         "m4 m5 m6 --cluster-id 1d --defragment all",

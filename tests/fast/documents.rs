@@ -340,6 +340,7 @@ fn a_machine_that_was_renumbered_is_not_another_one() {
 fn a_member_at_localhost_is_corrected_first() {
     let grown = |url: &str| {
         told_of_m4(|wanted, live| {
+            wanted.cluster.id = Some(live.cluster_id);
             live.members.truncate(1);
             live.members[0].peer_urls = Urls::observed(&["http://localhost:2380"]);
             live.members[0].client_urls = Urls::observed(&["http://localhost:2379"]);
@@ -430,6 +431,7 @@ fn a_healthy_member_is_not_replaced_at_its_own_place() {
         }
         let addresses = addresses.iter().map(|(name, at)| ((*name).into(), [(*at).into()].into()));
         live.addresses = addresses.collect();
+        wanted.cluster.id = Some(live.cluster_id);
         let mut options = PlanOptions::default();
         change(&mut wanted, &mut options);
         let plan = build(&wanted, &live, &options);
@@ -480,6 +482,7 @@ fn a_healthy_member_is_not_replaced_at_its_own_place() {
 fn three_members_on_one_machine_stay_there() {
     let (mut wanted, mut live): (Topology, Observation) =
         ("m1@9:2380 m2@9:3380 m3@9:4380".parse().unwrap(), THREE.parse().unwrap());
+    wanted.cluster.id = Some(live.cluster_id);
     live.addresses = [("box".to_owned(), ["10.0.0.9".to_owned()].into())].into();
     for (member, wanted) in live.members.iter_mut().zip(&mut wanted.members) {
         let port = wanted.peer_urls.first().unwrap().port().unwrap();

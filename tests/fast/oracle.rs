@@ -61,8 +61,9 @@ impl Search {
 fn no_other_order_is_safer() {
     let mut proved = 0;
     for (live, wanted) in cases().step_by(7) {
-        let (topology, live): (Topology, Observation) =
+        let (mut topology, live): (Topology, Observation) =
             (wanted.parse().unwrap(), live.parse().unwrap());
+        topology.cluster.id = Some(live.cluster_id);
         let plan = build(&topology, &live, &PlanOptions::default());
         let voters = topology.voters().count();
         let highest = Standing { voters, healthy: voters }.can_lose();

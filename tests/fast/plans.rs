@@ -14,7 +14,7 @@ use etcdplan::internal::{
 use etcdplan::member::{ClusterId, MemberId, Name};
 use etcdplan::observation::Observation;
 use etcdplan::plan::{Plan, PlanOptions, Step, build};
-use etcdplan::topology::{DriverKind, MinCanLose, Topology};
+use etcdplan::topology::{DriverKind, MemberSpec, MinCanLose, Topology};
 use etcdplan::url::{Scheme, Url};
 use serde_json::json;
 
@@ -61,6 +61,7 @@ pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
     let mut topology: TopologyFile = words.next().unwrap().parse().unwrap();
     let mut live: Observation = live.parse().unwrap();
     live.members.iter_mut().for_each(|member| member.started_at = Some(LONG_AGO));
+    evidence.cluster_name = Some(topology.cluster.name.clone());
     let (mut request, mut destroys) = (PlanRequest::default(), false);
     for flag in words {
         let (flag, value) = flag.split_once(' ').unwrap_or((flag, ""));
@@ -139,6 +140,13 @@ pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
             }
             _ => panic!("unknown flag: {flag}"),
         }
+    }
+    // A change that keeps no peer URL needs the id.
+    let is_kept = |entry: &MemberSpec| {
+        live.members.iter().any(|member| member.peer_urls.shares_any(&entry.peer_urls))
+    };
+    if upkeep.is_none() && !destroys && !change.bootstrap && !topology.members.iter().any(is_kept) {
+        topology.cluster.id.get_or_insert(live.cluster_id);
     }
     request.task = if destroys {
         PlanTask::Destroy
@@ -274,6 +282,7 @@ fn every_small_plan_is_safe_and_is_carried_out() {
 fn is_carried_out(live: &str, wanted: &str) -> bool {
     let (mut topology, mut live): (Topology, Observation) =
         (wanted.parse().unwrap(), live.parse().unwrap());
+    topology.cluster.id = Some(live.cluster_id);
     let plan = build_simply(&topology, &live);
     topology.members.reverse();
     live.members.reverse();

@@ -36,8 +36,18 @@ impl Stage {
         let servers = Servers::start(program, 1, None, &[]);
         let stage = Self { servers, folder: TempDir::new().unwrap() };
         stage.write(members);
-        stage.run("apply -f test.yaml --yes", 0);
+        stage.replace_seed();
         stage
+    }
+
+    /// Applies the file to the seed member. That keeps no member, so it needs the cluster's id and its recorded name.
+    pub(crate) fn replace_seed(&self) {
+        let path = self.folder.path().join("test.yaml");
+        let without_id = fs::read(&path).unwrap();
+        self.servers.etcdctl(&["put", "etcdplan/last-apply", r#"{"clusterName":"test"}"#]);
+        self.write_cluster_id();
+        self.run("apply -f test.yaml --yes", 0);
+        fs::write(path, without_id).unwrap();
     }
 
     /// Writes the topology file.

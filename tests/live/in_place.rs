@@ -60,7 +60,7 @@ fn lost_quorum(program: &Program) -> Stage {
     if program.meets("the v2 API", has_v2) {
         edit(&stage, "env: {", r#"env: { ETCD_ENABLE_V2: "true", ETCD_SNAPSHOT_COUNT: "3","#);
     }
-    stage.run("apply -f test.yaml --yes", 0);
+    stage.replace_seed();
     assert!(http(&stage, 2, "POST /v3/kv/put", LAST).contains("revision"));
     let answer = http(&stage, 2, "PUT /v2/keys/last?value=kept", "");
     assert_eq!(answer.contains("kept"), has_v2(program), "{answer}");

@@ -29,7 +29,7 @@ fn with_small_quota(program: &Program, members: &str) -> Stage {
         Stage { servers: Servers::start(program, 1, None, &[]), folder: TempDir::new().unwrap() };
     stage.write(members);
     set_quota(&stage, 8 * MIB);
-    stage.run("apply -f test.yaml --yes", 0);
+    stage.replace_seed();
     stage
 }
 
