@@ -259,6 +259,30 @@ fn recorded_originals_give_the_same_plans() {
     }
 }
 
+#[test]
+fn v2_files_give_the_same_skippable_restarts_and_prepared_hosts() {
+    let release = Release("a0fd078b");
+    for (name, part) in
+        [("skipped-restarts", "/skippableRestarts"), ("prepare", "/requires/prepare")]
+    {
+        let (today, saved) =
+            (release.plan_today(&release.requests()[name]), release.saved_plan(name));
+        assert_eq!(today.pointer(part), Some(saved.pointer(part).unwrap()), "{name}");
+        assert_eq!(kinds_and_members(&today), kinds_and_members(&saved), "{name}");
+    }
+}
+
+/// `backup verify` finds the newest backup in a directory by its name, so an empty file is found, and fails.
+#[test]
+fn backups_are_found_by_their_names() {
+    for name in include_str!("../released/a0fd078b/backups.txt").lines() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join(name), "").unwrap();
+        let told = output("backup verify --format json", folder.path(), &[1]);
+        assert!(told.contains(&format!("/{name}\"")), "{told}");
+    }
+}
+
 /// The program treats such a file as absent if it cannot parse it, so nothing else would report a change of format.
 #[test]
 fn the_originals_and_the_restore_marker_on_a_host_are_read() {

@@ -93,7 +93,8 @@ fn variables_that_change_output() -> Vec<String> {
     names
 }
 
-/// Returns the variables that a hook receives. It is run for the jobs of a recovery, which have the most variables.
+/// Returns the variables that a hook receives. It is run for the jobs of a recovery, which have the most variables,
+/// and with the inputs of `prepare`.
 fn variables_given_to_programs() -> Vec<String> {
     let folder = tempfile::tempdir().unwrap();
     let mut restart = inputs("voters=(m1* m2 m3)", "m1 m2 m3 --restart m2");
@@ -105,7 +106,8 @@ fn variables_given_to_programs() -> Vec<String> {
     let recovery = include_str!("../released/2985948c/plans/recovery-backup.json");
     for start in Job::all(&PlanDocument::from_json(recovery).unwrap()) {
         let version = "3.6.0".parse().ok();
-        let call = HookCall { hook: Hook::AfterStart, version, start, prepare: None };
+        let prepare = Some(Default::default());
+        let call = HookCall { hook: Hook::AfterStart, version, start, prepare };
         let (limit, mut ignore) = (Duration::from_secs(100), |_: Text| {});
         block_on(HostOperations::run_hook(&machines, &plan, &call, limit, &mut ignore)).unwrap();
     }

@@ -202,6 +202,19 @@ mod tests {
     use crate::backend::keys::last_apply::IntentPart;
 
     #[test]
+    fn the_name_and_the_settings_in_a_released_record_are_read() {
+        for name in ["named", "skipped-restarts", "secret", "prepare"] {
+            let path = format!("tests/released/a0fd078b/keys/{name}.json");
+            let sample = std::fs::read_to_string(path).unwrap();
+            assert_eq!(json::read::<NamePart>(&sample).unwrap().name, "sandbox");
+
+            let settings = json::read::<SettingsPart>(&sample).unwrap().settings;
+            let stored: Value = serde_json::from_str(&sample).unwrap();
+            assert_eq!(serde_json::json!(settings), stored["settings"], "{name}");
+        }
+    }
+
+    #[test]
     fn the_originals_in_a_released_record_are_read() {
         let sample = |name: &str| {
             std::fs::read_to_string(format!("tests/released/43f365d7/keys/{name}.json")).unwrap()
