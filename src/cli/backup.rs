@@ -12,6 +12,7 @@ use std::time::Duration;
 use serde::Serialize;
 use tokio::time::sleep;
 
+use crate::backend::keys::last_apply;
 use crate::base::amount::{Size, now};
 use crate::base::finding::{Code, Finding};
 use crate::base::json;
@@ -24,9 +25,9 @@ use crate::cluster::observation::Observation;
 use crate::etcd::{Cluster, backup_source, with_warning};
 use crate::evidence::v2;
 use crate::gather::look::look;
-use crate::report::OUTPUT_VERSION;
+use crate::report::{OUTPUT_VERSION, code};
 
-use names_and_retention::BackupNames;
+use names_and_retention::{BackupNames, Retention};
 use verify::{VerifiedBackup, row};
 
 /// The result of saving a backup, as `--format json` prints it.
@@ -64,8 +65,12 @@ async fn save(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding>>
     let (source, endpoint) = backup_source(&live)?;
     let revision = cluster.revision(endpoint).await?;
 
-    let name = wanted.as_ref().map(|wanted| wanted.topology.cluster.name.as_str());
-    let names = BackupNames::new(name, live.cluster_id);
+    let in_file = wanted.as_ref().map(|wanted| wanted.topology.cluster.name.as_str());
+    let recorded = last_apply::settings(&cluster, &live).await.ok().and_then(|it| it.cluster_name);
+    let names = match in_file.or(recorded.as_deref()) {
+        Some(name) => BackupNames::new(name, live.cluster_id),
+        None => BackupNames::nameless(&cluster.settings().endpoints, live.cluster_id),
+    };
     let path = unused_path(&folder(args, wanted.as_ref()), |time| match args.dir {
         Some(_) => names.short(time),
         None => names.long(revision, time),
@@ -85,16 +90,22 @@ async fn save(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding>>
         Err(error) => problem.detail(format!("the file could not be deleted: {error}")),
     })?;
 
-    let mut saved = SavedBackup {
+    let mut retention = Retention::default();
+    let pruned = args.keep.map(|keep| {
+        check_name_is_proven(in_file, recorded.as_deref())?;
+        names.prune(&path, keep.into(), &mut retention)
+    });
+    console.report(retention.warning().as_slice());
+
+    let saved = SavedBackup {
         format_version: OUTPUT_VERSION,
         cluster_id: live.cluster_id,
         observed_at: live.observed_at.clone(),
         from: source.to_string(),
         file,
         asked_at_revision: revision,
-        deleted: Vec::new(),
+        deleted: retention.deleted,
     };
-    let pruned = args.keep.map(|keep| names.prune(&path, keep.into(), &mut saved.deleted));
 
     if is_brief {
         for old in &saved.deleted {
@@ -107,6 +118,21 @@ async fn save(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding>>
 
     pruned.transpose()?;
     Ok(Exit::Done)
+}
+
+/// Fails if the cluster has recorded a different name from the file's. The endpoints may lead to a clone, whose backups
+/// would then displace those of the cluster that the file means.
+fn check_name_is_proven(in_file: Option<&str>, recorded: Option<&str>) -> Result<(), Finding> {
+    let Some((in_file, recorded)) = in_file.zip(recorded).filter(|(one, other)| one != other)
+    else {
+        return Ok(());
+    };
+    let (in_file, recorded) = (code(in_file), code(recorded));
+    Err(Code::BackupUnderOtherName
+        .error(format!("`--keep` deleted nothing: the cluster is named {recorded}, not {in_file}"))
+        .detail("the new backup was saved under the name in the file")
+        .help("if this is the wrong cluster, correct the endpoints, and delete the new backup")
+        .help(format!("otherwise set `cluster.name` to {recorded}, or finish the rename")))
 }
 
 /// Writes the backup to standard output (`backup -`), for example to pipe it into an upload.

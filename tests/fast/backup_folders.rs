@@ -53,6 +53,26 @@ fn the_newest_backup_of_each_cluster_is_checked() {
 }
 
 #[test]
+fn a_backup_with_name_and_id_supersedes_those_that_lack_one() {
+    let older = [
+        "eu-2020-01-01T000000Z.db",
+        "00000000000000aa-2020-01-01T000000Z.db",
+        "etcd~0123abcd-00000000000000aa-rev9-20200101T000000Z.db",
+        "us-2020-01-01T000000Z-00000000000000bb.db",
+        "a b-2020-01-01T000000Z.db",
+    ];
+    let newest = [
+        "a_b~0123abcd-2020-01-02T000000Z-00000000000000cc.db",
+        "eu-2020-01-02T000000Z-00000000000000aa.db",
+        "eu-2020-01-01T000000Z-00000000000000dd.db",
+        "us-00000000000000bb-0bee6df1cc14a7d2.db",
+    ];
+    let told = expect(&desk(&[&older[..], &newest].concat()), "verify kept", 0);
+    let checked: Vec<_> = told.lines().filter_map(|line| line.strip_prefix("kept/")).collect();
+    assert_eq!(checked, newest);
+}
+
+#[test]
 fn missing_old_and_damaged_backups_fail() {
     let desk = desk(&[]);
     let after = |change: &str, exit: u8| {

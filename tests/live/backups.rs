@@ -104,6 +104,31 @@ fn backups_are_rotated_and_verified() {
     }
 }
 
+#[test]
+fn the_recorded_name_decides_which_backups_are_deleted() {
+    let servers = Servers::start(&Program::all()[0], 1, None, &[]);
+    let stage = Stage { servers, folder: tempfile::tempdir().unwrap() };
+    stage.write("m1");
+    let files = || {
+        let entries = fs::read_dir(stage.folder.path().join("b")).unwrap();
+        Vec::from_iter(entries.map(|it| it.unwrap().file_name().into_string().unwrap()))
+    };
+    let without_file = format!("backup --endpoints {} b --keep 1", stage.servers.client_url(1));
+    stage.run(&without_file, 0);
+    stage.run(&without_file, 0);
+    let [nameless] = files().try_into().unwrap();
+
+    stage.servers.etcdctl(&["put", "etcdplan/last-apply", r#"{"clusterName":"test"}"#]);
+    stage.run("backup -f test.yaml b", 0);
+    let told = stage.run(&without_file, 0);
+    assert!(told.contains("[W0461]") && told.contains(&nameless), "{told}");
+    assert_eq!(files().len(), 2);
+
+    stage.servers.etcdctl(&["put", "etcdplan/last-apply", r#"{"clusterName":"clone"}"#]);
+    assert!(stage.run("backup -f test.yaml b --keep 1", 1).contains("[E0462]"));
+    assert_eq!(files().len(), 3);
+}
+
 /// The last revision is a deletion that was compacted, so no key has it.
 #[tokio::test]
 async fn a_packed_backup_is_restored_with_what_it_holds() {

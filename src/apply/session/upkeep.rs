@@ -19,7 +19,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let observation = &self.progress.last_observation;
         let folder = Path::new(&plan.source.file).parent().unwrap_or(Path::new("")).join(dir);
         let cluster_name = plan.topology.cluster.name.replace('/', "_");
-        let file = folder.join(format!("{cluster_name}-{}.db", plan.plan_id));
+        let file =
+            folder.join(format!("{cluster_name}-{}-{}.db", plan.base.cluster_id, plan.plan_id));
 
         let by_majority = self.auxiliary.evidence.comparison().by_majority();
         let sources = match plan.requires().divergence.clone().or(by_majority) {

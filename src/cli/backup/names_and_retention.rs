@@ -1,124 +1,218 @@
 //! The names of a cluster's backups, and which of them `--keep` deletes.
+//!
+//! A database does not identify its cluster, so the file name is the only proof of whose backup it is. That proof needs
+//! both the name and the id: unrelated clusters share names, and clones share ids.
 
 use std::fs;
 use std::path::Path;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::text::sha256;
+use crate::base::url::Urls;
+use crate::cli::backup::parsed_name::{
+    DIGEST_MARK, NAMELESS, NamedTime, ParsedBackupName, portable,
+};
 use crate::cli::file::unreadable;
 use crate::cluster::member::ClusterId;
+use crate::report::{code, counted};
 use crate::storage::entries;
 
-/// The file name prefixes of one cluster's backups, in the short and the long form. Scripts rely on both.
+/// The parts that identify one cluster in the file names of its backups.
 pub(super) struct BackupNames {
-    short: String,
-    long: String,
+    /// The cluster's name, as far as a file name can hold it.
+    name: String,
+    /// The name, followed by a digest if it could also be that of another cluster.
+    label: String,
+    id: ClusterId,
+}
+
+/// The older backups in a directory, as paths.
+#[derive(Default)]
+pub(super) struct Retention {
+    pub deleted: Vec<String>,
+    /// The backups that may be this cluster's, but whose names do not prove it.
+    unproven: Vec<String>,
+}
+
+/// What the name of one of this cluster's backups says. It sorts by time, and within a second by revision.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct OwnBackup {
+    time: String,
+    /// Only the long form has the revision.
+    revision: Option<u64>,
 }
 
 impl BackupNames {
-    pub(super) fn new(name: Option<&str>, id: ClusterId) -> Self {
-        let short = name.map_or_else(|| id.to_string(), |name| name.replace('/', "_"));
-        let long = portable(name.unwrap_or_default());
-        Self { short: short + "-", long: format!("{long}-{id}-rev") }
+    pub(super) fn new(name: &str, id: ClusterId) -> Self {
+        let safe = portable(name);
+        let label = if safe == name { safe.clone() } else { with_digest(&safe, name) };
+        Self { name: safe, label, id }
     }
 
-    /// Returns the file name that `backup DIR` uses: `prod-2026-11-28T041500Z.db`.
+    /// For a cluster whose name is unknown. Its endpoints tell it from its clones.
+    pub(super) fn nameless(endpoints: &Urls, id: ClusterId) -> Self {
+        Self { name: NAMELESS.to_owned(), label: with_digest(NAMELESS, &endpoints.to_string()), id }
+    }
+
+    /// Returns the file name that `backup DIR` uses: `prod-2026-11-28T041500Z-cdf818194e3a8c32.db`. The id comes last,
+    /// so that these names sort by time, also among those that earlier releases wrote without an id.
     pub(super) fn short(&self, time: &str) -> String {
-        format!("{}{}.db", self.short, time.replace(':', ""))
+        format!("{}-{}-{}.db", self.label, time.replace(':', ""), self.id)
     }
 
-    /// Returns the file name with the cluster id and the revision:
-    /// `prod-cdf818194e3a8c32-rev123456-20261128T041500Z.db`.
+    /// Returns the file name with the revision: `prod-cdf818194e3a8c32-rev123456-20261128T041500Z.db`.
     pub(super) fn long(&self, revision: i64, time: &str) -> String {
-        format!("{}{revision}-{}.db", self.long, time.replace(['-', ':'], ""))
+        format!("{}-{}-rev{revision}-{}.db", self.label, self.id, time.replace(['-', ':'], ""))
     }
 
-    /// Deletes this cluster's oldest backups in the directory of `new` until `keep` are left. Only names of the same
-    /// form as `new` count. `new` itself is always kept, even if the clock is wrong.
+    /// Deletes this cluster's oldest backups in the directory of `new` until `keep` are left. `new` itself is always
+    /// kept, even if the clock is wrong.
     pub(super) fn prune(
         &self,
         new: &Path,
         keep: usize,
-        deleted: &mut Vec<String>,
+        retention: &mut Retention,
     ) -> Result<(), Finding> {
         let folder = new.with_file_name(".");
-        let files = entries(&folder).map_err(|error| unreadable(&folder, &error))?;
-        let files = files.iter().filter(|path| path.is_file() && !path.is_symlink());
-        let names = files.filter_map(|path| path.file_name()?.to_str());
+        let mut files = entries(&folder).map_err(|error| unreadable(&folder, &error))?;
+        files.retain(|path| path.is_file() && !path.is_symlink());
+        files.sort();
 
-        // A name of the other form was written by a different command line, perhaps before a recovery.
-        let is_long = |name: &str| self.taken(name).map(|taken| taken.revision.is_some());
-        let form = new.file_name().and_then(|name| is_long(name.to_str()?));
-        let names = names.filter(|name| is_long(name) == form);
+        // A name of the other form was written by a different command line, which has its own `--keep` or none.
+        let new_backup = new.file_name().and_then(|name| self.own(name.to_str()?));
+        let is_long = new_backup.is_some_and(|backup| backup.revision.is_some());
+        let mut older = Vec::new();
+        for name in files.iter().filter_map(|path| path.file_name()?.to_str()) {
+            let path = new.with_file_name(name);
+            match self.own(name) {
+                Some(own) if own.revision.is_some() == is_long && path != new => {
+                    older.push((own, path));
+                }
+                None if self.may_own(name) => retention.unproven.push(path.display().to_string()),
+                _ => {}
+            }
+        }
 
-        let mut others: Vec<_> =
-            names.filter(|name| !new.ends_with(name) && self.taken(name).is_some()).collect();
-        others.sort_by_cached_key(|name| self.taken(name));
-        others.truncate((others.len() + 1).saturating_sub(keep));
-
-        for path in others.into_iter().map(|name| new.with_file_name(name)) {
+        older.sort();
+        older.truncate((older.len() + 1).saturating_sub(keep));
+        for (_, path) in older {
             fs::remove_file(&path).map_err(|error| {
                 Code::CannotWriteFile.error(format!("cannot delete `{}`: {error}", path.display()))
             })?;
-            deleted.push(path.display().to_string());
+            retention.deleted.push(path.display().to_string());
         }
         Ok(())
     }
 
-    /// Parses the time and the revision from a file name. Returns `None` unless the whole name is that of a backup of
-    /// this cluster.
-    fn taken(&self, name: &str) -> Option<BackupTimestamp> {
-        let stem = name.strip_suffix(".db")?;
-        let (revision, time, shape) = match stem.strip_prefix(&self.long) {
+    /// Parses a file name. Returns `None` unless it has one of the two forms, with this cluster's name and id.
+    fn own(&self, file: &str) -> Option<OwnBackup> {
+        let rest = file.strip_suffix(".db")?.strip_prefix(&self.label)?.strip_prefix('-')?;
+        let (revision, time, shape) = match rest.strip_prefix(&format!("{}-rev", self.id)) {
             Some(rest) => {
                 let (revision, time) = rest.split_once('-')?;
                 (Some(revision.parse().ok()?), time, "00000000T000000Z")
             }
-            None => (None, stem.strip_prefix(&self.short)?, "0000-00-00T000000Z"),
+            None => (None, rest.strip_suffix(&format!("-{}", self.id))?, "0000-00-00T000000Z"),
         };
 
         let is_time = time.replace(|c: char| c.is_ascii_digit(), "0") == shape;
-        is_time.then(|| BackupTimestamp { time: time.replace('-', ""), revision })
+        is_time.then(|| OwnBackup { time: time.to_owned(), revision })
+    }
+
+    /// Whether `backup` wrote this file under this cluster's name, or under its id and no name.
+    fn may_own(&self, file: &str) -> bool {
+        let Some(ParsedBackupName { cluster, time: Some(NamedTime::Exact(_)) }) =
+            ParsedBackupName::parse(file)
+        else {
+            return false;
+        };
+        let is_related = if cluster.name == NAMELESS {
+            cluster.id.map_or(self.label == NAMELESS, |id| id == self.id.to_string())
+        } else {
+            cluster.name == self.name
+        };
+        is_related && Path::new(file).extension().is_some_and(|ending| ending == "db")
     }
 }
 
-/// When a backup was taken. The revision orders backups from the same second.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct BackupTimestamp {
-    time: String,
-    revision: Option<u64>,
+impl Retention {
+    /// Names the backups that `--keep` will never delete.
+    pub(super) fn warning(&self) -> Option<Finding> {
+        let count = counted(self.unproven.len(), "backup");
+        let warning = Code::BackupsNotPruned
+            .warning(format!("`--keep` left {count} without this cluster's name and id"))
+            .details(self.unproven.iter().map(code))
+            .help("check whose backups these are, then move or delete them yourself");
+        (!self.unproven.is_empty()).then_some(warning)
+    }
 }
 
-/// Converts a cluster name to a form that is valid in file names on every file system.
-pub(super) fn portable(name: &str) -> String {
-    let safe = |c: char| if c.is_ascii_alphanumeric() || "-.".contains(c) { c } else { '_' };
-    let name: String = name.chars().map(safe).take(100).collect();
-    match name.trim_start_matches(['.', '-']) {
-        "" => "etcd".to_owned(),
-        name => name.to_owned(),
-    }
+fn with_digest(name: &str, identity: &str) -> String {
+    let digest: String = sha256(identity.as_bytes()).chars().take(8).collect();
+    format!("{name}{DIGEST_MARK}{digest}")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn only_names_of_the_same_form_and_cluster_are_deleted() {
-        let clusters = [("eu", 1), ("eu", 2), ("eu-2", 3), ("us", 1)];
-        let all = clusters.map(|(name, id)| BackupNames::new(Some(name), ClusterId(id)));
-        let both_forms = |names: &BackupNames, time| [names.short(time), names.long(5, time)];
-        let (old, new) = ("2020-01-01T00:00:00Z", "2021-01-01T00:00:00Z");
+    const OLD: &str = "2020-01-01T00:00:00Z";
+    const NEW: &str = "2021-01-01T00:00:00Z";
 
+    /// Returns the deleted and the unproven files, after `--keep 1` in a directory with these files.
+    fn prune(names: &BackupNames, new: &str, files: &[String]) -> [Vec<String>; 2] {
         let folder = tempfile::tempdir().unwrap();
-        let path = |name| folder.path().join(name);
-        for name in all.iter().flat_map(|names| both_forms(names, old)) {
-            fs::write(path(name), "").unwrap();
+        for name in files {
+            fs::write(folder.path().join(name), "").unwrap();
         }
+        let mut retention = Retention::default();
+        names.prune(&folder.path().join(new), 1, &mut retention).unwrap();
+        assert_eq!(entries(folder.path()).unwrap().len(), files.len() - retention.deleted.len());
 
-        for (old, new) in both_forms(&all[0], old).into_iter().zip(both_forms(&all[0], new)) {
-            let mut deleted = Vec::new();
-            all[0].prune(&path(new), 1, &mut deleted).unwrap();
-            assert_eq!(deleted, [path(old).display().to_string()]);
+        let file_name = |path: &String| path.rsplit('/').next().unwrap().to_owned();
+        [retention.deleted, retention.unproven].map(|paths| paths.iter().map(file_name).collect())
+    }
+
+    #[test]
+    fn only_backups_with_the_same_name_id_and_form_are_deleted() {
+        let named = ["eu", "eu-2", "eu/2", "eu 2", "eu_2", "etcd", "生产", "测试"];
+        let mut all = Vec::from(named.map(|name| BackupNames::new(name, ClusterId(1))));
+        all.push(BackupNames::new("eu", ClusterId(2)));
+        for endpoint in ["http://a:2379", "http://b:2379"] {
+            all.push(BackupNames::nameless(&Urls::observed(&[endpoint.to_owned()]), ClusterId(1)));
         }
+        let both_forms = |names: &BackupNames, time| [names.short(time), names.long(5, time)];
+        let files: Vec<_> = all.iter().flat_map(|names| both_forms(names, OLD)).collect();
+
+        for names in &all {
+            for (old, new) in both_forms(names, OLD).into_iter().zip(both_forms(names, NEW)) {
+                let [deleted, _] = prune(names, &new, &files);
+                assert_eq!(deleted, [old]);
+            }
+        }
+    }
+
+    #[test]
+    fn backups_that_may_be_this_clusters_stay_and_are_named() {
+        let unproven = [
+            "0000000000000001-2020-01-01T000000Z.db",
+            "etcd-0000000000000001-rev5-20200101T000000Z.db",
+            "eu-0000000000000002-rev5-20200101T000000Z.db",
+            "eu-2020-01-01T000000Z-0000000000000002.db",
+            "eu-2020-01-01T000000Z.db",
+        ];
+        let unrelated = [
+            "0000000000000002-2020-01-01T000000Z.db",
+            "eu-2-2020-01-01T000000Z.db",
+            "eu-2020-01-01T000000Z-0000000000000001.db.gz",
+            // An apply saved these two.
+            "eu-0123456789abcdef.db",
+            "eu-0000000000000001-0123456789abcdef.db",
+        ];
+        let files: Vec<_> = unproven.iter().chain(&unrelated).map(ToString::to_string).collect();
+        let names = BackupNames::new("eu", ClusterId(1));
+        let [deleted, listed] = prune(&names, &names.short(NEW), &files);
+        assert_eq!(deleted, [""; 0]);
+        assert_eq!(listed, unproven);
     }
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::base::amount::{TimeSpan, age, date};
 use crate::base::finding::{Code, Finding};
-use crate::cli::backup::parsed_name::{NamedCluster, NamedTime, ParsedBackupName};
+use crate::cli::backup::parsed_name::{NAMELESS, NamedCluster, NamedTime, ParsedBackupName};
 use crate::cli::file::unreadable;
 use crate::report::code;
 use crate::storage::{KUBESPRAY_SNAPSHOT, entries};
@@ -53,16 +53,27 @@ pub(super) fn select(path: &Path) -> Result<Vec<BackupFile>, Finding> {
     let mut files: Vec<_> = paths.iter().map(|path| BackupFile::new(path)).collect();
     files.sort_by_key(|file| file.taken_at);
 
-    // A backup without an id belongs to the cluster that had its name last.
-    let clusters = files.iter().filter_map(|file| file.cluster.clone());
-    let ids: BTreeMap<_, _> =
-        clusters.filter_map(|cluster| Some((cluster.name, cluster.id?))).collect();
+    // A backup without an id belongs to the cluster that had its name last. One without a name belongs to the cluster
+    // that had its id last.
+    let (mut ids, mut names) = (BTreeMap::new(), BTreeMap::new());
+    for NamedCluster { name, id } in files.iter().filter_map(|file| file.cluster.clone()) {
+        let Some(id) = id else { continue };
+        if name != NAMELESS {
+            names.insert(id.clone(), name.clone());
+        }
+        ids.insert(name, id);
+    }
 
     let mut newest = BTreeMap::new();
     for mut file in files {
         let Some(cluster) = &mut file.cluster else { continue };
         if cluster.id.is_none() {
             cluster.id = ids.get(&cluster.name).cloned();
+        }
+        if cluster.name == NAMELESS
+            && let Some(name) = cluster.id.as_ref().and_then(|id| names.get(id))
+        {
+            cluster.name.clone_from(name);
         }
         newest.insert(cluster.clone(), file);
     }

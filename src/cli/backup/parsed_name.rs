@@ -3,7 +3,12 @@
 use std::path::Path;
 
 use crate::base::amount::seconds;
-use crate::cli::backup::names_and_retention::portable;
+
+/// The name of a cluster whose backup was taken without knowing its name.
+pub(super) const NAMELESS: &str = "etcd";
+
+/// Separates a cluster's name from a digest of eight digits, which tells clusters with similar names apart.
+pub(super) const DIGEST_MARK: char = '~';
 
 /// The cluster that a backup belongs to, according to its file name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,6 +40,16 @@ pub(in crate::cli) fn exact_time(backup: &Path) -> Option<i64> {
     }
 }
 
+/// Converts a cluster name to a form that is valid in file names on every file system.
+pub(super) fn portable(name: &str) -> String {
+    let safe = |c: char| if c.is_ascii_alphanumeric() || "-.".contains(c) { c } else { '_' };
+    let name: String = name.chars().map(safe).take(100).collect();
+    match name.trim_start_matches(['.', '-']) {
+        "" => NAMELESS.to_owned(),
+        name => name.to_owned(),
+    }
+}
+
 impl ParsedBackupName {
     /// Parses a file name. Returns `None` if it lacks a backup's extension, or is hidden and so is still being written.
     pub(super) fn parse(file: &str) -> Option<Self> {
@@ -59,24 +74,25 @@ impl ParsedBackupName {
         Some(Self::new(name, Some(id), Some(NamedTime::Exact(parse_time(time)?))))
     }
 
+    /// Parses `NAME-TIME-ID`. Before 0.8, such a name had no id, or the id in place of the name.
     fn short(stem: &str) -> Option<Self> {
+        let (stem, id) = split_id(stem);
         let (name, time) =
             stem.split_at_checked(stem.len().checked_sub("-0000-00-00T000000Z".len())?)?;
         let time = Some(NamedTime::Exact(parse_time(&time.replace('-', ""))?));
-        Some(if is_hex(name, 16) {
+        Some(if id.is_none() && is_hex(name, 16) {
             Self::new("", Some(name), time)
         } else {
-            Self::new(name, None, time)
+            Self::new(name, id, time)
         })
     }
 
-    /// Parses a name that `etcdplan backup` did not write. A backup taken by an apply ends in the plan's id. Other
-    /// programs put the cluster's name before or after a date.
+    /// Parses a name that `etcdplan backup` did not write. A backup taken by an apply ends in the plan's id, which
+    /// follows the cluster's id since 0.8. Other programs put the cluster's name before or after a date.
     fn other(stem: &str) -> Self {
-        if let Some((name, plan_id)) = stem.rsplit_once('-')
-            && is_hex(plan_id, 16)
-        {
-            return Self::new(name, None, None);
+        if let (cluster, Some(_plan_id)) = split_id(stem) {
+            let (name, id) = split_id(cluster);
+            return Self::new(name, id, None);
         }
 
         let mut splits = stem.char_indices().map(|(index, _)| stem.split_at(index));
@@ -89,7 +105,19 @@ impl ParsedBackupName {
     }
 
     fn new(name: &str, id: Option<&str>, time: Option<NamedTime>) -> Self {
+        let name = match name.rsplit_once(DIGEST_MARK) {
+            Some((name, digest)) if is_hex(digest, 8) => name,
+            _ => name,
+        };
         Self { cluster: NamedCluster { name: portable(name), id: id.map(str::to_owned) }, time }
+    }
+}
+
+/// Splits a trailing cluster id or plan id off `text`, if it has one.
+fn split_id(text: &str) -> (&str, Option<&str>) {
+    match text.rsplit_once('-') {
+        Some((start, id)) if is_hex(id, 16) => (start, Some(id)),
+        _ => (text, None),
     }
 }
 
