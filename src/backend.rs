@@ -139,10 +139,6 @@ pub trait Etcd: Clock + Sized {
     /// Returns the size of a member's database file now, and how much of it is in use.
     fn database_sizes(&self, member: &LiveMember) -> impl Future<Output = Option<(Size, Size)>>;
 
-    /// Watches the source member of a backup, which cannot reuse database space meanwhile, and returns a warning once
-    /// it runs low on space. Never returns otherwise.
-    fn room_runs_out(&self, live: &Observation) -> impl Future<Output = Finding>;
-
     /// Returns the revision of the member at an endpoint.
     fn revision(&self, endpoint: &Url) -> impl Future<Output = Option<u64>>;
 

@@ -79,7 +79,7 @@ pub(crate) use lock::{check_lock_age, key_unavailable};
 pub(crate) use login::is_auth_error;
 pub(crate) use network::{ByteStream, TunnelError, Tunnels, no_tunnel};
 pub(crate) use reconnect::CredentialSource;
-pub(crate) use snapshot_room::with_warning;
+pub(crate) use snapshot_room::SnapshotPurpose;
 pub(crate) use tls::PemFiles;
 
 /// A client for all members of a cluster. It does not connect until the first request.

@@ -22,7 +22,7 @@ use crate::cli::file::{self, LoadedTopology};
 use crate::cli::{Exit, block_on, until_interrupted};
 use crate::cluster::member::{ClusterId, Health};
 use crate::cluster::observation::Observation;
-use crate::etcd::{Cluster, backup_source, with_warning};
+use crate::etcd::{Cluster, backup_source};
 use crate::evidence::v2;
 use crate::gather::look::look;
 use crate::report::{OUTPUT_VERSION, code};
@@ -76,7 +76,7 @@ async fn save(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding>>
         None => names.long(revision, time),
     })
     .await;
-    let size = watching_room(cluster.backup(&live, &path), &cluster, &live, console).await?;
+    let size = Box::pin(cluster.backup(&live, &path)).await?;
 
     let is_brief = args.dir.is_some() && args.format == TextOrJson::Text;
     if is_brief && args.keep.is_none() && args.etcdutl.is_none() {
@@ -151,22 +151,9 @@ async fn stream(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding
     let cluster = args.cluster.connection.cluster(wanted.as_ref(), console).await?;
     let live = sources(&cluster, args, wanted.as_ref(), console).await?;
 
-    let streaming = cluster.stream_backup(&live, out.into());
-    let size = watching_room(streaming, &cluster, &live, console).await?;
+    let size = Box::pin(cluster.stream_backup(&live, out.into())).await?;
     console.note(format!("{} written", Size(size)));
     Ok(Exit::Done)
-}
-
-/// Awaits `backup`, and warns if the source member runs low on space meanwhile. The backup continues after the warning,
-/// because having a backup matters more than the space.
-async fn watching_room<T>(
-    backup: impl Future<Output = T>,
-    cluster: &Cluster,
-    live: &Observation,
-    console: Console,
-) -> T {
-    let warn = |warning| console.report(&[warning]);
-    Box::pin(with_warning(backup, cluster.room_runs_out(live), warn)).await
 }
 
 /// Observes the cluster, and keeps only the members that the backup may come from. Warns about data that the backup may

@@ -23,7 +23,7 @@ use crate::cluster::observation::Observation;
 use crate::diagnosis::{
     add_settings_on_hosts, client_setting_notes, large_wal, unserved_connections,
 };
-use crate::etcd::{Cluster, backup_source, with_needed_role};
+use crate::etcd::{Cluster, SnapshotPurpose, backup_source, with_needed_role};
 use crate::evidence::examination::Examination;
 use crate::evidence::hosts::unchecked;
 use crate::evidence::keyspace::Keyspace;
@@ -301,10 +301,10 @@ async fn read_keys(cluster: &Cluster, live: &Observation) -> Result<Keyspace, Te
     let reading = progress(format!("Reading a snapshot of {}", Text::from(member).as_str()), size);
     let received = tokio::select! {
         biased;
-        received = cluster.receive(endpoint, &mut copy, reading) => received,
-        warning = cluster.room_runs_out(live) => {
-            return Err(format!("the snapshot was ended early: {}", in_one_line(&warning).as_str()).into());
+        error = cluster.room_runs_out(live, member, SnapshotPurpose::Examination) => {
+            return Err(format!("the snapshot was ended early: {}", in_one_line(&error).as_str()).into());
         }
+        received = cluster.receive(endpoint, &mut copy, reading) => received,
     };
     received.map_err(|error| with_needed_role(&error.to_string()))?;
 

@@ -12,7 +12,7 @@ use tokio::fs::File;
 use tokio::io::{AsyncWriteExt as _, BufWriter};
 
 use super::login::is_auth_error;
-use super::{Cluster, error_message, with_timeout};
+use super::{Cluster, SnapshotPurpose, error_message, timeouts, with_timeout};
 use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::cluster::member::Health;
@@ -24,13 +24,20 @@ const SILENCE: Duration = Duration::from_secs(30);
 
 type Result<T, E = Box<dyn Error + Send + Sync>> = std::result::Result<T, E>;
 
+/// Why a backup is incomplete.
+enum Failure {
+    /// The backup was given up, with this error, so that the member's database does not fill up.
+    OutOfRoom(Finding),
+    Other(Box<dyn Error + Send + Sync>),
+}
+
 impl Cluster {
     /// Saves the database to a file, and returns its size in bytes. An existing file is never overwritten,
     /// and the new one appears only once it is complete and synced to disk.
     pub async fn backup(&self, live: &Observation, file: &Path) -> Result<u64, Finding> {
         let (member, endpoint) = backup_source(live)?;
-        self.save(endpoint, file).await.map_err(|error| {
-            failed(&format!("cannot back up {member} to `{}`", file.display()), &error.to_string())
+        self.save(live, member, endpoint, file).await.map_err(|failure| {
+            failure.into_finding(&format!("cannot back up {member} to `{}`", file.display()))
         })
     }
 
@@ -44,7 +51,13 @@ impl Cluster {
         }
     }
 
-    async fn save(&self, endpoint: &Url, file: &Path) -> Result<u64> {
+    async fn save(
+        &self,
+        live: &Observation,
+        member: &LiveMember,
+        endpoint: &Url,
+        file: &Path,
+    ) -> Result<u64, Failure> {
         if file.exists() {
             return Err(io::Error::from(io::ErrorKind::AlreadyExists).into());
         }
@@ -57,10 +70,10 @@ impl Cluster {
         let partial = tempfile::NamedTempFile::new_in(private.path())?;
 
         let mut received = File::from_std(partial.reopen()?);
-        let size = self.stream(endpoint, &mut received).await?;
+        let size = self.stream(live, member, endpoint, &mut received).await?;
         received.sync_all().await?;
 
-        partial.persist_noclobber(file)?;
+        partial.persist_noclobber(file).map_err(io::Error::from)?;
         // The new name must survive a power failure, too.
         fs::File::open(folder)?.sync_all()?;
         Ok(size)
@@ -91,25 +104,67 @@ impl Cluster {
         mut out: File,
     ) -> Result<u64, Finding> {
         let (member, endpoint) = backup_source(live)?;
-        self.stream(endpoint, &mut out).await.map_err(|error| {
-            failed(&format!("cannot back up {member} to standard output"), &error.to_string())
-                .detail("the output written so far is not a valid backup")
+        self.stream(live, member, endpoint, &mut out).await.map_err(|failure| {
+            let mut finding =
+                failure.into_finding(&format!("cannot back up {member} to standard output"));
+            if finding.is(Code::SnapshotMayFillDatabase) {
+                let help = "if the reader of the pipe is slow, back up to a local directory, and upload that file";
+                finding.help.insert(0, help.into());
+            }
+            finding.detail("the output written so far is not a valid backup")
         })
     }
 
     /// Writes a member's database to `out`, verifies its digest on the way, and returns its size in bytes.
-    async fn stream(&self, endpoint: &Url, out: &mut File) -> Result<u64> {
-        let mut snapshot = self.snapshot(endpoint).await?;
-        let (mut out, mut end) = (BufWriter::with_capacity(1 << 20, out), BackupTail::default());
-        while let Some(message) = self.next_part(endpoint, &mut snapshot).await? {
-            out.write_all(&end.pass(message.blob())).await?;
-        }
+    ///
+    /// Gives up if the member runs out of room meanwhile. A stalled write does not delay that, because tokio writes
+    /// files on another thread.
+    async fn stream(
+        &self,
+        live: &Observation,
+        member: &LiveMember,
+        endpoint: &Url,
+        out: &mut File,
+    ) -> Result<u64, Failure> {
+        let mut out = BufWriter::with_capacity(1 << 20, out);
+        // The watch is polled first, so that a stream that is always ready cannot starve it.
+        let end = tokio::select! {
+            biased;
+            error = self.room_runs_out(live, member, SnapshotPurpose::Backup) => Err(error),
+            end = self.copy_all_but_tail(endpoint, &mut out) => Ok(end.map_err(Failure::Other)?),
+        };
+        let end = match end {
+            Ok(end) => end,
+            Err(error) => {
+                self.flush_cancellation(endpoint).await;
+                return Err(Failure::OutOfRoom(error));
+            }
+        };
 
         let size = end.size;
         let wrong = || format!("the SHA-256 digest does not match, after {size} bytes");
-        out.write_all(&end.verified().ok_or_else(wrong)?).await?;
+        out.write_all(&end.verified().ok_or_else(|| Failure::Other(wrong().into()))?).await?;
         out.flush().await?;
         Ok(size)
+    }
+
+    async fn copy_all_but_tail(
+        &self,
+        endpoint: &Url,
+        out: &mut BufWriter<&mut File>,
+    ) -> Result<BackupTail> {
+        let (mut snapshot, mut end) = (self.snapshot(endpoint).await?, BackupTail::default());
+        while let Some(message) = self.next_part(endpoint, &mut snapshot).await? {
+            out.write_all(&end.pass(message.blob())).await?;
+        }
+        Ok(end)
+    }
+
+    /// Sends a request on the connection of a dropped snapshot, so that its cancellation reaches the member now.
+    /// Deleting the partial file, which comes next, blocks this thread for as long as the disk stalls.
+    async fn flush_cancellation(&self, endpoint: &Url) {
+        let status = async |mut client: Client| client.status().await;
+        let _ = self.ask(endpoint, timeouts::ANSWER, status).await;
     }
 
     async fn snapshot(&self, endpoint: &Url) -> Result<SnapshotStreaming> {
@@ -133,6 +188,24 @@ impl Cluster {
             );
         }
         Ok(part)
+    }
+}
+
+impl Failure {
+    /// `what` says which backup failed.
+    fn into_finding(self, what: &str) -> Finding {
+        match self {
+            Self::OutOfRoom(error) => {
+                Finding { message: format!("{what}: {}", error.message.as_str()).into(), ..error }
+            }
+            Self::Other(error) => failed(what, &error.to_string()),
+        }
+    }
+}
+
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        Self::Other(error.into())
     }
 }
 

@@ -7,46 +7,73 @@ use std::future::pending;
 use std::time::Duration;
 
 use etcd_client::Client;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use super::backup::backup_source;
 use super::{Cluster, timeouts};
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
-use crate::cluster::observation::{Disturbance, Observation};
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 
-/// The interval between polls of the database size. A snapshot that ends sooner causes no poll.
-const INTERVAL: Duration = Duration::from_millis(200);
+/// The interval between polls of the database size, which changes with each commit, usually every 100 ms. A snapshot
+/// that ends sooner causes no poll.
+const INTERVAL: Duration = Duration::from_millis(50);
+
+/// How long a member with room to spare may leave the polls unanswered.
+const SILENCE: Duration = Duration::from_secs(30);
+
+/// What a snapshot is for, which decides how much room it may assume if the member does not report its quota.
+#[derive(Clone, Copy)]
+pub(crate) enum SnapshotPurpose {
+    /// Only the file's free pages count.
+    Examination,
+    /// The file may also grow a little, or a busy cluster could never be backed up.
+    Backup,
+}
 
 impl Cluster {
-    /// Returns a warning once the snapshot's source member has used half of the space that it had left, or is nearly
-    /// full and stops answering. Never returns otherwise.
-    pub(crate) async fn room_runs_out(&self, live: &Observation) -> Finding {
-        match Box::pin(self.watch_room(live)).await {
-            Some(warning) => warning,
+    /// Returns an error once the member that sends a snapshot has used half of the space that it had left, or has stopped
+    /// reporting its size. Never returns otherwise. The caller must then end the snapshot.
+    pub(crate) async fn room_runs_out(
+        &self,
+        live: &Observation,
+        member: &LiveMember,
+        purpose: SnapshotPurpose,
+    ) -> Finding {
+        match Box::pin(self.watch_room(live, member, purpose)).await {
+            Some(error) => error,
             None => pending().await,
         }
     }
 
-    /// Polls the source member during a snapshot, and returns a warning once its database has grown past the safe
+    /// Polls the source member during a snapshot, and returns an error once its database has grown past the safe
     /// limit. Returns `None` if it cannot or need not be monitored.
-    async fn watch_room(&self, live: &Observation) -> Option<Finding> {
-        // The alarm blocks all writes that need room.
-        if live.disturbances.contains_key(&Disturbance::NoSpace) {
+    async fn watch_room(
+        &self,
+        live: &Observation,
+        member: &LiveMember,
+        purpose: SnapshotPurpose,
+    ) -> Option<Finding> {
+        let endpoint = member.endpoint.as_ref()?;
+        let (databases, file) = (self.databases(), member.db_size?);
+        let database = databases.get(member)?;
+        // A full database takes no writes that need room, with or without a snapshot.
+        let is_full = live.disturbances.contains_key(&Disturbance::NoSpace)
+            || member.quota.is_some_and(|quota| file >= quota);
+        if is_full || database.has_no_quota {
             return None;
         }
 
-        let (member, endpoint) = backup_source(live).ok()?;
-        let before = self.databases().get(member)?.in_use;
-        let file = member.db_size?;
-        let limit = most_allowed(before, file, member.quota);
+        let full = member.quota.unwrap_or(purpose.assumed_quota(file));
+        let before = database.in_use;
         // A large value needs adjacent pages, so a file with scattered free pages grows while little of it is in use.
-        let file_limit = most_allowed(file, file, member.quota);
+        let (limit, file_limit) = (halfway(before, full), halfway(file, full));
+        let patience = if member.is_nearly_full() { Duration::ZERO } else { SILENCE };
 
-        sleep(INTERVAL).await;
         // On the connection of the snapshot, each answer would wait behind megabytes of data.
         let watcher = self.with_settings(self.settings.clone()).ok()?;
+        let mut answered_at = Instant::now();
         let growth = loop {
+            sleep(INTERVAL).await;
             let status = async |mut client: Client| client.status().await;
             let status = watcher.ask(endpoint, timeouts::ANSWER, status).await.ok();
             let size = |bytes: i64| Size(bytes.cast_unsigned());
@@ -57,10 +84,12 @@ impl Cluster {
                 Some((_, now)) if now > file_limit => {
                     break format!("its file has grown from {file} to {now}");
                 }
-                None if member.is_nearly_full() => {
+                Some(_) => answered_at = Instant::now(),
+                // Without a leader nothing is written, and the watcher cannot log in.
+                None if live.leader.is_some() && answered_at.elapsed() >= patience => {
                     break format!("it had {before} in use, and no longer reports its size");
                 }
-                _ => sleep(INTERVAL).await,
+                None => {}
             }
         };
 
@@ -68,39 +97,27 @@ impl Cluster {
             Some(quota) => format!("its quota is {quota}"),
             None => "its quota is not known".to_owned(),
         };
-        let message = format!("the database of {member} may fill up during the snapshot");
-        let warning = Code::SnapshotMayFillDatabase
-            .warning(message)
+        let error = Code::SnapshotMayFillDatabase
+            .error(format!("the database of {member} may fill up during the snapshot"))
             .detail(format!("{growth}; {quota}"))
             .detail("etcd reuses no freed page while it sends a snapshot")
             .help("read the snapshot on a member's host or over a faster link, or raise the quota");
-        Some(warning)
+        Some(error)
     }
 }
 
-/// Runs `work`, and calls `report` at once if `warning` completes in the meantime.
-pub(crate) async fn with_warning<T>(
-    work: impl Future<Output = T>,
-    warning: impl Future<Output = Finding>,
-    report: impl FnOnce(Finding),
-) -> T {
-    let watching = async {
-        report(warning.await);
-        pending().await
-    };
-    tokio::select! {
-        biased;
-        done = work => done,
-        never = watching => never,
+impl SnapshotPurpose {
+    fn assumed_quota(self, file: Size) -> Size {
+        match self {
+            Self::Examination => file,
+            Self::Backup => Size(file.0 + (file.0 / 4).max(32 << 20)),
+        }
     }
 }
 
-/// Returns the size that a database's file, or the part in use, may reach during a snapshot: halfway to the quota.
-///
-/// The other half is for the writes that arrive until the snapshot ends. Without a quota, only the file's free pages
-/// are known to be available.
-fn most_allowed(Size(before): Size, file: Size, quota: Option<Size>) -> Size {
-    let Size(full) = quota.unwrap_or(file);
+/// Returns the size that a database's file, or the part in use, may reach during a snapshot: halfway to the quota. The
+/// other half is for the writes that arrive until the snapshot ends.
+const fn halfway(Size(before): Size, Size(full): Size) -> Size {
     Size(before + full.saturating_sub(before) / 2)
 }
 
@@ -110,13 +127,15 @@ mod tests {
 
     #[test]
     fn a_snapshot_may_take_half_of_the_room() {
-        let most = |in_use: u64, file: u64, quota: Option<u64>| {
-            let size = |mebibytes| Size(mebibytes << 20);
-            most_allowed(size(in_use), size(file), quota.map(size)).0 >> 20
-        };
-        assert_eq!(most(80, 87, Some(100)), 90);
-        assert_eq!(most(101, 101, Some(100)), 101);
-        assert_eq!(most(500, 1000, None), 750);
-        assert_eq!(most(1, 1, None), 1);
+        let most = |before: u64, full: u64| halfway(Size(before), Size(full)).0;
+        assert_eq!([most(80, 100), most(101, 100), most(1, 1)], [90, 101, 1]);
+    }
+
+    #[test]
+    fn without_a_known_quota_only_a_backup_may_grow_the_file() {
+        let quota =
+            |purpose: SnapshotPurpose, file: u64| purpose.assumed_quota(Size(file << 20)).0 >> 20;
+        assert_eq!(quota(SnapshotPurpose::Examination, 1000), 1000);
+        assert_eq!([1, 1000].map(|file| quota(SnapshotPurpose::Backup, file)), [33, 1250]);
     }
 }

@@ -1,9 +1,9 @@
 //! A backup is either complete or absent.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, Read as _};
+use std::io::Read as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, ConnectOptions};
 use etcdplan::etcd::Cluster;
@@ -213,8 +213,15 @@ fn a_streamed_backup_is_whole_or_fails() {
     }
 }
 
+/// Waits for a backup whose output nobody reads. Returns its error and the rest of its output.
+fn given_up(mut backup: Child) -> (String, Vec<u8>) {
+    assert_eq!(backup.wait().unwrap().code(), Some(1));
+    let output = backup.wait_with_output().unwrap();
+    (String::from_utf8(output.stderr).unwrap(), output.stdout)
+}
+
 #[tokio::test]
-async fn a_slow_backup_warns_while_its_member_still_has_room() {
+async fn a_slow_backup_gives_up_while_its_member_still_has_room() {
     let flags = ["--quota-backend-bytes", "150000000"];
     let servers = Servers::start(&Program::all()[0], 1, None, &flags);
     let mut client = Client::connect([servers.client_url(1)], None).await.unwrap();
@@ -229,22 +236,38 @@ async fn a_slow_backup_warns_while_its_member_still_has_room() {
     backup.args(["backup", "-", "--endpoints", &servers.client_url(1)]);
     let mut backup = backup.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     // Nobody reads further, so the snapshot stalls.
-    backup.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    let mut first = [0];
+    backup.stdout.as_mut().unwrap().read_exact(&mut first).unwrap();
     fill(100_000_000).await;
-    let mut told = BufReader::new(backup.stderr.take().unwrap()).lines();
-    assert!(told.any(|line| line.unwrap().contains("W0390")));
-    assert!(backup.wait_with_output().unwrap().status.success());
+    let (told, rest) = given_up(backup);
+    assert!(told.contains("[E0390]") && told.contains("a local directory"), "{told}");
+    fs::write(servers.file("partial.db"), [&first, &*rest].concat()).unwrap();
+    let mut verify = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
+    verify.args(["backup", "verify"]).arg(servers.file("partial.db"));
+    assert_eq!(verify.output().unwrap().status.code(), Some(1));
 
-    // The same database gives no warning if nothing is written while it is read.
+    // The same database is backed up if nothing is written while it is read.
     let mut backup = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
     let output =
         backup.args(["backup", "-", "--endpoints", &servers.client_url(1)]).output().unwrap();
-    assert!(output.status.success() && !String::from_utf8_lossy(&output.stderr).contains("W0390"));
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
+#[tokio::test]
+async fn a_full_database_is_backed_up() {
+    let servers =
+        Servers::start(&Program::all()[0], 1, None, &["--quota-backend-bytes", "3000000"]);
+    let mut client = Client::connect([servers.client_url(1)], None).await.unwrap();
+    while client.put("key", "x".repeat(200_000), None).await.is_ok() {}
+    assert!(servers.etcdctl(&["alarm", "list"]).contains("NOSPACE"));
+    let stage = Stage { servers, folder: tempfile::tempdir().unwrap() };
+    stage.write("m1");
+    stage.run("backup -f test.yaml b --keep 1", 0);
 }
 
 /// Large values do not fit into the gaps that small ones have left.
 #[tokio::test]
-async fn a_slow_backup_warns_if_a_file_with_free_pages_grows() {
+async fn a_slow_backup_gives_up_if_a_file_with_free_pages_grows() {
     let servers =
         Servers::start(&Program::all()[0], 1, None, &["--quota-backend-bytes", "34000000"]);
     let mut client = Client::connect([servers.client_url(1)], None).await.unwrap();
@@ -281,9 +304,8 @@ async fn a_slow_backup_warns_if_a_file_with_free_pages_grows() {
         client.put(format!("large/{key}"), "x".repeat(100_000), None).await.unwrap();
         client.hash().await.unwrap();
     }
-    let mut told = BufReader::new(backup.stderr.take().unwrap()).lines();
-    assert!(told.any(|line| line.unwrap().contains("its file has grown")));
-    assert!(backup.wait_with_output().unwrap().status.success());
+    let (told, _) = given_up(backup);
+    assert!(told.contains("its file has grown"), "{told}");
 }
 
 /// These alarms take several pages.

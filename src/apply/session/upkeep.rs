@@ -2,14 +2,12 @@
 
 use std::path::Path;
 
-use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Clock as _, Etcd as _, EtcdCall};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::cluster::action::Action;
-use crate::etcd::with_warning;
 use crate::plan::progress::stale::health::check_survived;
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
@@ -28,12 +26,14 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             None => observation.clone(),
         };
 
-        let saving = self.etcd.call(action, EtcdCall::Backup(&file), &sources);
-        let warn = |warning: Finding| {
-            let line = format!("{}: `etcdplan explain {}`", warning.message.as_str(), warning.code);
-            self.operator.show(Event::Output(&line.into()));
-        };
-        with_warning(saving, self.etcd.room_runs_out(&sources), warn).await
+        let saved = self.etcd.call(action, EtcdCall::Backup(&file), &sources).await;
+        saved.map_err(|error| {
+            // A plan that raises the quota or repairs a member begins with a backup too.
+            if error.is(Code::SnapshotMayFillDatabase) {
+                return error.help("to apply without a backup, set `policy.backup: none`");
+            }
+            error
+        })
     }
 
     pub(super) async fn compact(&mut self, action: &Action, revision: u64) -> Result<(), Finding> {

@@ -208,10 +208,6 @@ impl Etcd for Cluster {
         }
     }
 
-    async fn room_runs_out(&self, live: &Observation) -> Finding {
-        self.room_runs_out(live).await
-    }
-
     async fn cause_raft_snapshots(
         &self,
         members: &[LiveMember],

@@ -373,11 +373,6 @@ impl Etcd for Client {
         answer.await.unwrap_or_else(|Failed| Err(not_yet(TIMED_OUT)))
     }
 
-    /// A simulated backup takes no time.
-    async fn room_runs_out(&self, _: &Observation) -> Finding {
-        std::future::pending().await
-    }
-
     async fn cause_raft_snapshots(
         &self,
         _: &[LiveMember],
