@@ -42,6 +42,7 @@ pub(crate) mod listening;
 pub(crate) mod make;
 mod new_cluster;
 mod new_cluster_joins;
+mod one_way_upgrade;
 pub mod order;
 pub(crate) mod outline;
 pub(crate) mod planner;

@@ -23,8 +23,8 @@ use crate::plan::request::ChangeRequest;
 use crate::plan::situation::Situation;
 use crate::plan::{
     abandoned_change, api_servers, bootstrap, change, cluster_identity, defragment_and_compact,
-    destroy, divergence, failed_joins, hooks, install_hook, kubespray, less_tls, preflight,
-    recovery, repairs, restart_outage, upgrade, warnings,
+    destroy, divergence, failed_joins, hooks, install_hook, kubespray, less_tls, one_way_upgrade,
+    preflight, recovery, repairs, restart_outage, upgrade, warnings,
 };
 use crate::topology::Hook;
 
@@ -224,6 +224,7 @@ impl Planner<'_> {
         draft.add(draft.judge_remaining_steps(&for_rules));
 
         draft.add(upgrade::findings(draft, &recording.evidence));
+        draft.add(one_way_upgrade::refusal(draft, self.file, recording));
         draft.add(cluster_identity::ports_in_use(draft, situation, &recording.evidence.listening));
         if let Some((hosts, review)) = hosts.zip(review) {
             preflight::add_to(draft, hosts, review, on_hosts);

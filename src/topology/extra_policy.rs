@@ -36,6 +36,9 @@ pub struct ExtraPolicy {
     pub min_healthy_time: Option<TimeSpan>,
     /// The value of `backupDir`, even if `backup: none` prevents plans from using it.
     pub backup_dir: Option<String>,
+    /// Whether the file has `backup: none`. It can only lift a refusal, so no digest covers it.
+    #[serde(skip)]
+    pub declines_backup: bool,
     /// The listen URL settings that the file sets explicitly, each as a member's name and a variable such as
     /// `ETCD_LISTEN_PEER_URLS`.
     #[serde(skip)]
@@ -68,6 +71,7 @@ pub(super) fn take(
         allows_restart_outage: switch(file, "allowOutage", out) == Some(true),
         min_healthy_time: min_healthy_time(file, out),
         listed_listeners: listed_listeners(file),
+        declines_backup: file.pointer("/policy/backup").is_some_and(|word| word == "none"),
         backup_dir: backup_dir(file, out),
         reboot_program: reboot_program(file, out),
     }

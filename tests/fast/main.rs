@@ -44,6 +44,7 @@ mod layers;
 mod machines;
 mod manual;
 mod new_clusters;
+mod one_way_upgrades;
 mod oracle;
 mod outages;
 mod overload;

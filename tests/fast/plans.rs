@@ -98,6 +98,7 @@ pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
             "version" => topology.cluster.version = Some(value.parse().unwrap()),
             "runs-as" => live.version = Some(value.parse().unwrap()),
             "backup" => topology.policy.backup_dir = Some("backups".into()),
+            "no-backup" => topology.extra_policy.declines_backup = true,
             "ssh" => topology.driver.kind = DriverKind::Ssh,
             "exec" => topology.driver.kind = DriverKind::Exec,
             "https-clients" => {

@@ -193,6 +193,9 @@ fn each_upgrade_goes_back_and_then_forward() {
     let all = ["3.4.", "3.5.", "3.6.", "3.7."].map(Program::release);
     let sandbox = Sandbox::up(&all[0]);
     sandbox.etcdctl("3", 0, "put key value");
+    sandbox.choose(&all[1]);
+    assert!(sandbox.apply("", 3).contains("E0463"));
+    sandbox.edit(|file| file["policy"]["backup"] = "none".into());
     for pair in all.windows(2) {
         let [old, new] = pair else { unreachable!() };
         sandbox.choose(new);
@@ -282,6 +285,7 @@ fn authentication_is_seen_and_survives_the_way_to_3_5() {
     let [old, new] = ["3.4.", "3.5."].map(Program::release);
     let sandbox = Sandbox::up(&old);
     sandbox.choose(&new);
+    sandbox.edit(|file| file["policy"]["backupDir"] = "backups".into());
     let told = sandbox.desk.run(&format!("plan -f {FILE}"), 0);
     assert!(told.contains("W0371") && !told.contains("rolling upgrade"), "{told}");
 

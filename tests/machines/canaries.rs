@@ -44,6 +44,7 @@ pub(crate) fn good_changes_raise_no_alarm(_: &Layout) {
     let package = r#"ssh -F "$0" "$ETCDPLAN_HOST" sudo systemctl restart etcd"#;
     operator::edit(|file| {
         file["policy"].as_mapping_mut().unwrap().remove("minHealthyTime");
+        file["policy"]["backup"] = "none".into();
         file["hooks"]["install"] = vec!["sh", "-c", package, &config].into();
     });
     let roll = |flags: &str| apply(flags, 0).mentions(&["watching", "Apply complete!"]);

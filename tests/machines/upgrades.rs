@@ -23,6 +23,8 @@ pub(crate) fn run(layout: &Layout) {
     let [v5, v6, v7] = ["3.5.", "3.6.", "3.7."].map(Program::release);
 
     pin(&v5);
+    is_refused(&["E0463"]);
+    operator::edit(|file| file["policy"]["backup"] = "none".into());
     is_refused(&["is needed", "dpkg"]);
     install(&v6);
     is_refused(&[&format!("{} is installed", v6.version)]);

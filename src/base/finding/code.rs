@@ -217,6 +217,7 @@ codes! {
         "E0459" LockOrRecordUnwritable,
         "E0460" ChangedByPrepareHook,
         "E0462" BackupUnderOtherName,
+        "E0463" UpgradeNeedsBackup,
         "E0470" NoVoterForBackup,
         "E0473" BackupFailed,
         "E0474" DamagedBackup,
