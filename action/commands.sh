@@ -54,6 +54,9 @@ check_drift() {
   # Drift on a host is only in a plan that reads the hosts.
   local repair="the manual run"
   [[ " ${flags[*]} " != *" --refresh "* ]] || repair+=" and the flag --refresh"
+  run_on_files ci order
+  [ "$signals" = 0 ] || stop 130 "The job was cancelled while it was planning."
+  [ "$etcdplan_exit" = 0 ] || stop "$etcdplan_exit" "The job failed: $(last_error)"
   run_on_files plan "$by_record" "${flags[@]}" --detailed-exitcode --write "markdown=$work/plan.md" --write "json=$work/plans.json"
   [ "$signals" = 0 ] || stop 130 "The job was cancelled while it was planning."
   [ ! -e "$work/plan.md" ] || summarize "$(<"$work/plan.md")"

@@ -179,6 +179,8 @@ pub(super) enum CiCommand {
     Apply(ApplyArgs),
     /// Apply a change that was started by hand
     Manual(ApplyArgs),
+    /// Check that the clusters have an order, before the drift job plans them
+    Order(PlanArgs),
 }
 
 fn host_and_port(text: &str) -> Result<String, &'static str> {

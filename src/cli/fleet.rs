@@ -88,15 +88,28 @@ impl Fleet {
         Ok(Self { order, ..fleet })
     }
 
-    /// Fails if the only path given has clusters in several directories, and no order file says which comes first.
+    /// Reads the files like `in_order`, for an apply or a job of the pipeline. Fails if their order is undefined.
+    pub(super) fn for_rollout(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
+        let fleet = Self::in_order(paths, is_recursive)?;
+        fleet.check_order_is_known(paths)?;
+        Ok(fleet)
+    }
+
+    /// Fails if one of `paths` adds clusters from several directories, and no order file says which comes first.
     pub(super) fn check_order_is_known(&self, paths: &[PathBuf]) -> Result<(), Finding> {
-        let folders: BTreeSet<_> = self.clusters().into_iter().map(|it| it.path.parent()).collect();
-        match paths {
-            [folder] if self.order.is_none() && folders.len() > 1 => {
-                Err(RolloutOrder::is_missing(folder))
-            }
-            _ => Ok(()),
+        if self.order.is_some() {
+            return Ok(());
         }
+
+        let mut left = self.clusters();
+        for path in paths {
+            let added = left.extract_if(.., |file| file.path.starts_with(path));
+            let folders: BTreeSet<_> = added.map(|file| file.path.parent()).collect();
+            if folders.len() > 1 {
+                return Err(RolloutOrder::is_missing(path));
+            }
+        }
+        Ok(())
     }
 
     /// Returns a warning if two `changing` clusters are ordered only by their names. Clusters that share a line of an

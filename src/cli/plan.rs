@@ -113,7 +113,7 @@ pub(super) fn files_to_plan<'f>(
             return Err(Code::Usage.error(message));
         }
 
-        let changed = ChangedPaths::read(list)?;
+        let changed = ChangedPaths::read(list, fleet)?;
         // A misspelt argument must fail, or no change would ever touch its clusters.
         let untouched = files.extract_if(.., |file| !changed.touches(file) && file.path.exists());
         for invalid in untouched.filter(|file| file.contents.is_err()) {

@@ -41,6 +41,79 @@ fn planned(edit: &str, list: &str) -> Vec<PlanDocument> {
 }
 
 #[test]
+fn a_path_may_be_absolute_or_have_spaces_and_commas() {
+    let rename =
+        "for f in all/dev/eu.yaml seen/dev/eu.json; do mv $f \"${f%/*}/eu, old.${f##*.}\"; done";
+    assert_eq!(planned(rename, "all/dev/eu, old.yaml\n").len(), 1);
+    assert_eq!(planned("echo $PWD/all/dev/eu.yaml >list", "").len(), 1);
+}
+
+#[test]
+fn a_list_in_another_form_is_refused() {
+    let desk = fleet();
+    let is_refused = |command: &str| {
+        let told = run(desk.path(), command);
+        told.contains("git diff --name-only") && told.ends_with("exit code 1\n\n")
+    };
+    for list in [
+        "all/dev/eu.yaml all/prod/eu.yaml",
+        "gone.txt,./all/dev/eu.yaml",
+        "all/dev all/prod",
+        "same.yaml live.json",
+        "all/dev/eu.yaml all/prod/eu.yaml\0",
+        "gone.txt\nall/dev/eu.yaml\n\0",
+        r#"["all/dev/eu.yaml"]"#,
+        "[\n  \"README.md\"\n]",
+        "[all/dev/eu.yaml]",
+        "- all/dev/eu.yaml",
+        "M\tall/dev/eu.yaml",
+        " M README.md",
+        "?? all/dev/\0",
+        "1\t1\tall/dev/eu.yaml\0",
+        " all/dev/eu.yaml | 2 +-",
+        "diff --git a/all/dev/eu.yaml b/all/dev/eu.yaml",
+        "/another/checkout/all/dev/eu.yaml",
+        "all\\dev\\eu.yaml",
+        "all/dev/*.yaml",
+        "a\0l\0l\0/\0d\0e\0v\0",
+    ] {
+        write(&desk, "list", list);
+        assert!(
+            is_refused("etcdplan plan -f all --recursive --live seen --changed list"),
+            "{list}"
+        );
+    }
+    // This is git's output without `--relative`.
+    assert!(is_refused("cd all; echo all/dev/eu.yaml | etcdplan plan -f dev --changed -"));
+}
+
+#[test]
+fn every_job_refuses_an_undefined_order() {
+    let desk = fleet();
+    let job = serde_json::json!({
+        "script": "./forge", "token": "", "work": ".", "account": "bot", "name": "n", "files": "f",
+        "run": "1", "runUrl": "", "noun": "pull request", "sign": "#", "expectInput": "expect",
+        "reactionsChangeTime": false, "branch": "main", "base": "", "request": 1,
+        "requestCommit": "c", "isMergeQueue": true,
+    });
+    write(&desk, "job.json", job.to_string());
+    let ci = |command: &str| {
+        let line = format!("ln -sf /bin/true forge; etcdplan ci {command} --recursive <job.json");
+        run(desk.path(), &line)
+    };
+
+    for command in ["plan", "apply --yes", "manual --yes", "order"] {
+        for files in ["-f all", "-f same.yaml -f all"] {
+            let told = ci(&format!("{command} {files}"));
+            assert!(told.contains("[E0143]") && told.ends_with("exit code 1\n\n"), "{told}");
+        }
+    }
+    assert_eq!(ci("order -f all/dev -f all"), "exit code 0\n\n");
+    write(&desk, "all/etcdplan-order.txt", "dev\nprod\n");
+    assert_eq!(ci("order -f all"), "exit code 0\n\n");
+}
+
+#[test]
 fn only_touched_clusters_are_planned() {
     for (list, clusters) in [
         ("", ""),
@@ -49,7 +122,9 @@ fn only_touched_clusters_are_planned() {
         ("all/prod/shared.yaml\0", "prod-eu prod-us"),
         ("all/dev", "dev-eu"),
         ("\u{feff}./all/prod/us.yaml\r\nseen/../all/dev/eu.yaml\r\n", "dev-eu prod-us"),
-        ("odd\nall/shared.yaml\0", ""),
+        ("gone file.txt\nall/a, b.yaml\nold/all/dev/eu.yaml\nA note\n[id].tsx\n/gone/eu.yaml", ""),
+        ("odd\n\"name\"\\\0copy of all/shared.yaml\0", ""),
+        ("M\0all/dev/eu.yaml\0", "dev-eu"),
     ] {
         let plans = planned("", list);
         let names: Vec<_> = plans.iter().map(|plan| &*plan.topology.cluster.name).collect();

@@ -93,6 +93,8 @@ class Stops(Story):
     def test_a_merge_without_any_job_holds_production_until_staging_is_deleted(self) -> None:
         self.give_production_its_own_job("staging")
         (self.folder / "clusters/etcdplan-order.txt").unlink()
+        in_turn = 'files: "clusters/staging\\nclusters/prod"'
+        replace(self.workflows / "plan.yml", "files: clusters", in_turn)
         staging, production = self.two_clusters()
         append(self.shared, "# The pipeline works.\n")
         self.github.apply(self.repository.merge(self.reviewed("first"))).passes()

@@ -30,7 +30,7 @@ fn apply_all(
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
     check_can_ask(args, console)?;
-    let fleet = Fleet::in_order(&args.file, args.recursive)?;
+    let fleet = Fleet::for_rollout(&args.file, args.recursive)?;
     let mut rollout = survey(&fleet, args, console)?;
     roll_out(&mut rollout, args, recorder, console)?;
 
@@ -55,7 +55,6 @@ pub(in crate::cli) fn survey<'f>(
 ) -> Result<Rollout<'f>, Vec<Finding>> {
     fleet.name_skipped(console);
     let files = fleet.at_least_one_cluster()?;
-    fleet.check_order_is_known(&args.file)?;
     if files.len() > 1 {
         check_flags(args)?;
     }

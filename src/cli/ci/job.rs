@@ -156,10 +156,8 @@ impl CiJob {
         self.append("annotations", &format!("{level} {}", message.replace('\n', " ")));
     }
 
-    /// Adds a warning to the job if the `changing` clusters would be rolled out in name order because no order is
-    /// defined. Returns the warning's text.
-    ///
-    /// This is not an error, because workflows written for earlier releases may define no order.
+    /// Adds a warning to the job if `changing` clusters of one directory would be rolled out in name order. Returns the
+    /// warning's text.
     pub(super) fn warn_of_unknown_order(
         &self,
         fleet: &Fleet,

@@ -13,7 +13,7 @@ use crate::report::rollout::list;
 
 pub(super) fn run(args: &ApplyArgs, job: &CiJob, console: Console) -> Result<Exit, Vec<Finding>> {
     let recorder = ResultRecorder::start(ResultFormat::Text, None, console)?;
-    let fleet = Fleet::in_order(&args.file, args.recursive)?;
+    let fleet = Fleet::for_rollout(&args.file, args.recursive)?;
     let mut rollout = several::survey(&fleet, args, console)?;
     job.summarize(&several::results(rollout.stages.iter()).render(
         PlanOutputFormat::Markdown,

@@ -57,7 +57,7 @@ pub(super) fn run(args: &ApplyArgs, job: &CiJob, console: Console) -> Result<Exi
     }
 
     let recorder = ResultRecorder::start(ResultFormat::Text, None, console)?;
-    let fleet = &Fleet::in_order(&args.file, args.recursive)?;
+    let fleet = &Fleet::for_rollout(&args.file, args.recursive)?;
     fleet.name_skipped(console);
 
     let flags = (&args.requests, args.hosts, &args.connection);

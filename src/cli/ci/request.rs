@@ -47,7 +47,7 @@ pub(super) fn run(
     let number = job.request.ok_or_else(|| Code::Usage.error("the event has no pull request"))?;
 
     let fleet =
-        check_paths_exist(&args.file).and_then(|()| Fleet::in_order(&args.file, args.recursive));
+        check_paths_exist(&args.file).and_then(|()| Fleet::for_rollout(&args.file, args.recursive));
     let planned = fleet
         .as_ref()
         .map_err(|why| why.clone().into())

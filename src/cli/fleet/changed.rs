@@ -1,5 +1,7 @@
 //! `plan --changed`: which clusters a list of changed files touches.
 
+mod other_forms;
+
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
@@ -7,33 +9,48 @@ use std::path::{Path, PathBuf};
 
 use crate::base::finding::Finding;
 use crate::cli::file;
-use crate::cli::fleet::{FleetFile, resolved};
+use crate::cli::fleet::{Fleet, FleetFile, resolved};
+use crate::report::code;
+
+use other_forms::{Separator, TopologyPaths, is_utf16};
 
 /// The [`resolved`] paths of a set of changed files.
 #[derive(Default)]
 pub(in crate::cli) struct ChangedPaths(pub BTreeSet<PathBuf>);
 
 impl ChangedPaths {
-    /// Reads paths that are separated by NUL, or else by line breaks. A list in UTF-16, or with quoted names or tabs,
-    /// is an error, because a misread name would silently skip a cluster.
-    pub(in crate::cli) fn read(list: &Path) -> Result<Self, Finding> {
+    /// Reads paths that are separated by NUL, or else by line breaks. A list in any other form is an error, because a
+    /// misread name would silently skip a cluster.
+    pub(in crate::cli) fn read(list: &Path, fleet: &Fleet) -> Result<Self, Finding> {
         let bytes = file::read(list)?;
         let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-        let has_lines = !bytes.contains(&0);
-        let separators: &[u8] = if has_lines { b"\r\n" } else { b"\0" };
-        let names = bytes.split(|byte| separators.contains(byte));
-        let names = names.map(|name| if has_lines { name.trim_ascii() } else { name });
-        let names: Vec<_> = names.filter(|name| !name.is_empty()).collect();
-
         let help = "write the list with `git diff --name-only --relative --no-renames -z`";
-        if bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff") {
+        if is_utf16(bytes) {
             return Err(file::unreadable(list, &"it is in UTF-16").help(help));
         }
-        if has_lines && names.iter().any(|name| name.starts_with(b"\"") || name.contains(&b'\t')) {
-            return Err(file::unreadable(list, &"a line has quotes or a tab").help(help));
-        }
 
-        Ok(Self(names.into_iter().map(|name| resolved(OsStr::from_bytes(name).as_ref())).collect()))
+        let (separator, separators): (_, &[u8]) =
+            if bytes.contains(&0) { (Separator::Nul, b"\0") } else { (Separator::Line, b"\r\n") };
+        let known = TopologyPaths::new(fleet);
+        let mut paths = BTreeSet::new();
+        for entry in bytes.split(|byte| separators.contains(byte)) {
+            let name = if separator == Separator::Line { entry.trim_ascii() } else { entry };
+            if name.is_empty() {
+                continue;
+            }
+
+            let path = resolved(OsStr::from_bytes(name).as_ref());
+            let text = String::from_utf8_lossy(entry);
+            if !known.exists_or_is_read(&path)
+                && let Some(reason) = known.why_not_a_path(&text, separator)
+            {
+                let start: String = text.trim().chars().take(80).collect();
+                let detail = format!("the entry begins with {}", code(start));
+                return Err(file::unreadable(list, &reason).detail(detail).help(help));
+            }
+            paths.insert(path);
+        }
+        Ok(Self(paths))
     }
 
     /// Whether `file`, or a file that it extends, has changed. A listed directory counts for all files in it: that is

@@ -1,0 +1,121 @@
+//! Recognizes a `--changed` list in a form that etcdplan does not read.
+//!
+//! An entry that names no file is usually a deleted one, and may contain any character. So it is refused only if it has
+//! the marks of a known format, or hides the path of a topology file.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use crate::cli::fleet::{Fleet, FleetFile, resolved};
+
+/// How JSON, a diff and a quoted name begin.
+const STARTS: [&str; 9] = ["\"", "[\"", "['", "[]", "{\"", "diff -", "--- ", "+++ ", "@@ "];
+
+/// What separates the entries of a list.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Separator {
+    /// As from `git diff -z`, which the pipeline uses. It must accept any name that a pull request may delete.
+    Nul,
+    Line,
+}
+
+/// The topology files and the files that they extend.
+pub(super) struct TopologyPaths {
+    resolved: BTreeSet<PathBuf>,
+    /// How a list may spell them: absolute, relative to the working directory, or as in the arguments.
+    spellings: BTreeSet<String>,
+    working_directory: PathBuf,
+}
+
+/// Whether the bytes begin with UTF-16's byte order mark, or with ASCII letters in that encoding.
+pub(super) fn is_utf16(bytes: &[u8]) -> bool {
+    let alternates = |start: &[u8; 12]| start.windows(2).all(|pair| pair.contains(&0));
+    bytes.starts_with(b"\xff\xfe")
+        || bytes.starts_with(b"\xfe\xff")
+        || bytes.first_chunk().is_some_and(alternates)
+}
+
+impl TopologyPaths {
+    pub(super) fn new(fleet: &Fleet) -> Self {
+        let working_directory = resolved(".".as_ref());
+        let inputs: BTreeSet<_> = fleet.files.iter().flat_map(FleetFile::inputs).cloned().collect();
+
+        let relative = inputs.iter().filter_map(|path| path.strip_prefix(&working_directory).ok());
+        let given = fleet.files.iter().map(|file| file.path.as_path());
+        let all = inputs.iter().map(PathBuf::as_path).chain(relative).chain(given);
+        let spellings =
+            all.map(|path| path.to_string_lossy().trim_start_matches("./").to_owned()).collect();
+        Self { resolved: inputs, spellings, working_directory }
+    }
+
+    /// Whether a [`resolved`] path exists, or is a deleted file that a topology still extends.
+    pub(super) fn exists_or_is_read(&self, path: &Path) -> bool {
+        path.symlink_metadata().is_ok() || self.resolved.contains(path)
+    }
+
+    /// Returns why an entry that names no file is not just a deleted one.
+    pub(super) fn why_not_a_path(&self, entry: &str, separator: Separator) -> Option<&'static str> {
+        let has_status = has_git_status(entry);
+        let entry = entry.trim();
+        let has_markup = entry.contains(|c: char| c.is_control() || c == '"');
+        let hidden = self.count_in(&entry.replace('\\', "/"));
+        let is_line = separator == Separator::Line;
+
+        if has_status {
+            Some("an entry has a status before its path")
+        } else if entry.contains('\\') && (is_line || hidden > 0) {
+            Some("an entry has a backslash")
+        } else if self.has_other_base(Path::new(entry)) {
+            Some("an entry is not relative to the working directory")
+        } else if is_line && (has_markup || is_other_format(entry)) {
+            Some("a line is not a plain path")
+        } else if hidden > 1
+            || (hidden == 1 && (is_line || has_markup))
+            || (is_line && has_several_paths(entry))
+        {
+            Some("an entry has more than just one path")
+        } else {
+            None
+        }
+    }
+
+    /// Counts the topology files that `entry` names between delimiters.
+    fn count_in(&self, entry: &str) -> usize {
+        let is_named = |path: &&String| {
+            entry.match_indices(path.as_str()).any(|(start, _)| {
+                let (before, rest) = entry.split_at(start);
+                let before = before.trim_end_matches("./").chars().next_back();
+                let after = rest.strip_prefix(path.as_str()).and_then(|rest| rest.chars().next());
+                before.is_none_or(is_delimiter) && after.is_none_or(is_delimiter)
+            })
+        };
+        self.spellings.iter().filter(is_named).count()
+    }
+
+    /// Whether `path` names a topology file in another checkout, or relative to a directory above the working one.
+    fn has_other_base(&self, path: &Path) -> bool {
+        if path.is_absolute() {
+            return self.spellings.iter().any(|spelling| path.ends_with(spelling));
+        }
+        self.working_directory.ancestors().any(|base| self.resolved.contains(&base.join(path)))
+    }
+}
+
+/// Whether the entry begins with the two columns of `git status --porcelain`.
+fn has_git_status(entry: &str) -> bool {
+    let is_status = |byte: &u8| b" MTADRCU?!".contains(byte);
+    matches!(entry.as_bytes(), [x, y, b' ', ..] if is_status(x) && is_status(y) && [*x, *y] != *b"  ")
+}
+
+fn is_other_format(line: &str) -> bool {
+    let is_pattern = line.contains('*');
+    is_pattern || ["[", "{"].contains(&line) || STARTS.iter().any(|start| line.starts_with(start))
+}
+
+fn has_several_paths(line: &str) -> bool {
+    line.split(is_delimiter).filter(|word| Path::new(word).exists()).count() > 1
+}
+
+fn is_delimiter(c: char) -> bool {
+    c.is_whitespace() || ",;:|=\"'[]{}()".contains(c)
+}
