@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use std::{env, fs};
 
-use etcdplan::internal::{Hook, HookCall, HostOperations, Job, PlanDocument};
+use etcdplan::internal::{Hook, HookCall, HostOperations, Job, PlanDocument, PrepareInputs};
 use etcdplan::machines::Machines;
 use etcdplan::text::Text;
 use serde_json::json;
@@ -106,7 +106,7 @@ fn variables_given_to_programs() -> Vec<String> {
     let recovery = include_str!("../released/2985948c/plans/recovery-backup.json");
     for start in Job::all(&PlanDocument::from_json(recovery).unwrap()) {
         let version = "3.6.0".parse().ok();
-        let prepare = Some(Default::default());
+        let prepare = Some(PrepareInputs::default());
         let call = HookCall { hook: Hook::AfterStart, version, start, prepare };
         let (limit, mut ignore) = (Duration::from_secs(100), |_: Text| {});
         block_on(HostOperations::run_hook(&machines, &plan, &call, limit, &mut ignore)).unwrap();
