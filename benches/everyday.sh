@@ -47,7 +47,7 @@ prepare() {
   esac
   declare -p hosts unused joining value >job
   cat >bed.yaml <<END
-apiVersion: etcdplan/v1
+apiVersion: etcdplan/v2
 cluster: { name: bed }
 connect: { caFile: ca.crt, certFile: client.crt, keyFile: client.key }
 driver: { kind: ssh, ssh: { configFile: ssh/config } }

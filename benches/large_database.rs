@@ -89,7 +89,7 @@ async fn fill(servers: &Servers, mib: u64) {
 fn write_topology(servers: &Servers) {
     let (peer, client) = (servers.peer_url(1), servers.client_url(1));
     let text = format!(
-        "apiVersion: etcdplan/v1\ncluster: {{ name: t }}\ndriver: {{ kind: process }}\n\
+        "apiVersion: etcdplan/v2\ncluster: {{ name: t }}\ndriver: {{ kind: process }}\n\
          members: [{{ name: m1, peerURLs: ['{peer}'], clientURLs: ['{client}'] }}]\n"
     );
     fs::write(servers.file("t.yaml"), text).unwrap();

@@ -1,5 +1,6 @@
 //! Gathers the evidence that a plan is made from. `plan/decision.rs` then judges it, without any I/O.
 
+pub(crate) mod left_undone;
 pub(crate) mod look;
 pub(crate) mod lost_members;
 mod outage;

@@ -36,6 +36,7 @@ pub(crate) mod invalid_settings;
 pub(crate) mod job;
 mod judge_steps;
 mod kubespray;
+pub(crate) mod left_undone;
 pub(crate) mod leftovers;
 mod less_tls;
 pub(crate) mod listening;

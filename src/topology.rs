@@ -23,7 +23,7 @@ mod policy;
 mod reserved_variables;
 pub(crate) mod schema;
 mod source;
-mod uncompared_settings;
+pub(crate) mod uncompared_settings;
 mod validate;
 mod yaml_positions;
 

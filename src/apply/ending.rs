@@ -3,8 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use tokio::sync::watch;
-
 use crate::apply::crashes::{ServingProcess, check_at_end};
 use crate::apply::session::RunEnd;
 use crate::apply::session::aftermath::Aftermath;
@@ -19,12 +17,25 @@ use crate::cluster::quorum::Standing;
 use crate::etcd::LockAttempt;
 use crate::etcd::lock::key_unavailable;
 use crate::evidence::databases::{may_be_full, nearly_full};
+use crate::gather::TopologyWithHosts;
+use crate::gather::left_undone::left_undone;
 use crate::gather::look::look;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
 use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::request::PlanRequest;
 use crate::report::status;
+use crate::topology::TopologyFile;
+
+/// What `apply -f` was given.
+#[derive(Clone, Copy, Debug)]
+pub struct FileRequest<'a> {
+    /// The topology file.
+    pub file: &'a TopologyFile,
+    /// What the flags ask for.
+    pub request: &'a PlanRequest,
+}
 
 /// The result of an apply that ran its plan.
 #[derive(Debug)]
@@ -65,6 +76,8 @@ pub enum Shortfall {
     OtherVersion,
     /// A member's client URLs changed since the plan was made, and differ from the file's.
     OtherClientUrls,
+    /// The cluster does not match the file that `apply -f` was given. Applying it again continues.
+    ChangesLeft,
     /// The cluster has no leader, does not answer, or still disagrees on its members. For a plan that only runs a hook,
     /// any health problem counts.
     Unhealthy,
@@ -72,9 +85,10 @@ pub enum Shortfall {
 
 impl ApplyEnding {
     /// Concludes an apply: examines the cluster after a complete run, or deletes the uploaded backup after a failed run
-    /// that changed nothing. `verifies` is false with `--no-verify`.
+    /// that changed nothing. `asked` is `None` for a saved plan. `verifies` is false with `--no-verify`.
     pub async fn after(
         plan: &PlanDocument,
+        asked: Option<FileRequest<'_>>,
         RunEnd { result, has_acted, found, mut aftermath, mut processes }: RunEnd,
         verifies: bool,
         backend: &impl Backend,
@@ -90,9 +104,8 @@ impl ApplyEnding {
         let result = match result {
             Ok(()) if plan.purpose() == PlanPurpose::Destroy => Ok(ClusterAfterApply::default()),
             Ok(()) => {
-                let interrupts = backend.interrupts().clone();
                 let mut outcome =
-                    ClusterAfterApply::examine(plan, &**backend.etcd(), verifies, interrupts).await;
+                    Box::pin(ClusterAfterApply::examine(plan, asked, verifies, backend)).await;
                 outcome.check_alarms(plan, &found);
 
                 // Comparing the data can take minutes, so this comes after it.
@@ -122,6 +135,7 @@ impl ApplyEnding {
     /// The exit code of the command.
     pub fn exit(&self) -> Exit {
         match &self.result {
+            Ok(outcome) if outcome.shortfall == Some(Shortfall::ChangesLeft) => Exit::Partial,
             Ok(outcome) if outcome.shortfall.is_some() => Exit::Refused,
             Ok(_) => Exit::Done,
             Err(findings) if !self.has_acted => Exit::after(findings),
@@ -140,10 +154,11 @@ impl ClusterAfterApply {
     /// Observes the cluster and, if `verifies`, compares its data. Ctrl-C ends the check.
     async fn examine(
         plan: &PlanDocument,
-        cluster: &impl Etcd,
+        asked: Option<FileRequest<'_>>,
         verifies: bool,
-        mut interrupts: watch::Receiver<u32>,
+        backend: &impl Backend,
     ) -> Self {
+        let (cluster, mut interrupts) = (&**backend.etcd(), backend.interrupts().clone());
         let mut outcome = Self::default();
         let unverified = |why: &str| verifies.then(|| format!("not verified: {why}"));
         let live = match look(cluster).await {
@@ -163,8 +178,12 @@ impl ClusterAfterApply {
         }
 
         outcome.check_starts(plan, &live);
-        outcome.check_versions(plan, &live);
-        outcome.check_client_urls(plan, &live);
+        if let Some(asked) = asked.filter(|asked| asked.request.asks_for_whole_file()) {
+            outcome.check_file(plan, asked, &live, backend).await;
+        } else {
+            outcome.check_versions(plan, &live);
+            outcome.check_client_urls(plan, &live);
+        }
         outcome.check_lists(plan, &live);
         outcome.note_active_alarms(&live);
         outcome.check_free_space(plan, &live);
@@ -193,8 +212,29 @@ impl ClusterAfterApply {
     const fn is_incomplete(&self) -> bool {
         matches!(
             self.shortfall,
-            Some(Shortfall::DifferentData | Shortfall::OtherVersion | Shortfall::OtherClientUrls)
+            Some(
+                Shortfall::DifferentData
+                    | Shortfall::OtherVersion
+                    | Shortfall::OtherClientUrls
+                    | Shortfall::ChangesLeft
+            )
         )
+    }
+
+    /// Records a shortfall if the cluster does not match the whole file.
+    async fn check_file(
+        &mut self,
+        plan: &PlanDocument,
+        FileRequest { file, request }: FileRequest<'_>,
+        live: &Observation,
+        backend: &impl Backend,
+    ) {
+        let file = TopologyWithHosts { topology: file, hosts: backend.hosts() };
+        let left = left_undone(file, request, plan, live.clone(), &**backend.etcd()).await;
+        if let Some(left) = left {
+            self.findings.push(left);
+            self.shortfall.get_or_insert(Shortfall::ChangesLeft);
+        }
     }
 
     /// Lists the alarms that block writes, and warns about each.
@@ -239,8 +279,10 @@ impl ClusterAfterApply {
                 |step: &Step| matches!(step.op(), Op::Disarm { alarm } if *active == alarm.into());
             !found.contains(active) || plan.steps.iter().any(disarms)
         };
-        if self.alarms.iter().any(is_new) {
-            self.shortfall.get_or_insert(Shortfall::NewAlarm);
+        if self.alarms.iter().any(is_new)
+            && matches!(self.shortfall, None | Some(Shortfall::ChangesLeft))
+        {
+            self.shortfall = Some(Shortfall::NewAlarm);
         }
     }
 

@@ -216,7 +216,7 @@ impl Sandbox {
         Ok(format!(
             "{MARK}apiVersion: etcdplan/v2\ncluster: {{ name: {name} }}\n\
              driver: {{ kind: process, process: {{ etcd: {etcd}, root: members }} }}\n\
-             policy: {{ stepTimeout: 1m, minHealthyTime: 1s, allowEvenVoters: {is_even}, syncSettings: true }}\nmembers:\n{members}"
+             policy: {{ stepTimeout: 1m, minHealthyTime: 1s, allowEvenVoters: {is_even} }}\nmembers:\n{members}"
         ))
     }
 }

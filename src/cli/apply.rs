@@ -17,7 +17,7 @@ use crate::apply::RunOptions;
 use crate::apply::before_first_step::{
     Notices, PlanAge, check_before_first_step, client_for, prepare_recovery,
 };
-use crate::apply::ending::ApplyEnding;
+use crate::apply::ending::{ApplyEnding, FileRequest};
 use crate::apply::expected_change_id::check_is_expected;
 use crate::apply::live::Access;
 use crate::apply::session::{SessionFlags, run_session};
@@ -285,7 +285,8 @@ impl ClusterApply<'_> {
         let say = &mut |line| console.note(line);
         activity::begin("Verifying the cluster");
         let has_run_all_steps = end.result.is_ok();
-        let ending = ApplyEnding::after(plan, end, !args.no_verify, &access, say).await;
+        let asked = self.input.request().map(|request| FileRequest { file: self.wanted, request });
+        let ending = ApplyEnding::after(plan, asked, end, !args.no_verify, &access, say).await;
 
         // The journal already says that the run is complete, so add what the final checks have found.
         if ending.has_acted
@@ -305,11 +306,15 @@ impl ClusterApply<'_> {
 }
 
 impl ApplyInput {
-    fn task(&self) -> Option<&PlanTask> {
+    fn request(&self) -> Option<&PlanRequest> {
         match self {
             Self::SavedPlan(_) => None,
-            Self::File(request) => Some(&request.task),
+            Self::File(request) => Some(request),
         }
+    }
+
+    fn task(&self) -> Option<&PlanTask> {
+        self.request().map(|request| &request.task)
     }
 }
 

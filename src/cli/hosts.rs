@@ -87,7 +87,7 @@ impl HostSource<'_> {
         Ok(examined)
     }
 
-    /// Reads the hosts of a cluster that answers. With `policy.syncSettings`, that includes the settings which its
+    /// Reads the hosts of a cluster that answers. With a file, that includes the settings which its
     /// record has, and the file has dropped.
     pub(super) async fn examine_live(
         self,
@@ -95,7 +95,7 @@ impl HostSource<'_> {
         live: &Observation,
     ) -> Result<ExaminedHosts, Finding> {
         let mut recorded = None;
-        if self.wanted.is_some_and(|wanted| wanted.file.extra_policy.syncs_settings)
+        if self.wanted.is_some()
             && let Ok(SettingsRecord { given, originals, .. }) =
                 Box::pin(last_apply::settings(cluster, live)).await
         {
@@ -138,7 +138,7 @@ impl HostSource<'_> {
             };
             return Ok(ExaminedHosts {
                 evidence,
-                topology: wanted.file.for_advice(),
+                topology: wanted.file.clone(),
                 move_of_only_voter,
                 has_file: true,
                 recorded,
@@ -261,7 +261,7 @@ pub(super) fn with_file_for_advice(
     let drafted =
         file.is_none().then(|| adopted(live, &DiscoveredRoute::default(), Some(reached))).flatten();
     if let Some(wanted) = file.or(drafted.as_ref()) {
-        check(&wanted.file.for_advice());
+        check(&wanted.file);
     }
 }
 

@@ -54,6 +54,7 @@ pub(super) fn request(
         trust: requests.trust.clone(),
         downgrade: requests.downgrade,
         bootstrap: requests.bootstrap,
+        corrects_drift: flags.refresh || flags.sync_settings,
     };
 
     let task = if requests.destroy {

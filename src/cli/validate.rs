@@ -27,7 +27,6 @@ pub(super) fn run(args: &ValidateArgs, console: Console) -> Result<Exit, Vec<Fin
             Ok(TopologyContents::Cluster(wanted)) => {
                 let mut findings = wanted.warnings.clone();
                 findings.extend(problems_in(&wanted.topology));
-                findings.extend(wanted.uncompared_settings.clone());
                 ("valid", findings)
             }
             Ok(TopologyContents::Shared { warnings }) => {

@@ -9,7 +9,7 @@ use crate::cluster::member::Name;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Observation;
 use crate::cluster::survey::Survey;
-use crate::evidence::recording::Recording;
+use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::v2::{V2Keys, V2KeysReport};
 use crate::plan::diff::{self, Change, Requests};
@@ -87,7 +87,8 @@ pub(super) fn plan_change(
 ) -> PlanDocument {
     let task = PlanTask::Change(ChangeRequest { members, ..ChangeRequest::default() });
     let request = PlanRequest { task, allow_outage, ..PlanRequest::default() };
-    make_with(Planner::new(file, &live.into(), &request).without_disarm())
+    let recording = Recording { live, evidence: Evidence::default().without_record() };
+    make_with(Planner::new(file, &recording, &request).without_disarm())
 }
 
 /// Compares the topology with the live cluster, and returns a change for every member, sorted by name.

@@ -15,5 +15,5 @@ pub fn report(plan: &Plan) -> Report {
 
 /// Returns the text of a topology file for a live cluster, and any warnings. `name` is the cluster's display name.
 pub fn adopt(live: &Observation, name: Option<&str>, connect: &Connect) -> (String, Vec<Finding>) {
-    topology_file(live, None, name, connect, &DiscoveredRoute::default(), None)
+    topology_file(live, Some(&<_>::default()), name, connect, &DiscoveredRoute::default(), None)
 }

@@ -78,7 +78,7 @@ pub(crate) struct RemedyPlanInput<'a> {
     pub exists: bool,
     /// The evidence that the planner needs besides the observation, as collected from the members that answer.
     pub evidence: &'a Evidence,
-    /// The cluster's record of its settings, if it was read and `policy.syncSettings` reverts those that the file drops.
+    /// The cluster's record of its settings, if it was read. A plan reverts those that the file drops.
     pub recorded: Option<&'a SettingsBase>,
 }
 
@@ -228,8 +228,8 @@ pub fn host_findings(
     file: &TopologyFile,
     recorded: Option<&SettingsBase>,
 ) -> Vec<Finding> {
-    let (topology, evidence) = (&file.for_advice(), &Evidence::default());
-    let file = RemedyPlanInput { topology, exists: true, evidence, recorded };
+    let evidence = &Evidence::default();
+    let file = RemedyPlanInput { topology: file, exists: true, evidence, recorded };
     let HostVerdict { incidents, risks, .. } = hosts.verdict(file);
     let mut all: Vec<_> =
         incidents.into_iter().map(|incident| incident.finding).chain(risks).collect();

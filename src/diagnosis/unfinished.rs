@@ -166,7 +166,7 @@ impl UnfinishedApply {
 
     /// Returns what `status --hosts` reports about this apply and the hosts. Used by tests.
     pub fn with_host_problems(&self, hosts: &HostEvidence, file: &TopologyFile) -> Vec<Finding> {
-        let (topology, evidence) = (&file.for_advice(), &self.work.evidence);
+        let (topology, evidence) = (file, &self.work.evidence);
         let mut verdict =
             hosts.verdict(RemedyPlanInput { topology, exists: true, evidence, recorded: None });
         self.overrule(&mut verdict);

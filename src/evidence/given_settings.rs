@@ -1,4 +1,4 @@
-//! The settings that each member was last given, as the cluster records them for `policy.syncSettings`.
+//! The settings that each member was last given, as the cluster records them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

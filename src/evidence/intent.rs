@@ -64,7 +64,7 @@ pub struct Intent {
     /// The members that have converted their data for the enabled downgrade.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) converted: BTreeSet<MemberId>,
-    /// With `policy.syncSettings`: the recorded settings when the plan was made.
+    /// The recorded settings when the plan was made.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) settings: GivenSettings,
     /// The values that `settings` had before the topology file named them.

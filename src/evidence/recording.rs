@@ -115,6 +115,12 @@ pub struct Evidence {
 }
 
 impl Evidence {
+    /// Marks the cluster's record of its settings as not read, so that a plan does not take it for empty.
+    #[must_use]
+    pub fn without_record(self) -> Self {
+        Self { unread_keys: Some(UnreadKeys::NotAsked), ..self }
+    }
+
     /// Returns the settings as the cluster records them, without corrections from reading the hosts.
     pub(crate) fn recorded_settings(&self) -> SettingsBase {
         let (given, originals) = (self.settings.clone(), self.originals.clone());

@@ -170,7 +170,8 @@ impl SettingsRecord {
         }
 
         for (id, settings) in &base.left_alone {
-            for key in settings.keys() {
+            // A revert whose original is lost is still due.
+            for (key, _) in settings.iter().filter(|(_, why)| **why != WhyLeftAlone::Lost) {
                 self.given.remove(*id, key);
                 self.originals.remove(*id, key);
             }

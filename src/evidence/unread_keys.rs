@@ -10,6 +10,8 @@ const NAME_USER: &str =
     "if etcdplan should connect as another user, set ETCDPLAN_USER and ETCDPLAN_PASSWORD";
 const GRANT: &str = "let one of the user's roles read them: `etcdctl role grant-permission ROLE read etcdplan/ --prefix`";
 const ADD_ROLE: &str = "if the user has no role, add one first: `etcdctl role add ROLE`, then `etcdctl user grant-role USER ROLE`";
+const IF_DAMAGED: &str =
+    "if the key is damaged, delete it while no apply is running: `etcdctl del etcdplan/last-apply`";
 
 /// Why the keys below `etcdplan/` could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -19,6 +21,9 @@ pub(crate) enum UnreadKeys {
     Denied(Text),
     /// The read failed for a reason other than permissions, or the record is damaged. Holds the error message.
     Failed(Text),
+    /// Nobody has tried. The plan only checks a hint, or reproduces one that an early release saved.
+    #[serde(skip)]
+    NotAsked,
 }
 
 impl UnreadKeys {
@@ -36,17 +41,17 @@ impl UnreadKeys {
         )
     }
 
-    /// Refuses a plan that needs the record of the members' settings.
-    pub(crate) fn refusal(&self) -> Finding {
+    /// Refuses a plan that needs the record of the members' settings. Returns `None` if nobody has tried to read it.
+    pub(crate) fn refusal(&self) -> Option<Finding> {
         let message =
             "the settings cannot be compared, because the keys under `etcdplan/` cannot be read";
         let refusal = Code::RecordedSettingsUnreadable.refusal(message);
-        let refusal = match self {
+        Some(match self {
             Self::Denied(why) => {
                 refusal.detail(why.as_str()).help(NAME_USER).help(GRANT).help(ADD_ROLE)
             }
-            Self::Failed(why) => refusal.detail(why.as_str()),
-        };
-        refusal.help("to plan without comparing the settings: use `apiVersion: etcdplan/v1`, without `policy.syncSettings` and `policy.refresh`")
+            Self::Failed(why) => refusal.detail(why.as_str()).help(IF_DAMAGED),
+            Self::NotAsked => return None,
+        })
     }
 }

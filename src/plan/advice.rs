@@ -106,7 +106,8 @@ impl PlanDocument {
 
         let request =
             PlanRequest { allow_outage: self.limits.allow_outage, ..PlanRequest::default() };
-        let recording = &live.clone().into();
+        let evidence = Evidence::default().without_record();
+        let recording = &Recording { live: live.clone(), evidence };
         HintChecker { file: &file, recording, request: &request, is_refused: true }
             .check(findings, is_refusal);
     }

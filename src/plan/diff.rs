@@ -143,6 +143,20 @@ pub(crate) fn between(
     if refusals.is_empty() { Ok(changes) } else { Err(refusals) }
 }
 
+/// Returns the members that a plan leaves alone unless their settings differ. If the changes are refused, that is all.
+pub(crate) fn untouched(
+    topology: &Topology,
+    live: &Observation,
+    asked: &Requests,
+) -> BTreeSet<MemberId> {
+    let mut members: BTreeSet<_> = live.members.iter().map(|member| member.id).collect();
+    let changes = between(topology, live, asked, &BTreeSet::new());
+    for change in changes.iter().flatten().filter(|change| change.kind != ChangeKind::Keep) {
+        members.retain(|id| Some(*id) != change.member_id);
+    }
+    members
+}
+
 /// Refuses a `cluster.version` that this member cannot reach by a restart.
 fn refuse_version(
     name: &Name,

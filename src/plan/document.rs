@@ -120,7 +120,7 @@ pub(crate) struct Requirements {
     /// their hosts.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) reinstall: BTreeSet<Name>,
-    /// `policy.syncSettings`: record the settings that each member is started with, and revert those that the file no
+    /// Record the settings that each member is started with, and revert those that the file no
     /// longer sets.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) sync_settings: Option<SettingsBase>,

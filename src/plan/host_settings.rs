@@ -3,6 +3,7 @@
 //! A value in the topology file has the highest precedence, followed by the host's own settings. A new member
 //! inherits the remaining settings from a peer.
 
+pub(super) mod consent;
 mod inheritance;
 mod listeners;
 mod of_steps;

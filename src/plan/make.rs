@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use crate::cluster::member::Name;
 use crate::evidence::recording::Recording;
+use crate::plan::caveats::Caveat;
 use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::sync::{HostComparison, begun_restarts};
 use crate::plan::planner::{PlanScope, Planner};
@@ -23,7 +24,7 @@ pub(crate) enum Candidate {
     Whole,
     /// Restarts no member for drift alone.
     WithoutDrift,
-    /// Gives the file's settings only to the members that `--restart` names, if all of those are down.
+    /// Repairs the unhealthy members, and restarts no other for its settings.
     Repairs,
 }
 
@@ -98,7 +99,13 @@ fn plan_with_drift_on(mut members: BTreeSet<Name>, planner: Planner<'_>) -> Opti
 }
 
 fn plan_of_repairs(planner: Planner<'_>) -> Option<PlanDocument> {
-    let asked = planner.situation.change()?;
-    repairs::names_only_down_members(asked, planner.file, &planner.recording.live)
-        .then(|| planner.plan(PlanScope { drift: &planner.compare_hosts(), only_repairs: true }))
+    let (asked, live) = (planner.situation.change()?, &planner.recording.live);
+    let plan = || planner.plan(PlanScope { drift: &planner.compare_hosts(), only_repairs: true });
+    if repairs::names_only_down_members(asked, planner.file, live) {
+        return Some(plan());
+    }
+
+    // Unless it leaves a restart out, this is the whole plan again.
+    let plan = planner.is_repair().then(plan)?;
+    plan.has(Caveat::OnlyRepairs).then_some(plan)
 }

@@ -25,7 +25,7 @@ pub(crate) struct Planner<'a> {
 pub(super) struct PlanScope<'a> {
     /// The drift to correct.
     pub drift: &'a HostComparison,
-    /// Whether only the members that `--restart` names get the file's settings.
+    /// Whether no member is restarted for its settings alone.
     pub only_repairs: bool,
 }
 

@@ -111,7 +111,7 @@ impl PlanDocument {
 
     /// Whether a start in a recovery with the `exec` driver may reset the quota to etcd's default.
     ///
-    /// With `policy.syncSettings`, the operator's programs may give etcd only the file's settings. In an outage, no
+    /// The operator's programs may give etcd only the file's settings. In an outage, no
     /// record shows whether the file once had a quota.
     fn may_drop_quota(&self, start: &Step) -> bool {
         let is_recorded =
@@ -222,12 +222,6 @@ pub(super) fn differ_from_file(plan: &PlanDocument) -> Option<Finding> {
     let finding = Code::QuotaDiffersFromFile
         .warning("the quota differs from the file, and this plan does not change it")
         .help(format!("restart the members with the file's settings: `{flag}`"));
-    // Upkeep compares no settings, even if the file has that policy.
-    let finding = if plan.settings_base().is_some() || plan.purpose() == PlanPurpose::Upkeep {
-        finding
-    } else {
-        finding.help("to let every plan apply changed settings, add `policy: { syncSettings: true }` to the file")
-    };
 
     let is_offered = plan.steps.iter().any(|step| plan.offered_quota(step).is_some());
     let unless = "it changes only if the `reboot` program passes the file's settings on to etcd";

@@ -5,7 +5,7 @@
 //! | is in a crash loop | counts it as dead, even if it is up at the moment |
 //! | has crashed, or is down after an unfinished change | restarts it first, if its settings differ from the file |
 //! | runs with the unfinished change of a different file | restarts it before the unchanged members |
-//! | is down, and named by `--restart` | starts it, even if the others cannot get the file's settings |
+//! | is down, and is started, replaced or removed | does that, even if the others cannot get the file's settings |
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -20,11 +20,11 @@ use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::recording::Recording;
 use crate::plan::assumed_health;
 use crate::plan::change_id::file_digest;
-use crate::plan::diff::ChangeKind;
-use crate::plan::diff::pair::pair;
+use crate::plan::diff::pair::kept;
+use crate::plan::diff::{ChangeKind, untouched};
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
-use crate::plan::planner::BegunRestarts;
+use crate::plan::planner::{BegunRestarts, Planner};
 use crate::plan::progress::stale::health::matches_file;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::request::{ChangeRequest, PlanRequest};
@@ -135,6 +135,18 @@ pub(super) fn names_only_down_members(
             .iter()
             .any(|(entry, member)| entry.name == *name && member.health != Health::Healthy)
     })
+}
+
+impl Planner<'_> {
+    /// Whether the cluster has a quorum, and the plan replaces, removes or starts an unhealthy member.
+    pub(super) fn is_repair(self) -> bool {
+        let Some(asked) = self.situation.change().filter(|it| !it.reboots) else { return false };
+        let live = &self.recording.live;
+        let mut unhealthy = live.members.iter().filter(|it| it.health != Health::Healthy);
+        live.standing().has_quorum()
+            && unhealthy
+                .any(|member| !untouched(self.file, live, &asked.members).contains(&member.id))
+    }
 }
 
 /// Warns that these members keep their old settings, because the plan only repairs the members that are down.
@@ -255,12 +267,4 @@ fn has_other_settings(plan: &PlanDocument, entry: &MemberSpec, member: &LiveMemb
 
 fn facts_of<'r>(member: &LiveMember, recording: &'r Recording) -> Option<&'r HostFacts> {
     recording.evidence.hosts.as_ref()?.facts_of_member(member.id)
-}
-
-/// Pairs the entries of the file with the live members that they match. Empty if the pairing fails.
-fn kept<'a>(
-    topology: &'a Topology,
-    live: &'a Observation,
-) -> Vec<(&'a MemberSpec, &'a LiveMember)> {
-    pair(topology, live).map(|pairing| pairing.kept).unwrap_or_default()
 }

@@ -62,6 +62,8 @@ pub struct ChangeRequest {
     pub downgrade: bool,
     /// Whether `--bootstrap` was given.
     pub bootstrap: bool,
+    /// Whether a flag asks to restart the members whose settings differ from the file: `--refresh`.
+    pub corrects_drift: bool,
 }
 
 /// The maintenance that `--defragment` or `--free-space` requests.
@@ -94,7 +96,7 @@ impl DriftMode {
         !matches!(self, Self::Report)
     }
 
-    /// Whether `--sync-settings` was given. This is not `policy.syncSettings`.
+    /// Whether `--sync-settings` was given.
     pub(crate) const fn is_sync(self) -> bool {
         matches!(self, Self::Sync { .. })
     }

@@ -14,7 +14,7 @@ use crate::plan::continuation::{self, EarlierApply};
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::plan::host_settings::sync::HostComparison;
-use crate::plan::host_settings::{recorded, reverts, skippable};
+use crate::plan::host_settings::{consent, recorded, reverts, skippable};
 use crate::plan::planner::{BegunRestarts, PlanScope, Planner};
 use crate::plan::progress::interrupted_move;
 use crate::plan::purpose::PlanPurpose;
@@ -92,6 +92,7 @@ impl Planner<'_> {
                 self.propose_change(draft, asked, drifted, scope, begun)?
             }
             Situation::StartInOutage(asked) => {
+                self.keep_dropped_settings(draft);
                 let reverted = repairs::reverted(draft, self.recording, self.file);
                 stopped_members::plan(draft, &evidence.remains, &asked.members, &reverted)?
             }
@@ -141,7 +142,10 @@ impl Planner<'_> {
                 draft.add_caveat(Caveat::OnlyRepairs, warning);
             }
             drifted.clear();
+        } else if begun.is_none() && !asked.reboots {
+            consent::check(draft, self, asked, &drifted, scope.drift)?;
         }
+        self.keep_dropped_settings(draft);
 
         let has_hook = file.hooks.program(Hook::Install).is_some();
         let none = InstallRecords::default();
@@ -155,6 +159,12 @@ impl Planner<'_> {
         }
         cluster_identity::check_changes(draft, asked, recording.evidence.cluster_name.as_deref())?;
         Ok(proposal)
+    }
+
+    fn keep_dropped_settings(self, draft: &mut PlanDraft) {
+        if let Some(base) = &mut draft.requires.sync_settings {
+            consent::keep_dropped(base, self);
+        }
     }
 
     fn warn(self, draft: &mut PlanDraft) {
@@ -180,7 +190,7 @@ impl Planner<'_> {
     }
 
     fn add_notices(self, draft: &mut PlanDraft, earlier: Option<EarlierApply>) {
-        let Self { file, recording, request, situation, .. } = self;
+        let Self { recording, situation, .. } = self;
         // An unfinished apply cannot be finished before the quorum is back.
         match earlier.filter(|_| draft.purpose() != PlanPurpose::Recovery) {
             Some(EarlierApply::IsContinued(notice)) => draft.add([notice]),
@@ -194,19 +204,16 @@ impl Planner<'_> {
         draft.add(intent.and_then(|intent| abandoned_change::warning(draft, intent)));
         draft.add(repairs::crash_loop_warnings(draft, recording));
         draft.add(recorded::left_out(draft));
-        draft.add(reverts::lost_originals(draft, recording));
+        let is_repair = draft.purpose() != PlanPurpose::Change || self.is_repair();
+        draft.add(reverts::lost_originals(draft, recording, is_repair));
         draft.add(kubespray::from_record(draft, &recording.evidence));
 
         let is_change = situation.change().is_some();
         if is_change && !draft.is_refused() && !draft.is_recovery() {
             draft.add(draft.rename_warning(recording.evidence.cluster_name.as_deref()));
-            draft.add(file.uncompared_settings.clone().filter(|_| !request.drift.reads_hosts()));
         }
-        if is_change && !file.extra_policy.syncs_settings {
-            draft.add(reverts::without_policy(draft, recording));
-        }
-        // With `policy.syncSettings`, a change has already been refused for the unread keys.
-        if !(is_change && file.extra_policy.syncs_settings) {
+        // A change has already been refused for the unread keys.
+        if !is_change {
             draft.add(recording.evidence.unread_keys.as_ref().and_then(UnreadKeys::warning));
         }
         draft.add(recording.evidence.certificates.warnings(&recording.live));

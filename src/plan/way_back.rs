@@ -54,8 +54,8 @@ pub(crate) struct WayBack {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum UndoTask {
     RevertFile,
-    /// The same commit may have added the policy, without which no plan notices a deleted line.
-    RevertAllButPolicy,
+    /// The same, for a change of settings.
+    RevertSettings,
     RevertMembers,
     NameOldValues,
     SetVersion(Version),
@@ -174,7 +174,7 @@ fn edits(undo: FileUndo) -> Vec<UndoTask> {
     match (undo.settings, undo.changes_members) {
         (SettingsUndo::Nothing, false) => Vec::new(),
         (SettingsUndo::Nothing, true) => vec![UndoTask::RevertFile],
-        (SettingsUndo::Revert, _) => vec![UndoTask::RevertAllButPolicy],
+        (SettingsUndo::Revert, _) => vec![UndoTask::RevertSettings],
         (SettingsUndo::NameOldValues, true) => {
             vec![UndoTask::RevertMembers, UndoTask::NameOldValues]
         }
@@ -194,8 +194,7 @@ impl WayBack {
 impl fmt::Display for UndoTask {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::RevertFile => f.write_str("revert the file"),
-            Self::RevertAllButPolicy => f.write_str("revert the file but keep its `policy`"),
+            Self::RevertFile | Self::RevertSettings => f.write_str("revert the file"),
             Self::RevertMembers => f.write_str("undo the edit of `members`"),
             Self::NameOldValues => f.write_str(NAME_OLD_VALUES),
             Self::SetVersion(old) => write!(f, "set `cluster.version` to `{old}`"),

@@ -38,11 +38,13 @@ pub(crate) fn topology_file(
     let mut file = TopologyFileWriter { services, ..TopologyFileWriter::default() };
     let unseen = MemberSites::default();
     let hosts = reached.map_or(&unseen, |reached| reached.hosts);
-    let recorded = record.map(|record| HostEnv::recorded(record, live, hosts));
-    let recorded = recorded.and_then(|it| it.map_err(|why| file.warnings.push(why)).ok());
-    let (syncs_settings, recorded) = (recorded.is_some(), recorded.unwrap_or_default());
+    let (recorded, uncopied) = HostEnv::recorded(record.unwrap_or(&<_>::default()), live, hosts);
+    let gap = match record {
+        None => Some(settings::record_not_read()),
+        Some(_) => settings::not_copied(&uncopied),
+    };
 
-    file.head(syncs_settings);
+    file.head();
     file.cluster(live, name);
     file.connect(connect, &route.access);
     if let Some(reached) = reached {
@@ -51,15 +53,16 @@ pub(crate) fn topology_file(
         file.line("# driver: { kind: ssh }           # default: apply prints a script for each step on a machine");
     }
 
-    let refreshes =
-        syncs_settings && reached.is_some() && hosts.0.iter().all(|site| site.facts().is_ok());
-    let offered = if refreshes {
+    let has_read_all = hosts.0.iter().all(|site| site.facts().is_ok());
+    let offered = if reached.is_some() && has_read_all && record.is_some() {
         HostEnv::on_hosts(live, hosts, route, &recorded)
     } else {
         HostEnv::default()
     };
     file.shared_host(hosts, &recorded, &offered);
-    file.policy(live, syncs_settings, reached.map(|_| refreshes));
+    // In an outage, an unread host is probably lost.
+    file.policy(live, gap.is_some(), !has_read_all && live.serves());
+    file.warnings.extend(gap);
 
     if let Some(stored) = &route.stored {
         let source =
@@ -106,17 +109,10 @@ impl TopologyFileWriter {
         self.line(&format!("{indent}# {}", words.into().as_str()));
     }
 
-    /// Writes the version. A file that lacks the recorded settings must be v1, because v2 would revert them.
-    fn head(&mut self, syncs_settings: bool) {
+    fn head(&mut self) {
         self.line("# yaml-language-server: $schema=topology.v1.json");
         self.line("# For editors: etcdplan schema topology > topology.v1.json");
-        if syncs_settings {
-            return self.line("apiVersion: etcdplan/v2");
-        }
-
-        self.line("# The settings that the cluster has recorded could not be read or copied, so this file is v1.");
-        self.line("# As v2, it would revert them. Adopt the cluster again, or first add them to host.env.");
-        self.line("apiVersion: etcdplan/v1");
+        self.line("apiVersion: etcdplan/v2");
     }
 
     fn cluster(&mut self, live: &Observation, name: Option<&str>) {
@@ -176,20 +172,17 @@ impl TopologyFileWriter {
         }
     }
 
-    /// Writes the `policy` section. It repeats the defaults of v2, so that scripts have a section to edit, and the file
-    /// means the same as v1. `refreshes` is `None` unless the file has the `ssh` driver.
-    fn policy(&mut self, live: &Observation, syncs_settings: bool, refreshes: Option<bool>) {
+    /// Writes the `policy` section, unless the defaults fit.
+    fn policy(&mut self, live: &Observation, may_lack_settings: bool, has_unread_host: bool) {
         let is_even = live.standing().voters.is_multiple_of(2);
-        if syncs_settings || is_even {
+        if may_lack_settings || has_unread_host || is_even {
             self.line("policy:");
         }
-        if syncs_settings {
-            self.line("  syncSettings: true              # plans show what you change in host.env");
+        if may_lack_settings {
+            self.line("  allowReverts: false             # delete this line once host.env has all that earlier applies set");
         }
-        match refreshes.filter(|_| syncs_settings) {
-            Some(true) => self.line("  refresh: true                   # plans read the hosts, and correct what has drifted"),
-            Some(false) => self.line("  refresh: false                  # a host could not be read; delete this line once all can"),
-            None => {}
+        if has_unread_host {
+            self.line("  refresh: false                  # a host could not be read; delete this line once all can");
         }
         if is_even {
             self.line("  allowEvenVoters: true           # one voter fewer would tolerate as many failures");

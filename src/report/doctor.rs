@@ -194,7 +194,7 @@ impl DoctorReport {
     /// Checks each command in the hints by planning it.
     pub(crate) fn check_advice(&mut self, file: &TopologyFile, status: &ClusterStatus) {
         let hosts = self.hosts.as_ref().map(HostEvidence::sites);
-        let evidence = Evidence { hosts, ..status.evidence() };
+        let evidence = Evidence { hosts, ..status.evidence() }.without_record();
         let recording = &Recording { live: status.live.clone(), evidence };
         for findings in [&mut self.findings, &mut self.warnings] {
             check_advice(

@@ -1,4 +1,4 @@
-//! Shows how the settings recorded in the cluster differ from the file, for `policy.syncSettings`.
+//! Shows how the settings recorded in the cluster differ from the file.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,7 +57,7 @@ fn lacks_record(plan: &PlanDocument, step: &Step) -> bool {
     started.is_some_and(|(live, base)| !base.given.0.contains_key(&live.id))
 }
 
-/// Returns the notes for `policy.syncSettings`: which settings are recorded, reverted or left alone, and which secrets
+/// Returns the notes that say which settings are recorded, reverted or left alone, and which secrets
 /// cannot be compared.
 pub(super) fn notes(plan: &PlanDocument) -> Vec<Text> {
     if !plan.applyable {

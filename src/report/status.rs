@@ -149,8 +149,8 @@ impl ClusterStatus {
         hosts: Option<(MemberSites, &mut HostVerdict)>,
     ) {
         let (hosts, verdict) = hosts.unzip();
-        let recording =
-            &Recording { live: self.live.clone(), evidence: Evidence { hosts, ..self.evidence() } };
+        let evidence = Evidence { hosts, ..self.evidence() }.without_record();
+        let recording = &Recording { live: self.live.clone(), evidence };
         let (incidents, risks) = verdict.map(|it| (it.incidents.as_slice(), &mut it.risks)).unzip();
         for findings in [&mut self.findings, &mut self.warnings].into_iter().chain(risks) {
             check_advice(

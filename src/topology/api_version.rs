@@ -1,7 +1,6 @@
-//! The versions of the file format. `etcdplan/v2` is `etcdplan/v1` with safer defaults.
+//! The versions of the file format. They have the same fields and the same defaults.
 //!
-//! A v2 file is rewritten as the v1 file that spells out those defaults before it is read. Both therefore have the
-//! same `changeID`, and earlier releases can read the plans and records that are made from either.
+//! A loaded topology always says `etcdplan/v1`, because stored ids are computed from that text.
 
 use serde_json::{Value, json};
 
@@ -21,34 +20,28 @@ pub(super) enum ApiVersion {
     V2,
 }
 
-/// Turns the values of a v2 file into those of the equivalent v1 file, and returns the version that they had. An
-/// unknown version is left for validation to report.
-pub(super) fn spell_out_defaults(file: &mut Value) -> ApiVersion {
-    let has_ssh_driver = driver_kind(file).is_some_and(|kind| kind == "ssh");
-    let Value::Object(fields) = file else { return ApiVersion::V1 };
-    let Some(version) = fields.get_mut("apiVersion").filter(|it| it.as_str() == Some(V2)) else {
-        return ApiVersion::V1;
-    };
-    *version = V1.into();
-
-    if let Value::Object(policy) = fields.entry("policy").or_insert_with(|| json!({})) {
-        policy.entry("syncSettings").or_insert(Value::Bool(true));
-        if has_ssh_driver {
-            policy.entry("refresh").or_insert(Value::Bool(true));
+/// Returns the version that a file states, and writes that of a loaded topology in its place. An unknown version is
+/// left for validation to report.
+pub(super) fn take(file: &mut Value) -> ApiVersion {
+    match file.get_mut("apiVersion").filter(|version| *version == V2) {
+        Some(version) => {
+            *version = V1.into();
+            ApiVersion::V2
         }
+        None => ApiVersion::V1,
     }
-    ApiVersion::V2
 }
 
-/// Gives all spellings of the same defaults one form: v1, with `refresh` and `syncSettings` present only if they are on.
+/// Gives all spellings of the same defaults one form: v1, without `syncSettings`, and with `refresh` only if it is on.
 pub(super) fn normalize(file: &mut Value) {
-    spell_out_defaults(file);
-    let Some(Value::Object(policy)) = file.get_mut("policy") else { return };
-    policy.retain(|key, value| {
-        !matches!(key.as_str(), "refresh" | "syncSettings") || value.as_bool() == Some(true)
-    });
-    if policy.contains_key("refresh") {
-        policy.insert("syncSettings".to_owned(), Value::Bool(true));
+    take(file);
+    let has_ssh_driver = driver_kind(file).is_some_and(|kind| kind == "ssh");
+    let Value::Object(fields) = file else { return };
+    let Value::Object(policy) = fields.entry("policy").or_insert_with(|| json!({})) else { return };
+
+    policy.remove("syncSettings");
+    if policy.remove("refresh").map_or(has_ssh_driver, |refresh| refresh == true) {
+        policy.insert("refresh".to_owned(), Value::Bool(true));
     }
 }
 
@@ -68,13 +61,13 @@ mod tests {
     #[test]
     fn files_that_mean_the_same_have_the_same_values() {
         for (driver, v2, v1) in [
-            ("ssh", "", "refresh: true"),
+            ("ssh", "", ""),
             ("ssh", "", "refresh: true, syncSettings: true"),
-            ("ssh", "refresh: false", "syncSettings: true"),
+            ("ssh", "refresh: false", "syncSettings: true, refresh: false"),
             ("exec", "", "syncSettings: true, refresh: false"),
         ] {
             assert_eq!(normalized(V2, driver, v2), normalized(V1, driver, v1), "{driver} {v1}");
-            assert_ne!(normalized(V2, driver, v2), normalized(V1, driver, ""), "{driver} {v2}");
         }
+        assert_ne!(normalized(V2, "ssh", ""), normalized(V2, "ssh", "refresh: false"));
     }
 }

@@ -23,8 +23,10 @@ const ON_FAILED_JOIN: [&str; 2] = ["keep", "remove"];
 pub struct ExtraPolicy {
     /// Whether a learner that does not join in time is removed (`onFailedJoin: remove`).
     pub removes_failed_joins: bool,
-    /// Whether members restart when their `host.env` changes (`syncSettings`, which `refresh` implies).
-    pub syncs_settings: bool,
+    /// Whether a plan is refused if it reverts a setting that the file lacks (`allowReverts: false`). It only takes
+    /// steps away, so no digest covers it.
+    #[serde(skip)]
+    pub forbids_reverts: bool,
     /// Whether every plan reads the hosts, and corrects their settings (`refresh`).
     #[serde(skip_serializing_if = "is_default")]
     pub refreshes: bool,
@@ -56,18 +58,29 @@ pub(super) fn take(
 ) -> ExtraPolicy {
     let on_failed_join = take_word(file, "/policy", "onFailedJoin", ON_FAILED_JOIN, out);
     let sync_settings = switch(file, "syncSettings", out);
-    let refreshes = switch(file, "refresh", out) == Some(true);
-    if version == ApiVersion::V2 && sync_settings == Some(false) {
-        let help = "delete it: `etcdplan/v2` always compares the settings";
-        out.invalid_value("/policy", "syncSettings", help);
-    } else if refreshes {
-        check_refresh(file, version, sync_settings, out);
+    let refresh = switch(file, "refresh", out);
+    let has_ssh_driver = driver_kind(file).is_some_and(|kind| kind == "ssh");
+    if refresh == Some(true) && !has_ssh_driver {
+        out.report(
+            Code::InconsistentDriverConfig,
+            ["/policy/refresh"],
+            "`policy.refresh` needs the `ssh` driver",
+            "write `driver: { kind: ssh }`, or delete `refresh`: the settings are compared without it",
+        );
+    }
+    // Only a v1 file of an earlier release may say `false`.
+    if sync_settings == Some(false) && (version == ApiVersion::V2 || refresh == Some(true)) {
+        out.invalid_value(
+            "/policy",
+            "syncSettings",
+            "delete it: plans always compare the settings",
+        );
     }
 
     ExtraPolicy {
         removes_failed_joins: on_failed_join == Some("remove"),
-        syncs_settings: sync_settings == Some(true) || refreshes,
-        refreshes,
+        forbids_reverts: switch(file, "allowReverts", out) == Some(false),
+        refreshes: refresh.unwrap_or(has_ssh_driver),
         allows_restart_outage: switch(file, "allowOutage", out) == Some(true),
         min_healthy_time: min_healthy_time(file, out),
         listed_listeners: listed_listeners(file),
@@ -124,36 +137,6 @@ fn min_healthy_time(file: &mut Value, out: &mut TopologyFindings) -> Option<Time
     span
 }
 
-fn check_refresh(
-    file: &Value,
-    version: ApiVersion,
-    sync_settings: Option<bool>,
-    out: &mut TopologyFindings,
-) {
-    if driver_kind(file).is_none_or(|kind| kind != "ssh") {
-        let help = match version {
-            ApiVersion::V1 => {
-                "write `driver: { kind: ssh }`, or use `syncSettings: true` instead, which reads no host"
-            }
-            ApiVersion::V2 => {
-                "write `driver: { kind: ssh }`, or delete `refresh`: the settings are compared without it"
-            }
-        };
-        out.report(
-            Code::InconsistentDriverConfig,
-            ["/policy/refresh"],
-            "`policy.refresh` needs the `ssh` driver",
-            help,
-        );
-    } else if sync_settings == Some(false) {
-        out.invalid_value(
-            "/policy",
-            "syncSettings",
-            "delete it: `refresh: true` implies `syncSettings: true`",
-        );
-    }
-}
-
 fn reboot_program(file: &mut Value, out: &mut TopologyFindings) -> Option<Vec<String>> {
     let program = serde_json::from_value::<Vec<String>>(remove(file, "/driver/exec", "reboot")?);
     let program = program.ok().filter(|words| words.first().is_some_and(|name| !name.is_empty()));
@@ -191,9 +174,11 @@ pub(super) fn policy_schema(schema: &mut Schema) {
     let about =
         "What happens to a learner that does not join in time. Plans store it in `requires`.";
     add_property(schema, "onFailedJoin", json!({ "description": about, "enum": ON_FAILED_JOIN }));
-    let about = "Restart each member whose `host.env` has changed since it was last applied. Always on in `etcdplan/v2`. Plans store it in `requires`.";
+    let about = "Not needed: plans always compare the settings. Plans store the recorded settings in `requires`.";
     add_property(schema, "syncSettings", json!({ "description": about, "type": "boolean" }));
-    let about = "Read the hosts for every plan, and restart each member whose settings differ from the file. Needs the `ssh` driver, and implies `syncSettings`. With that driver, it is on by default in `etcdplan/v2`.";
+    let about = "Whether a plan may revert a setting that an earlier apply wrote and this file lacks; default: `true`. `adopt` writes `false` if it cannot copy every such setting. Not in plans.";
+    add_property(schema, "allowReverts", json!({ "description": about, "type": "boolean" }));
+    let about = "Read the hosts for every plan, and restart each member whose settings differ from the file. Needs the `ssh` driver, and is its default.";
     add_property(schema, "refresh", json!({ "description": about, "type": "boolean" }));
     let about = "Allow restarts that stop all writes, if both the cluster and the file have fewer than three voters. A plan that needs it stores it in `requires`.";
     add_property(schema, "allowOutage", json!({ "description": about, "type": "boolean" }));

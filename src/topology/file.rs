@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::finding::Finding;
 use crate::base::json;
 use crate::base::text::sha256;
+use crate::topology::uncompared_settings::{UncomparedSettings, UncomparedWith};
 use crate::topology::{ExtraPolicy, Hooks, SshAccess, Topology};
 
 /// Everything that a valid topology file says. It extends the released `Topology`, which cannot get new fields.
@@ -26,9 +27,8 @@ pub struct TopologyFile {
     /// Warnings about the file, and violations of its voter policy. Those violations block a change, but not a command
     /// that only reads or recovers.
     pub warnings: Vec<Finding>,
-    /// The warning that the file has settings which its plans do not compare. It is not among `warnings`, because only
-    /// `validate` and a change that reads no host show it.
-    pub uncompared_settings: Option<Finding>,
+    /// What this file did not compare before 0.8, if it is `etcdplan/v1`.
+    pub uncompared_settings: Option<UncomparedSettings>,
 }
 
 /// The topology file from which a plan was made.
@@ -41,19 +41,16 @@ pub struct Source {
 }
 
 impl TopologyFile {
-    /// Returns the file from which a diagnosis plans its commands. `policy.syncSettings` is off, because a diagnosis
-    /// does not have the cluster's record of its settings.
-    pub(crate) fn for_advice(&self) -> Self {
-        let mut file = self.clone();
-        file.extra_policy.syncs_settings = false;
-        file
+    /// Whether this is a v1 file that compared no settings before 0.8.
+    pub(crate) fn has_never_compared(&self) -> bool {
+        self.uncompared_settings.as_ref().is_some_and(|it| it.with == UncomparedWith::Anything)
     }
 
-    /// Returns a digest of the hooks, `onFailedJoin`, `syncSettings` and ssh access, or `None` if all have their
-    /// defaults.
+    /// Returns a digest of the hooks, `onFailedJoin` and ssh access, and of whether the file has ever compared its
+    /// settings. Stored ids depend on it. Returns `None` for a v1 file with none of these.
     pub(crate) fn extras_digest(&self) -> Option<String> {
-        let policy = &self.extra_policy;
-        let extras = (self.hooks.clone(), policy.removes_failed_joins, policy.syncs_settings);
+        let removes_failed_joins = self.extra_policy.removes_failed_joins;
+        let extras = (self.hooks.clone(), removes_failed_joins, !self.has_never_compared());
         if self.access.is_needed() {
             return Some(sha256(json::write(&(extras, &self.access)).as_bytes()));
         }

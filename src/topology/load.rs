@@ -12,10 +12,9 @@ use crate::topology::findings::TopologyFindings;
 use crate::topology::parse::{self, ParsedFile};
 use crate::topology::paths::SharedFiles;
 use crate::topology::source::SourceText;
-use crate::topology::uncompared_settings::{self, WhyUncompared};
 use crate::topology::{
     SshAccess, Topology, access, api_version, deserialize, extra_policy, hooks, legacy_keys,
-    paste_errors, validate,
+    paste_errors, uncompared_settings, validate,
 };
 
 const MAX_FINDINGS: usize = 100;
@@ -91,10 +90,8 @@ pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
     if extra_policy.removes_failed_joins {
         warn("`policy.onFailedJoin` takes effect only in plans that the command line makes");
     }
-    if extra_policy.refreshes {
-        warn("`policy.refresh` takes effect only in plans that the command line makes");
-    } else if extra_policy.syncs_settings {
-        warn("`policy.syncSettings` takes effect only in plans that the command line makes");
+    if extra_policy.forbids_reverts {
+        warn("`policy.allowReverts` takes effect only in plans that the command line makes");
     }
     if extra_policy.min_healthy_time.is_some() {
         warn("`policy.minHealthyTime` takes effect only in plans that the command line makes");
@@ -203,8 +200,8 @@ fn without_locations(
     for finding in list {
         finding.at.clear();
     }
-    if let Ok(TopologyFile { uncompared_settings: Some(warning), .. }) = &mut read {
-        warning.at.clear();
+    if let Ok(TopologyFile { uncompared_settings: Some(uncompared), .. }) = &mut read {
+        uncompared.at = None;
     }
     read
 }
@@ -216,19 +213,12 @@ fn validated(
 ) -> Result<TopologyFile, Vec<Finding>> {
     validate::no_nul("", &values, &mut findings);
     legacy_keys::migrate(&mut values, &mut findings);
-    let version = api_version::spell_out_defaults(&mut values);
-    let why_uncompared = match values.pointer("/policy/syncSettings") {
-        Some(_) => WhyUncompared::TurnedOff,
-        None => WhyUncompared::ByDefault,
-    };
+    let version = api_version::take(&mut values);
+    let uncompared_settings = uncompared_settings::of(&values, version, &findings);
     let extra_policy = extra_policy::take(&mut values, version, &mut findings);
     let hooks = hooks::take(&mut values, &mut findings);
     let access = access::take(&mut values, &mut findings);
     let topology = read(values, &access, &mut findings);
-    let uncompared_settings = topology
-        .as_ref()
-        .filter(|_| !extra_policy.syncs_settings)
-        .and_then(|topology| uncompared_settings::warning(topology, why_uncompared, &findings));
 
     let blocks = |it: &Finding| it.severity != Severity::Warning && !it.is_any_of(VOTER_POLICY);
     let is_valid = !findings.list.iter().any(blocks);

@@ -1,6 +1,6 @@
 //! The `policy` section: safety limits and options for plans.
 //!
-//! `refresh`, `syncSettings` and the other keys that `Policy` has no field for are in `extra_policy.rs`.
+//! `refresh`, `allowOutage` and the other keys that `Policy` has no field for are in `extra_policy.rs`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -29,7 +29,7 @@ pub fn file_schema() -> Schema {
         }
     }
 
-    let about = "The version of this format. `etcdplan/v2` is `etcdplan/v1` with safer defaults.";
+    let about = "The version of this format. Write `etcdplan/v2` in new files.";
     let versions = json!({ "description": about, "type": "string", "enum": [V2, V1] });
     extra_keys::add_property(&mut schema, "apiVersion", versions);
 

@@ -1,51 +1,50 @@
-//! The warning for a v1 file whose settings no plan compares, so that an edit of them gives "No changes."
+//! What an `etcdplan/v1` file did not compare before 0.8. `plan/host_settings/consent.rs` keeps the new defaults from
+//! restarting its members unasked.
 
-use std::collections::BTreeSet;
+use serde_json::Value;
 
-use crate::base::finding::{Code, Finding};
-use crate::topology::Topology;
+use crate::base::finding::Location;
+use crate::topology::api_version::ApiVersion;
+use crate::topology::deserialize::driver_kind;
 use crate::topology::findings::TopologyFindings;
 
-/// Why a file's settings are not compared.
-#[derive(Clone, Copy)]
-pub(super) enum WhyUncompared {
-    /// That is the default of `etcdplan/v1`.
-    ByDefault,
-    /// The file has `syncSettings: false`, which `etcdplan/v2` does not accept.
-    TurnedOff,
+/// A comparison that a file has never asked for.
+#[derive(Clone, Debug)]
+pub struct UncomparedSettings {
+    pub(crate) with: UncomparedWith,
+    /// Where the line to change is.
+    pub(crate) at: Option<Location>,
+    /// The text of that line which asks for the comparison.
+    pub(crate) new_line: &'static str,
 }
 
-/// Returns a warning that points at the one line to change, or `None` if the file has no settings.
-pub(super) fn warning(
-    topology: &Topology,
-    why: WhyUncompared,
+/// What a file's settings were not compared with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum UncomparedWith {
+    Anything,
+    /// They were compared only with the cluster's record.
+    Hosts,
+}
+
+/// Returns `None` if the file has always had today's defaults. Call this before the policies are taken out of `file`.
+pub(super) fn of(
+    file: &Value,
+    version: ApiVersion,
     findings: &TopologyFindings,
-) -> Option<Finding> {
-    let (mut variables, mut listeners) = (BTreeSet::new(), BTreeSet::new());
-    for member in &topology.members {
-        variables.extend(member.host.env.keys().map(String::as_str));
-        listeners.extend(member.own_listeners().map(|(variable, _)| variable));
-    }
+) -> Option<UncomparedSettings> {
+    let switch = |pointer| file.pointer(pointer).and_then(Value::as_bool);
+    let has_ssh_driver = driver_kind(file).is_some_and(|kind| kind == "ssh");
+    let new_version = ("/apiVersion", "apiVersion: etcdplan/v2");
 
-    let mut details = Vec::new();
-    for (what, names) in [("`host.env`", variables), ("listen URLs", listeners)] {
-        let names: Vec<_> = names.iter().map(|name| format!("`{name}`")).collect();
-        if !names.is_empty() {
-            details.push(format!("{what}: {}", names.join(", ")));
+    let (with, (line, new_line)) = match (switch("/policy/syncSettings"), switch("/policy/refresh"))
+    {
+        _ if version == ApiVersion::V2 => return None,
+        (Some(true), None) if has_ssh_driver => (UncomparedWith::Hosts, new_version),
+        (Some(true), _) | (_, Some(true)) => return None,
+        (Some(false), _) => {
+            (UncomparedWith::Anything, ("/policy/syncSettings", "syncSettings: true"))
         }
-    }
-    if details.is_empty() {
-        return None;
-    }
-
-    let (at, line) = match why {
-        WhyUncompared::ByDefault => ("/apiVersion", "apiVersion: etcdplan/v2"),
-        WhyUncompared::TurnedOff => ("/policy/syncSettings", "syncSettings: true"),
+        (None, _) => (UncomparedWith::Anything, new_version),
     };
-    let mut warning = Code::SettingsNeverCompared
-        .warning("plans do not compare these settings, so they miss any edit of them")
-        .details(details)
-        .help(format!("to compare them, change this line to `{line}`"));
-    warning.at.extend(findings.location(at));
-    Some(warning)
+    Some(UncomparedSettings { with, at: findings.location(line), new_line })
 }

@@ -1,8 +1,6 @@
 # yaml-language-server: $schema=topology.v1.json
 # For editors: etcdplan schema topology > topology.v1.json
-# The settings that the cluster has recorded could not be read or copied, so this file is v1.
-# As v2, it would revert them. Adopt the cluster again, or first add them to host.env.
-apiVersion: etcdplan/v1
+apiVersion: etcdplan/v2
 cluster:
   name: my-cluster                # choose a name
   id: "000000000000001d"          # refuses any other cluster

@@ -1,8 +1,8 @@
-//! `etcdplan/v2` is `etcdplan/v1` with safer defaults, and v1 warns about what it does not compare.
+//! Both versions of the file have the same defaults, which restart no member of an old v1 file unasked.
 
 use std::fs;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::extends::write;
@@ -73,13 +73,11 @@ fn a_released_file_keeps_its_change_id_in_v2() {
 }
 
 #[test]
-fn the_file_that_is_planned_decides_the_defaults() {
-    for (own, shared, compares) in [("v2", "v1", true), ("v1", "v2", false)] {
+fn the_file_that_is_planned_decides_whether_it_has_compared() {
+    for (own, shared, is_refused) in [("v2", "v1", false), ("v1", "v2", true)] {
         let desk = file(own, "extends: shared.yaml");
         write(&desk, "shared.yaml", format!("apiVersion: etcdplan/{shared}\n{SETTING}\n"));
-        let plan = plan(&desk, PLAN);
-        assert_eq!(plan["requires"]["syncSettings"].is_object(), compares, "{own}");
-        assert_eq!(codes(&plan).contains(&"W0208"), !compares, "{own}");
+        assert_eq!(codes(&plan(&desk, PLAN)).contains(&"E0216"), is_refused, "{own}");
         assert!(!run(desk.path(), "etcdplan validate shared.yaml").contains("Warning"));
     }
 }
@@ -92,7 +90,7 @@ fn v2_cannot_stop_comparing_settings() {
         write(&desk, "shared.yaml", format!("apiVersion: etcdplan/v1\n{OFF}\n"));
         let told = run(desk.path(), "etcdplan validate file.yaml");
         assert_eq!(told.matches("Error: ").count(), 1, "{told}");
-        assert!(told.contains("[E0104]") && told.contains("always compares"), "{told}");
+        assert!(told.contains("[E0104]") && told.contains("always compare"), "{told}");
     }
 }
 
@@ -114,25 +112,88 @@ fn every_version_refuses_a_cluster_that_nothing_ties_to_the_file() {
     }
 }
 
+/// Puts the same recorded settings for every member into the recording.
+fn record(desk: &TempDir, settings: &Value) {
+    let mut live = json(desk.path().join("live.json"));
+    live["settings"] = json!({ "1": settings, "2": settings, "3": settings });
+    write(desk, "live.json", live.to_string());
+}
+
+fn restarted(plan: &Value) -> Vec<&str> {
+    let steps = plan["steps"].as_array().unwrap().iter().filter(|it| it["kind"] == "restart");
+    steps.map(|step| step["member"].as_str().unwrap()).collect()
+}
+
 #[test]
-fn v1_names_the_settings_that_it_does_not_compare_and_the_line_to_change() {
+fn settings_that_v1_has_never_compared_are_refused_with_the_line_to_change() {
     let off = format!("{SETTING}\npolicy: {{ syncSettings: false }}");
-    let listeners = "    host: { listenClientURLs: ['http://0.0.0.0:2379'] }";
-    for (more, setting, line) in [
-        (SETTING, "ETCD_MAX_WALS", "apiVersion: etcdplan/v2"),
-        (listeners, "ETCD_LISTEN_CLIENT_URLS", "apiVersion: etcdplan/v2"),
-        (&off, "ETCD_MAX_WALS", "syncSettings: true"),
+    for (more, line) in [(SETTING, "apiVersion: etcdplan/v2"), (&off, "syncSettings: true")] {
+        let told = run(file("v1", more).path(), PLAN);
+        let words = ["[E0216]", "ETCD_MAX_WALS", line, "exit code 3"];
+        assert!(words.iter().all(|words| told.contains(words)), "{told}");
+    }
+}
+
+#[test]
+fn v1_is_planned_if_no_restart_comes_as_a_surprise() {
+    let as_recorded = file("v1", SETTING);
+    record(&as_recorded, &json!({ "ETCD_MAX_WALS": "7" }));
+    for (desk, flags, restarts) in
+        [(file("v1", ""), "", 0), (as_recorded, "", 0), (file("v1", SETTING), "--restart all", 2)]
+    {
+        let plan = plan(&desk, &format!("{PLAN} {flags}"));
+        assert_eq!(
+            (&plan["applyable"], restarted(&plan).len()),
+            (&json!(true), restarts),
+            "{plan}"
+        );
+    }
+}
+
+#[test]
+fn a_recorded_setting_is_reverted_only_if_the_file_asks_for_that() {
+    for (version, more, refusal) in [
+        ("v1", "", Some("E0216")),
+        ("v2", "policy: { allowReverts: false }", Some("E0217")),
+        ("v2", "", None),
     ] {
-        for command in ["etcdplan validate file.yaml", PLAN] {
-            let told = run(file("v1", more).path(), command);
-            let words = ["[W0208]", setting, line, "exit code 0"];
-            assert!(words.iter().all(|words| told.contains(words)), "{told}");
+        let desk = file(version, more);
+        record(&desk, &json!({ "ETCD_MAX_WALS": "7" }));
+        for flags in ["", "--restart all"] {
+            let plan = plan(&desk, &format!("{PLAN} {flags}"));
+            assert_eq!(codes(&plan).into_iter().find(|code| code.starts_with('E')), refusal);
         }
     }
+}
 
-    let on = format!("{SETTING}\npolicy: {{ syncSettings: true }}");
-    for (version, more) in [("v1", ""), ("v1", on.as_str()), ("v2", SETTING)] {
-        let told = run(file(version, more).path(), &format!("etcdplan validate file.yaml; {PLAN}"));
-        assert!(!told.contains("W0208"), "{told}");
+#[test]
+fn those_refusals_block_no_repair() {
+    for (version, more) in [("v1", SETTING), ("v2", "policy: { allowReverts: false }")] {
+        let desk = file(version, more);
+        record(&desk, &json!({ "GOGC": "80" }));
+        let mut live = json(desk.path().join("live.json"));
+        live["members"][2]["health"] = "dead".into();
+        write(&desk, "live.json", live.to_string());
+
+        let plan = plan(&desk, PLAN);
+        assert!(plan["applyable"] == true && codes(&plan).contains(&"W0477"), "{plan}");
+        assert!(restarted(&plan).is_empty(), "{plan}");
     }
+}
+
+#[test]
+fn adopt_writes_v2_and_forbids_reverts_only_if_it_lacks_a_setting() {
+    let adopt = "etcdplan adopt --live live.json -o adopted.yaml && cat adopted.yaml && \
+                 etcdplan plan -f adopted.yaml --live live.json";
+    let desk = file("v2", "");
+    record(&desk, &json!({ "ETCD_MAX_WALS": "7" }));
+    let told = run(desk.path(), adopt);
+    assert!(told.contains("etcdplan/v2") && told.contains("No changes."), "{told}");
+    assert!(!told.contains("policy"), "{told}");
+
+    let desk = file("v2", "");
+    record(&desk, &json!({ "ETCD_MAX_WALS": "7", "EXPORTER_TOKEN": "(withheld)" }));
+    let told = run(desk.path(), adopt);
+    let words = ["etcdplan/v2", "ETCD_MAX_WALS", "[W0603]", "allowReverts: false", "[E0217]"];
+    assert!(words.iter().all(|words| told.contains(words)), "{told}");
 }

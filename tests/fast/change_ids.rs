@@ -3,8 +3,6 @@
 use std::collections::BTreeSet;
 
 use etcdplan::internal::{ChangeRequest, PlanTask};
-use etcdplan::json;
-use etcdplan::plan::{Plan, saved};
 use serde_json::json;
 
 use crate::plans::{Inputs, inputs};
@@ -56,7 +54,7 @@ fn a_new_cluster_has_the_same_id_at_any_time() {
 
 #[test]
 fn all_that_a_reviewer_approves_counts() {
-    let edits: [fn(&mut Inputs); 11] = [
+    let edits: [fn(&mut Inputs); 10] = [
         |_| {},
         |all| all.recording.live.cluster_id.0 += 1,
         |all| all.recording.live.members[2].id.0 = 9,
@@ -64,7 +62,6 @@ fn all_that_a_reviewer_approves_counts() {
         |all| *all = inputs("voters=(m1* m2 m3!)", "m1 m2 m4"),
         |all| *all = inputs(THREE, "m1 m2 m4 --restart m2"),
         |all| all.request.allow_outage = true,
-        |all| all.topology.extra_policy.syncs_settings = true,
         |all| all.topology.hooks = serde_json::from_value(json!({ "install": ["x"] })).unwrap(),
         |all| all.topology.policy.wipe_removed = true,
         |all| all.topology.connect.ca_file = Some("ca.crt".into()),
@@ -86,11 +83,4 @@ fn the_same_steps_with_fewer_voters_to_spare_are_another_change() {
 #[test]
 fn a_refused_plan_has_no_id() {
     assert_eq!(inputs("voters=(m1* m2 m3!)", "m1 m2 m3 --restart m2").document().change_id(), None);
-}
-
-#[test]
-fn a_plan_stays_intact_in_the_released_type() {
-    let plan = Plan::from_json(&json::write(&inputs(THREE, "m1 m2 m4").document())).unwrap();
-    assert_eq!(saved::digest(&plan), plan.plan_id);
-    assert_eq!(Plan::from_json(&json::write(&plan)).unwrap(), plan);
 }

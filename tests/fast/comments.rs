@@ -14,7 +14,7 @@ use crate::sessions::run;
 
 const LIMIT: usize = 60_000;
 const THREE: &str = "voters=(m1* m2 m3)";
-const SETTING: &str = "policy: { syncSettings: true }\nhost: { env: { ETCD_MAX_WALS: '7' } }";
+const SETTING: &str = "host: { env: { ETCD_MAX_WALS: '7' } }";
 /// This only causes a warning.
 const IGNORED: &str = "host: { env: { ETCD_INITIAL_CLUSTER_TOKEN: x } }";
 
@@ -69,7 +69,7 @@ fn repository<'a>(domain: &str, sites: impl IntoIterator<Item = Site<'a>>) -> Te
         });
         let (Site { version, more, .. }, id) = (site, live.cluster_id);
         let file = format!(
-            "apiVersion: etcdplan/v1\ncluster: {{ name: s{number}, id: {id}, version: {version} }}\n{more}\nmembers:\n{}",
+            "apiVersion: etcdplan/v2\ncluster: {{ name: s{number}, id: {id}, version: {version} }}\n{more}\nmembers:\n{}",
             entries.collect::<String>()
         );
         let network = format!("10.{}.{}.", number / 256, number % 256);
@@ -267,7 +267,7 @@ fn names_of_files_stay_text_in_the_overview() {
 
 #[test]
 fn notes_name_no_flag() {
-    let more = "driver: { kind: ssh }\nhost: { env: { ETCD_MAX_WALS: '7' } }";
+    let more = "driver: { kind: ssh }";
     let synced = format!("driver: {{ kind: ssh }}\n{SETTING}");
     let sites = [UNCHANGED, UPGRADE, REPLACEMENT]
         .map(|site| [Site { more, ..site }, Site { more: &synced, ..site }]);

@@ -28,7 +28,7 @@ fn files(shared: &str, own: &str) -> TempDir {
 }
 
 fn printed_plan(folder: &Path, command: &str) -> Value {
-    let printed = run(folder, &format!("{command} --restart m2 --format json"));
+    let printed = run(folder, &format!("{command} --restart all --format json"));
     serde_json::from_str(printed.strip_suffix("exit code 0\n\n").expect(&printed)).unwrap()
 }
 

@@ -73,7 +73,8 @@ fn a_plan_announces_and_requires_the_removal_of_failed_joins() {
     assert_eq!(plan["requires"]["removeFailedJoins"], true);
     assert!(plan["findings"].as_array().unwrap().iter().any(|it| it["code"] == "W0411"));
     // In this recording, infra3 has joined already.
-    assert_eq!(planned("policy", &sample("recordings/dead.json"))["formatVersion"], "2");
+    let without_join = planned("policy", &sample("recordings/dead.json"));
+    assert!(without_join["requires"]["removeFailedJoins"].is_null());
 }
 
 /// Both releases recorded the same situations.

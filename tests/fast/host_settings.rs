@@ -20,9 +20,7 @@ fn desk(more: &str) -> TempDir {
     }
     let desk = tempfile::tempdir().unwrap();
     fs::write(desk.path().join("live.json"), live.to_string()).unwrap();
-    let adopted = run(&desk, "etcdplan adopt --live live.json")
-        .replace("etcdplan/v2", "etcdplan/v1")
-        .replace("syncSettings: true", "syncSettings: false");
+    let adopted = run(&desk, "etcdplan adopt --live live.json");
     fs::write(desk.path().join("prod.yaml"), format!("{adopted}{more}")).unwrap();
     desk
 }
@@ -35,20 +33,15 @@ fn run(desk: &TempDir, commands: &str) -> String {
 }
 
 #[test]
-fn no_changes_says_what_was_not_compared() {
+fn a_plan_that_leaves_the_file_out_warns_of_its_quota() {
     let plan = "etcdplan plan -f prod.yaml --live live.json";
     assert!(!run(&desk(""), plan).contains("Settings"));
     let desk = desk(ASKED);
-    let told = run(&desk, plan);
-    for words in [
-        "W0344",
-        "infra0 has 2.0 GiB, but the file says 8.0 GiB",
-        "`--restart all`",
-        "Other settings were not compared",
-    ] {
+    let told = run(&desk, &format!("{plan} --defragment all"));
+    for words in ["W0344", "infra0 has 2.0 GiB, but the file says 8.0 GiB"] {
         assert!(told.contains(words), "{told}");
     }
-    assert!(!run(&desk, &format!("{plan} --restart all")).contains("W0344"));
+    assert!(!run(&desk, plan).contains("W0344"));
 }
 
 #[test]
@@ -73,7 +66,7 @@ fn only_a_plan_that_withholds_a_value_needs_its_file() {
     assert!(!run(&desk, &format!("mv away.yaml prod.yaml; {apply}")).contains("E0416"));
 
     let desk = self::desk("host: { env: { GOGC: '50' } }\n");
-    assert!(run(&desk, save).contains("\"formatVersion\": \"2\""));
+    assert!(!run(&desk, save).contains("withheldValues"));
     assert!(run(&desk, &format!("rm prod.yaml; {apply}")).contains("Nothing was changed"));
 }
 

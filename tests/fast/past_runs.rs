@@ -47,7 +47,7 @@ fn a_restart_says_what_it_brought() {
     fs::write(folder.join(format!("{id}.jsonl")), lines.join("\n")).unwrap();
     fs::write(folder.join("torn.jsonl"), "{").unwrap();
 
-    let restart = "restart m3 (etcd 3.5.30 to 3.5.32, sets ETCD_MAX_WALS as in the file)";
+    let restart = "restart m3 (ETCD_MAX_WALS=9, etcd 3.5.30 to 3.5.32)";
     let list = show("").split_whitespace().collect::<Vec<_>>().join(" ");
     for result in
         ["killed or running", "done", "no action", "no action: E0422", "final check failed"]

@@ -38,7 +38,7 @@ pub(crate) const LONG_AGO: u64 = 1_700_000_000_000;
 
 /// Builds a plan. `wanted` may include flags: `m1 m2 m4 --restart m1`.
 pub(crate) fn planned(live: &str, wanted: &str) -> Plan {
-    Plan::clone(&inputs(live, wanted).document())
+    Plan::clone(&inputs(live, wanted).without_record().document())
 }
 
 /// What a plan is made from.
@@ -49,6 +49,12 @@ pub(crate) struct Inputs {
 }
 
 impl Inputs {
+    /// A plan from these inputs compares no settings, like those that earlier releases saved.
+    pub(crate) fn without_record(mut self) -> Self {
+        self.recording.evidence = self.recording.evidence.without_record();
+        self
+    }
+
     pub(crate) fn document(&self) -> PlanDocument {
         make(&self.topology, &self.recording, &self.request)
     }

@@ -65,7 +65,6 @@ fn a_reboot_brings_no_version_and_no_settings() {
     upgrade.topology.cluster.version = "3.5.31".parse().ok();
     upgrade.recording.live.members[0].version = "3.5.30".parse().ok();
     let mut settings = reboot("m1 m2 m3");
-    settings.topology.extra_policy.syncs_settings = true;
     settings.topology.members[0].host.env.insert("ETCD_LOG_LEVEL".into(), "warn".into());
     assert_eq!([upgrade, settings].map(|inputs| refusal(&inputs).unwrap()), ["E0560"; 2]);
 }

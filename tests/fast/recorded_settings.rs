@@ -1,4 +1,4 @@
-//! `policy.syncSettings`, planned from a recording.
+//! The record of the settings, planned from a recording.
 
 use etcdplan::amount::Size;
 use etcdplan::internal::{Job, PlanDocument, StepKind};
@@ -13,7 +13,6 @@ const THREE: &str = "voters=(m1* m2 m3)";
 /// Every entry has the settings `wanted`, and every member the record `given`.
 fn synced(live: &str, given: &Value, wanted: &Value) -> Inputs {
     let mut inputs = inputs(live, "m1 m2 m3");
-    inputs.topology.extra_policy.syncs_settings = true;
     for entry in &mut inputs.topology.members {
         entry.host.env = serde_json::from_value(wanted.clone()).unwrap();
     }
@@ -53,10 +52,8 @@ fn members_restart_unless_the_record_has_their_settings() {
         (json!(null), json!({ "A": "" }), 3),
         (json!(null), json!({}), 0),
     ] {
-        let mut inputs = synced(THREE, &given, &wanted);
+        let inputs = synced(THREE, &given, &wanted);
         assert_eq!(restarts(&inputs.document()), expected, "{given} -> {wanted}");
-        inputs.topology.extra_policy.syncs_settings = false;
-        assert_eq!(restarts(&inputs.document()), 0);
     }
 }
 
@@ -115,9 +112,9 @@ fn adopt_does_not_repeat_a_quota_that_was_raised_by_hand() {
         let desk = tempfile::tempdir().unwrap();
         std::fs::write(desk.path().join("live.json"), recording.to_json()).unwrap();
         let told = crate::sessions::run(desk.path(), "etcdplan adopt --live live.json");
-        let has =
-            ["\napiVersion: etcdplan/v2", "4294967296", "W0603"].map(|words| told.contains(words));
-        assert_eq!(has, [is_repeated, is_repeated, !is_repeated], "{told}");
+        let has = ["allowReverts: false", "W0603"].map(|words| told.contains(words));
+        assert_eq!(has, [!is_repeated; 2], "{told}");
+        assert_eq!(told.matches("4294967296").count(), if is_repeated { 1 } else { 2 }, "{told}");
     }
 }
 
@@ -217,12 +214,9 @@ fn a_member_that_is_down_is_named_and_left_alone() {
 #[test]
 fn no_changes_says_what_was_not_compared() {
     let secret = json!({ "S3_PASSWORD": "(withheld)" });
-    let mut inputs = synced(THREE, &secret, &secret);
+    let inputs = synced(THREE, &secret, &secret);
     let [text, ..] = shown(&inputs);
     assert!(says(&text, "No changes.") && says(&text, "cannot notice a changed secret"), "{text}");
-    inputs.topology.extra_policy.syncs_settings = false;
-    let [text, ..] = shown(&inputs);
-    assert!(says(&text, "Settings were not compared") && !text.contains("matches"), "{text}");
 }
 
 #[test]

@@ -80,7 +80,10 @@ fn unfinished_applies_are_continued() {
 
         let saved = json(file("plans"));
         assert_eq!(kinds_and_members(&plan), kinds_and_members(&saved), "{name}");
-        assert_eq!(plan["requires"], saved["requires"], "{name}");
+        // These files did not compare their settings.
+        let mut requires = saved["requires"].clone();
+        requires["syncSettings"] = serde_json::json!({ "given": {} });
+        assert_eq!(plan["requires"], requires, "{name}");
     }
 }
 

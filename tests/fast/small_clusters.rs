@@ -21,7 +21,7 @@ fn a_restart_is_allowed_and_shown() {
         assert!(plan.applyable && !plan.limits.allow_outage, "{:?}", plan.findings);
         assert!(plan.findings.iter().any(|finding| finding.code == "W0302"));
         assert!(report_of_plan(&plan).headline.as_str().ends_with("Stops all writes for a while."));
-        assert_eq!(json!(plan)["requires"], json!({ "restartOutage": true }));
+        assert_eq!(json!(plan)["requires"]["restartOutage"], true);
         assert_eq!(PlanDocument::from_json(&serde_json::to_string(&plan).unwrap()), Ok(plan));
     }
 }

@@ -38,12 +38,12 @@ fn a_lower_quota_for_a_new_member_keeps_its_change_id() {
     let (desk, release) = (tempfile::tempdir().unwrap(), Path::new("tests/released/2985948c"));
     let grow = fs::read_to_string(release.join("topologies/grow.yaml")).unwrap();
     let quota = r#"host: { env: { ETCD_QUOTA_BACKEND_BYTES: "1000000000" } }"#;
-    fs::write(desk.path().join("grow.yaml"), grow + quota).unwrap();
+    fs::write(desk.path().join("grow.yaml"), grow.replace("/v1", "/v2") + quota).unwrap();
     fs::copy(release.join("recordings/healthy.json"), desk.path().join("live.json")).unwrap();
 
     let output =
         sessions::run(desk.path(), "etcdplan plan -f grow.yaml --live live.json --format json");
-    assert!(output.contains(r#""changeID": "ce8952f9921da617d44e4b2644aa2635""#), "{output}");
+    assert!(output.contains(r#""changeID": "51a698e92dac1eed8779ff80dab8204e""#), "{output}");
 }
 
 /// The plan id covers the change id, so a plan that lacks its change id only opens if the same one is computed again.

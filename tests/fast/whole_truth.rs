@@ -31,7 +31,7 @@ pub(crate) fn says(output: &str, words: &str) -> bool {
 }
 
 fn restart_with_settings(driver: DriverKind) -> Inputs {
-    let mut inputs = inputs(THREE, "m1 m2 m3 --restart m3");
+    let mut inputs = inputs(THREE, "m1 m2 m3 --restart m3").without_record();
     inputs.topology.driver.kind = driver;
     let env = [("ETCD_SNAPSHOT_COUNT", "5000"), ("ETCD_LOGGER", ""), ("LOGIN", "hunter2")];
     let env = env.map(|(name, value)| (name.to_owned(), value.to_owned()));

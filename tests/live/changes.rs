@@ -54,7 +54,7 @@ impl Stage {
     pub(crate) fn write(&self, members: &str) {
         let members = entries(&self.servers, members);
         let text = format!(
-            "apiVersion: etcdplan/v1\ncluster: {{ name: test }}\n\
+            "apiVersion: etcdplan/v2\ncluster: {{ name: test }}\n\
              connect: {{ endpoints: [{}] }}\n\
              driver: {{ kind: process, process: {{ etcd: \"{}\", root: hosts }} }}\n\
              host: {{ env: {{ ETCD_UNSAFE_NO_FSYNC: \"true\" }} }}\n\

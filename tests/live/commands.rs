@@ -101,7 +101,7 @@ fn what_is_left_to_a_person_is_no_error() {
         assert!(desk.run(adopt, 0).contains("Wrote adopted.yaml, with 3 members."));
         let text = fs::read_to_string(&file).unwrap();
         let (two, _) = text.split_once("  - name: infra2").unwrap();
-        fs::write(&file, two.replace("policy:\n", "policy:\n  allowEvenVoters: true\n")).unwrap();
+        fs::write(&file, format!("{two}policy: {{ allowEvenVoters: true }}\n")).unwrap();
         let scripts = desk.folder.path().join("scripts");
         fs::create_dir(&scripts).unwrap();
         let output = desk.command("apply -f adopted.yaml --yes").env("TMPDIR", &scripts).output();

@@ -46,7 +46,7 @@ fn the_log_has_each_call_and_hook_and_no_secret() {
         format!("{{ name: m{i}, peerURLs: ['{peer}'], clientURLs: ['{client}'] }}")
     });
     let file = format!(
-        "apiVersion: etcdplan/v1\ncluster: {{ name: logged }}\nmembers: [{}]\n\
+        "apiVersion: etcdplan/v2\ncluster: {{ name: logged }}\nmembers: [{}]\n\
          connect: {{ caFile: ca.crt, certFile: client.crt, keyFile: client.key, user: root, passwordFile: password }}\n\
          host: {{ env: {{ S3_PASSWORD: {SETTING} }}, vars: {{ vault_token: {VARIABLE} }} }}\n\
          driver: {{ kind: exec, exec: {{ restart: ['false'] }} }}\nhooks: {{ beforeStop: [sh, hook] }}\n",
@@ -90,7 +90,7 @@ fn the_log_names_an_answer_that_is_dropped() {
         format!("{{ name: {name}, peerURLs: ['{peer}'], clientURLs: ['{client}'] }}")
     };
     let file = format!(
-        "apiVersion: etcdplan/v1\ncluster: {{ name: logged }}\nconnect: {{ endpoints: ['{}'] }}\n\
+        "apiVersion: etcdplan/v2\ncluster: {{ name: logged }}\nconnect: {{ endpoints: ['{}'] }}\n\
          policy: {{ allowEvenVoters: true }}\nmembers: [{}, {}]\n",
         ours.client_url(1),
         entry("m1", &ours),

@@ -83,12 +83,6 @@ impl Desk {
     }
 }
 
-/// Turns a sandbox's file into one that does not compare settings, which only v1 allows.
-pub(crate) fn stop_comparing_settings(file: &mut serde_yaml::Value) {
-    file["apiVersion"] = "etcdplan/v1".into();
-    file["policy"]["syncSettings"] = false.into();
-}
-
 impl Drop for Desk {
     fn drop(&mut self) {
         let _ = self.command("sandbox down").output();

@@ -194,7 +194,7 @@ fn metrics_are_read_where_the_file_says() {
     let with_env = |env: &str| {
         let (peer, client) = (servers.peer_url(1), servers.client_url(1));
         let file = format!(
-            "apiVersion: etcdplan/v1\ncluster: {{ name: t }}\nhost: {{ env: {{ {env} }} }}\n\
+            "apiVersion: etcdplan/v2\ncluster: {{ name: t }}\nhost: {{ env: {{ {env} }} }}\n\
              members: [{{ name: m1, peerURLs: ['{peer}'], clientURLs: ['{client}'] }}]\n"
         );
         fs::write(servers.file("t.yaml"), file).unwrap();
@@ -236,7 +236,7 @@ fn members_that_differ_from_the_file_are_only_a_note() {
     let servers = Servers::start(&Program::all()[0], 1, None, &[]);
     let (peer, client) = (servers.peer_url(1), servers.client_url(1));
     let file = format!(
-        "apiVersion: etcdplan/v1\ncluster: {{ name: t }}\n\
+        "apiVersion: etcdplan/v2\ncluster: {{ name: t }}\n\
          members: [{{ name: other, peerURLs: ['{peer}'], clientURLs: ['{client}'] }}]\n"
     );
     fs::write(servers.file("t.yaml"), file).unwrap();

@@ -4,9 +4,9 @@ use std::fs;
 use std::process::{Command, Stdio};
 
 use etcdplan::amount::Size;
+use etcdplan::internal::PlanDocument;
 use etcdplan::member::Health;
 use etcdplan::observation::{LiveMember, Observation};
-use etcdplan::plan::Plan;
 use support::Program;
 use tokio::time::Instant;
 
@@ -66,7 +66,7 @@ fn a_crash_is_not_the_planned_restart() {
 /// The number of the first step of this kind, in the plan that these flags give.
 fn step(stage: &Stage, flags: &str, kind: &str) -> usize {
     let plan = stage.run(&format!("plan -f test.yaml --format json {flags}"), 0);
-    let plan = Plan::from_json(&plan).unwrap();
+    let plan = PlanDocument::from_json(&plan).unwrap();
     plan.steps.iter().find(|step| <&str>::from(&step.action.kind) == kind).unwrap().id
 }
 

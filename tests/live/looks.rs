@@ -194,7 +194,7 @@ async fn two_clusters_with_one_id() {
             format!("  - {{ name: m{i}, peerURLs: ['{peer}'], clientURLs: ['{client}'] }}\n")
         });
         let file = format!(
-            "apiVersion: etcdplan/v1\ncluster: {{ name: split }}\nconnect: {{ endpoints: ['{client}'] }}\n\
+            "apiVersion: etcdplan/v2\ncluster: {{ name: split }}\nconnect: {{ endpoints: ['{client}'] }}\n\
              members:\n{}",
             members.concat()
         );

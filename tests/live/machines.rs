@@ -111,7 +111,7 @@ async fn a_cluster_is_restored_by_hand() {
         let (peer, client) = (servers.peer_url(1), servers.client_url(1));
         let (token, dir) = ("once".to_owned(), servers.data_dir(1));
         let file = format!(
-            "apiVersion: etcdplan/v1\ncluster: {{ name: test }}\nmembers:\n\
+            "apiVersion: etcdplan/v2\ncluster: {{ name: test }}\nmembers:\n\
              - {{ name: m1, peerURLs: [\"{peer}\"], clientURLs: [\"{client}\"], host: {{ dataDir: {} }} }}\n",
             dir.display()
         );

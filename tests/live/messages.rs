@@ -13,7 +13,7 @@ fn stage(sections: &str, members: &str) -> Stage {
     let servers = Servers::start(&Program::all().pop().unwrap(), 1, None, &[]);
     let members = entries(&servers, members);
     let stage = Stage { servers, folder: TempDir::new().unwrap() };
-    let text = format!("apiVersion: etcdplan/v1\n{sections}\nmembers:\n{members}");
+    let text = format!("apiVersion: etcdplan/v2\n{sections}\nmembers:\n{members}");
     fs::write(stage.folder.path().join("test.yaml"), text).unwrap();
     stage
 }

@@ -14,14 +14,13 @@ use support::{Network, Program};
 use crate::desk::Desk;
 use crate::reverts::count_with;
 
-/// The file is v1, and lacks `syncSettings`, which the first releases neither wrote nor read.
+/// The file is v1, and has no policy that the first releases lacked.
 fn sandbox(network: Network) -> Desk {
     let desk = Desk::on(network, &Program::all().pop().unwrap());
     desk.start_sandbox(3);
     let file = desk.folder.path().join("sandbox/topology.yaml");
     let text = fs::read_to_string(&file).unwrap().replace("etcdplan/v2", "etcdplan/v1");
-    fs::write(&file, text.replace(", syncSettings: true", "").replace(", minHealthyTime: 1s", ""))
-        .unwrap();
+    fs::write(&file, text.replace(", minHealthyTime: 1s", "")).unwrap();
     desk
 }
 

@@ -99,7 +99,7 @@ fn a_signal_while_planning_has_a_result() {
     let silent = TcpListener::bind((host.as_str(), 2379)).unwrap();
     let member =
         format!("{{ name: a, peerURLs: [http://{host}:2380], clientURLs: [http://{host}:2379] }}");
-    let file = format!("apiVersion: etcdplan/v1\ncluster: {{ name: a }}\nmembers: [{member}]\n");
+    let file = format!("apiVersion: etcdplan/v2\ncluster: {{ name: a }}\nmembers: [{member}]\n");
     fs::write(desk.folder.path().join("a.yaml"), file).unwrap();
     let apply = start(&desk, "-f a.yaml");
     let _held = silent.accept().unwrap();

@@ -4,7 +4,7 @@ use std::fs;
 
 use support::Program;
 
-use crate::desk::{Desk, stop_comparing_settings};
+use crate::desk::Desk;
 use crate::runs::pids;
 
 const APPLY: &str = "apply -f sandbox/next.yaml --yes";
@@ -61,24 +61,6 @@ fn a_revert_brings_back_the_member_and_its_own_value() {
 }
 
 #[test]
-#[ignore = "long"]
-fn without_a_record_the_old_value_must_be_named() {
-    let desk = Desk::with_sandbox(&Program::all().pop().unwrap());
-    let set = |value: &str| {
-        desk.edit("topology.yaml", "next.yaml", |file| {
-            stop_comparing_settings(file);
-            file["host"]["env"]["ETCD_MAX_REQUEST_BYTES"] = value.into();
-        });
-    };
-    set("1200");
-    let told = desk.run(&format!("{APPLY} --restart all"), 5);
-
-    set("");
-    back_out(&desk, &told, "put the previous settings into the file");
-    assert_eq!(count_with(&desk, "ETCD_MAX_REQUEST_BYTES=1200"), 0);
-}
-
-#[test]
 #[ignore = "upgrades"]
 fn an_upgrade_is_undone_by_its_old_binary_or_a_downgrade() {
     let [old, new] = ["3.6.", "3.7."].map(Program::release);
@@ -119,20 +101,30 @@ fn a_failed_rename_is_reverted() {
 
 #[test]
 #[ignore = "long"]
-fn a_revert_that_drops_the_policy_gets_a_warning() {
+fn a_v1_file_restarts_and_reverts_nothing_unasked() {
     let desk = Desk::new(&Program::all().pop().unwrap());
     desk.start_sandbox(1);
-    let apply = || desk.run(&format!("{APPLY} --allow-outage"), 0);
-    desk.edit("topology.yaml", "next.yaml", |file| {
-        file["host"]["env"]["ETCD_MAX_WALS"] = "7".into();
-    });
-    apply();
+    let apply = |version: &str, value: Option<&str>, exit| {
+        desk.edit("topology.yaml", "next.yaml", |file| {
+            file["apiVersion"] = format!("etcdplan/{version}").into();
+            if let Some(value) = value {
+                file["host"]["env"]["ETCD_MAX_WALS"] = value.into();
+            }
+        });
+        desk.run(&format!("{APPLY} --allow-outage"), exit)
+    };
+    apply("v2", Some("7"), 0);
 
-    desk.edit("topology.yaml", "next.yaml", stop_comparing_settings);
-    let told = apply();
-    assert!(told.contains("ETCD_MAX_WALS") && told.contains("policy.syncSettings"), "{told}");
+    // Releases before 0.8 recorded nothing for a v1 file.
+    let mut forget = std::process::Command::new(desk.etcd.with_file_name("etcdctl"));
+    forget.args(["--endpoints", &desk.client_url(0), "del", "etcdplan/last-apply"]);
+    assert!(forget.output().unwrap().status.success());
+    assert!(apply("v1", Some("7"), 0).contains("No changes."));
 
-    desk.edit("topology.yaml", "next.yaml", |_| {});
-    apply();
-    assert_eq!(count_with(&desk, "ETCD_MAX_WALS=7"), 0);
+    for value in [Some("8"), None] {
+        assert!(apply("v1", value, 3).contains("E0216"));
+        assert_eq!(count_with(&desk, "ETCD_MAX_WALS=7"), 1);
+    }
+    apply("v2", Some("8"), 0);
+    assert_eq!(count_with(&desk, "ETCD_MAX_WALS=8"), 1);
 }

@@ -138,11 +138,11 @@ fn a_new_users_edit_of_a_setting_is_a_change() {
         set("sandbox/topology.yaml", env);
         desk.run("apply -f sandbox/edited.yaml --allow-outage --yes", 0);
         assert_eq!(adopt().contains("W0603"), !is_repeated);
-        plan("adopted.yaml", 0);
+        plan("adopted.yaml", if is_repeated { 0 } else { 3 });
         let file = fs::read_to_string(desk.folder.path().join("adopted.yaml")).unwrap();
         assert_eq!(
-            ["syncSettings", "5000"].map(|it| file.contains(it)),
-            [is_repeated; 2],
+            ["5000", "allowReverts"].map(|it| file.contains(it)),
+            [is_repeated, !is_repeated],
             "{file}"
         );
     }

@@ -59,7 +59,7 @@ impl<F: FnMut(&str)> Operator for Person<F> {
 fn topology(servers: &Servers, driver: &str, members: &str) -> Topology {
     let members = entries(servers, members);
     let text = format!(
-        "apiVersion: etcdplan/v1\ncluster: {{ name: test }}\ndriver: {driver}\n\
+        "apiVersion: etcdplan/v2\ncluster: {{ name: test }}\ndriver: {driver}\n\
          host: {{ env: {{ ETCD_UNSUPPORTED_ARCH: {}, ETCD_UNSAFE_NO_FSYNC: \"true\" }} }}\n\
          policy: {{ backupDir: backups, allowEvenVoters: true }}\nmembers:\n{members}",
         std::env::consts::ARCH,

@@ -2,7 +2,9 @@
 
 use std::fs;
 
-use etcdplan::plan::Plan;
+use etcdplan::internal::PlanDocument;
+use etcdplan::observation::Observation;
+use etcdplan::plan::{PlanOptions, build};
 use support::Program;
 use support::writers::Writers;
 
@@ -29,15 +31,15 @@ async fn the_data_agrees_after_the_restart() {
         writers.verify(&desk.client_url(2)).await;
         desk.run(&format!("status {FILE} --check-data"), 0);
 
-        // The released type keeps only what the plans of earlier releases have, and takes no policy that is newer.
-        let path = desk.folder.path().join("sandbox/topology.yaml");
-        let file = fs::read_to_string(&path).unwrap().replace("etcdplan/v2", "etcdplan/v1");
-        let file = file.replace("minHealthyTime: 1s, ", "");
-        fs::write(path, file.replace("syncSettings: true", "syncSettings: false")).unwrap();
-        desk.run(&format!("plan {FILE} --replace infra2 -o plan.json"), 0);
-        let path = desk.folder.path().join("plan.json");
-        let older = Plan::from_json(&fs::read_to_string(&path).unwrap()).unwrap();
-        fs::write(path, serde_json::to_string(&older).unwrap()).unwrap();
+        // `build` makes the plans of earlier releases.
+        let live = Observation::from_json(&desk.run(&format!("observe {FILE}"), 0)).unwrap();
+        desk.run(&format!("plan {FILE} -o plan.json"), 0);
+        let saved = desk.folder.path().join("plan.json");
+        let today = PlanDocument::from_json(&fs::read_to_string(&saved).unwrap()).unwrap();
+        let mut options = PlanOptions { source: today.source.clone(), ..PlanOptions::default() };
+        options.requests.replace.insert("infra2".into());
+        let older = build(&today.topology, &live, &options);
+        fs::write(saved, serde_json::to_string(&older).unwrap()).unwrap();
         let told = desk.run("apply plan.json --yes", 0);
         assert!(!told.contains("restart"), "{told}");
         println!("etcd {}: the hashes agree", program.version);

@@ -99,7 +99,7 @@ fn silence_may_be_a_lost_quorum() {
 
 /// The cluster has an alarm, and a member is down.
 fn two_files_get_a_line_each(stage: &Stage) {
-    let copy = "apiVersion: etcdplan/v1\nextends: test.yaml\ncluster: { name: copy }";
+    let copy = "apiVersion: etcdplan/v2\nextends: test.yaml\ncluster: { name: copy }";
     std::fs::write(stage.folder.path().join("copy.yaml"), copy).unwrap();
     let status = |flags, code| stage.run(&format!("status -f test.yaml copy.yaml {flags}"), code);
 

@@ -7,7 +7,7 @@ use std::{fs, thread};
 
 use support::Program;
 
-use crate::desk::{Desk, stop_comparing_settings};
+use crate::desk::Desk;
 use crate::runs::pids;
 
 const FILE: &str = "-f sandbox/topology.yaml";
@@ -143,7 +143,6 @@ fn a_running_apply_is_told_from_a_killed_one() {
         desk.replace("next.yaml", "infra3");
         desk.edit("next.yaml", "next.yaml", |file| {
             file["host"]["env"]["ETCD_MAX_WALS"] = "7".into();
-            stop_comparing_settings(file);
         });
         let next = "-f sandbox/next.yaml";
         desk.run(&format!("apply {next} --yes --until 1"), 0);

@@ -19,11 +19,11 @@ const HOOK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/hooks/prepare-
 
 /// Unlike any layout, a member has three certificates, and its data and log are in directories that no host has.
 const NEW_CLUSTER: &str = "
-apiVersion: etcdplan/v1
+apiVersion: etcdplan/v2
 cluster: { name: bed }
 connect: { caFile: ../ca.crt, certFile: ../client.crt, keyFile: ../client.key }
 driver: { kind: ssh, ssh: { configFile: ../ssh/config } }
-policy: { refresh: true, minHealthyTime: 1s }
+policy: { minHealthyTime: 1s }
 host:
   dataDir: /srv/data/etcd
   walDir: /srv/log/etcd/wal

@@ -69,7 +69,7 @@ const STATELESS: &[(&str, &str)] = &[
         "which plans are allowed, and how they are performed",
         "policy.minCanLose policy.copyDataAbove policy.maxLearnerLag policy.backup policy.backupDir policy.wipeRemoved
          policy.allowEvenVoters policy.allowOutage policy.zoneSpread policy.stepTimeout policy.minHealthyTime policy.onFailedJoin
-         members[].zone members[].data members[].protect",
+         policy.allowReverts members[].zone members[].data members[].protect",
     ),
 ];
 

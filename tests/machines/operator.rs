@@ -40,7 +40,7 @@ pub(crate) fn desk() -> PathBuf {
     folder().join("operator")
 }
 
-/// Writes the topology file from the cluster and its hosts. It keeps the policies that `adopt` turns on.
+/// Writes the topology file from the cluster and its hosts.
 pub(crate) fn adopt() {
     adopt_with(&folder().join("ssh/config"));
 }
@@ -54,9 +54,9 @@ pub(crate) fn adopt_with(ssh_config: &Path) {
     Run::spawn(&line, command).finish().expect(0);
 
     let file = fs::read_to_string(desk().join(TOPOLOGY)).unwrap();
-    assert!(file.contains("syncSettings: true") && file.contains("refresh: true"), "{file}");
-    let policy = format!("policy:\n  minHealthyTime: {MIN_HEALTHY_TIME}\n");
-    fs::write(desk().join(TOPOLOGY), file.replace("policy:\n", &policy)).unwrap();
+    assert!(!file.contains("policy:"), "{file}");
+    let policy = format!("policy:\n  minHealthyTime: {MIN_HEALTHY_TIME}\nmembers:\n");
+    fs::write(desk().join(TOPOLOGY), file.replace("members:\n", &policy)).unwrap();
 }
 
 /// Changes to the `manual` driver, and deletes `policy.refresh`, which needs the `ssh` driver.

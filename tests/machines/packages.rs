@@ -100,7 +100,7 @@ fn install_package(host: usize) {
 fn write_single_member(host: usize) {
     let urls = |port| [format!("http://{}:{port}", address(host))];
     let file = json!({
-        "apiVersion": "etcdplan/v1",
+        "apiVersion": "etcdplan/v2",
         "cluster": { "name": "single" },
         "driver": { "kind": "ssh", "ssh": { "configFile": folder().join("ssh/config") } },
         "members": [{ "name": format!("h{host}"), "peerURLs": urls(2380), "clientURLs": urls(2379) }],

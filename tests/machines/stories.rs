@@ -53,8 +53,7 @@ fn a_cluster_is_adopted() {
     let driver = "driver: { kind: ssh, ssh: { configFile: ssh/config } }";
     fs::write(
         topology(),
-        format!("{file}{driver}\n")
-            .replace("policy:\n", "policy:\n  refresh: false\n  allowEvenVoters: true\n"),
+        format!("{file}{driver}\npolicy:\n  refresh: false\n  allowEvenVoters: true\n"),
     )
     .unwrap();
     assert!(apply(0).contains("No changes."));

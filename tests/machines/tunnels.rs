@@ -262,7 +262,7 @@ fn a_kill_leaves_nothing() {
 
 fn a_host_resolves_its_own_name_to_loopback() {
     write(1, "/etc/hosts", "127.0.0.1 localhost\n127.0.1.1 h1\n");
-    let file = "apiVersion: etcdplan/v1\ncluster: { name: bed }\nconnect: { via: ssh, sshLike: cp1 }\n\
+    let file = "apiVersion: etcdplan/v2\ncluster: { name: bed }\nconnect: { via: ssh, sshLike: cp1 }\n\
                 driver: { kind: manual, ssh: { configFile: my ssh/config } }\n\
                 members: [{ name: h1, peerURLs: ['https://h1:2380'], clientURLs: ['https://h1:2379'], host: { address: cp1 } }]";
     fs::write(desk().join("named.yaml"), file).unwrap();

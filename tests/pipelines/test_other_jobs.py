@@ -14,14 +14,12 @@ class OtherJobs(Story):
     def test_an_unfinished_apply_fails_the_nightly_job(self) -> None:
         self.delete_examples()
         cluster = self.cluster(voters=3)
-        # With v2, a user who may not read etcdplan's keys gets no plan at all.
-        replace(cluster.file, "etcdplan/v2", "etcdplan/v1")
         self.repository.push()
         self.github.drift().passes()
         cluster.apply_by_hand("--restart=all", "--until=1")
         self.github.drift().fails("An apply has not finished", "exit-code=2")
         cluster.etcdctl("user", "revoke-role", "reader", "reader")
-        self.github.drift().fails("may not read etcdplan/", "grant-permission")
+        self.github.drift().fails("E0448", "grant-permission")
         cluster.kill()
         self.github.drift().fails("is not healthy")
 

@@ -33,7 +33,7 @@ class Cluster:
         members = [self.entry(0, "voter")] + [self.entry(value, "learner")] * (value > 0)
         hooks = f"hooks: {{ prepare: {member}, prepare] }}\n" if (self.folder / "prepared").exists() else ""
         return (
-            f"# {value}\napiVersion: etcdplan/v1\ncluster: {{ name: {self.name} }}\n"
+            f"# {value}\napiVersion: etcdplan/v2\ncluster: {{ name: {self.name} }}\n"
             f"driver: {{ kind: exec, exec: {{ start: {member}, start], stop: ['true'] }} }}\n"
             f"{hooks}members:\n{''.join(members)}"
         )

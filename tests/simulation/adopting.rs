@@ -7,7 +7,7 @@ use crate::story::{Flags, Story, Switch};
 /// No file here has the poison, which only gives the life the default `minHealthyTime`.
 const CLUSTER: &str =
     "cluster m1 m2 m3 version=3.6 heartbeat=150 hooks=drain poison=setting/crashes/5";
-const LOCAL: &str = "driver=process policy=syncSettings";
+const LOCAL: &str = "driver=process record=none";
 const OVER_SSH: &str = "driver=exec policy=refresh";
 
 /// Returns the restarts, moves of leadership and watches of the last command, which must succeed.
@@ -47,7 +47,7 @@ fn members_that_have_the_settings_are_left_alone() {
 
 #[test]
 fn unknown_settings_and_other_reasons_restart() {
-    assert_eq!(restarted("driver=exec policy=syncSettings", "apply"), ["m1", "m2", "m3"]);
+    assert_eq!(restarted("driver=exec record=none", "apply"), ["m1", "m2", "m3"]);
     assert_eq!(restarted(LOCAL, "apply --restart m3"), ["m3"]);
     assert_eq!(restarted(LOCAL, "apply --restart all --until 1\napply"), ["m1", "m3"]);
     assert_eq!(restarted(LOCAL, "file m1 m2+ m3 version=3.6 heartbeat=150\napply"), ["m2"]);

@@ -61,7 +61,7 @@ fn a_retry_watches_the_member_that_an_earlier_run_restarted() {
 fn a_failed_canary_is_started_once_and_can_be_reverted() {
     for (symptom, code) in [("crashes", "E0456"), ("loops", "E0456"), ("rejects-writes", "E0457")] {
         let bad = format!(
-            "cluster m1 m2 m3 version=3.6 policy=syncSettings hooks=drain poison=setting/{symptom}/8\n\
+            "cluster m1 m2 m3 version=3.6 record=none hooks=drain poison=setting/{symptom}/8\n\
              apply\nfile m1 m2 m3 version=3.6 heartbeat=166\napply"
         );
         let printed = last_output(&bad);
@@ -80,7 +80,7 @@ fn a_failed_canary_is_started_once_and_can_be_reverted() {
 
 #[test]
 fn a_failed_member_is_the_last_choice_for_leadership_until_its_revert() {
-    let bad = "cluster m1 m2 m3 version=3.6 policy=syncSettings poison=setting/rejects-writes/0\n\
+    let bad = "cluster m1 m2 m3 version=3.6 record=none poison=setting/rejects-writes/0\n\
                apply --restart all\nfile m1 m2 m3 version=3.6 heartbeat=166\napply\nfile m1 m2 m3 version=3.6";
     for (lines, leader) in [("apply --defragment m2", 3), ("apply\napply --defragment m2", 1)] {
         let story: Story = format!("{bad}\n{lines}").parse().unwrap();
@@ -92,7 +92,7 @@ fn a_failed_member_is_the_last_choice_for_leadership_until_its_revert() {
 
 #[test]
 fn status_names_a_member_that_rejects_writes_until_its_revert() {
-    let bad = "cluster m1 m2 m3 version=3.6 policy=syncSettings poison=setting/rejects-writes/0\n\
+    let bad = "cluster m1 m2 m3 version=3.6 record=none poison=setting/rejects-writes/0\n\
                apply\nfile m1 m2 m3 version=3.6 heartbeat=166\napply\nfile m1 m2 m3 version=3.6";
     for (lines, warnings) in [("status", 1), ("apply --defragment m2", 1), ("apply", 0)] {
         let story: Story = format!("{bad}\n{lines}").parse().unwrap();

@@ -132,6 +132,7 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     let site = Site {
         stops_slowly: seed >= REAL_SEEDS && seed % 3 == 1,
         has_idle_clients: false,
+        lacks_record: seed % 4 == 2,
         has_bare_hosts: false,
         poison: None,
         joins_stall: seed >= REAL_SEEDS && seed % 5 == 3,
@@ -145,7 +146,6 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
         policies: Policy::iter()
             .filter(|policy| match policy {
                 // It draws no number, so that the other seeds keep their stories.
-                Policy::SyncSettings => seed % 4 == 2,
                 Policy::Refresh => drifts,
                 Policy::AllowOutage => seed >= REAL_SEEDS && seed.is_multiple_of(OUTAGES_BY_POLICY),
                 _ => rng.u8(..4) == 0,
@@ -281,9 +281,6 @@ impl Operator {
                 let mut turns =
                     self.quotas.iter().cycle().skip_while(|quota| **quota != self.file.quota);
                 self.file.quota = *turns.nth(1).unwrap();
-                if !self.story.site.syncs_settings() {
-                    flags.restart = vec!["all".to_owned()];
-                }
             }
             Errand::Upgrade => self.set_minor(self.file.minor + 1),
             Errand::Downgrade => {

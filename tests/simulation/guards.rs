@@ -68,7 +68,7 @@ fn upkeep_with_nothing_left_to_do_finishes_its_own_record() {
 #[test]
 fn a_start_during_an_outage_keeps_a_half_done_move() {
     let printed = last_output(
-        "cluster m1 m2 m3 version=3.6 driver=process policy=syncSettings\n\
+        "cluster m1 m2 m3 version=3.6 driver=process record=none\n\
          file m1 m2 m3@13/copy version=3.6 heartbeat=120\n\
          apply ! kill after job 3\n\
          crash 1\n\

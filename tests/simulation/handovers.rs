@@ -125,7 +125,7 @@ fn a_run_restarts_exactly_the_members_that_status_lists() {
         ("file m1 m2 m3 version=3.6 quota=none heartbeat=150", "apply --restart all"),
         ("file m1 m2 m3 version=3.7 quota=none heartbeat=150", "apply"),
     ];
-    let sites = ["process", "process policy=syncSettings", "exec", "exec policy=refresh"];
+    let sites = ["process", "process record=none", "exec", "exec policy=refresh"];
     let by_hand = ["", "start 1", "start 2", "start 3", "crash 2", "start 1\nstart 2\nstart 3"];
     let mut wrong = Vec::new();
     for (edit, command) in changes {
@@ -170,7 +170,7 @@ fn an_upgrade_that_was_finished_by_hand_is_done() {
 #[test]
 fn a_manual_restart_does_not_count_if_its_settings_are_unknown() {
     let mut life = lived(
-        "cluster m1 m2 m3 version=3.6 driver=exec policy=syncSettings\n\
+        "cluster m1 m2 m3 version=3.6 driver=exec record=none\n\
          file m1 m2 m3 version=3.6 heartbeat=150\napply --until 1\nstart 1\nstart 2\nstart 3",
     );
     assert!(restarted_by(&mut life, "apply").len() >= 2);

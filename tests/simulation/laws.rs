@@ -9,6 +9,7 @@ mod prepare_hook;
 mod reboots;
 mod rescue;
 mod settings;
+mod whole_file;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -46,6 +47,9 @@ pub enum Law {
     SameForEveryone,
     /// If the file and the hosts differ, a plan says so, and the plan after its apply is empty.
     TheFileConverges,
+    /// After an `apply -f` of the whole file that exits with 0, the world matches that file in everything that the run has
+    /// compared, and the run has named the rest.
+    SuccessMeansAMatch,
     /// While nothing has changed, `apply` accepts each plan that was saved, and each command that was advised.
     AdviceIsAccepted,
     /// The remedies on one screen lead to the same members, unless they are offered as alternatives.

@@ -19,11 +19,11 @@ use etcdplan::amount::TimeSpan;
 use etcdplan::apply::RunOptions;
 use etcdplan::finding::Finding;
 use etcdplan::internal::{
-    ApplyEnding, Backend, DriftMode, EvidenceFlags, Exit, ExtraPolicy, JournalLine, Notices as _,
-    PlanAge, PlanDocument, PlanPurpose, PlanRequest, PlanTask, Recording, SessionFlags, StepKind,
-    TopologyFile, check_before_first_step, client_for, end_without_run, host_problems, look, make,
-    plan_live, plan_recovery, prepare_recovery, report_of_plan, run_session, status_findings,
-    survey,
+    ApplyEnding, Backend, DriftMode, EvidenceFlags, Exit, ExtraPolicy, FileRequest, JournalLine,
+    Notices as _, PlanAge, PlanDocument, PlanPurpose, PlanRequest, PlanTask, Recording,
+    SessionFlags, StepKind, TopologyFile, check_before_first_step, client_for, end_without_run,
+    host_problems, look, make, plan_live, plan_recovery, prepare_recovery, report_of_plan,
+    run_session, status_findings, survey,
 };
 use etcdplan::journal::Fact;
 use etcdplan::member::{ClusterId, Name};
@@ -83,7 +83,8 @@ struct Journals {
 
 impl Life {
     pub fn new(story: &Story) -> Self {
-        let mut world = World::new(&story.file);
+        let mut world =
+            World::new(&story.file, !story.site.lacks_record && !story.site.refreshes());
         world.joins_stall = story.site.joins_stall;
         world.has_bare_hosts = story.site.has_bare_hosts;
         world.poison = story.site.poison;
@@ -176,7 +177,8 @@ impl Life {
         if let Some(plan) = shown {
             self.check_leftovers(&serving, &plan, &output);
             let mut judge = std::mem::take(&mut self.judge);
-            judge.check_settings(&plan, &output, &self.world, &self.site);
+            judge.check_record(&plan, &output, &self.world);
+            judge.check_whole_file(command, &plan, &output, &self.world, &self.site);
             judge.after_apply(&plan, &output, || self.clone().status(), &self.world);
             self.judge = judge;
             self.check_convergence(command, mishap, &plan, &output);
@@ -275,10 +277,10 @@ impl Life {
     ) -> Result<Exit, Vec<Finding>> {
         match command {
             Command::Apply(flags) => {
-                let (plan, task) = self.plan(flags, true, scene).await?;
+                let (plan, request) = self.plan(flags, true, scene).await?;
                 (output.is_from_file, output.is_upkeep) =
-                    (true, matches!(task, PlanTask::Upkeep(_)));
-                self.apply(Rc::new(plan), Some(&task), flags.until, scene, output).await
+                    (true, matches!(request.task, PlanTask::Upkeep(_)));
+                self.apply(Rc::new(plan), Some(&request), flags.until, scene, output).await
             }
             Command::Plan(flags) => {
                 let (plan, _) = self.plan(flags, false, scene).await?;
@@ -336,7 +338,7 @@ impl Life {
         flags: &Flags,
         is_for_apply: bool,
         scene: &Scene,
-    ) -> Result<(PlanDocument, PlanTask), Vec<Finding>> {
+    ) -> Result<(PlanDocument, PlanRequest), Vec<Finding>> {
         let request = self.request(task(flags, &self.topology), flags);
         let newest = scene.with(|state| state.world.newest().map(|replica| replica.cluster));
         let topology =
@@ -352,7 +354,7 @@ impl Life {
         )
         .await?;
         scene.with(|state| state.judge.plan_is_made(&plan, &state.world));
-        Ok((plan, request.task))
+        Ok((plan, request))
     }
 
     async fn plan_recovery(
@@ -424,11 +426,12 @@ impl Life {
     async fn apply(
         &mut self,
         plan: Rc<PlanDocument>,
-        task: Option<&PlanTask>,
+        request: Option<&PlanRequest>,
         until: Option<usize>,
         scene: &Scene,
         output: &mut Output,
     ) -> Result<Exit, Vec<Finding>> {
+        let task = request.map(|request| &request.task);
         output.findings.extend(plan.findings.iter().cloned());
         output.is_plan_refused = !plan.applyable;
         scene.with(|state| {
@@ -464,6 +467,8 @@ impl Life {
         if let Some(PlanTask::Change(change)) = task {
             flags.replace.clone_from(&change.members.replace);
         }
+        let file = &self.file_of(&plan.topology);
+        let asked = request.map(|request| FileRequest { file, request });
         let interrupts = scene.with(|state| state.interrupts.subscribe());
         let mut desk = Workstation {
             cluster,
@@ -475,7 +480,7 @@ impl Life {
 
         let end = run_session(&plan, options, &flags, &mut desk, output).await;
         let ending =
-            ApplyEnding::after(&plan, end, true, &desk, &mut |line| output.say(line)).await;
+            ApplyEnding::after(&plan, asked, end, true, &desk, &mut |line| output.say(line)).await;
         (output.has_acted, output.is_complete) = (ending.has_acted, ending.result.is_ok());
         output.needs_replace = plan.still_needs_replace(output.done);
         let exit = ending.exit();
@@ -522,7 +527,6 @@ impl Life {
         let extra_policy = ExtraPolicy {
             removes_failed_joins: self.site.policies.contains(&Policy::RemoveFailedJoins),
             allows_restart_outage: self.site.policies.contains(&Policy::AllowOutage),
-            syncs_settings: self.site.syncs_settings(),
             refreshes: self.site.refreshes(),
             // A short watch keeps the other lives quick.
             min_healthy_time: self.site.poison.is_none().then_some(TimeSpan(SECOND)),

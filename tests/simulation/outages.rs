@@ -51,7 +51,7 @@ fn a_restart_that_would_bring_no_quorum_is_refused() {
 
 #[test]
 fn a_deleted_quota_is_the_default() {
-    let recorded = "cluster m1 m2 m3 quota=256 driver=exec policy=syncSettings\napply";
+    let recorded = "cluster m1 m2 m3 quota=256 driver=exec record=none\napply";
     ends(&format!("{recorded}\nfile m1 m2 m3 quota=none\napply"), Exit::Refused, "E0343");
     let outage = "crash 1\ncrash 2\ncrash 3\nfile m1 m2 m3 quota=none";
     ends(&format!("{recorded}\n{outage}\napply --restart all"), Exit::Refused, "E0343");
@@ -79,7 +79,7 @@ fn a_hook_that_fails_during_an_alarm_is_run_again() {
 
 #[test]
 fn settings_that_change_during_an_alarm_are_recorded_after_it() {
-    let story = "cluster m1 m2 m3 policy=syncSettings\napply\nfill 1\nfile m1 m2 m3 quota=2\napply";
+    let story = "cluster m1 m2 m3 record=none\napply\nfill 1\nfile m1 m2 m3 quota=2\napply";
     let life = ends(&format!("{story}\napply --free-space"), Exit::Done, "only this machine");
     assert_eq!(life.world.recorded(QUOTA).into_values().collect::<Vec<_>>(), [2 << 24; 3]);
 }
@@ -136,7 +136,7 @@ fn a_start_without_a_quorum_is_judged_by_the_disks() {
 
 #[test]
 fn a_record_from_another_machine_does_not_hide_deferred_settings() {
-    let start = "cluster m1 m2 m3 policy=syncSettings\napply\nfill 1\nfile m1 m2 m3 quota=2\napply";
+    let start = "cluster m1 m2 m3 record=none\napply\nfill 1\nfile m1 m2 m3 quota=2\napply";
     let mut life = ends(start, Exit::Done, "only this machine");
     let rest: Story =
         "cluster m1\napply --free-space\nfile m1 m2 m3 quota=1\napply".parse().unwrap();
@@ -168,7 +168,7 @@ fn a_change_that_falls_short_is_not_on_record_as_finished() {
     let mut life = ends("cluster m1 driver=exec\nfile m1 m2\nplan", Exit::Done, "");
     life.world.host(2).installed = 6;
     life.live(&"apply".parse().unwrap());
-    assert_eq!(life.last.as_ref().unwrap().1.exit, Some(Exit::Refused));
+    assert_eq!(life.last.as_ref().unwrap().1.exit, Some(Exit::Partial));
     let record = life.world.last_apply().unwrap();
     assert_eq!([&record["finished"], &record["change"]["finished"]], [true, false]);
 }
@@ -224,15 +224,14 @@ fn an_alarm_does_not_block_the_way_out_of_an_outage() {
 fn a_recovery_records_the_settings() {
     for outage in ["crash 1\ncrash 2\ncrash 3\nfile m1 m2 m3", "vanish 2\nvanish 3\nfile m1 m4 m5"]
     {
-        let story =
-            format!("cluster m1 m2 m3 policy=syncSettings\n{outage} heartbeat=150\nrecover\napply");
+        let story = format!("cluster m1 m2 m3 record=none\n{outage} heartbeat=150\nrecover\napply");
         assert!(!ends(&story, Exit::Done, "start m1").last.unwrap().1.has_acted, "{outage}");
     }
 }
 
 #[test]
 fn a_recovery_leaves_no_false_record() {
-    let down = "cluster m1 m2 heartbeat=150 policy=syncSettings\napply --allow-outage --restart all\ncrash 1\ncrash 2\nfile m1 m2 heartbeat=200";
+    let down = "cluster m1 m2 heartbeat=150 record=none\napply --allow-outage --restart all\ncrash 1\ncrash 2\nfile m1 m2 heartbeat=200";
     for (mishap, heartbeat) in [
         ("kill after job 2", 150),
         ("kill after job 2\napply-saved 0", 150),
@@ -257,7 +256,7 @@ fn a_database_just_above_the_quota_proves_no_cut() {
 
 #[test]
 fn a_run_that_has_lost_its_lock_records_nothing() {
-    let story = "cluster m1 hooks=drain policy=syncSettings\nfile m1 heartbeat=150\n\
+    let story = "cluster m1 hooks=drain record=none\nfile m1 heartbeat=150\n\
         apply --allow-outage ! suspend after afterStart 1";
     let heartbeats = |life: Life| life.world.recorded(HEARTBEAT).into_values().collect::<Vec<_>>();
     assert_eq!(heartbeats(ends(story, Exit::Partial, "has lost its lock")), [125]);

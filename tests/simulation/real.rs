@@ -21,7 +21,7 @@ use std::sync::Mutex;
 use std::time::Instant;
 use std::{env, fs, thread};
 
-use crate::story::Story;
+use crate::story::{Site, Story};
 use crate::{generator, seeds_from_environment};
 use lockstep::Lockstep;
 
@@ -31,6 +31,8 @@ const AT_ONCE: usize = 4;
 /// Prints one line about the life, and returns how many of its commands were hurried. The error has the story, and what
 /// both worlds have printed.
 fn live(name: &str, story: &Story) -> Result<usize, String> {
+    // The real servers are started by hand.
+    let story = &Story { site: Site { lacks_record: true, ..story.site.clone() }, ..story.clone() };
     let (began, mut both) = (Instant::now(), Lockstep::new(story));
     let end = both.live(story);
     println!(

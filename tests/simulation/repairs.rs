@@ -117,7 +117,7 @@ fn members_that_fail_after_a_finished_change_are_reverted_first() {
 
 #[test]
 fn a_start_during_an_outage_also_reverts_the_changed_members_that_still_run() {
-    let story = bad_change(5, "policy=syncSettings", " --until 4\ncrash 2\ncrash 3\ncrash 4");
+    let story = bad_change(5, "driver=process", " --until 4\ncrash 2\ncrash 3\ncrash 4");
     for life in reverts(&lived(Life::new(&story), &story), &story.file) {
         assert!(poisoned(&life).is_empty(), "{}", told(&life));
     }
@@ -125,8 +125,8 @@ fn a_start_during_an_outage_also_reverts_the_changed_members_that_still_run() {
 
 #[test]
 fn a_member_that_rejects_writes_is_reverted_before_the_sound_ones() {
-    let revert = "cluster m1 m2 m3 version=3.6 poison=setting/rejects-writes/0\n\
-                  file m1 m2 m3 version=3.6 heartbeat=166\napply --restart m3\n\
+    let revert = "cluster m1 m2 m3 version=3.6 heartbeat=150 poison=setting/rejects-writes/0\n\
+                  file m1 m2 m3 version=3.6 heartbeat=166\ncrash 3\napply --restart m3\n\
                   file m1 m2 m3 version=3.6 heartbeat=150\napply --restart all";
     let printed = last_output(revert);
     assert!(printed.contains("plan: restart m3,") && printed.ends_with("exit code 0"), "{printed}");
@@ -137,9 +137,9 @@ fn a_member_that_rejects_writes_is_reverted_before_the_sound_ones() {
 
 #[test]
 fn a_pending_setting_does_not_keep_a_member_down() {
-    for policy in ["syncSettings", "refresh"] {
+    for site in ["", " policy=refresh"] {
         let blocked = format!(
-            "cluster m1 m2 m3 version=3.6 policy={policy}\napply\ncrash 3\nread-only 2\n\
+            "cluster m1 m2 m3 version=3.6{site}\napply\ncrash 3\nread-only 2\n\
              file m1 m2 m3 version=3.6 heartbeat=150"
         );
         let printed = last_output(&format!("{blocked}\napply"));
@@ -147,7 +147,8 @@ fn a_pending_setting_does_not_keep_a_member_down() {
 
         let printed = last_output(&format!("{blocked}\napply --restart m3"));
         assert!(printed.contains("plan: restart m3\n") && printed.contains("W0477"), "{printed}");
-        assert!(printed.ends_with("exit code 0"), "{printed}");
+        assert!(printed.contains("m1: its settings differ from the file"), "{printed}");
+        assert!(printed.ends_with("exit code 5"), "{printed}");
     }
 }
 
@@ -160,4 +161,40 @@ fn any_other_edit_that_blocks_a_start_is_named() {
 
     let printed = last_output(&format!("{blocked}\nfile m1 m2 m3 version=3.6\napply --restart m3"));
     assert!(printed.ends_with("exit code 0"), "{printed}");
+}
+
+#[test]
+fn a_repair_is_followed_by_the_new_settings() {
+    for site in ["driver=process", "driver=exec policy=refresh"] {
+        for repair in [
+            "m1 m2 m4 version=3.6 heartbeat=150\napply",
+            "m1 m2 m3 version=3.6 heartbeat=150\napply --restart m3",
+        ] {
+            let printed = last_output(&format!(
+                "cluster m1 m2 m3 version=3.6 {site}\ncrash 3\nfile {repair}"
+            ));
+            let steps = printed.lines().find(|line| line.contains("plan: ")).unwrap();
+            assert!(steps.contains("restart m1") && steps.contains("restart m2"), "{printed}");
+            assert!(printed.ends_with("exit code 0"), "{printed}");
+        }
+    }
+}
+
+#[test]
+fn changes_that_a_repair_leaves_give_exit_code_5() {
+    let cluster = "cluster m1 m2 m3 version=3.6 heartbeat=100\napply";
+    for (faults, file, flags) in [
+        // The restart of m2 is refused, which must not block the replacement.
+        ("crash 3\nread-only 2", "m1 m2 m4 version=3.6 heartbeat=150", ""),
+        // A start without a quorum restarts no running member, and adds none.
+        ("crash 2\ncrash 3", "m1 m2 m3 version=3.6 heartbeat=150", "--restart all"),
+        ("crash 2\ncrash 3", "m1 m2 m3 m4 m5 version=3.6 heartbeat=100", "--restart all"),
+    ] {
+        let story = format!("{cluster}\n{faults}\nfile {file}\napply {flags}");
+        let printed = last_output(&story);
+        assert!(printed.contains("E0534") && printed.ends_with("exit code 5"), "{printed}");
+    }
+
+    let nothing_left = last_output(&format!("{cluster}\ncrash 2\ncrash 3\napply --restart all"));
+    assert!(nothing_left.ends_with("exit code 0"), "{nothing_left}");
 }

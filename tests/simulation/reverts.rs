@@ -22,7 +22,7 @@ fn a_stale_file_keeps_the_quota_that_the_database_needs() {
 
     let grown = format!("{raised}\ngrow 1\n{outage}");
     let kept = last_output(&grown);
-    assert!(kept.contains("W0308") && kept.ends_with("exit code 0"), "{kept}");
+    assert!(kept.contains("W0308") && kept.ends_with("exit code 5"), "{kept}");
     let updated = last_output(&format!("{grown}\nfile m1 m2 m3 version=3.6 quota=2\napply"));
     assert!(!updated.contains("restart m"), "{updated}");
 }

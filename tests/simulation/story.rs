@@ -40,6 +40,8 @@ pub struct Site {
     pub stops_slowly: bool,
     /// Whether the clients stop writing at the first repair by hand.
     pub has_idle_clients: bool,
+    /// The cluster was just adopted, so its settings are not on record. That is always so with `policy.refresh`.
+    pub lacks_record: bool,
     /// Whether each of the first hosts runs an API server that uses only the member there.
     pub is_kubernetes: bool,
     /// Whether the first process of a member that joins answers no client for 7 s.
@@ -126,7 +128,6 @@ pub enum Policy {
     Backup,
     WipeRemoved,
     RemoveFailedJoins,
-    SyncSettings,
     /// The file has the `ssh` driver. The hosts behave as with the life's own driver, and show their facts.
     Refresh,
     AllowOutage,
@@ -354,10 +355,6 @@ impl Site {
 
     pub fn keeps_originals(&self) -> bool {
         self.driver == Driver::Process || self.refreshes()
-    }
-
-    pub fn syncs_settings(&self) -> bool {
-        self.policies.contains(&Policy::SyncSettings) || self.refreshes()
     }
 
     pub fn refreshes(&self) -> bool {

@@ -234,7 +234,7 @@ impl World {
     }
 
     /// A healthy cluster that has run for a minute. If its quota is above the default, so is its size.
-    pub fn new(file: &File) -> Self {
+    pub fn new(file: &File, has_record: bool) -> Self {
         let mut world = Self { usual_minor: file.minor, last_id: 0x100, ..Self::default() };
         let listed = file.members.iter().map(|entry| ListedMember {
             id: MemberId(entry.number.into()),
@@ -243,10 +243,12 @@ impl World {
             ..ListedMember::default()
         });
         let history = if file.quota_bytes() > Some(DEFAULT_QUOTA) { DEFAULT_QUOTA } else { 0 };
-        let replica = Rc::new(Replica {
-            history,
-            ..Replica::new(ClusterId(0xc1), listed.collect(), file.minor)
-        });
+        let mut replica =
+            Replica { history, ..Replica::new(ClusterId(0xc1), listed.collect(), file.minor) };
+        if has_record {
+            replica.record_settings_of(file);
+        }
+        let replica = Rc::new(replica);
         let named = file.members.iter().zip(&replica.members);
         let initial_cluster: Vec<_> =
             named.map(|(entry, listed)| (entry.name().into(), listed.peer_urls.clone())).collect();
@@ -560,4 +562,20 @@ pub fn host_number(address: &str) -> u8 {
 pub fn in_effect(setting: &str, variable: Option<&String>) -> u64 {
     let default = if setting == QUOTA { DEFAULT_QUOTA } else { DEFAULT_HEARTBEAT };
     variable.and_then(|number| number.parse().ok()).unwrap_or(default)
+}
+
+impl Replica {
+    /// Stores the record that an apply of this file would have left.
+    fn record_settings_of(&mut self, file: &File) {
+        let named = [(QUOTA, file.quota_bytes()), (HEARTBEAT, file.heartbeat)].into_iter();
+        let given: BTreeMap<_, _> =
+            named.filter_map(|(name, value)| Some((name, value?.to_string()))).collect();
+        let members: BTreeMap<_, _> = self.members.iter().map(|it| (it.id, &given)).collect();
+        let record = serde_json::json!({
+            "planID": "0000000000000000", "by": "ops", "raftIndex": 0, "finished": true,
+            "settings": { "clusterID": self.cluster, "members": members },
+        });
+        let key = etcdplan::internal::LAST_APPLY_KEY.to_owned();
+        Rc::make_mut(&mut self.keys).insert(key, record.to_string().into());
+    }
 }

@@ -176,8 +176,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         !may_have_run && !self.record.settings.overtaken.contains(start)
     }
 
-    /// Returns the member that an action starts, if its settings are recorded. A file without `policy.syncSettings`
-    /// creates no record, but its starts must keep an existing one correct.
+    /// Returns the member that an action starts, if its settings are recorded. A plan that has not read the record
+    /// creates none, but its starts must keep an existing one correct.
     fn recorded_member_started_by(&self, action: &Action) -> Option<MemberId> {
         let id = self.progress.member(action)?.id;
         let is_recorded = self.plan.settings_base().is_some()

@@ -9,7 +9,7 @@ use crate::cli::connection::SshFlags;
 pub(in crate::cli) struct HostFlags {
     /// Read the hosts, and correct settings that have drifted.
     ///
-    /// Members whose settings differ from the file are restarted. This is the default for an `etcdplan/v2` file with the `ssh` driver, and with `policy.refresh: true`.
+    /// Members whose settings differ from the file are restarted. This is the default with the `ssh` driver.
     #[arg(long, overrides_with_all = ["refresh", "no_refresh"])]
     pub refresh: bool,
     /// Compare with the last applied settings, not the hosts.

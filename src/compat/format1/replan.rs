@@ -35,16 +35,17 @@ impl Format1Plan {
                 .into());
         }
 
-        let TopologyFile { source, topology, mut warnings, extra_policy, .. } =
-            load_values(&self.source, &as_file(&self.topology))
-                .map_err(|findings| refused(&findings))?;
+        let TopologyFile {
+            source, topology, mut warnings, extra_policy, uncompared_settings, ..
+        } = load_values(&self.source, &as_file(&self.topology))
+            .map_err(|findings| refused(&findings))?;
 
         let id = &self.plan_id;
         let message = format!("plan {id} has format 1, and was planned again with the same steps");
         warnings.push(Code::OldPlanFormat.warning(message));
 
         // This is the only extra policy that format 1 had.
-        let mut file = TopologyFile { source, warnings, ..topology.into() };
+        let mut file = TopologyFile { source, warnings, uncompared_settings, ..topology.into() };
         file.extra_policy.removes_failed_joins = extra_policy.removes_failed_joins;
 
         let members = Requests {

@@ -257,7 +257,7 @@ impl ProjectedCluster {
         let evidence = Evidence { remains, hosts: Some(hosts.clone()), ..self.evidence.clone() };
         question(HintChecker {
             file,
-            recording: &Recording { live: live.clone(), evidence },
+            recording: &Recording { live: live.clone(), evidence: evidence.without_record() },
             request: &PlanRequest::without_flags(file),
             is_refused: false,
         })

@@ -42,6 +42,14 @@ pub(crate) fn as_member(entry: &MemberSpec, id: MemberId) -> LiveMember {
     LiveMember { id, name: Some(name), peer_urls, client_urls, ..LiveMember::default() }
 }
 
+/// Returns the entries that match a live member, each with that member. Empty if the pairing fails.
+pub(crate) fn kept<'a>(
+    topology: &'a Topology,
+    live: &'a Observation,
+) -> Vec<(&'a MemberSpec, &'a LiveMember)> {
+    pair(topology, live).map(|pairing| pairing.kept).unwrap_or_default()
+}
+
 /// Pairs entries with live members regardless of their order, or reports every ambiguity.
 pub fn pair<'a>(
     topology: &'a Topology,

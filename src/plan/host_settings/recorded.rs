@@ -1,15 +1,18 @@
-//! `policy.syncSettings`: restarts each member whose recorded settings differ from the file.
+//! Restarts each member whose recorded settings differ from the file.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding};
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::evidence::databases::{QUOTA, quota_setting};
+use crate::evidence::given_settings::ChangedSetting;
+use crate::evidence::originals::WhyLeftAlone;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
 use crate::plan::continuation::manual_restarts;
 use crate::plan::diff::ChangeKind;
-use crate::plan::diff::pair::{fits, pair};
+use crate::plan::diff::pair::{fits, kept, pair};
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
 use crate::plan::host_settings::keeps_originals;
@@ -22,19 +25,19 @@ use crate::plan::request::DriftMode;
 use crate::plan::situation::Situation;
 use crate::topology::Topology;
 
-/// Returns the settings last applied to each member, with the reverts decided. Returns `None` if `policy.syncSettings`
-/// is off, the task starts no member, or the record could not be read.
+/// Returns the settings last applied to each member, with the reverts decided. Returns `None` if the task starts no
+/// member, or the record was not read.
 pub(in crate::plan) fn record(planner: Planner<'_>) -> Option<SettingsBase> {
-    let Planner { file, recording, situation, .. } = planner;
+    let Planner { recording, situation, .. } = planner;
     let may_start = !matches!(situation, Situation::Upkeep(_) | Situation::Destroy);
-    let is_compared = file.extra_policy.syncs_settings && recording.evidence.unread_keys.is_none();
-    (may_start && is_compared).then(|| resolve(planner, &BTreeMap::new()))
+    let is_read = recording.evidence.unread_keys.is_none();
+    (may_start && is_read).then(|| resolve(planner, &BTreeMap::new()))
 }
 
 /// Resolves the settings of each live member. `processes` has the comparison with the file, by member.
 fn resolve(planner: Planner<'_>, processes: &BTreeMap<MemberId, ProcessSettings>) -> SettingsBase {
     let Planner { file, recording, request, situation, .. } = planner;
-    let kept = pair(file, &recording.live).map(|pairing| pairing.kept).unwrap_or_default();
+    let kept = kept(file, &recording.live);
 
     let mut base = recording.evidence.recorded_settings();
     if let Some(intent) = &recording.evidence.intent {
@@ -88,7 +91,7 @@ pub(in crate::plan) fn drifted(
     if !on_hosts.mode.is_sync()
         && let Some(begun) = begun
     {
-        if on_hosts.mode == DriftMode::Refresh && !planner.file.extra_policy.syncs_settings {
+        if on_hosts.mode == DriftMode::Refresh && planner.recording.evidence.unread_keys.is_some() {
             return Ok(begun.members.clone());
         }
 
@@ -103,8 +106,7 @@ pub(in crate::plan) fn drifted(
     Ok(drifted)
 }
 
-/// Resolves the record with what the processes show, and returns the members to restart because their record differs
-/// from the file.
+/// Puts the resolved record into the draft, and returns the members to restart because it differs from the file.
 fn compare(
     draft: &mut PlanDraft,
     planner: Planner<'_>,
@@ -112,48 +114,31 @@ fn compare(
 ) -> Result<BTreeSet<Name>, Vec<Finding>> {
     let Planner { file, recording, .. } = planner;
     let mut restarts = BTreeSet::new();
-    if !file.extra_policy.syncs_settings {
-        return Ok(restarts);
-    }
-
     if let Some(unread) = &recording.evidence.unread_keys {
-        // The record must not block the repair of a cluster that serves no keys.
+        let Some(refusal) = unread.refusal() else { return Ok(restarts) };
+        // The record must not block a repair, nor any change of a cluster that serves no keys.
         let alarms = [Disturbance::Corrupt, Disturbance::Inconsistent];
         let is_corrupt = alarms.iter().any(|alarm| recording.live.disturbances.contains_key(alarm));
-        if recording.live.serves() && !is_corrupt {
-            return Err(unread.refusal().into());
+        let serves_keys = recording.live.serves() && !is_corrupt;
+        if serves_keys && !planner.is_repair() {
+            return Err(refusal.into());
         }
-        let message = "the cluster serves no keys, so the settings were not compared";
+        let why =
+            if serves_keys { "the record cannot be read" } else { "the cluster serves no keys" };
+        let message = format!("{why}, so the settings were not compared");
         draft.add([Code::SettingsDifferFromFile.warning(message)]);
         return Ok(restarts);
     }
 
     let before = draft.requires.sync_settings.take().unwrap_or_default();
-    let kept = pair(&draft.topology, &recording.live)?.kept;
-    let started_here = manual_restarts::on_this_machine(file, recording);
-    let is_refresh = on_hosts.mode == DriftMode::Refresh;
-
-    let mut processes = BTreeMap::new();
-    for (entry, live) in &kept {
-        let (id, changes) = (live.id, before.changes(Some(live.id), entry));
-        if (on_hosts.matching.contains(&id) || started_here.contains(&id)) && !changes.is_empty() {
-            let sites = recording.evidence.hosts.as_ref();
-            let host = sites.and_then(|sites| probed_settings(sites, id));
-            processes.insert(id, ProcessSettings::AsInFile(host));
-        } else if is_refresh && let Some(drifted) = on_hosts.restarts.get(&entry.name) {
-            let known = changes.into_iter().map(|change| change.key).collect();
-            processes.insert(id, ProcessSettings::Drifted(drifted - &known));
-        }
-    }
-
-    let base = if processes.is_empty() { before } else { resolve(planner, &processes) };
-    for (entry, live) in kept {
+    let base = with_processes(before, planner, on_hosts);
+    for (entry, live) in pair(file, &recording.live)?.kept {
         // Without a record, only the host can show a difference.
         let has_record = recording.evidence.settings.0.contains_key(&live.id)
             || base.corrected.contains(&live.id);
         let may_restart = live.health.may_run() || may_be_down_for_its_settings(live, recording);
         if !base.changes(Some(live.id), entry).is_empty()
-            && (has_record || !is_refresh)
+            && (has_record || on_hosts.mode != DriftMode::Refresh)
             && may_restart
         {
             restarts.insert(entry.name.clone());
@@ -162,6 +147,74 @@ fn compare(
 
     draft.requires.sync_settings = Some(base);
     Ok(restarts)
+}
+
+/// Returns the members that are not known to have the file's settings, whether or not they can be restarted.
+pub(in crate::plan) fn differing(
+    planner: Planner<'_>,
+    on_hosts: &HostComparison,
+) -> BTreeSet<Name> {
+    let mut differing = on_hosts.differing.clone();
+    if let Some(before) = record(planner) {
+        let base = with_processes(before, planner, on_hosts);
+        for (entry, live) in kept(planner.file, &planner.recording.live) {
+            let mut left_alone = base.left_alone.get(&live.id).into_iter().flatten();
+            let cannot_revert = left_alone.any(|(_, why)| *why == WhyLeftAlone::Lost);
+            let changes = base.changes(Some(live.id), entry);
+            if cannot_revert || !is_seen_with(&changes, live, planner.recording) {
+                differing.insert(entry.name.clone());
+            }
+        }
+    }
+    differing
+}
+
+/// Resolves the record again if a member's process contradicts what it says `before`.
+fn with_processes(
+    before: SettingsBase,
+    planner: Planner<'_>,
+    on_hosts: &HostComparison,
+) -> SettingsBase {
+    let Planner { file, recording, .. } = planner;
+    let started_here = manual_restarts::on_this_machine(file, recording);
+
+    let mut processes = BTreeMap::new();
+    for (entry, live) in kept(file, &recording.live) {
+        let (id, changes) = (live.id, before.changes(Some(live.id), entry));
+        let matches_file = on_hosts.matching.contains(&id)
+            || started_here.contains(&id)
+            // Nothing is on record for such a file, so it would be refused although nothing differs.
+            || (file.has_never_compared()
+                && !on_hosts.differing.contains(&entry.name)
+                && is_seen_with(&changes, live, recording));
+        if matches_file && !changes.is_empty() {
+            let sites = recording.evidence.hosts.as_ref();
+            let host = sites.and_then(|sites| probed_settings(sites, id));
+            processes.insert(id, ProcessSettings::AsInFile(host));
+        } else if on_hosts.mode == DriftMode::Refresh
+            && let Some(drifted) = on_hosts.restarts.get(&entry.name)
+        {
+            let known = changes.into_iter().map(|change| change.key).collect();
+            processes.insert(id, ProcessSettings::Drifted(drifted - &known));
+        }
+    }
+
+    if processes.is_empty() { before } else { resolve(planner, &processes) }
+}
+
+/// Whether a member is seen to run with all these new values, although its host was not read: its process is on this
+/// machine, or the value is the quota, which etcd reports.
+fn is_seen_with(changes: &[ChangedSetting], member: &LiveMember, recording: &Recording) -> bool {
+    let local = recording.evidence.local_settings.get(&member.id);
+    changes.iter().all(|ChangedSetting { key, to, .. }| match local {
+        Some(local) if !local.current.is_empty() => {
+            key.is_same(local.current.get(key).map(String::as_str), Some(to))
+        }
+        _ => {
+            key.as_str() == QUOTA
+                && member.quota.is_some_and(|has| Some(has) == quota_setting(Some(to)))
+        }
+    })
 }
 
 /// Returns a warning for each member that does not get the file's settings because it is down.
@@ -200,9 +253,10 @@ pub(crate) fn with_reverts(
     live: &Observation,
     base: &SettingsBase,
 ) -> Topology {
-    let kept = pair(&topology, live).map(|pairing| pairing.kept).unwrap_or_default();
-    let ids: BTreeMap<_, _> =
-        kept.into_iter().map(|(entry, live)| (entry.name.clone(), live.id)).collect();
+    let ids: BTreeMap<_, _> = kept(&topology, live)
+        .into_iter()
+        .map(|(entry, live)| (entry.name.clone(), live.id))
+        .collect();
 
     for entry in &mut topology.members {
         if let Some(id) = ids.get(&entry.name) {

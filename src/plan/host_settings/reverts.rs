@@ -15,9 +15,9 @@ use crate::evidence::originals::{HostSettings, WhyLeftAlone, is_placeholder};
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::{SettingsBase, is_listener};
 use crate::plan::Step;
-use crate::plan::diff::pair::fits;
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
+use crate::plan::host_settings::consent::may_revert;
 use crate::plan::host_settings::resolution::{ProcessSettings, SettingsEvidence};
 use crate::plan::host_settings::{keeps_originals, names_a_file};
 use crate::plan::job::Job;
@@ -30,10 +30,7 @@ pub(in crate::plan) fn decide_in_outage(
     recording: &Recording,
     file: &TopologyFile,
 ) {
-    if !draft.is_recovery()
-        || !file.extra_policy.syncs_settings
-        || !keeps_originals(&draft.topology)
-    {
+    if !draft.is_recovery() || !keeps_originals(&draft.topology) {
         return;
     }
 
@@ -49,6 +46,10 @@ pub(in crate::plan) fn decide_in_outage(
         ) else {
             continue;
         };
+        if !may_revert(file, recording, id) {
+            continue;
+        }
+
         let process = &ProcessSettings::AsRecorded;
         SettingsEvidence { id, entry, file, host: Some(host), quota: None, process }
             .resolve_all(&mut base);
@@ -137,37 +138,12 @@ pub(crate) fn cleanup_jobs(plan: &PlanDocument) -> Vec<Job> {
     jobs
 }
 
-/// Warns of the dropped settings that stay in effect, because the file has also dropped the policy that reverts them.
-pub(in crate::plan) fn without_policy(
-    plan: &PlanDocument,
-    recording: &Recording,
-) -> Option<Finding> {
-    let record = recording.evidence.recorded_settings();
-    let mut kept = BTreeSet::new();
-    for entry in &plan.topology.members {
-        for member in recording.live.members.iter().filter(|member| fits(entry, member)) {
-            for key in record.dropped(member.id, entry) {
-                let original = record.originals.get(member.id, &key);
-                if original.is_some() && !key.is_same(original, record.given.get(member.id, &key)) {
-                    kept.insert(format!("`{key}`"));
-                }
-            }
-        }
-    }
-
-    let message = "the file has dropped settings that an earlier apply wrote, and this plan does not revert them";
-    (!kept.is_empty()).then(|| {
-        Code::SettingsDifferFromFile
-            .warning(message)
-            .details(kept)
-            .help("to revert them, set `policy.syncSettings: true`")
-    })
-}
-
-/// Warns of the dropped settings that stay in effect, because their hosts have lost the originals.
+/// Reports the dropped settings that stay in effect, because their hosts have lost the originals. That refuses any plan
+/// but a repair.
 pub(in crate::plan) fn lost_originals(
     plan: &PlanDocument,
     recording: &Recording,
+    is_repair: bool,
 ) -> Option<Finding> {
     let mut lines = Vec::new();
     for (id, settings) in &plan.settings_base()?.left_alone {
@@ -180,14 +156,14 @@ pub(in crate::plan) fn lost_originals(
         }
     }
 
-    (!lines.is_empty()).then(|| {
-        Code::OriginalsLost
-            .warning(
-                "the saved originals are damaged or missing, so some settings are not reverted",
-            )
-            .details(lines)
-            .help("give each one its value in the file, or `\"\"` to remove it")
-    })
+    let message = "the saved originals are damaged or missing, so some settings cannot be reverted";
+    let finding = if is_repair {
+        Code::OriginalsLost.warning(message)
+    } else {
+        Code::CannotRevert.refusal(message)
+    };
+    let help = "give each one its value in the file, or `\"\"` to remove it";
+    (!lines.is_empty()).then(|| finding.details(lines).help(help))
 }
 
 pub(super) fn probed_settings(sites: &MemberSites, id: MemberId) -> Option<HostSettings> {

@@ -18,6 +18,7 @@ use crate::evidence::hosts::{HostFacts, MemberDrift, MemberSite, unchecked};
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
+use crate::plan::diff::untouched;
 use crate::plan::request::{ChangeRequest, DriftMode};
 use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
@@ -32,6 +33,8 @@ pub(crate) struct HostComparison {
     pub restarts: BTreeMap<Name, BTreeSet<SettingName>>,
     /// The members that run with the settings of the file.
     pub matching: BTreeSet<MemberId>,
+    /// The members whose hosts differ from the file, whether or not they are restarted.
+    pub differing: BTreeSet<Name>,
     /// The differences that no step corrects, and the hosts that were not read.
     unresolved: Vec<UnresolvedDrift>,
 }
@@ -59,8 +62,7 @@ struct ComparedMember<'a> {
 }
 
 impl HostComparison {
-    /// Compares each member's host with the file. `record` holds the settings last applied, if `policy.syncSettings` is
-    /// on.
+    /// Compares each member's host with the file. `record` holds the settings last applied.
     pub(crate) fn new(
         topology: &Topology,
         recording: &Recording,
@@ -78,6 +80,7 @@ impl HostComparison {
         let (mut sync, intent) =
             (Self { mode, ..Self::default() }, recording.evidence.intent.as_ref());
         let begun = intent.map(Intent::restarts).unwrap_or_default();
+        let mut members = Vec::new();
         for site in recording.evidence.hosts.iter().flat_map(|hosts| &hosts.0) {
             let entry = site.entry.as_ref().and_then(|name| topology.member(name));
             let live = site.member_id.and_then(|id| recording.live.member(id));
@@ -85,11 +88,18 @@ impl HostComparison {
             let entry = record.with_reverts(live.id, entry);
             let (closed, was_restarted) =
                 (record.given.closed_listeners(live.id, &entry), begun.contains(&entry.name));
-            sync.compare(
-                &ComparedMember { entry, closed, live, site, was_restarted },
-                topology,
-                &recording.live,
-            );
+            members.push(ComparedMember { entry, closed, live, site, was_restarted });
+        }
+
+        // A plan that repairs every member which is down may restart the others afterwards.
+        let untouched = untouched(topology, &recording.live, &asked.members);
+        let is_restarted =
+            |id| members.iter().any(|it| it.live.id == id && it.is_restarted(topology));
+        let stays_down =
+            recording.live.down().find(|id| untouched.contains(id) && !is_restarted(*id));
+        let stays_down = stays_down.and_then(|id| recording.live.member(id));
+        for member in &members {
+            sync.compare(member, topology, &recording.live, stays_down);
         }
 
         if asked.reboots {
@@ -143,10 +153,12 @@ impl HostComparison {
     /// Compares one member's host with the file, and records a match, a restart or an unresolved difference.
     fn compare(
         &mut self,
-        ComparedMember { entry, closed, live, site, was_restarted }: &ComparedMember<'_>,
+        compared: &ComparedMember<'_>,
         topology: &Topology,
         cluster: &Observation,
+        stays_down: Option<&LiveMember>,
     ) {
+        let ComparedMember { entry, closed, live, site, .. } = compared;
         let (name, member) = (&entry.name, live.id);
         let facts = match (site.facts(), self.mode) {
             (Ok(facts), _) => facts,
@@ -168,20 +180,23 @@ impl HostComparison {
         };
 
         if let Some(relocation) = &facts.relocation {
+            self.differing.insert(name.clone());
             return self.leave(member, relocation.refusal(name, cluster));
         }
 
-        let may_restart = live.health.may_run() || *was_restarted || facts.may_crash_again();
-        if self.mode == DriftMode::Report || !may_restart {
+        if self.mode == DriftMode::Report {
             return;
         }
 
-        let down = cluster.down().next().and_then(|id| cluster.member(id));
         let drift = MemberDrift::between(entry, closed, facts);
+        self.differing.extend((!drift.from_file.is_empty()).then(|| name.clone()));
+        if !compared.may_restart(facts) {
+            return;
+        }
+
         let stored = HostFacts { process: None, ..facts.clone() };
         let is_written = facts.stored.is_some()
             && MemberDrift::between(entry, closed, &stored).from_file.is_empty();
-        let may_write = topology.host.settings == SettingsPolicy::Write && facts.stored.is_some();
         let differs = Code::CannotCorrectDrift.refusal(drift.headline(name)).details(drift.lines());
 
         if facts.settings().is_none() && !entry.host.env.is_empty() {
@@ -206,7 +221,7 @@ impl HostComparison {
             }
         } else if drift.from_file.is_empty() {
             self.matching.extend(facts.running().map(|_| member));
-        } else if self.mode == DriftMode::Refresh && !may_write && !is_written {
+        } else if self.mode == DriftMode::Refresh && !may_write(topology, facts) && !is_written {
             let help =
                 Hint::new("change them with the tool that owns them, then restart the member")
                     .run(HintFlag::restart(name));
@@ -216,7 +231,7 @@ impl HostComparison {
             );
         } else if self.mode == DriftMode::Refresh
             && live.health.may_run()
-            && let Some(down) = down
+            && let Some(down) = stays_down
         {
             let differs = differs.detail(format!(
                 "no member is restarted for drift while {down} is {}",
@@ -242,6 +257,26 @@ impl HostComparison {
         };
         self.unresolved.push(UnresolvedDrift { refusal, warning: Some(warning), member });
     }
+}
+
+impl ComparedMember<'_> {
+    /// Whether the member runs, or may be down because of its settings.
+    fn may_restart(&self, facts: &HostFacts) -> bool {
+        self.live.health.may_run() || self.was_restarted || facts.may_crash_again()
+    }
+
+    /// Whether the member gets new settings, and a restart for them.
+    fn is_restarted(&self, topology: &Topology) -> bool {
+        self.site.facts().is_ok_and(|facts| {
+            self.may_restart(facts)
+                && may_write(topology, facts)
+                && !MemberDrift::between(&self.entry, &self.closed, facts).from_file.is_empty()
+        })
+    }
+}
+
+fn may_write(topology: &Topology, facts: &HostFacts) -> bool {
+    topology.host.settings == SettingsPolicy::Write && facts.stored.is_some()
 }
 
 /// Returns the members that an unfinished apply of this file restarts, or `None` if there is no such apply.

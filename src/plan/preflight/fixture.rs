@@ -156,9 +156,11 @@ impl Bed {
             PlanTask::Change(ChangeRequest { members: self.requests.clone(), ..<_>::default() });
         let mut seen = self.recording();
         seen.evidence.settings = record.clone();
-        let mut file = self.topology.clone();
-        file.extra_policy.syncs_settings = true;
-        make(&file, &seen, &PlanRequest { task, drift: DriftMode::Refresh, ..<_>::default() })
+        make(
+            &self.topology,
+            &seen,
+            &PlanRequest { task, drift: DriftMode::Refresh, ..<_>::default() },
+        )
     }
 
     pub(super) fn recording(&self) -> Recording {

@@ -83,17 +83,17 @@ fn an_unreadable_host_refuses_only_its_own_step_or_an_empty_plan() {
 }
 
 #[test]
-fn drift_adds_no_restart_while_a_member_is_down() {
-    for (wanted, refused) in [("m1 m2 m3", "E0524"), ("m1 m2 m4", "")] {
+fn drift_is_corrected_only_after_a_dead_member_is_replaced() {
+    for (wanted, refused, last) in [("m1 m2 m3", "E0524", None), ("m1 m2 m4", "", Some("m2"))] {
         let (mut bed, record) = settled(wanted);
         bed.store(2, "GOGC", "80");
         (bed.live.members[2].health, bed.host(3).process) = (Health::Dead, None);
         let plan = bed.refreshed(&record);
         assert_eq!(refusals(&plan), refused);
-        assert!(
-            !plan.has_step(Op::restarts)
-                && plan.findings.iter().any(|it| it.to_string().contains("GOGC"))
-        );
+        let promoted = plan.steps.iter().skip_while(|step| step.op() != Op::Promote);
+        let afterwards = promoted.filter(|step| step.op().restarts()).map(|it| &*it.action.member);
+        assert_eq!(afterwards.collect::<Vec<_>>(), Vec::from_iter(last));
+        assert_eq!(restarts(&plan).len(), usize::from(last.is_some()));
     }
 }
 

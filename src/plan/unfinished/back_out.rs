@@ -121,9 +121,7 @@ fn has_edit(file: &TopologyFile, intent: &Intent, task: UndoTask) -> bool {
 
     match task {
         UndoTask::RevertFile | UndoTask::RevertMembers => has_old_members,
-        UndoTask::RevertAllButPolicy => {
-            has_old_members && file.extra_policy.syncs_settings && started().all(has_old_settings)
-        }
+        UndoTask::RevertSettings => has_old_members && started().all(has_old_settings),
         UndoTask::SetVersion(old) => file.cluster.version == Some(old),
         UndoTask::NameOldValues
         | UndoTask::Reinstall { .. }

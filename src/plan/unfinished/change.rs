@@ -174,13 +174,14 @@ impl UnfinishedWork {
         question: impl FnOnce(HintChecker<'_>) -> T,
     ) -> T {
         let mut file = file.clone();
+        let mut evidence = Evidence { hosts: hosts.cloned(), ..self.evidence.clone() };
         // With `policy.refresh` the hosts decide, so the record stands in for them only if the apply changes settings.
-        if mem::take(&mut file.extra_policy.refreshes) {
-            file.extra_policy.syncs_settings &=
-                self.intent().is_some_and(|it| !it.with_new_settings.is_empty());
+        if mem::take(&mut file.extra_policy.refreshes)
+            && self.intent().is_none_or(|it| it.with_new_settings.is_empty())
+        {
+            evidence = evidence.without_record();
         }
 
-        let evidence = Evidence { hosts: hosts.cloned(), ..self.evidence.clone() };
         let mut recording = Recording { live: live.clone(), evidence };
         if self.restore_stage().is_some() {
             // An earlier hint has corrected the id, and a plan ignores the intent of the replaced cluster.

@@ -1,4 +1,4 @@
-//! The `host.env` that an adopted file needs, so that `policy.syncSettings` finds nothing to change.
+//! The `host.env` that an adopted file needs, so that a plan finds nothing to change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,14 +34,14 @@ impl HostEnv {
 
     /// Returns the settings that an earlier apply recorded. A file without them would revert them.
     ///
-    /// Fails with a warning if a setting cannot be copied, such as a secret or an unknown value. Others can write the
+    /// Also returns the names of those that cannot be copied, such as a secret or an unknown value. Others can write the
     /// record, so only etcd's and Go's variables are accepted.
     pub(super) fn recorded(
         record: &GivenSettings,
         live: &Observation,
         hosts: &MemberSites,
-    ) -> Result<Self, Finding> {
-        let mut own = BTreeMap::new();
+    ) -> (Self, BTreeSet<SettingName>) {
+        let (mut own, mut uncopied) = (BTreeMap::new(), BTreeSet::new());
         for member in &live.members {
             let variables: &mut HostEnvVariables = own.entry(member.id).or_default();
             let written = written_on_host(member, hosts);
@@ -58,23 +58,24 @@ impl HostEnv {
                 let is_of_go =
                     name.starts_with("GO") && name.bytes().all(|it| it.is_ascii_uppercase());
                 let is_accepted = key.is_known() || is_of_go;
-                let Some(value) = value else { return Err(not_repeated(name)) };
-                let is_plain =
-                    !is_placeholder(value) && !is_secret(name, value) && !value.contains("${");
-                if !is_accepted || !is_plain || was_edited(key, value, member, hosts) {
-                    return Err(not_repeated(name));
-                }
-
-                variables.insert((name.to_owned(), value.clone()));
+                let can_be_copied = |value: &&String| {
+                    let is_plain =
+                        !is_placeholder(value) && !is_secret(name, value) && !value.contains("${");
+                    is_accepted && is_plain && !was_edited(key, value, member, hosts)
+                };
+                match value.as_ref().filter(can_be_copied) {
+                    Some(value) => variables.insert((name.to_owned(), value.clone())),
+                    None => uncopied.insert(key.clone()),
+                };
             }
         }
 
-        Ok(Self::new(own))
+        (Self::new(own), uncopied)
     }
 }
 
 /// Returns the settings that the host marks as written by etcdplan. The cluster's record lacks them after a restore, or
-/// without `policy.syncSettings`.
+/// if a v1 file wrote them before 0.8.
 fn written_on_host(
     member: &LiveMember,
     hosts: &MemberSites,
@@ -101,9 +102,17 @@ fn was_edited(key: &SettingName, recorded: &str, member: &LiveMember, hosts: &Me
     sets_quota && member.quota.is_some_and(|quota| Some(quota.0) != SettingName::number(recorded))
 }
 
-fn not_repeated(name: &str) -> Finding {
-    Code::AdoptedWithoutSettingsSync
-        .warning("the file has `apiVersion: etcdplan/v1`, so plans will not show a changed setting")
-        .detail(format!("an earlier apply set `{name}`, and `adopt` cannot copy its value"))
-        .detail("with `etcdplan/v2`, a plan would revert each recorded setting that the file lacks")
+/// Warns of the recorded settings that the file lacks, if there are any.
+pub(super) fn not_copied(keys: &BTreeSet<SettingName>) -> Option<Finding> {
+    let warning = Code::AdoptedWithoutSettings
+        .warning("`adopt` cannot copy the values of some settings that an earlier apply wrote")
+        .details(keys.iter().map(|key| format!("`{key}`")))
+        .help("add them to `host.env`, then delete `policy.allowReverts`");
+    (!keys.is_empty()).then_some(warning)
+}
+
+pub(super) fn record_not_read() -> Finding {
+    Code::AdoptedWithoutSettings
+        .warning("the file may lack settings that an earlier apply wrote, because their record was not read")
+        .help("once a plan shows no changes, delete `policy.allowReverts`")
 }

@@ -6,7 +6,7 @@ use strum::IntoEnumIterator as _;
 use crate::generator::pick;
 use crate::story::{
     Accident, Blow, Command, Driver, Entry, File, Flags, HookKind, Line, Mishap, Moment, Poison,
-    PoisonSource, Policy, Site, Story, Symptom, Target,
+    PoisonSource, Site, Story, Symptom, Target,
 };
 use crate::world::poison::POISONED_HEARTBEAT;
 
@@ -24,8 +24,8 @@ pub(super) fn story(rng: &mut Rng) -> Story {
         match rng.u8(..6) {
             0 => bad.members = (1..=count).map(|number| Entry::new(number + count)).collect(),
             1 => bad.members.extend([count + 1, count + 2].map(Entry::new)),
-            _ if site.syncs_settings() => {}
-            _ => flags.restart = vec!["all".to_owned()],
+            2 => flags.restart = vec!["all".to_owned()],
+            _ => {}
         }
     }
 
@@ -52,7 +52,7 @@ fn site(rng: &mut Rng) -> Site {
         poison: Some(poison),
         driver: pick(rng, &[Driver::Process, Driver::Exec]),
         hooks: install.into_iter().chain(rng.bool().then_some(HookKind::Drain)).collect(),
-        policies: Vec::from_iter(rng.bool().then_some(Policy::SyncSettings)),
+        lacks_record: rng.bool(),
         ..Site::default()
     }
 }

@@ -36,12 +36,8 @@ const BY_HAND: [&str; 8] = [
     "member-remove 4",
 ];
 
-const SITES: [&str; 4] = [
-    "driver=process",
-    "driver=process policy=syncSettings",
-    "driver=exec",
-    "driver=exec policy=refresh",
-];
+const SITES: [&str; 4] =
+    ["driver=process", "driver=process record=none", "driver=exec", "driver=exec policy=refresh"];
 
 pub(super) fn story(rng: &mut Rng) -> Story {
     let (change, by_hand) = (pick(rng, &CHANGES), pick(rng, &BY_HAND));

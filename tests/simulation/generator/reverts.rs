@@ -50,7 +50,7 @@ pub(super) fn story(rng: &mut Rng) -> Story {
 
 fn site(rng: &mut Rng) -> Site {
     let (driver, policy) =
-        pick(rng, &[(Driver::Process, Policy::SyncSettings), (Driver::Exec, Policy::Refresh)]);
+        pick(rng, &[(Driver::Process, None), (Driver::Exec, Some(Policy::Refresh))]);
     // Nothing restarts a process of the `process` driver.
     let symptoms = Symptom::iter().filter(|it| driver != Driver::Process || *it != Symptom::Loops);
     let poison = Poison {
@@ -62,7 +62,8 @@ fn site(rng: &mut Rng) -> Site {
         poison: (rng.u8(..4) > 0).then_some(poison),
         driver,
         hooks: Vec::from_iter(rng.bool().then_some(HookKind::Drain)),
-        policies: vec![policy],
+        policies: Vec::from_iter(policy),
+        lacks_record: true,
         ..Site::default()
     }
 }

@@ -18,6 +18,7 @@ const NOT_NOW: &[&str] = &[
     "when the cluster is back",
     "once the cluster is back",
     "once the member is back",
+    "once every member is back",
     "before the first step",
     "to see why",
     "find the cause: `etcdplan doctor",
@@ -28,7 +29,6 @@ const NOT_NOW: &[&str] = &[
     "retired for good",
     "to compare both sides",
     "to stop the member and copy its data instead",
-    "to let every plan apply changed settings",
     "`cluster.version` in the file",
     "add the `check` program",
 ];

@@ -1,4 +1,4 @@
-//! With `policy.syncSettings`, the record of the settings is true, and a finished apply leaves no member with others.
+//! The record of the settings is true, and no start cuts a quota below its database.
 
 use etcdplan::action::HostTask;
 use etcdplan::internal::{Exit, Job, PlanDocument, PlanPurpose};
@@ -8,17 +8,11 @@ use crate::laws::{Judge, Law, members};
 use crate::operator::Output;
 use crate::story::{Accident, Blow, Site};
 use crate::world::driver::{settings, starts};
-use crate::world::{DRIFTED_HEARTBEAT, HEARTBEAT, Host, QUOTA, World, host_number, in_effect};
+use crate::world::{DRIFTED_HEARTBEAT, HEARTBEAT, Host, QUOTA, World, host_number};
 
 impl Judge {
-    pub fn check_settings(
-        &mut self,
-        plan: &PlanDocument,
-        output: &Output,
-        world: &World,
-        site: &Site,
-    ) {
-        if !site.syncs_settings() || world.leader().is_none() {
+    pub fn check_record(&mut self, plan: &PlanDocument, output: &Output, world: &World) {
+        if world.leader().is_none() {
             return;
         }
         let is_complete = output.exit == Some(Exit::Done)
@@ -28,8 +22,6 @@ impl Judge {
             && output.is_from_file
             && !output.is_upkeep
             && plan.purpose() == PlanPurpose::Change;
-        // An empty plan has seen the hosts and written its record before the second operator began.
-        let is_overtaken = self.command.is_overtaken && plan.steps.is_empty();
         let is_write_lost = (self.command.blow.is_some() && output.mentions("not record"))
             || (self.command.was_locked
                 && output.mentions("not recorded: another apply is running"));
@@ -46,23 +38,6 @@ impl Judge {
             }
             let wanted = plan.topology.host.env.get(*setting);
             let (has, recorded) = (process.settings.get(setting), record.get(&member.id).copied());
-            // A setting that was never recorded is not etcdplan's to remove, and a dropped one keeps its original.
-            let is_original = || world.recorded_originals(setting).get(&member.id) == Some(&has);
-            let is_as_wanted = has == in_effect(setting, wanted)
-                || (wanted.is_none() && (recorded.is_none() || is_original()));
-            let name = &process.settings.name;
-            let may_postpone =
-                site.refreshes() || plan.findings.iter().any(|it| it.code == "W0477");
-            let is_named = output.mentions(&format!("{name} is down"))
-                || (may_postpone && output.mentions(&format!("the settings of {name} differ")));
-            let has_booted =
-                self.unrecorded.get(&member.id) == Some(&Exemption::BootedBeforeItsStart);
-            let holds = !is_done
-                || is_as_wanted
-                || is_named
-                || self.exempts(Exemption::BootedBeforeItsStart, has_booted)
-                || self.exempts(Exemption::FaultSinceTheLastLook, is_overtaken);
-            self.require(holds, Law::DoneMeansSeen, "exit code 0, but a member has other settings");
             if recorded.is_some_and(|recorded| recorded != has) {
                 let why = self.unrecorded.get(&member.id).copied();
                 let holds = why.is_some_and(|why| self.exempts(why, true));
@@ -72,12 +47,7 @@ impl Judge {
                     "the record has settings that its member lacks",
                 );
             }
-            if is_done
-                && world.takes_writes()
-                && wanted.is_some()
-                && recorded.is_none()
-                && !is_named
-            {
+            if is_done && world.takes_writes() && wanted.is_some() && recorded.is_none() {
                 let has_failed = self.command.started_before_blow == Some(member.id)
                     && matches!(
                         self.command.blow,

@@ -42,10 +42,8 @@ impl Life {
             && !output.is_upkeep
             && applied.purpose() == PlanPurpose::Change;
         let is_complete = output.exit == Some(Exit::Done) && output.is_complete && mishap.is_none();
-        // The warnings for drift that waits, a plan that is only continued, and a member that misses its upgrade.
-        let announces_more = ["W0510", "W0515", "W0421", "W0427", "W0477"]
-            .iter()
-            .any(|code| output.warns_with(code));
+        // A host that could not be read may show drift later.
+        let announces_more = output.warns_with("W0510");
         let all_run = members(&self.world).count() == self.file.members.len()
             && members(&self.world).all(|(_, host)| host.process.is_some());
         if is_change && is_complete && all_run && !announces_more {

@@ -104,7 +104,7 @@ fn load_with(file: &File, site: &Site, driver: &str) -> Topology {
     // A run that ends the quorum cannot release its lock, and the revert must outlast that lease.
     let step_timeout = if site.poison.is_some() { "24s" } else { "12s" };
     let text = format!(
-        "apiVersion: etcdplan/v1\ncluster: {{ name: life, version: \"{}\" }}\ndriver: {driver}\n\
+        "apiVersion: etcdplan/v2\ncluster: {{ name: life, version: \"{}\" }}\ndriver: {driver}\n\
          host: {{ env: {{ {} }} }}\n\
          policy: {{ allowEvenVoters: true, stepTimeout: {step_timeout}, wipeRemoved: {}{backup} }}\n{}",
         release(file.minor),

@@ -26,10 +26,7 @@ impl Life {
     }
 
     pub(super) fn revert(&mut self) {
-        // Without the policy, no plan compares settings.
-        let Some(before) = self.before_edit.take().filter(|_| self.site.syncs_settings()) else {
-            return;
-        };
+        let Some(before) = self.before_edit.take() else { return };
 
         self.change_machines();
         self.edit(&before.file);

@@ -77,7 +77,7 @@ impl Life {
             "`--expect` accepts a step that was not reviewed",
         );
 
-        let Some(id) = step.member_id.filter(|_| starts && self.site.syncs_settings()) else {
+        let Some(id) = step.member_id.filter(|_| starts) else {
             return;
         };
         for setting in [QUOTA, HEARTBEAT] {

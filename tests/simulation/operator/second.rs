@@ -29,11 +29,7 @@ impl Life {
         self.edit(&File { heartbeat: Some(HEARTBEAT), ..self.file.clone() });
         (self.world, self.judge) = (mem::take(world), mem::take(judge));
         let record = self.world.last_apply();
-        let restart = Vec::from_iter((!self.site.syncs_settings()).then(|| "all".to_owned()));
-        self.run(
-            &Command::Apply(Flags { restart, ..Flags::default() }.with(Switch::AllowOutage)),
-            None,
-        );
+        self.run(&Command::Apply(Flags::default().with(Switch::AllowOutage)), None);
         (*world, *judge) = (mem::take(&mut self.world), mem::take(&mut self.judge));
         judge.resume_command(suspended, world.last_apply().is_some_and(|now| Some(now) != record));
         world.deferred = deferred;

@@ -223,13 +223,12 @@ impl RealLife {
         let policies = site.policies.iter().map(|policy| match policy {
             Policy::Backup => ", backupDir: backups",
             Policy::WipeRemoved => ", wipeRemoved: true",
-            Policy::SyncSettings => ", syncSettings: true",
             Policy::AllowOutage => ", allowOutage: true",
             Policy::Refresh => unreachable!("real servers have no ssh"),
             Policy::RemoveFailedJoins => ", onFailedJoin: remove",
         });
         format!(
-            "apiVersion: etcdplan/v1\ncluster: {{ name: life, version: \"{}\"{id} }}\n\
+            "apiVersion: etcdplan/v2\ncluster: {{ name: life, version: \"{}\"{id} }}\n\
              driver: {{ kind: process, process: {{ etcd: bin/etcd, root: hosts }} }}\n\
              host: {{ env: {{ ETCD_QUOTA_BACKEND_BYTES: \"{}\", ETCD_UNSAFE_NO_FSYNC: \"true\" }} }}\n\
              hooks: {{ {} }}\npolicy: {{ minHealthyTime: 1s, allowEvenVoters: true{} }}\n{}",

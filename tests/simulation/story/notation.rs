@@ -32,6 +32,9 @@ impl Display for Story {
         if self.site.is_kubernetes {
             f.write_str(" clients=kubernetes")?;
         }
+        if self.site.lacks_record {
+            f.write_str(" record=none")?;
+        }
         if self.site.joins_stall {
             f.write_str(" joins=stall")?;
         }
@@ -63,6 +66,7 @@ impl FromStr for Story {
                 }
                 Some(("poison", poison)) => site.poison = Some(poison.parse()?),
                 Some(("hosts", "bare")) => site.has_bare_hosts = true,
+                Some(("record", "none")) => site.lacks_record = true,
                 Some(("joins", "stall")) => site.joins_stall = true,
                 Some(("stops", "slow")) => site.stops_slowly = true,
                 Some(("clients", "kubernetes")) => site.is_kubernetes = true,

@@ -1,0 +1,57 @@
+//! Gathers what it takes to compare the file with the cluster after a run.
+
+use crate::backend::keys::last_apply;
+use crate::backend::{Etcd, HostOperations};
+use crate::base::finding::{Code, Finding};
+use crate::cluster::observation::Observation;
+use crate::evidence::hosts::MemberSites;
+use crate::evidence::recording::{Evidence, Recording};
+use crate::gather::{TopologyWithHosts, host_facts, local_settings};
+use crate::plan::document::PlanDocument;
+use crate::plan::left_undone::find;
+use crate::plan::request::PlanRequest;
+
+/// Returns the error that names what `plan` has left undone, if anything. `live` is the cluster after its last step.
+///
+/// The hosts are read again only if the record, or what the plan saw of them, leaves a doubt.
+pub(crate) async fn left_undone(
+    file: TopologyWithHosts<'_, impl HostOperations>,
+    request: &PlanRequest,
+    plan: &PlanDocument,
+    live: Observation,
+    cluster: &impl Etcd,
+) -> Option<Finding> {
+    let record = last_apply::settings(cluster, &live).await;
+    let unread_keys = record.as_ref().err().cloned();
+    let record = record.unwrap_or_default();
+    let reads_hosts = request.drift.reads_hosts();
+    let evidence = Evidence {
+        settings: record.given,
+        originals: record.originals,
+        unread_keys,
+        local_settings: local_settings(&file, &live),
+        hosts: reads_hosts.then(|| unchanged_hosts(plan)),
+        ..Evidence::default()
+    };
+
+    let mut now = Recording { live, evidence };
+    let left = find(file.topology, &now, request);
+    // A start in an outage has not compared the hosts, and an earlier run has verified the first steps of a continued plan.
+    let has_seen_all =
+        !plan.is_recovery() && !plan.findings.iter().any(|it| it.is(Code::ResumingApply));
+    if !reads_hosts || (left.is_none() && has_seen_all) {
+        return left;
+    }
+
+    now.evidence.hosts = host_facts(file.hosts, &now).await;
+    find(file.topology, &now, request)
+}
+
+/// Returns what the plan saw on the hosts whose members it does not start. The run has verified each start.
+fn unchanged_hosts(plan: &PlanDocument) -> MemberSites {
+    let mut sites = plan.sites().cloned().unwrap_or_default();
+    sites.0.retain(|site| {
+        site.entry.iter().all(|name| plan.steps_of(name).all(|it| !it.op().applies_settings()))
+    });
+    sites
+}

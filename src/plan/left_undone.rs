@@ -1,0 +1,48 @@
+//! What still differs from the file after an `apply -f` has done all of its steps.
+//!
+//! A repair, a start in an outage or a continued apply may cover only a part of the file, and a new member may start with
+//! another etcd than planned.
+
+use crate::base::finding::{Code, Finding};
+use crate::base::help::{Hint, HintSubcommand};
+use crate::evidence::recording::Recording;
+use crate::plan::diff::{self, Change, ChangeKind, Requests};
+use crate::plan::host_settings::recorded;
+use crate::plan::planner::Planner;
+use crate::plan::request::{PlanRequest, PlanTask};
+use crate::topology::TopologyFile;
+
+impl PlanRequest {
+    /// Whether the command is to make the cluster match the whole file. Reboots and upkeep leave the file's changes out.
+    pub const fn asks_for_whole_file(&self) -> bool {
+        matches!(&self.task, PlanTask::Change(asked) if !asked.reboots)
+    }
+}
+
+/// Compares the file with the cluster as it is `now`. Returns the error that names each difference, if there is one.
+pub(crate) fn find(file: &TopologyFile, now: &Recording, request: &PlanRequest) -> Option<Finding> {
+    let request = request.for_other_task(PlanTask::default());
+    let planner = Planner::new(file, now, &request);
+    let with_other_settings = recorded::differing(planner, &planner.compare_hosts());
+
+    let lines: Vec<_> =
+        match diff::between(file, &now.live, &Requests::default(), &with_other_settings) {
+            Ok(changes) => changes.iter().filter_map(describe).collect(),
+            Err(refusals) => refusals.iter().map(|it| it.message.as_str().to_owned()).collect(),
+        };
+    if lines.is_empty() {
+        return None;
+    }
+
+    let help = if now.live.down().next().is_some() {
+        Hint::when("once every member is back").say("apply the rest")
+    } else {
+        Hint::new("apply the rest, or see what blocks it")
+    };
+    let error = Code::ChangesLeft.error("the cluster does not match the file yet").details(lines);
+    Some(error.help(help.run(HintSubcommand::Apply)))
+}
+
+fn describe(Change { kind, member, reason, .. }: &Change) -> Option<String> {
+    (*kind != ChangeKind::Keep).then(|| format!("{member}: {reason}"))
+}
