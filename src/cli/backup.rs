@@ -132,7 +132,9 @@ fn check_name_is_proven(in_file: Option<&str>, recorded: Option<&str>) -> Result
         .error(format!("`--keep` deleted nothing: the cluster is named {recorded}, not {in_file}"))
         .detail("the new backup was saved under the name in the file")
         .help("if this is the wrong cluster, correct the endpoints, and delete the new backup")
-        .help(format!("otherwise set `cluster.name` to {recorded}, or finish the rename")))
+        .help(format!(
+            "otherwise set `cluster.name` to {recorded}, or apply the file to rename the cluster"
+        )))
 }
 
 /// Writes the backup to standard output (`backup -`), for example to pipe it into an upload.

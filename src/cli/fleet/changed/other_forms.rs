@@ -73,7 +73,7 @@ impl TopologyPaths {
             || (hidden == 1 && (is_line || has_markup))
             || (is_line && has_several_paths(entry))
         {
-            Some("an entry has more than just one path")
+            Some("an entry is not a single path")
         } else {
             None
         }
