@@ -10,6 +10,7 @@ use crate::backend::keys::last_apply;
 use crate::backend::{Backend, Etcd, HostOperations as _, Lease as _};
 use crate::base::exit_code::Exit;
 use crate::base::finding::{Code, Finding};
+use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::{AlarmKind, Op};
@@ -258,9 +259,10 @@ impl ClusterAfterApply {
         }
     }
 
-    /// Warns about each member that this plan started and that has died since.
+    /// Warns about each member that is down, unless the plan has said that it stays down.
     fn check_starts(&mut self, plan: &PlanDocument, live: &Observation) {
         for member in live.members.iter().filter(|member| !member.health.may_run()) {
+            let was_up = plan.base.member(member.id).is_some_and(|then| then.health.may_run());
             if plan.steps_of(&plan.name(member)).any(|step| step.op().starts()) {
                 let message = format!("{member} is down, although this plan started it");
                 self.findings.push(
@@ -268,6 +270,9 @@ impl ClusterAfterApply {
                         .warning(message)
                         .detail("etcd's log shows the cause"),
                 );
+            } else if was_up || plan.is_recovery() {
+                let warning = Code::MemberUnhealthy.warning(format!("{member} is down"));
+                self.findings.push(warning.help(Hint::ask_doctor("to see why")));
             }
         }
     }

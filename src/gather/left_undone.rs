@@ -36,15 +36,20 @@ pub(crate) async fn left_undone(
 
     let mut now = Recording { live, evidence };
     let left = find(file.topology, &now, request);
-    // A start in an outage has not compared the hosts, and an earlier run has verified the first steps of a continued plan.
-    let has_seen_all =
-        !plan.is_recovery() && !plan.findings.iter().any(|it| it.is(Code::ResumingApply));
-    if !reads_hosts || (left.is_none() && has_seen_all) {
+    if !reads_hosts || (left.is_none() && has_seen_all_hosts(plan)) {
         return left;
     }
 
     now.evidence.hosts = host_facts(file.hosts, &now).await;
     find(file.topology, &now, request)
+}
+
+/// Whether the plan's facts still hold for the hosts that the run has left alone. A start in an outage has compared no
+/// host, a continued plan has steps that this run has not verified, and the `prepare` hook may edit any host.
+fn has_seen_all_hosts(plan: &PlanDocument) -> bool {
+    !plan.is_recovery()
+        && !plan.findings.iter().any(|finding| finding.is(Code::ResumingApply))
+        && plan.requires().prepare.is_empty()
 }
 
 /// Returns what the plan saw on the hosts whose members it does not start. The run has verified each start.

@@ -177,14 +177,18 @@ fn with_processes(
 ) -> SettingsBase {
     let Planner { file, recording, .. } = planner;
     let started_here = manual_restarts::on_this_machine(file, recording);
+    // A plan lists a restart that its run may skip, so that a plan from a recording has the same id. But such a restart
+    // must not get the plan refused.
+    let may_restart_needlessly = !file.has_never_compared()
+        && !planner.is_repair()
+        && recording.live.standing().can_lose() > 0;
 
     let mut processes = BTreeMap::new();
     for (entry, live) in kept(file, &recording.live) {
         let (id, changes) = (live.id, before.changes(Some(live.id), entry));
         let matches_file = on_hosts.matching.contains(&id)
             || started_here.contains(&id)
-            // Nothing is on record for such a file, so it would be refused although nothing differs.
-            || (file.has_never_compared()
+            || (!may_restart_needlessly
                 && !on_hosts.differing.contains(&entry.name)
                 && is_seen_with(&changes, live, recording));
         if matches_file && !changes.is_empty() {

@@ -103,7 +103,10 @@ impl Judge {
             } else {
                 format!("{:?}", report_of_plan(plan)).contains("The hosts were not read")
             };
+            let has_booted =
+                self.unrecorded.get(&member.id) == Some(&Exemption::BootedBeforeItsStart);
             let holds = (is_edit && (wanted.is_none() || is_unread))
+                || self.exempts(Exemption::BootedBeforeItsStart, has_booted)
                 || self.exempts(Exemption::FaultSinceTheChecks, is_edit && self.has_struck(number));
             self.matches(holds, "a member has other settings");
         }
