@@ -117,6 +117,9 @@ fn with_pinned_ids() -> impl Iterator<Item = Release> {
 /// The plans of 6e237da that change or remove a recorded value, other than a secret's. Their ids lack the old value.
 const CHANGE_A_RECORDED_VALUE: [&str; 2] = ["settings-changed", "settings-removed"];
 
+/// The plans of v1 files whose settings are not on record. Those files are refused until they say v2.
+const NEVER_COMPARED: [&str; 4] = ["exec", "withheld", "extends", "uncompared"];
+
 #[derive(Clone, Copy, Debug)]
 struct Release(&'static str);
 
@@ -149,7 +152,10 @@ impl Release {
 fn change_ids_stay() {
     for release in with_pinned_ids() {
         for (name, arguments) in release.requests() {
-            if release.0 != "6e237da" || !CHANGE_A_RECORDED_VALUE.contains(&name.as_str()) {
+            if NEVER_COMPARED.contains(&name.as_str()) {
+                let today = release.plan_today(&arguments);
+                assert_eq!(today["findings"][0]["code"], "E0216", "{release:?}: {name}");
+            } else if release.0 != "6e237da" || !CHANGE_A_RECORDED_VALUE.contains(&name.as_str()) {
                 let (today, saved) = (release.plan_today(&arguments), release.saved_plan(&name));
                 assert_eq!(today["changeID"], saved["changeID"], "{release:?}: {name}");
             }

@@ -48,7 +48,8 @@ fn a_cluster_is_created_once_and_rolled_back() {
     // A nightly job overwrites the backup: the cluster goes on serving.
     let planned = fs::read(backup.path()).unwrap();
     etcdctl(&stage, 2, &format!("snapshot save {}", backup.path().display()));
-    assert!(stage.run("apply back.json --yes", 3).contains("is not the backup of this plan"));
+    let refused = stage.run("apply back.json --yes", 3).replace('\n', " ");
+    assert!(refused.contains("is not the backup of this plan"), "{refused}");
     etcdctl(&stage, 2, "put still served");
     fs::write(backup.path(), planned).unwrap();
     stage.run("apply back.json --yes --until 2", 0);

@@ -190,7 +190,7 @@ fn a_reader_is_told_what_it_may_not_read() {
         run(&format!("{adopt} -o plain.yaml"), 0);
         let grant = "role grant-permission ROLE read etcdplan/ --prefix";
         for (line, code) in
-            [("plan -f plain.yaml", 0), ("status -f plain.yaml", 0), ("plan -f synced.yaml", 3)]
+            [("plan -f plain.yaml", 3), ("status -f plain.yaml", 0), ("plan -f synced.yaml", 3)]
         {
             let told = run(line, code);
             assert!(told.contains(grant), "{told}");

@@ -18,6 +18,7 @@ use crate::plan::draft::PlanDraft;
 use crate::plan::host_settings::keeps_originals;
 use crate::plan::host_settings::resolution::{ProcessSettings, ReportedQuota, SettingsEvidence};
 use crate::plan::host_settings::reverts::probed_settings;
+use crate::plan::host_settings::skippable::are_unrecorded;
 use crate::plan::host_settings::sync::HostComparison;
 use crate::plan::planner::{BegunRestarts, Planner};
 use crate::plan::repairs::may_be_down_for_its_settings;
@@ -161,7 +162,9 @@ pub(in crate::plan) fn differing(
             let mut left_alone = base.left_alone.get(&live.id).into_iter().flatten();
             let cannot_revert = left_alone.any(|(_, why)| *why == WhyLeftAlone::Lost);
             let changes = base.changes(Some(live.id), entry);
-            if cannot_revert || !is_seen_with(&changes, live, planner.recording) {
+            if cannot_revert
+                || !(changes.is_empty() || is_seen_with(&changes, live, planner.recording))
+            {
                 differing.insert(entry.name.clone());
             }
         }
@@ -206,9 +209,14 @@ fn with_processes(
     if processes.is_empty() { before } else { resolve(planner, &processes) }
 }
 
-/// Whether a member is seen to run with all these new values, although its host was not read: its process is on this
-/// machine, or the value is the quota, which etcd reports.
+/// Whether a member already runs with all these values, which are not on record: its process is on this machine, or the
+/// value is the quota, which etcd reports.
 fn is_seen_with(changes: &[ChangedSetting], member: &LiveMember, recording: &Recording) -> bool {
+    if !member.health.may_run() || !are_unrecorded(changes, member.id, &recording.evidence.settings)
+    {
+        return false;
+    }
+
     let local = recording.evidence.local_settings.get(&member.id);
     changes.iter().all(|ChangedSetting { key, to, .. }| match local {
         Some(local) if !local.current.is_empty() => {
