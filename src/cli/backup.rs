@@ -61,7 +61,8 @@ pub(super) fn run(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Findi
 async fn save(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
     let cluster = args.cluster.connection.cluster(wanted.as_ref(), console).await?;
-    let live = sources(&cluster, args, wanted.as_ref(), console).await?;
+    let Sources { live, may_lack_writes } =
+        sources(&cluster, args, wanted.as_ref(), console).await?;
     let (source, endpoint) = backup_source(&live)?;
     let revision = cluster.revision(endpoint).await?;
 
@@ -91,7 +92,12 @@ async fn save(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding>>
     })?;
 
     let mut retention = Retention::default();
-    let pruned = args.keep.map(|keep| {
+    if args.keep.is_some() && may_lack_writes {
+        console.note(
+            "`--keep` deleted nothing, because older backups may have writes that this one lacks.",
+        );
+    }
+    let pruned = args.keep.filter(|_| !may_lack_writes).map(|keep| {
         check_name_is_proven(in_file, recorded.as_deref())?;
         names.prune(&path, keep.into(), &mut retention)
     });
@@ -151,11 +157,18 @@ async fn stream(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding
 
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
     let cluster = args.cluster.connection.cluster(wanted.as_ref(), console).await?;
-    let live = sources(&cluster, args, wanted.as_ref(), console).await?;
+    let live = sources(&cluster, args, wanted.as_ref(), console).await?.live;
 
     let size = Box::pin(cluster.stream_backup(&live, out.into())).await?;
     console.note(format!("{} written", Size(size)));
     Ok(Exit::Done)
+}
+
+/// The members that a backup may come from.
+struct Sources {
+    live: Observation,
+    /// Whether the best of them is behind, or has other data than some member.
+    may_lack_writes: bool,
 }
 
 /// Observes the cluster, and keeps only the members that the backup may come from. Warns about data that the backup may
@@ -165,7 +178,7 @@ async fn sources(
     args: &BackupArgs,
     wanted: Option<&LoadedTopology>,
     console: Console,
-) -> Result<Observation, Vec<Finding>> {
+) -> Result<Sources, Vec<Finding>> {
     let mut live = look(cluster).await?;
     wanted.map(|wanted| wanted.topology.cluster.check_id(&live)).transpose()?;
 
@@ -175,7 +188,8 @@ async fn sources(
     };
     console.report(data.warning().as_slice());
 
-    if let Some(divergence) = data.divergence(&live, args.trust.as_deref())? {
+    let divergence = data.divergence(&live, args.trust.as_deref())?;
+    if let Some(divergence) = &divergence {
         let evidence = divergence.evidence(&live);
         live = divergence.backup_sources(&live);
         let (source, _) = backup_source(&live)?;
@@ -187,7 +201,8 @@ async fn sources(
     }
 
     let (source, _) = backup_source(&live)?;
-    if source.health != Health::Healthy {
+    let is_behind = source.health != Health::Healthy;
+    if is_behind {
         let message = format!("the backup may lack the last writes: {source} is {}", source.health);
         console.report(&[Code::BackupMayBeStale.warning(message)]);
     }
@@ -195,7 +210,7 @@ async fn sources(
     // No backup contains v2 keys.
     let topology = wanted.map(|wanted| &wanted.topology);
     console.report(v2::warning("the backup", &cluster.v2_keys(&live).await, topology).as_slice());
-    Ok(live)
+    Ok(Sources { live, may_lack_writes: is_behind || divergence.is_some() })
 }
 
 /// Returns the directory for the backup, from the arguments or `policy.backupDir`. An empty path means the working

@@ -105,6 +105,18 @@ fn backups_are_rotated_and_verified() {
 }
 
 #[test]
+fn a_backup_without_a_quorum_displaces_no_older_one() {
+    let servers = Servers::start(&Program::all()[0], 2, None, &[]);
+    let mut stage = Stage { servers, folder: tempfile::tempdir().unwrap() };
+    stage.write("m1 m2");
+    stage.run("backup -f test.yaml b --keep 1", 0);
+    stage.servers.kill(2);
+    let told = stage.run("backup -f test.yaml b --keep 1", 0);
+    assert!(told.contains("[W0470]") && told.contains("deleted nothing"), "{told}");
+    assert_eq!(fs::read_dir(stage.folder.path().join("b")).unwrap().count(), 2);
+}
+
+#[test]
 fn the_recorded_name_decides_which_backups_are_deleted() {
     let servers = Servers::start(&Program::all()[0], 1, None, &[]);
     let stage = Stage { servers, folder: tempfile::tempdir().unwrap() };

@@ -48,8 +48,7 @@ fn a_cluster_is_created_once_and_rolled_back() {
     // A nightly job overwrites the backup: the cluster goes on serving.
     let planned = fs::read(backup.path()).unwrap();
     etcdctl(&stage, 2, &format!("snapshot save {}", backup.path().display()));
-    let refused = stage.run("apply back.json --yes", 3).replace('\n', " ");
-    assert!(refused.contains("is not the backup of this plan"), "{refused}");
+    assert!(stage.run("apply back.json --yes", 3).contains("[E0475]"));
     etcdctl(&stage, 2, "put still served");
     fs::write(backup.path(), planned).unwrap();
     stage.run("apply back.json --yes --until 2", 0);
