@@ -4,7 +4,6 @@
 //! another etcd than planned.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintSubcommand};
 use crate::evidence::recording::Recording;
 use crate::plan::diff::{self, Change, ChangeKind, Requests};
 use crate::plan::host_settings::recorded;
@@ -21,6 +20,7 @@ impl PlanRequest {
 
 /// Compares the file with the cluster as it is `now`. Returns the error that names each difference, if there is one.
 pub(crate) fn find(file: &TopologyFile, now: &Recording, request: &PlanRequest) -> Option<Finding> {
+    let names_members = request.change().is_some_and(|it| it.members != Requests::default());
     let request = request.for_other_task(PlanTask::default());
     let planner = Planner::new(file, now, &request);
     let with_other_settings = recorded::differing(planner, &planner.compare_hosts());
@@ -34,13 +34,11 @@ pub(crate) fn find(file: &TopologyFile, now: &Recording, request: &PlanRequest) 
         return None;
     }
 
-    let help = if now.live.down().next().is_some() {
-        Hint::when("once every member is back").say("apply the rest")
-    } else {
-        Hint::new("apply the rest, or see what blocks it")
-    };
+    let when = if now.live.down().next().is_some() { "once every member is back, " } else { "" };
+    // A repeated `--replace` would replace the new member.
+    let without = if names_members { ", without the flags that name members" } else { "" };
     let error = Code::ChangesLeft.error("the cluster does not match the file yet").details(lines);
-    Some(error.help(help.run(HintSubcommand::Apply)))
+    Some(error.help(format!("{when}apply the file again{without}")))
 }
 
 fn describe(Change { kind, member, reason, .. }: &Change) -> Option<String> {

@@ -54,7 +54,9 @@ fn frozen_plans_are_applied() {
         apply("apply replace.json --yes --until s2");
         assert!(apply("apply replace.json --yes").contains("Apply complete! 1 added"));
         desk.replace("next.yaml", "infra3");
-        desk.run("plan -f sandbox/next.yaml --detailed-exitcode", 0);
+        // That plan has given the new member settings which this v1 file lacks.
+        let exit = if replace == "extends" { 3 } else { 0 };
+        desk.run("plan -f sandbox/next.yaml --detailed-exitcode", exit);
         assert!(desk.run("apply shrink.json --yes", 4).contains("[E0422]"));
     }
 }

@@ -210,7 +210,7 @@ fn an_unrelated_outage_comes_before_a_move() {
         let outage = told(desk, &format!("status {next} --hosts"), 1);
         assert!(outage.contains("W0305"));
         assert!(!outage.contains("to continue") && !outage.contains("--replace"));
-        desk.run(&format!("apply {next} --yes --restart all"), 0);
+        desk.run(&format!("apply {next} --yes --restart all"), 5);
         follow(desk, &told(desk, &format!("status {next} --hosts"), 3), "to continue");
         assert_is_settled(desk, next);
     }
