@@ -10,6 +10,7 @@
 //! None of them does I/O of its own: they reach the world through `backend.rs`.
 
 pub(crate) mod before_first_step;
+pub(crate) mod cluster_name;
 mod crashes;
 pub(crate) mod ending;
 pub(crate) mod expected_change_id;

@@ -40,6 +40,7 @@ pub use crate::topology::schema::file_schema;
 pub use crate::apply::before_first_step::{
     Notices, PlanAge, check_before_first_step, client_for, prepare_recovery,
 };
+pub use crate::apply::cluster_name::ClusterCheck;
 pub use crate::apply::ending::{ApplyEnding, ClusterAfterApply, FileRequest, Shortfall};
 pub use crate::apply::expected_change_id::check_is_expected;
 pub use crate::apply::run_loop::AfterAuxiliaryTasks;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::apply::RunOptions;
+use crate::apply::cluster_name::{self, ClusterCheck};
 use crate::apply::run::out_of_time;
 use crate::apply::session::deadline::Deadline;
 use crate::backend::keys::last_apply;
@@ -92,14 +93,18 @@ pub async fn check_before_first_step(
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
     notices: &mut impl Notices,
-) -> Result<(), Vec<Finding>> {
+) -> Result<ClusterCheck, Vec<Finding>> {
     let by_todays_rules = plan.check_safe_now()?;
     notices.warn(&by_todays_rules);
     check_is_alone(plan, cluster).await?;
     check_rights(plan, cluster).await?;
-    if age == PlanAge::Saved {
-        Box::pin(check_name(plan, cluster)).await?;
-    }
+    let cluster_check = match age {
+        PlanAge::Fresh => ClusterCheck::as_planned(plan),
+        PlanAge::Saved => {
+            let warn = |warning| notices.warn(&[warning]);
+            Box::pin(cluster_name::check_saved(plan, cluster, warn)).await?
+        }
+    };
 
     let checked = match age {
         // `plan_live` has just checked the hosts.
@@ -127,18 +132,7 @@ pub async fn check_before_first_step(
     }
 
     notices.warn(&warnings);
-    Ok(())
-}
-
-/// Refuses a saved plan that keeps no member of a cluster with a different name. The name may have been recorded since
-/// the plan was made, or its author may not have been allowed to read it.
-async fn check_name(plan: &PlanDocument, cluster: &impl Etcd) -> Result<(), Finding> {
-    let is_checked = matches!(plan.purpose(), PlanPurpose::Change | PlanPurpose::Upkeep);
-    if !is_checked || plan.keeps_a_member(&BTreeSet::new()) {
-        return Ok(());
-    }
-    let record = last_apply::settings(cluster, &plan.base).await.unwrap_or_default();
-    plan.require_same_name(record.cluster_name.as_deref())
+    Ok(cluster_check)
 }
 
 /// Checks the disks once more after a recovery is confirmed, and uploads the files for the restore. The time spent is

@@ -17,6 +17,7 @@ use crate::apply::RunOptions;
 use crate::apply::before_first_step::{
     Notices, PlanAge, check_before_first_step, client_for, prepare_recovery,
 };
+use crate::apply::cluster_name::ClusterCheck;
 use crate::apply::ending::{ApplyEnding, FileRequest};
 use crate::apply::expected_change_id::check_is_expected;
 use crate::apply::live::Access;
@@ -196,7 +197,7 @@ impl ClusterApply<'_> {
         // The plan is printed even if a check has failed.
         let shown = plan.as_checked(checks.warnings, checked);
         print(&shown, PlanOutputFormat::Text, args.verbose, console)?;
-        let options = options?;
+        let (options, cluster_check) = options?;
 
         let expected = args.expected_ids().next().map(String::as_str);
         let say = &mut |line| console.note(line);
@@ -215,7 +216,7 @@ impl ClusterApply<'_> {
         if let Some(confirmed) = confirmed {
             check_was_confirmed(&shown, confirmed)?;
         }
-        confirm(plan, args, console)?;
+        confirm(plan, cluster_check, args, console)?;
         Box::pin(self.perform(plan, options, Arc::clone(cluster), machines)).await
     }
 
@@ -228,23 +229,23 @@ impl ClusterApply<'_> {
         cluster: &Cluster,
         machines: &mut Machines,
         checks: &mut CheckWarnings,
-    ) -> Result<RunOptions, Vec<Finding>> {
+    ) -> Result<(RunOptions, ClusterCheck), Vec<Finding>> {
         if let Some(id) = self.args.expected_ids().next() {
             check_is_expected(plan, id, cluster).await?;
         }
         if !plan.applyable || !plan.needs_run() {
-            return Ok(RunOptions::from(&**plan));
+            return Ok((RunOptions::from(&**plan), ClusterCheck::Passed));
         }
 
         let options = options(self.args, plan)?;
-        check_before_first_step(plan, age, cluster, machines, checks).await?;
+        let cluster_check = check_before_first_step(plan, age, cluster, machines, checks).await?;
 
         if let Some(path) = plan.lossy_backup() {
             let backup = saved_backup(path);
             checks.warnings.push(Box::pin(current_loss(plan, backup, cluster, &*machines)).await);
         }
 
-        Ok(options)
+        Ok((options, cluster_check))
     }
 
     /// Runs a confirmed plan, and reports the result.

@@ -87,7 +87,9 @@ pub(super) fn plan_change(
 ) -> PlanDocument {
     let task = PlanTask::Change(ChangeRequest { members, ..ChangeRequest::default() });
     let request = PlanRequest { task, allow_outage, ..PlanRequest::default() };
-    let recording = Recording { live, evidence: Evidence::default().without_record() };
+    let mut recording = Recording { live, evidence: Evidence::default().without_record() };
+    // An `Observation` has no recorded name. `apply` compares the names when it gets the plan.
+    recording.evidence.cluster_name = Some(file.cluster.name.clone());
     make_with(Planner::new(file, &recording, &request).without_disarm())
 }
 

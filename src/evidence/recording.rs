@@ -127,6 +127,14 @@ impl Evidence {
         SettingsBase { given, originals, ..SettingsBase::default() }
     }
 
+    /// Returns the name in the cluster's record, if it has one, or why that record could not be read.
+    pub(crate) fn recorded_name(&self) -> Result<Option<&str>, &UnreadKeys> {
+        match (&self.cluster_name, &self.unread_keys) {
+            (None, Some(unread)) => Err(unread),
+            (name, _) => Ok(name.as_deref()),
+        }
+    }
+
     /// Returns the reboots of the unfinished apply, if there is one.
     pub(crate) fn reboots(&self) -> Reboots {
         self.intent.as_ref().map(|intent| intent.reboots.clone()).unwrap_or_default()

@@ -106,7 +106,9 @@ impl PlanDocument {
 
         let request =
             PlanRequest { allow_outage: self.limits.allow_outage, ..PlanRequest::default() };
-        let evidence = Evidence::default().without_record();
+        let mut evidence = Evidence::default().without_record();
+        // This plan has passed the check of the cluster's name.
+        evidence.cluster_name = Some(file.cluster.name.clone());
         let recording = &Recording { live: live.clone(), evidence };
         HintChecker { file: &file, recording, request: &request, is_refused: true }
             .check(findings, is_refusal);

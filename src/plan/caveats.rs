@@ -15,16 +15,19 @@ pub(crate) enum Caveat {
     StartsRestoredData,
     /// A backup is restored, so all later writes are lost.
     DiscardsWrites,
+    /// The plan keeps no member, and no recorded name shows that the file is for this cluster.
+    UnverifiedCluster,
 }
 
 impl Caveat {
     /// Reads the caveats of a stored plan from its warnings. A field of their own would change the ids of stored plans.
     pub(super) fn of_stored_plan(findings: &[Finding]) -> BTreeSet<Self> {
-        let warnings: [(Self, &[Code]); 4] = [
+        let warnings: [(Self, &[Code]); 5] = [
             (Self::OnlyRepairs, &[Code::UpdatesOnlyDownMembers]),
             (Self::LeavesEarlierWork, &[Code::PlanOmitsUnfinishedWork]),
             (Self::StartsRestoredData, &[Code::StartsRestoredData]),
             (Self::DiscardsWrites, Code::BACK_TO_BACKUP),
+            (Self::UnverifiedCluster, &[Code::NameCannotBeRecorded]),
         ];
         let is_there = |codes| findings.iter().any(|finding| finding.is_any_of(codes));
         warnings.into_iter().filter(|(_, codes)| is_there(codes)).map(|(it, _)| it).collect()

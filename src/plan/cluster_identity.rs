@@ -10,6 +10,7 @@ use crate::cluster::member::ClusterId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::default_ids::{DEFAULT_IDS, is_described_by};
+use crate::plan::cluster_name::located;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::draft::PlanDraft;
 use crate::plan::request::ChangeRequest;
@@ -74,25 +75,6 @@ pub(super) fn check_changes(
             format!("the file would {} {member}", change.kind)
         }),
     )
-}
-
-/// Warns of a change that keeps no member, unless both an id and the recorded name tie the cluster to the file. It may
-/// be on purpose, but a copied file gives the same plan.
-pub(super) fn warning(
-    draft: &PlanDraft,
-    situation: Situation<'_>,
-    recorded_name: Option<&str>,
-) -> Option<Finding> {
-    if !matches!(situation, Situation::Change(_) | Situation::Continuation(_)) {
-        return None;
-    }
-
-    (recorded_name.is_none() && !draft.keeps_a_member(&BTreeSet::new())).then(|| {
-        Code::MayBeWrongCluster
-            .warning("this plan keeps no member, and the cluster has no recorded name to compare")
-            .details(draft.base.members.iter().map(located))
-            .help("if this file is a copy, correct its endpoints and `cluster.id`")
-    })
 }
 
 /// Reports processes that already listen where a new member will start.
@@ -248,10 +230,6 @@ fn refuse_bootstrap(
         return Err(finding);
     }
     Err(finding.help("to change this cluster: leave out `--bootstrap`"))
-}
-
-fn located(member: &LiveMember) -> String {
-    format!("{member} is at `{}`", member.peer_urls)
 }
 
 /// Fails if the file has a cluster id or a member id. A host whose disk is not mounted looks empty, so a file that

@@ -38,7 +38,16 @@ impl Planner<'_> {
 
     /// Makes one complete plan.
     pub(super) fn plan(self, scope: PlanScope<'_>) -> PlanDocument {
-        let (mut draft, earlier) = self.draft(scope);
+        let (mut draft, mut earlier) = self.draft(scope);
+        // This comes after the choice of a draft, because an interrupted plan is rebuilt without the cluster's name.
+        match draft.check_name(&self.recording.live, self.recording.evidence.recorded_name()) {
+            Ok(None) => {}
+            Ok(Some(warning)) => draft.add_caveat(Caveat::UnverifiedCluster, warning),
+            Err(refusal) => {
+                draft.refuse(vec![refusal]);
+                earlier = None;
+            }
+        }
         reverts::decide_in_outage(&mut draft, self.recording, self.file);
 
         // The plan's id covers the order of its findings, and so the order of these phases.
@@ -120,7 +129,6 @@ impl Planner<'_> {
             draft.skippable_restarts =
                 skippable::restarts(draft, self.recording, asked, scope.drift);
         }
-        draft.add(cluster_identity::warning(draft, situation, recorded_name));
         draft.add(proposal.warnings);
         draft.caveats.extend(proposal.caveats);
         draft.add(divergence::warning(draft));

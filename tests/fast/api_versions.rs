@@ -100,15 +100,15 @@ fn every_version_refuses_a_cluster_that_nothing_ties_to_the_file() {
         ("v1", "", Some("E0544")),
         ("v2", "", Some("E0544")),
         // The recording has no name, so a copy of the id cannot be ruled out.
-        ("v2", ", id: '000000000000001d'", Some("W0544")),
+        ("v2", ", id: '000000000000001d'", Some("E0585")),
     ] {
         let desk = file(version, "");
         let text = fs::read_to_string(desk.path().join("file.yaml")).unwrap();
         let text = text.replace("10.0.0.", "10.0.1.").replace("prod-eu", &format!("prod-eu{id}"));
         write(&desk, "file.yaml", text);
         let plan = plan(&desk, PLAN);
-        assert_eq!(codes(&plan).into_iter().find(|code| code.ends_with("0544")), expected);
-        assert_eq!(plan["applyable"], expected != Some("E0544"), "{plan}");
+        assert_eq!(codes(&plan).first().copied(), expected, "{plan}");
+        assert_eq!(plan["applyable"], false, "{plan}");
     }
 }
 

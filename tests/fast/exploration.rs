@@ -362,6 +362,7 @@ impl<'p> State<'p> {
         }
         let build = |now: &Recording| make(&inputs.topology, now, &inputs.request);
         let mut now = Recording::from(self.observe());
+        now.evidence.cluster_name.clone_from(&inputs.recording.evidence.cluster_name);
         let is_listed =
             |step: &&Step| step.member_id.is_some_and(|id| self.plan.base.member(id).is_some());
         let removed = |plan: &Plan| -> BTreeSet<_> {

@@ -32,6 +32,7 @@ fn a_restart_says_what_it_brought() {
     inputs.topology.cluster.version = "3.5.32".parse().ok();
     inputs.topology.members[2].host.env.insert("ETCD_MAX_WALS".into(), "9".into());
     inputs.topology.cluster.name = "prod-eu".into();
+    inputs.recording.evidence.cluster_name = None;
     let plan = inputs.document();
     let begin =
         format!(r#""begin":["ada on desk (process 7)",{}]"#, serde_json::to_string(&plan).unwrap());

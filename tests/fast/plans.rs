@@ -69,6 +69,7 @@ pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
     live.members.iter_mut().for_each(|member| member.started_at = Some(LONG_AGO));
     evidence.cluster_name = Some(topology.cluster.name.clone());
     let (mut request, mut destroys) = (PlanRequest::default(), false);
+    let mut omits_id = false;
     for flag in words {
         let (flag, value) = flag.split_once(' ').unwrap_or((flag, ""));
         let names = || value.split(' ').map(Into::into).collect();
@@ -76,6 +77,7 @@ pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
             "allow-outage" => request.allow_outage = true,
             "downgrade" => change.downgrade = true,
             "destroy" => destroys = true,
+            "no-id" => omits_id = true,
             "protect" => topology.members[0].protect = true,
             "bootstrap" => change.bootstrap = true,
             "restart" => change.members.restart = names(),
@@ -152,7 +154,8 @@ pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
     let is_kept = |entry: &MemberSpec| {
         live.members.iter().any(|member| member.peer_urls.shares_any(&entry.peer_urls))
     };
-    if upkeep.is_none() && !destroys && !change.bootstrap && !topology.members.iter().any(is_kept) {
+    let is_change = upkeep.is_none() && !destroys && !change.bootstrap;
+    if is_change && !omits_id && !topology.members.iter().any(is_kept) {
         topology.cluster.id.get_or_insert(live.cluster_id);
     }
     request.task = if destroys {

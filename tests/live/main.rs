@@ -31,6 +31,7 @@ mod drills;
 mod endpoints;
 mod hints;
 mod hooks;
+mod identity;
 mod in_place;
 mod interruptions;
 mod laws;

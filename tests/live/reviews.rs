@@ -161,13 +161,23 @@ fn the_recorded_name_keeps_a_copied_file_out() {
         file["members"][0]["peerURLs"] = vec![format!("http://{}:2380", desk.address(1))].into();
         file["members"][0]["clientURLs"] = vec![desk.client_url(1)].into();
     });
-    desk.run("plan -f sandbox/copy.yaml -o copy.json", 0);
+    assert!(desk.run("apply -f sandbox/copy.yaml --yes", 3).contains("[E0585]"));
 
-    // An apply without steps records the first name, and upkeep keeps it.
+    // A saved plan is judged by the cluster, whatever name its recording had.
+    let mut recording = observed.clone();
+    recording["clusterName"] = "copy".into();
+    std::fs::write(desk.folder.path().join("live.json"), recording.to_string()).unwrap();
+    desk.run("plan -f sandbox/copy.yaml --live live.json -o copy.json", 0);
+    assert!(desk.run("apply copy.json --yes", 3).contains("[E0585]"));
+    desk.edit("topology.yaml", "renamed.yaml", |file| file["cluster"]["name"] = "copy".into());
+    let upkeep = "-f sandbox/renamed.yaml --defragment all --allow-outage";
+    desk.run(&format!("plan {upkeep} -o upkeep.json"), 0);
+
+    // An apply without steps records the first name.
     desk.run("apply -f sandbox/topology.yaml --yes", 0);
     assert!(desk.run("apply copy.json --yes", 3).contains("[E0549]"));
-    desk.edit("topology.yaml", "renamed.yaml", |file| file["cluster"]["name"] = "copy".into());
-    desk.run("apply -f sandbox/renamed.yaml --defragment all --allow-outage --yes", 0);
+    assert!(desk.run("apply upkeep.json --yes", 3).contains("[E0549]"));
+    assert!(desk.run(&format!("apply {upkeep} --yes"), 3).contains("[E0549]"));
     assert!(desk.run("apply -f sandbox/copy.yaml --yes", 3).contains("[E0549]"));
 
     let reviewed = change_id(&desk, "-f sandbox/topology.yaml");

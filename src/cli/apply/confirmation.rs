@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal as _};
 use std::thread;
 use std::time::Duration;
 
+use crate::apply::cluster_name::ClusterCheck;
 use crate::apply::without_run::Consent;
 use crate::base::finding::{Code, Finding};
 use crate::cli::args::ApplyArgs;
@@ -35,11 +36,15 @@ pub(super) fn check_can_ask(args: &ApplyArgs, console: Console) -> Result<(), Fi
 /// Gets every confirmation that a plan needs, from the flags or from prompts.
 pub(super) fn confirm(
     plan: &PlanDocument,
+    cluster_check: ClusterCheck,
     args: &ApplyArgs,
     console: Console,
 ) -> Result<(), Finding> {
     if plan.purpose() == PlanPurpose::Destroy {
         return confirm_destruction(&plan.topology.cluster.name, args, console);
+    }
+    if cluster_check == ClusterCheck::NeedsPerson {
+        return confirm_unverified_cluster(plan, args, console);
     }
 
     let is_confirmed = |name: &str| args.confirm_lost.iter().any(|confirmed| confirmed == name);
@@ -56,17 +61,29 @@ pub(super) fn confirm(
     for lost in unconfirmed() {
         ask(&[unseen(lost)], "If it is gone permanently,", &[lost], console)?;
     }
-    confirm_all([plan].into_iter(), args, console)
+    ask_once(&[plan], args, console)
 }
 
-/// Confirms all plans with one prompt, unless `--yes` is given. If any cluster loses a member, data or writes, the
-/// operator must type the name of the last such cluster instead of `yes`.
+/// Confirms the plans of several clusters with one prompt. That prompt does not cover an unverified cluster.
 pub(super) fn confirm_all<'p>(
     plans: impl Iterator<Item = &'p PlanDocument>,
     args: &ApplyArgs,
     console: Console,
 ) -> Result<(), Finding> {
     let plans: Vec<_> = plans.filter(|plan| plan.needs_run()).collect();
+    match plans.iter().find(|plan| ClusterCheck::as_planned(plan) == ClusterCheck::NeedsPerson) {
+        Some(unverified) => Err(needs_person(unverified)),
+        None => ask_once(&plans, args, console),
+    }
+}
+
+/// Shows one prompt for all plans, unless `--yes` is given. If any cluster loses a member, data or writes, the operator
+/// must type the name of the last such cluster instead of `yes`.
+fn ask_once<'p>(
+    plans: &[&'p PlanDocument],
+    args: &ApplyArgs,
+    console: Console,
+) -> Result<(), Finding> {
     if args.yes || plans.is_empty() {
         return Ok(());
     }
@@ -78,7 +95,7 @@ pub(super) fn confirm_all<'p>(
     };
     let lead =
         if plans.len() == 1 { "To continue," } else { "To apply all of this in that order," };
-    let lines: Vec<_> = plans.into_iter().map(summary).collect();
+    let lines: Vec<_> = plans.iter().map(|plan| summary(plan)).collect();
     ask(&lines, lead, &answers, console)
 }
 
@@ -163,6 +180,32 @@ fn loss(plan: &PlanDocument) -> Option<String> {
     }
 
     (!losses.is_empty()).then(|| losses.join(" "))
+}
+
+/// Requires a person to confirm the cluster. `--yes` is not enough, because a script would pass it for a copied file too.
+fn confirm_unverified_cluster(
+    plan: &PlanDocument,
+    args: &ApplyArgs,
+    console: Console,
+) -> Result<(), Finding> {
+    if args.yes {
+        return Err(needs_person(plan));
+    }
+
+    let name = &plan.topology.cluster.name;
+    let members = plan.base.members.iter().map(|it| format!("{it} at `{}`", it.peer_urls));
+    let members = members.collect::<Vec<_>>().join(", ");
+    let doubt = format!("etcdplan cannot verify that this cluster is `{name}`. It has {members}.");
+    ask(&[summary(plan), doubt], "If that is the right cluster,", &[name], console)
+}
+
+fn needs_person(plan: &PlanDocument) -> Finding {
+    let name = &plan.topology.cluster.name;
+    Code::ClusterNeedsConfirmation
+        .refusal(format!("a person must confirm that the cluster that answers is `{name}`"))
+        .detail("the plan keeps no member, and the cluster has no recorded name to compare")
+        .help("apply this one file at a terminal, without `--yes`")
+        .help("or keep one member at its address for now, and change that member in a second apply")
 }
 
 /// Requires the cluster's name, from `--confirm-destroy` or a prompt. `--yes` is not enough, because a script that

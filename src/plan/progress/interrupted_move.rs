@@ -178,7 +178,9 @@ pub(crate) fn moves_only_voter(plan: &Plan) -> bool {
 pub(crate) fn outage_record(plan: &PlanDocument, observation: &Observation) -> Recording {
     let intent = Some(plan.intent(Restarted::default()));
     let live = Observation { last_apply: None, ..observation.clone() };
-    Recording { live, evidence: Evidence { intent, ..Evidence::default() } }
+    // The run has recorded the name with its intent, and the plan that moves the member back needs it.
+    let cluster_name = Some(plan.topology.cluster.name.clone());
+    Recording { live, evidence: Evidence { intent, cluster_name, ..Evidence::default() } }
 }
 
 /// Whether an outage record was written for this plan's steps and cluster.

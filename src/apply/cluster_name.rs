@@ -1,0 +1,54 @@
+//! Checks the cluster's recorded name before the first step. `plan/cluster_name.rs` has the rules.
+
+use crate::backend::Etcd;
+use crate::backend::keys::last_apply;
+use crate::base::finding::Finding;
+use crate::plan::caveats::Caveat;
+use crate::plan::document::PlanDocument;
+
+/// Whether it is established that a plan's file is meant for the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClusterCheck {
+    /// The recorded name shows it, or the plan does not need that.
+    Passed,
+    /// The plan keeps no member, and the name cannot be recorded now.
+    NeedsPerson,
+}
+
+impl ClusterCheck {
+    /// Returns what was established when the plan was made.
+    pub(crate) fn as_planned(plan: &PlanDocument) -> Self {
+        if plan.has(Caveat::UnverifiedCluster) { Self::NeedsPerson } else { Self::Passed }
+    }
+}
+
+/// Judges a saved plan by the name that the cluster has now. It may have been recorded or changed since the plan was
+/// made, or the plan's author may not have been allowed to read it.
+pub(super) async fn check_saved(
+    plan: &PlanDocument,
+    cluster: &impl Etcd,
+    warn: impl FnOnce(Finding),
+) -> Result<ClusterCheck, Finding> {
+    let planned = ClusterCheck::as_planned(plan);
+    if !plan.depends_on_name() {
+        return Ok(planned);
+    }
+
+    let record = last_apply::settings(cluster, &plan.base).await;
+    let name = record.as_ref().map(|record| record.cluster_name.as_deref());
+    let now = if matches!(name, Ok(Some(_))) || plan.keeps_one_of(&plan.base) {
+        plan.base.clone()
+    } else {
+        match cluster.look().await {
+            Ok(now) if now.cluster_id == plan.base.cluster_id => now,
+            // No member answers while the only one moves. In any other case, the run stops before it acts.
+            Ok(_) | Err(_) => return Ok(planned),
+        }
+    };
+
+    let Some(warning) = plan.check_name(&now, name)? else { return Ok(ClusterCheck::Passed) };
+    if planned == ClusterCheck::Passed {
+        warn(warning);
+    }
+    Ok(ClusterCheck::NeedsPerson)
+}
