@@ -19,6 +19,7 @@ pub(crate) mod intent;
 pub(crate) mod keyspace;
 pub(crate) mod last_change;
 pub(crate) mod links;
+pub(crate) mod lost_members;
 pub(crate) mod originals;
 pub(crate) mod peer_certificates;
 pub(crate) mod process;

@@ -71,6 +71,7 @@ pub use crate::evidence::features::Features;
 pub use crate::evidence::hosts::{
     ApiReadiness, ApiServer, ControlPlane, HostReport, HostSection, MemberSites,
 };
+pub use crate::evidence::lost_members::{HostWait, OldHost, RemainingEtcd};
 pub use crate::evidence::originals::{
     HostSettings, ManagedSettings, OriginalsFile, StartOriginals,
 };
@@ -82,7 +83,7 @@ pub use crate::evidence::restored_data::{RestoreMarker, UnstartedRestore};
 pub use crate::evidence::settings_record::SettingsBase;
 pub use crate::evidence::v2::{Inspection, StoredState, V2Keys, V2KeysReport};
 pub use crate::gather::status::status_findings;
-pub use crate::machines::data_owner::{InspectedData, check_before_start, check_owner};
+pub use crate::machines::data_owner::{InspectedData, check_before_start, check_owner, old_host};
 pub use crate::machines::local_settings::LocalSettings;
 pub use crate::plan::preflight::emptiness::of_disks as check_disks_are_empty;
 pub use crate::plan::preflight::{review_as_over_ssh, review_findings};

@@ -46,6 +46,7 @@ use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::{DiskInspections, HostStates};
 use crate::evidence::hosts::{ControlPlane, HostReport, MemberSites};
+use crate::evidence::lost_members::{HostWait, OldHost};
 use crate::evidence::originals::{HostSettings, StartOriginals};
 use crate::evidence::process::ProcessIds;
 use crate::evidence::recording::Recording;
@@ -178,6 +179,17 @@ impl Machines {
             (entry.name.clone(), inspected, states)
         });
         data_owner::collect(join_all(inspections).await)
+    }
+
+    /// Looks for an etcd with the ids of a job's member on the job's host.
+    pub(crate) async fn find_lost_member(&self, job: &HostJob, wait: HostWait) -> OldHost {
+        let inspected = match &self.driver {
+            HostDriver::Ssh(ssh) => return Box::pin(ssh.find_lost_member(job, wait)).await,
+            HostDriver::Manual(_) => Ok(InspectedData::NotPossible),
+            HostDriver::Process(process) => process.inspect(job),
+            HostDriver::Exec(exec) => exec.inspect_within(job, wait).await,
+        };
+        data_owner::old_host(job, inspected)
     }
 
     /// The data directory of a job's member, as far as the driver knows it after the hosts were checked.

@@ -1,6 +1,6 @@
 //! What `apply` checks before it asks for confirmation: the hosts, the user's rights, and the evidence for a saved plan.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::apply::RunOptions;
 use crate::apply::cluster_name::{self, ClusterCheck};
@@ -170,7 +170,10 @@ pub(super) async fn check_disks_and_upload(
     files: RestoreFiles,
     notices: &mut impl Notices,
 ) -> Result<DisksAtStart, Vec<Finding>> {
-    let remains = hosts.inspect_disks(&plan.topology).await;
+    let (remains, traces) = tokio::join!(
+        Box::pin(hosts.inspect_disks(&plan.topology)),
+        Box::pin(lost_members::search(plan, BTreeMap::new(), cluster, hosts))
+    );
     hosts.drain_notices().into_iter().for_each(|line| notices.say(line));
 
     let what = "whether the data has changed since this plan was made";
@@ -192,7 +195,7 @@ pub(super) async fn check_disks_and_upload(
         }
     }
     check_disks(plan, disks)?;
-    permit(Box::pin(lost_members::still_running(plan, cluster)).await)?;
+    permit(Box::pin(lost_members::refusals(plan, &traces, cluster)).await)?;
 
     let found = || remains.inspections.values().flatten();
     let last_index = found().map(|it| it.disk.log.last).max();

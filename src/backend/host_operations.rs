@@ -10,6 +10,7 @@ use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::hosts;
+use crate::evidence::lost_members::{HostWait, OldHost};
 use crate::evidence::originals::{HostSettings, StartOriginals};
 use crate::evidence::process::ProcessIds;
 use crate::evidence::reboots::BootId;
@@ -48,6 +49,10 @@ pub trait HostOperations {
 
     /// Inspects the data directory of each member in the file.
     fn inspect_disks(&self, topology: &Topology) -> impl Future<Output = DiskInspections>;
+
+    /// Looks for an etcd with the ids of a job's member on the job's host, which the file may not name. Changes nothing
+    /// there.
+    fn find_lost_member(&self, job: &Job, wait: HostWait) -> impl Future<Output = OldHost>;
 
     /// Checks every host that a plan touches. `Ok` has warnings. If the plan lists the settings to write on the hosts,
     /// the run writes no others.

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
-use crate::cluster::member::Name;
+use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Disturbance;
 use crate::cluster::survey::{Disk, Survey};
 use crate::evidence::disks::HostStates;
+use crate::evidence::lost_members::LostMemberTraces;
 use crate::evidence::restored_data::UnstartedRestore;
 use crate::evidence::silence::Silence;
 use crate::evidence::v2::{StoredState, V2KeysReport};
@@ -35,6 +36,8 @@ pub struct RecoveryEvidence {
     /// How many keys the cluster has. Members are asked only if there is a backup.
     pub(crate) keys: Option<u64>,
     pub(crate) half_done_restore: Option<HalfDoneRestore>,
+    /// What was found at the old addresses of the members that a restore would give up.
+    pub(crate) lost_members: BTreeMap<MemberId, LostMemberTraces>,
 }
 
 /// A restore that was interrupted before its first start.

@@ -1,75 +1,119 @@
-//! Looks for an etcd that still runs on a host which a recovery gives up without having read it.
+//! Looks for what is left of the members that a recovery gives up. `plan/recovery/lost_members.rs` judges it.
 //!
-//! An etcd that has started without a quorum answers no client, so no observation shows it. It does answer its peers,
-//! and forms a second cluster as soon as another lost member returns.
+//! An etcd that hangs, or has started without a quorum, answers no client, so no observation shows it. It forms a second
+//! cluster as soon as another lost member returns.
+
+use std::collections::BTreeMap;
 
 use futures_util::future::{join, join_all};
 
-use crate::backend::Etcd;
-use crate::base::finding::{Code, Finding};
-use crate::base::help::Hint;
+use crate::backend::{Etcd, HostOperations};
+use crate::base::finding::Finding;
 use crate::base::url::Url;
+use crate::cluster::action::DataLocation;
+use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
-use crate::cluster::op::Op;
-use crate::evidence::examination::EndpointRejection;
+use crate::evidence::lost_members::{HostWait, LostMemberTraces, OldHost, PeerPort};
 use crate::plan::document::PlanDocument;
+use crate::plan::job::Job;
+use crate::plan::purpose::PlanPurpose;
+use crate::plan::recovery::lost_members::{given_up, refusal};
 
-/// Returns a refusal for each such member that answers at its peer URL.
-pub(crate) async fn still_running(plan: &PlanDocument, cluster: &impl Etcd) -> Vec<Finding> {
-    if !plan.has_step(Op::replaces_cluster) {
-        return Vec::new();
-    }
+/// Asks the old host and the peer port of each member that the plan gives up, unless its traces are `known`. All waits
+/// overlap.
+pub(crate) async fn search(
+    plan: &PlanDocument,
+    mut known: BTreeMap<MemberId, LostMemberTraces>,
+    cluster: &impl Etcd,
+    hosts: &impl HostOperations,
+) -> BTreeMap<MemberId, LostMemberTraces> {
+    let unknown = given_up(plan).filter(|member| !known.contains_key(&member.id));
+    let searches = unknown.map(async |it| (it.id, traces(it, plan, cluster, hosts).await));
+    let found = join_all(searches).await;
+    known.extend(found);
+    known
+}
 
-    let lost = plan.base.members.iter().filter(|it| plan.confirm_lost.contains(&plan.name(it)));
-    let answers = lost.map(async |it| Some((it, answering_url(it, plan, cluster).await?)));
-    let mut running: Vec<_> = join_all(answers).await.into_iter().flatten().collect();
-    // The other checks judge what an observation shows: a member that answers clients, or a cluster with a leader.
-    if !running.is_empty()
+/// Returns a refusal for each lost member that may still form a second cluster.
+pub(crate) async fn refusals(
+    plan: &PlanDocument,
+    found: &BTreeMap<MemberId, LostMemberTraces>,
+    cluster: &impl Etcd,
+) -> Vec<Finding> {
+    let refused =
+        given_up(plan).filter_map(|it| Some((it, refusal(plan, it, found.get(&it.id)?)?)));
+    let mut refused: Vec<_> = refused.collect();
+    if !refused.is_empty()
         && let Ok(live) = cluster.look().await
     {
-        let answers =
-            |lost: &LiveMember| live.member(lost.id).is_some_and(|it| it.endpoint.is_some());
-        running.retain(|(member, _)| live.leader.is_none() && !answers(member));
+        // Either the lost cluster is back, which makes the plan stale, or the new one serves and only needs its members.
+        let is_to_be_stopped =
+            plan.purpose() == PlanPurpose::RollBack && live.cluster_id == plan.base.cluster_id;
+        if live.leader.is_some() && !is_to_be_stopped {
+            return Vec::new();
+        }
+        // The other checks judge a member that answers clients.
+        refused.retain(|(lost, _)| live.member(lost.id).is_none_or(|it| it.endpoint.is_none()));
     }
-
-    let refusal = |(member, url): (&LiveMember, &Url)| {
-        let name = plan.name(member);
-        let keep = format!(
-            "to keep its data, list it in the file, make its host readable, and leave out `--lost {name}`"
-        );
-        Code::MemberNotLost
-            .refusal(format!("`{name}` is not lost: its peer port answers"))
-            .detail(format!(
-                "an etcd at `{url}` may be waiting for a quorum, and could form a second cluster"
-            ))
-            .help(Hint::new(keep).changes_flags())
-            .help(
-                Hint::alternative("to give it up")
-                    .say("stop and disable its etcd, or power its host off, and run this again"),
-            )
-    };
-    running.into_iter().map(refusal).collect()
+    refused.into_iter().map(|(_, refusal)| refusal).collect()
 }
 
-/// Returns a peer URL at which a member's etcd answers.
-async fn answering_url<'m>(
-    member: &'m LiveMember,
+async fn traces(
+    member: &LiveMember,
     plan: &PlanDocument,
     cluster: &impl Etcd,
-) -> Option<&'m Url> {
-    let ask = async |url| old_etcd_answers(url, plan, cluster).await.then_some(url);
-    join_all(member.peer_urls.iter().map(ask)).await.into_iter().flatten().next()
+    hosts: &impl HostOperations,
+) -> LostMemberTraces {
+    let ports = join_all(member.peer_urls.iter().map(|url| peer_port(url, plan, cluster)));
+    let (ports, mut host) = join(ports, old_host(member, plan, hosts, HostWait::Short)).await;
+    let port = ports.into_iter().max().unwrap_or(PeerPort::Harmless);
+
+    // Something is up at that address, so its host may only be slow.
+    if port != PeerPort::Harmless && matches!(host, OldHost::Unread(_)) {
+        host = old_host(member, plan, hosts, HostWait::Full).await;
+    }
+    LostMemberTraces { host, port }
 }
 
-/// Whether an etcd of the lost cluster answers at a peer URL. An open port is not enough, because a proxy may hold it.
-async fn old_etcd_answers(url: &Url, plan: &PlanDocument, cluster: &impl Etcd) -> bool {
-    if !cluster.accepts_connections(url).await {
-        return false;
+/// Looks for a member on the host of its peer URL, and on the host of its client URL if that differs.
+async fn old_host(
+    member: &LiveMember,
+    plan: &PlanDocument,
+    hosts: &impl HostOperations,
+    wait: HostWait,
+) -> OldHost {
+    if plan.topology.members.iter().any(|entry| entry.peer_urls.shares_any(&member.peer_urls)) {
+        return OldHost::NotAsked;
     }
 
-    match join(cluster.cluster_at_peer_url(url), cluster.rejection_at(url)).await {
-        (Some(id), _) => !id.is_other_than(plan.base.cluster_id) && plan.new_cluster() != Some(id),
-        // Peers may have their own CA.
-        (None, rejection) => matches!(rejection, Some(EndpointRejection::Handshake(_))),
+    let of_clients = plan.topology.place_of(member);
+    let of_peers =
+        DataLocation { host: member.peer_urls.first_host().to_owned(), ..of_clients.clone() };
+    let find = async |at: &DataLocation| {
+        let (live, cluster) = (Some(member.clone()), plan.base.cluster_id.known());
+        let job = Job { live, cluster, ..Job::start(plan.name(member), at.clone()) };
+        Box::pin(hosts.find_lost_member(&job.stop_at(at), wait)).await
+    };
+    if of_peers == of_clients {
+        return find(&of_peers).await;
+    }
+
+    match join(find(&of_peers), find(&of_clients)).await {
+        (_, found @ OldHost::HasMember(_)) | (found, _) => found,
+    }
+}
+
+async fn peer_port(url: &Url, plan: &PlanDocument, cluster: &impl Etcd) -> PeerPort {
+    if !cluster.accepts_connections(url).await {
+        return PeerPort::Harmless;
+    }
+
+    let lost = plan.base.cluster_id;
+    match cluster.cluster_at_peer_url(url).await {
+        None => PeerPort::Unidentified(url.clone()),
+        Some(id) if plan.new_cluster() == Some(id) => PeerPort::Harmless,
+        // After a total loss, the id of the lost cluster may be unknown.
+        Some(id) if lost.known().is_some() && id.is_other_than(lost) => PeerPort::Harmless,
+        Some(_) => PeerPort::LostCluster(url.clone()),
     }
 }

@@ -167,7 +167,9 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
 
     async fn check_hosts(&mut self, plan: &PlanDocument) -> HostCheck {
         let (Ok(mut findings) | Err(mut findings)) = self.hosts.check(plan).await;
-        findings.extend(Box::pin(lost_members::still_running(plan, self.cluster)).await);
+        let known = self.gathered.recording.evidence.remains.lost_members.clone();
+        let lost = Box::pin(lost_members::search(plan, known, self.cluster, &*self.hosts)).await;
+        findings.extend(Box::pin(lost_members::refusals(plan, &lost, self.cluster)).await);
         let sites = self.hosts.checked().map(|checked| checked.sites);
         HostCheck { findings, sites, quotas: self.hosts.next_quotas() }
     }

@@ -18,6 +18,7 @@ use crate::evidence::recording::Recording;
 use crate::evidence::remains::{HalfDoneRestore, RecoveryEvidence};
 use crate::evidence::v2::{Inspection, V2KeysReport};
 use crate::gather::look::{START, look_until_settled, while_watching_for_silence};
+use crate::gather::lost_members;
 use crate::plan::document::PlanDocument;
 use crate::plan::make::make;
 use crate::plan::purpose::PlanPurpose;
@@ -52,7 +53,14 @@ pub async fn survey(
 
     // An unconfigured etcd would answer as if it were the lost cluster.
     if unconfigured_data::refusals(topology, &remains).is_empty() {
-        add_members(&mut remains, topology, cluster, began).await?;
+        let from_disks = plan_from_disks(topology, &remains.survey_before_restore());
+        // A host that is off delays both, so they share the wait.
+        let (asked, lost_members) = tokio::join!(
+            Box::pin(add_members(&mut remains, topology, &from_disks.base, cluster, began)),
+            Box::pin(lost_members::search(&from_disks, BTreeMap::new(), cluster, hosts))
+        );
+        asked?;
+        remains.lost_members = lost_members;
     }
     Ok(remains)
 }
@@ -112,14 +120,14 @@ pub(crate) async fn current_loss(
 async fn add_members(
     remains: &mut RecoveryEvidence,
     topology: &Topology,
+    lost: &Observation,
     cluster: &impl Etcd,
     began: Duration,
 ) -> Result<(), Vec<Finding>> {
-    let lost = lost_cluster(topology, &remains.survey_before_restore());
     let on_disks = remains.survey.disks().flat_map(|disk| disk.lists.iter().flatten());
     let listed = on_disks.flat_map(|member| &member.client_urls);
-    let listed = listed.cloned().chain(client_urls_to_ask(&lost, topology));
-    let cluster = cluster.for_lost_cluster(&lost, &listed.collect())?;
+    let listed = listed.cloned().chain(client_urls_to_ask(lost, topology));
+    let cluster = cluster.for_lost_cluster(lost, &listed.collect())?;
 
     // If no disk has a member list, the plan explains how to inspect the disks.
     let is_unknown = lost.members.is_empty();
@@ -129,7 +137,7 @@ async fn add_members(
             && (!why.is(Code::MayHaveQuorum) || is_unknown)
     };
 
-    let is_down = shows_majority_down(&remains.survey, topology, &lost, &cluster).await;
+    let is_down = shows_majority_down(&remains.survey, topology, lost, &cluster).await;
     let waited = cluster.now().saturating_sub(began) + if is_down { START } else { Duration::ZERO };
     let live = match look_until_settled(&cluster, waited, &mut |_| {}).await {
         Ok(live) => live,
@@ -185,13 +193,13 @@ async fn shows_majority_down(
     voters > 0 && !Standing { voters, healthy }.has_quorum()
 }
 
-/// Returns the lost cluster as the recovery planner reconstructs it from the disks and the backup alone.
-fn lost_cluster(topology: &Topology, survey: &Survey) -> Observation {
+/// Plans a recovery from the disks and the backup alone. Its `base` is the lost cluster, even if it is refused.
+fn plan_from_disks(topology: &Topology, survey: &Survey) -> PlanDocument {
     let mut recording = Recording::default();
     recording.evidence.remains.survey = survey.clone();
     let request =
         PlanRequest { task: PlanTask::Recover { in_place: false }, ..PlanRequest::default() };
-    make(&topology.clone().into(), &recording, &request).into_plan().base
+    make(&topology.clone().into(), &recording, &request)
 }
 
 async fn add_revision_and_keys(

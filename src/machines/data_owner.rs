@@ -3,10 +3,11 @@
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
-use crate::cluster::member::Name;
+use crate::cluster::member::{ClusterId, MemberId, Name};
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState};
 use crate::evidence::disks::{DiskInspections, HostStates};
+use crate::evidence::lost_members::{OldHost, RemainingEtcd};
 use crate::evidence::v2::Inspection;
 use crate::plan::job::Job;
 
@@ -133,6 +134,31 @@ pub async fn check_before_start(
         .run(HintFlag::replace(&job.member));
     let refusal = Code::MemberDataMissing.refusal(format!("`{}` {problem}", job.member)).help(help);
     Err(if is_empty && !job.replaces_cluster() { refusal.help(moved) } else { refusal })
+}
+
+/// Says what the inspection of a lost member's data directory shows about its host.
+pub fn old_host(job: &Job, inspected: Result<InspectedData, Finding>) -> OldHost {
+    let host = job.place().host.clone();
+    let disk = match inspected {
+        Ok(InspectedData::Found(found)) => found.disk,
+        Ok(InspectedData::NotPossible) => return OldHost::NotAsked,
+        // The directory is a guess, and a process can outlive its data.
+        Ok(InspectedData::Empty) => {
+            return OldHost::Unread(format!("its data was not found on `{host}`").into());
+        }
+        Err(why) => return OldHost::Unread(why.message),
+    };
+
+    if disk.state == DiskState::Runs && has_ids_of(job, disk.member, disk.cluster) {
+        return OldHost::HasMember(RemainingEtcd { host, runs: true, starter: None });
+    }
+    OldHost::Clear
+}
+
+/// Whether these are the ids of a job's member. If its cluster is unknown, the member id decides.
+pub(super) fn has_ids_of(job: &Job, member: MemberId, cluster: ClusterId) -> bool {
+    job.live.as_ref().is_some_and(|live| live.id == member)
+        && job.cluster.is_none_or(|own| own == cluster)
 }
 
 /// Refuses a restore into a data directory with too little room. Sizes are in bytes.

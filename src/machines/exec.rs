@@ -11,6 +11,7 @@ use crate::base::text::Say;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::cluster::survey::DiskState;
+use crate::evidence::lost_members::HostWait;
 use crate::evidence::v2::Inspection;
 use crate::machines::data_owner::{self, InspectedData};
 use crate::machines::run_hook_or_exec::{ProgramInvocation, environment, variables};
@@ -19,6 +20,9 @@ use crate::machines::subprocess::{OnLine, Pipe};
 use crate::machines::{force_new_cluster, local};
 use crate::plan::job::Job;
 use crate::topology::{Exec, Topology};
+
+/// How long the `check` program may take for a host that may be off.
+const SHORT_CHECK: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) struct ExecDriver {
@@ -62,6 +66,14 @@ impl ExecDriver {
 
     /// Inspects a data directory with the `check` program, if there is one.
     pub(super) async fn inspect(&self, job: &Job) -> Result<InspectedData, Finding> {
+        self.inspect_within(job, HostWait::Full).await
+    }
+
+    pub(super) async fn inspect_within(
+        &self,
+        job: &Job,
+        wait: HostWait,
+    ) -> Result<InspectedData, Finding> {
         let Some(Exec { check: Some(program), timeout, .. }) = &self.topology.driver.exec else {
             return Ok(InspectedData::NotPossible);
         };
@@ -71,7 +83,11 @@ impl ExecDriver {
             Pipe::Out => stdout += &line,
             Pipe::Err => stderr.push(line),
         };
-        let ended = self.execute(program, "check", job, timeout.0, on_line).await;
+        let limit = match wait {
+            HostWait::Short => timeout.0.min(SHORT_CHECK),
+            HostWait::Full => timeout.0,
+        };
+        let ended = self.execute(program, "check", job, limit, on_line).await;
         ended.map_err(|failed| failed.details(stderr))?;
 
         Ok(Inspection::from_json(&job.member, &stdout)?.into())

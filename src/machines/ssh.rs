@@ -5,6 +5,7 @@ mod etcd_access;
 mod host_program;
 mod inspect;
 mod login;
+mod lost_members;
 mod mux;
 mod perform;
 mod probe;

@@ -134,6 +134,9 @@ pub(crate) struct Requirements {
     /// serves with a quorum, unless a host serves a different cluster.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) start_api_servers: BTreeMap<Name, ApiServer>,
+    /// The lost members whose peer ports may accept connections, because a proxy or another machine has the address.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) unrelated_peer_ports: BTreeSet<Name>,
 }
 
 /// How the hosts are rebooted.

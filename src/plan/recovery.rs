@@ -13,6 +13,7 @@ mod choose_survivor;
 mod force_new_cluster;
 mod half_done;
 pub(crate) mod loss;
+pub(crate) mod lost_members;
 mod restart;
 mod restore;
 pub(crate) mod retirement;
@@ -119,6 +120,9 @@ pub(super) fn propose(
         return Err(refusal.into());
     }
 
+    if proposal.steps.iter().any(|step| step.op().replaces_cluster()) {
+        proposal.warnings.extend(lost_members::accept_unrelated_ports(draft, &roster));
+    }
     proposal.warnings.extend(who_was_a_member(&roster));
     proposal.warnings.extend(warnings::who_went_on_alone(&roster));
     proposal.warnings.extend(warnings::unjudged_data(&roster));

@@ -1,6 +1,8 @@
 //! A file changes only its own cluster, and a recovery leaves only one.
 
+use std::fs;
 use std::io::Write as _;
+use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
 use support::Program;
@@ -38,4 +40,52 @@ fn only_a_person_replaces_every_member_of_an_unhealthy_cluster_without_a_name() 
 
     // That run has recorded the name.
     stage.run("apply -f test.yaml --yes", 0);
+}
+
+/// Three members run, and the file has only m2.
+fn with_one_survivor() -> Stage {
+    let stage = Stage::new(&Program::all().pop().unwrap(), "m2 m3 m4");
+    stage.write("m2");
+    stage
+}
+
+const RECOVER: &str = "recover -f test.yaml --lost m3 --lost m4";
+const APPLY: &str = "apply plan.json --yes --confirm-lost m3 --confirm-lost m4";
+
+#[test]
+fn a_frozen_member_without_an_entry_is_not_lost() {
+    let stage = with_one_survivor();
+    let frozen = crate::runs::pids(&stage.folder.path().join("hosts/m3"));
+    support::assert_succeeds(Command::new("kill").arg("-STOP").args(frozen));
+    stage.kill(&["m2", "m4"]);
+
+    for flags in ["", "--in-place"] {
+        let told = stage.run(&format!("{RECOVER} {flags}"), 3);
+        assert!(told.contains("`m3` is not lost: its etcd still runs"), "{told}");
+        assert!(!told.contains("`m4` is not lost"), "{told}");
+    }
+    stage.kill(&["m3"]);
+    stage.run(&format!("{RECOVER} -o plan.json"), 0);
+    stage.run(APPLY, 0);
+}
+
+#[test]
+fn an_open_peer_port_blocks_a_recovery_until_the_operator_explains_it() {
+    let stage = with_one_survivor();
+    stage.kill(&["m2", "m3", "m4"]);
+    fs::remove_dir_all(stage.folder.path().join("hosts/m3")).unwrap();
+    stage.run(&format!("{RECOVER} -o plan.json"), 0);
+
+    // The host of m4 shows that its etcd is stopped. Nothing shows that for m3.
+    let _proxies = [3, 4].map(|it| TcpListener::bind((stage.servers.address(it), 2380)).unwrap());
+    for line in [RECOVER, APPLY] {
+        let told = stage.run(line, 3);
+        assert!(told.contains("[E0591]") && told.contains("m3=gone.json"), "{told}");
+        assert!(!told.contains("m4=gone.json"), "{told}");
+    }
+
+    fs::write(stage.folder.path().join("gone.json"), "null\n").unwrap();
+    let told = stage.run(&format!("{RECOVER} --disk m3=gone.json -o plan.json"), 0);
+    assert!(told.contains("[W0592]"), "{told}");
+    stage.run(APPLY, 0);
 }

@@ -166,7 +166,7 @@ fn the_recorded_name_keeps_a_copied_file_out() {
     // A saved plan is judged by the cluster, whatever name its recording had.
     let mut recording = observed.clone();
     recording["clusterName"] = "copy".into();
-    std::fs::write(desk.folder.path().join("live.json"), recording.to_string()).unwrap();
+    fs::write(desk.folder.path().join("live.json"), recording.to_string()).unwrap();
     desk.run("plan -f sandbox/copy.yaml --live live.json -o copy.json", 0);
     assert!(desk.run("apply copy.json --yes", 3).contains("[E0585]"));
     desk.edit("topology.yaml", "renamed.yaml", |file| file["cluster"]["name"] = "copy".into());

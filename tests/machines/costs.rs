@@ -14,9 +14,10 @@ use crate::operator::{self, Output, TOPOLOGY, apply, etcdplan, plan};
 const PLAN: Costs = Costs { logins: 3, round_trips: 7, scripts_kib: 190, programs: 0 };
 const ROLLING_CHANGE: Costs = Costs { logins: 3, round_trips: 31, scripts_kib: 250, programs: 0 };
 const REPLACEMENT: Costs = Costs { logins: 4, round_trips: 13, scripts_kib: 290, programs: 0 };
-const RECOVER: Costs = Costs { logins: 3, round_trips: 19, scripts_kib: 195, programs: 1 };
+/// Two of the logins are the attempts to reach the lost hosts.
+const RECOVER: Costs = Costs { logins: 5, round_trips: 19, scripts_kib: 195, programs: 1 };
 /// Until the first member serves. After that, timing decides whether a learner stalls and is restarted.
-const RECOVERY: Costs = Costs { logins: 3, round_trips: 65, scripts_kib: 260, programs: 1 };
+const RECOVERY: Costs = Costs { logins: 5, round_trips: 65, scripts_kib: 260, programs: 1 };
 
 #[derive(Clone, Copy, Debug)]
 struct Costs {

@@ -45,6 +45,9 @@ fn a_member_that_waits_for_a_quorum_is_not_lost() {
     operator::replace(2, 4);
     operator::replace(3, 5);
     let recover = format!("recover -f {TOPOLOGY} --lost h2 --lost h3");
+    let disable = "sudo systemctl disable --now etcd.service";
+    etcdplan(&recover, 3).mentions(&["h3 is not lost: its etcd is enabled", disable]);
+    run(3, disable);
     etcdplan(&format!("{recover} -o plan.json"), 0);
 
     // Without a quorum etcd is never ready, so systemd would end it after 90 s.
@@ -60,15 +63,18 @@ fn a_member_that_waits_for_a_quorum_is_not_lost() {
     });
 
     let saved = "apply plan.json --yes --confirm-lost h2 --confirm-lost h3 --until 4";
-    let both_refuse = || {
+    let both_refuse = |why| {
         for line in [&recover, saved] {
-            etcdplan(line, 3).mentions(&["h3 is not lost: its peer port answers"]);
+            etcdplan(line, 3).mentions(&[why]);
         }
     };
-    both_refuse();
+    both_refuse("h3 is not lost: its etcd still runs");
     // Behind a firewall, its client port looks like that of a host without power.
     run(3, "ip rule add sport 2379 blackhole");
-    both_refuse();
-    run(3, "systemctl disable --now etcd");
+    both_refuse("h3 is not lost: its etcd still runs");
+    // Without ssh, only its peer port shows a frozen etcd.
+    run(3, "ip rule add sport 22 blackhole; systemctl kill -s STOP etcd");
+    both_refuse("h3 may not be lost");
+    run(3, disable);
     etcdplan(saved, 0).mentions(&["start h1: 1 voter"]);
 }

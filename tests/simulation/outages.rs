@@ -8,8 +8,19 @@ use crate::world::{HEARTBEAT, QUOTA};
 
 /// Lives a story, whose last command must end with this exit code and these words.
 fn ends(story: &str, exit: Exit, words: &str) -> Life {
+    ends_after(|_| (), story, exit, words)
+}
+
+/// Gives the file the cluster's id, and the cluster its name. A plan that keeps no member needs both.
+fn identify(life: &mut Life) {
+    life.cluster_id = life.world.first_cluster();
+    life.world.record_name();
+}
+
+fn ends_after(prepare: fn(&mut Life), story: &str, exit: Exit, words: &str) -> Life {
     let story: Story = story.parse().unwrap();
     let mut life = Life::new(&story);
+    prepare(&mut life);
     (life.transcript, life.passes_endpoints) = (Some(Vec::new()), true);
     story.lines.iter().for_each(|line| life.live(line));
     let (output, transcript) =
@@ -21,7 +32,12 @@ fn ends(story: &str, exit: Exit, words: &str) -> Life {
 
 #[test]
 fn the_only_voter_moves_although_its_stop_outlasts_the_lock() {
-    ends("cluster m1 stops=slow\nfile m1@11/copy\napply --allow-outage", Exit::Done, "start m1");
+    ends_after(
+        identify,
+        "cluster m1 stops=slow\nfile m1@11/copy\napply --allow-outage",
+        Exit::Done,
+        "start m1",
+    );
 }
 
 #[test]
@@ -200,7 +216,7 @@ fn a_saved_raise_does_not_become_a_cut() {
         "file m2 quota=2\nplan",
         "file m1 quota=2\nbackup\nrecover --backup --allow-outage ! kill before job 1\nstatus",
     ] {
-        let mut life = ends(&format!("cluster m1\n{plan}"), Exit::Done, "quota=2");
+        let mut life = ends_after(identify, &format!("cluster m1\n{plan}"), Exit::Done, "quota=2");
         life.world.host(1).stored.as_mut().unwrap().quota = 3 << 24;
         for line in ["reboot 1", "apply-saved 0"] {
             life.live(&line.parse().unwrap());

@@ -451,6 +451,17 @@ impl World {
         self.hosts.iter().find(has_it).map(|(number, host)| (*number, host))
     }
 
+    /// Adds the file's name to the record of the last apply.
+    pub fn record_name(&mut self) {
+        let key = etcdplan::internal::LAST_APPLY_KEY;
+        self.commit(|replica| {
+            let old = replica.keys.get(key).map_or("{}", |record| &**record);
+            let mut record: serde_json::Value = serde_json::from_str(old).unwrap();
+            record["clusterName"] = "life".into();
+            Rc::make_mut(&mut replica.keys).insert(key.to_owned(), record.to_string().into());
+        });
+    }
+
     /// The host that has the data of a member, also if a recovery has renamed it.
     pub fn host_with_data_of(&self, member: MemberId) -> Option<u8> {
         let has_it = |host: &Host| {

@@ -11,6 +11,7 @@ use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::hosts::{self, ApiReadiness, ApiServer, ControlPlane};
+use crate::evidence::lost_members::{HostWait, OldHost};
 use crate::evidence::originals::{HostSettings, StartOriginals};
 use crate::evidence::process::ProcessIds;
 use crate::evidence::reboots::BootId;
@@ -49,6 +50,10 @@ impl HostOperations for Machines {
 
     async fn inspect_disks(&self, topology: &Topology) -> DiskInspections {
         self.inspect_disks(topology).await
+    }
+
+    async fn find_lost_member(&self, job: &Job, wait: HostWait) -> OldHost {
+        self.find_lost_member(job, wait).await
     }
 
     async fn check(&mut self, plan: &PlanDocument) -> Result<Vec<Finding>, Vec<Finding>> {

@@ -77,6 +77,8 @@ struct SshDestination {
 pub(super) struct PendingLogin {
     to: SshDestination,
     shell: RootShell,
+    /// How long the greeting may take.
+    limit: Duration,
 }
 
 /// Why a login gave no root shell.
@@ -104,6 +106,12 @@ impl SshLogin {
         self.destination(host).await.ok().filter(|to| to.config.jump_host().is_none())?.begin().ok()
     }
 
+    /// Starts a login that is given up if the host has not answered within `limit`.
+    pub(super) async fn begin_within(&self, host: &str, limit: Duration) -> Option<PendingLogin> {
+        let begun = self.destination(host).await.and_then(SshDestination::begin).ok()?;
+        Some(PendingLogin { limit: limit.min(begun.limit), ..begun })
+    }
+
     /// Opens a root shell on a host, continuing `begun` if given. Logs in again with a password if sudo needs one.
     pub(super) async fn open(
         &self,
@@ -114,10 +122,10 @@ impl SshLogin {
             Some(begun) => Ok(begun),
             None => self.destination(host).await.and_then(SshDestination::begin),
         };
-        let PendingLogin { to, mut shell } =
+        let PendingLogin { to, mut shell, limit } =
             begun.map_err(|why| NoRootShell { why, has_answered: false })?;
 
-        let shell = match shell.greeting(to.limit()).await {
+        let shell = match shell.greeting(limit).await {
             Ok(LoginGreeting::Ready) => shell,
             Err(broken) if !needs_password(&broken) => {
                 let has_answered = has_answered(&broken, &to);
@@ -255,7 +263,7 @@ impl SshDestination {
     /// Starts the login with `sudo -n`. sudo must not prompt before a password is known, because PAM counts an
     /// unanswered prompt as a wrong password.
     fn begin(self) -> Result<PendingLogin, Finding> {
-        Ok(PendingLogin { shell: self.spawn("-n")?, to: self })
+        Ok(PendingLogin { shell: self.spawn("-n")?, limit: self.limit(), to: self })
     }
 
     /// Starts ssh with a command that opens a root shell.

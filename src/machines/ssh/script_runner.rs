@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::sync::{Arc, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
@@ -19,6 +19,9 @@ use crate::machines::ssh::shell::{RootShell, SSH_FAILED, ShellFailure};
 /// How long a shell may take to begin a script.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// How long a host that may be off gets for its login, on top of twice the slowest login to another host.
+const LOGIN_MARGIN: Duration = Duration::from_secs(1);
+
 /// The variable in which each shell keeps the probe's functions, so that their 50 kB travel only once.
 pub(super) const PROBE_FUNCTIONS: &str = "probe_functions";
 
@@ -32,6 +35,8 @@ pub(super) struct SshClient {
     begun: Mutex<BTreeMap<String, PendingLogin>>,
     /// The hosts that answered their last login, but gave no root shell.
     refusing: std::sync::Mutex<BTreeSet<String>>,
+    /// The longest time that a successful login has taken.
+    slowest_login: std::sync::Mutex<Duration>,
 }
 
 /// A script that runs on a host. If it is dropped before its end, the connection is closed.
@@ -56,6 +61,7 @@ impl SshClient {
             shells: std::sync::Mutex::default(),
             begun: Mutex::default(),
             refusing: std::sync::Mutex::default(),
+            slowest_login: std::sync::Mutex::default(),
         }
     }
 
@@ -63,6 +69,17 @@ impl SshClient {
     pub(super) async fn log_in_ahead(&self, host: &str) {
         if self.slot(host).lock().await.is_none()
             && let Some(begun) = self.login.begin(host).await
+        {
+            self.begun.lock().await.insert(host.to_owned(), begun);
+        }
+    }
+
+    /// Starts a login that is given up early, because the host may be off. The other hosts show how long a login takes
+    /// from here, as through a jump host.
+    pub(super) async fn limit_next_login(&self, host: &str) {
+        let limit = LOGIN_MARGIN + 2 * *self.slowest_login();
+        if self.slot(host).lock().await.is_none()
+            && let Some(begun) = self.login.begin_within(host, limit).await
         {
             self.begun.lock().await.insert(host.to_owned(), begun);
         }
@@ -137,6 +154,7 @@ impl SshClient {
         let mut login = LoggedOperation::begin(format!("ssh: log in to `{host}`"));
         let begun = self.begun.lock().await.remove(&host);
         self.refusing().remove(&host);
+        let start = Instant::now();
         let shell = Box::pin(self.login.open(&host, begun)).await.map_err(
             |NoRootShell { why, has_answered }| {
                 self.refusing().extend(has_answered.then(|| host.clone()));
@@ -145,6 +163,8 @@ impl SshClient {
         );
         let shell = shell.inspect_err(|why| login.end(debug_log::reason(why)))?;
         login.end_with(&shell.stderr, "ok");
+        let slowest = start.elapsed().max(*self.slowest_login());
+        *self.slowest_login() = slowest;
 
         let mut call =
             RunningScript { host, shell, slot, limit, failed, logged, _awaited: awaited };
@@ -164,6 +184,10 @@ impl SshClient {
 
     fn refusing(&self) -> std::sync::MutexGuard<'_, BTreeSet<String>> {
         self.refusing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn slowest_login(&self) -> std::sync::MutexGuard<'_, Duration> {
+        self.slowest_login.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn slot(&self, host: &str) -> Arc<Mutex<Option<RootShell>>> {

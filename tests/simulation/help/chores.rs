@@ -36,6 +36,8 @@ pub(super) enum Chore {
     WriteOwnAddress(u8),
     NameCluster(ClusterId),
     ForgetClusterId,
+    /// Has the effect of an apply without steps.
+    RecordName,
     PassEndpoints,
     NameDataDir,
 }
@@ -75,6 +77,7 @@ const WORK: &[Work] = &[
     }),
     (&["the member's data: `host.dataDir`"], |_| vec![Chore::NameDataDir]),
     (&["put the old CA"], |it| it.on_each_host(Chore::PutCaBack)),
+    (&["which records the name"], |_| vec![Chore::RecordName]),
     (&["delete these ids"], |_| vec![Chore::ForgetClusterId]),
     (&["install etcd 3", "on its host with etcd"], |it| it.install(it.minor())),
     (&["install the file's etcd version"], |it| it.install(Some(it.life.file.minor))),
@@ -252,6 +255,7 @@ impl Life {
             }
             Chore::NameDataDir => self.world.is_data_dir_named = true,
             Chore::PassEndpoints => self.passes_endpoints = true,
+            Chore::RecordName => self.world.record_name(),
             Chore::ForgetClusterId => self.cluster_id = None,
         }
     }

@@ -36,6 +36,8 @@ const NOT_NOW: &[&str] = &[
 /// The world has no firewalls, no slow transfers, no unknown faults, and no wrong addresses or paths.
 const NEVER: &[&str] = &[
     "if the endpoints lead to another cluster",
+    "if this file is a copy",
+    "if a proxy or another machine has that address",
     "only if it is still receiving data",
     "make every member reachable",
     "the firewalls for the client port",

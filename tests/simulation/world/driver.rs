@@ -9,10 +9,10 @@ use etcdplan::amount::Size;
 use etcdplan::finding::{Finding, permit};
 use etcdplan::internal::{
     ApiReadiness, ApiServer, BootId, ControlPlane, DiskInspections, Hook, HookCall, HostOperations,
-    HostReport, HostSection, HostSettings, InspectedData, Inspection, Job, JobKind, MemberSites,
-    OnCopy, PlanDocument, PlanPurpose, ProcessIds, Recording, Say, SettingsBase, StartOriginals,
-    StoredState, UnstartedRestore, V2Keys, check_before_start, check_disks_are_empty, check_owner,
-    review_as_over_ssh, review_findings,
+    HostReport, HostSection, HostSettings, HostWait, InspectedData, Inspection, Job, JobKind,
+    MemberSites, OldHost, OnCopy, PlanDocument, PlanPurpose, ProcessIds, Recording, Say,
+    SettingsBase, StartOriginals, StoredState, UnstartedRestore, V2Keys, check_before_start,
+    check_disks_are_empty, check_owner, old_host, review_as_over_ssh, review_findings,
 };
 use etcdplan::machines::Script;
 use etcdplan::member::{ClusterId, Health, MemberId, Name};
@@ -562,6 +562,26 @@ impl HostOperations for Machines {
             }
         }
         all
+    }
+
+    async fn find_lost_member(&self, job: &Job, _: HostWait) -> OldHost {
+        let (address, inspected) = (&job.place().host, self.inspected(job));
+        let is_enabled = self.0.with(|State { world, site, .. }| {
+            site.refreshes() && world.reach(address).is_ok_and(|host| host.starts_at_boot)
+        });
+        if let Ok(InspectedData::Found(found)) = &inspected
+            && is_enabled
+            && found.disk.state != DiskState::PutAside
+            && job.live.as_ref().is_some_and(|live| live.id == found.disk.member)
+            && job.cluster.is_none_or(|cluster| cluster == found.disk.cluster)
+        {
+            return OldHost::with_unit(
+                address,
+                "etcd.service",
+                found.disk.state == DiskState::Runs,
+            );
+        }
+        old_host(job, inspected)
     }
 
     async fn check(&mut self, plan: &PlanDocument) -> Result<Vec<Finding>, Vec<Finding>> {

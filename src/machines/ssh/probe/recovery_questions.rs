@@ -3,7 +3,7 @@
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::base::version::Version;
-use crate::evidence::hosts::{EtcdTools, PeerReachability};
+use crate::evidence::hosts::{EtcdStarter, EtcdTools, PeerReachability};
 use crate::machines::script::UNLIMITED;
 use crate::machines::ssh::probe::ProbedHost;
 use crate::machines::ssh::probe::installation::Installation;
@@ -40,6 +40,18 @@ impl ProbedHost<'_> {
     pub(in crate::machines::ssh) fn is_supervised(&self) -> bool {
         self.facts.supervisor.owns_data()
             && self.found.installation.as_ref().is_some_and(Installation::is_in_use)
+    }
+
+    /// Returns the unit, manifest or container that may start the member by itself.
+    pub(in crate::machines::ssh) fn starter(&self) -> Option<EtcdStarter> {
+        self.found.installation.as_ref().filter(|_| self.is_supervised()).map(Installation::starter)
+    }
+
+    /// Whether the host has an etcd process whose WAL was not found, as after its data was deleted.
+    pub(in crate::machines::ssh) fn runs_etcd_without_ids(&self) -> bool {
+        let inventory = &self.inventory;
+        let owned = || inventory.directories.values().filter(|it| it.data.owner.is_some());
+        inventory.processes.iter().any(|process| !owned().any(|it| inventory.uses(process, it)))
     }
 
     /// Asks the installed etcd binary for its version. Works only if a systemd unit runs it without a container.
