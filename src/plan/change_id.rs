@@ -218,6 +218,9 @@ impl PlanDocument {
         if requires.restart_outage {
             all.push("allow an outage for restarts".to_owned());
         }
+        if requires.weaker_tls {
+            all.push("allow weaker TLS".to_owned());
+        }
         if requires.remove_failed_joins {
             all.push("remove failed joins".to_owned());
         }

@@ -44,6 +44,10 @@ pub struct PlanDocument {
     /// field, and the `changeID` does not cover it.
     #[serde(rename = "skippableRestarts", default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) skippable_restarts: BTreeSet<Name>,
+    /// The members whose start reverts an unfinished change, and so may weaken TLS without `policy.allowWeakerTLS`. A
+    /// program that applies the plan may ignore this field, and the `changeID` does not cover it.
+    #[serde(rename = "revertedMembers", default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) reverted_members: BTreeSet<Name>,
     /// How long the first member to get a change must stay healthy before others follow: `policy.minHealthyTime`, if
     /// the file sets it. The `changeID` does not cover it.
     #[serde(rename = "minHealthyTime", default, skip_serializing_if = "Option::is_none")]
@@ -95,6 +99,9 @@ pub(crate) struct Requirements {
     /// `policy.allowOutage`: a restart stops all writes, because the cluster has fewer than three voters.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) restart_outage: bool,
+    /// `policy.allowWeakerTLS`: a member may start with weaker TLS than it or its peers have.
+    #[serde(rename = "weakerTLS", skip_serializing_if = "json::is_default")]
+    pub(crate) weaker_tls: bool,
     /// The plan has a step that compacts, defragments, disarms an alarm, or enables or cancels a downgrade.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) maintenance: bool,
@@ -171,6 +178,7 @@ impl PlanDocument {
             extras_digest: None,
             restarts_stalled_learners: false,
             skippable_restarts: BTreeSet::new(),
+            reverted_members: BTreeSet::new(),
             min_healthy_time: None,
             requires,
             hosts: None,

@@ -11,7 +11,7 @@ use crate::plan::document::PlanDocument;
 use crate::topology::{MemberSpec, Topology};
 
 /// One of the two kinds of traffic that a member serves.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Traffic {
     Client,
     Peer,
@@ -59,13 +59,24 @@ impl Traffic {
         }
     }
 
-    /// The hint for a URL without a listener.
-    pub(crate) fn add_listener(self, url: &Url) -> String {
-        let field = match self {
+    pub(crate) const fn advertised_in_file(self, entry: &MemberSpec) -> &Urls {
+        match self {
+            Self::Client => &entry.client_urls,
+            Self::Peer => &entry.peer_urls,
+        }
+    }
+
+    /// The field of an entry that lists the listeners.
+    pub(crate) const fn field(self) -> &'static str {
+        match self {
             Self::Client => "host.listenClientURLs",
             Self::Peer => "host.listenPeerURLs",
-        };
-        format!("correct `{url}`, or add a listener for it to `{field}`")
+        }
+    }
+
+    /// The hint for a URL without a listener.
+    pub(crate) fn add_listener(self, url: &Url) -> String {
+        format!("correct `{url}`, or add a listener for it to `{}`", self.field())
     }
 
     /// Builds the warning for a URL of `entry` that `listeners` do not serve.

@@ -461,6 +461,7 @@ impl PreflightChecker<'_> {
                 if plan.prepares(&job.member) {
                     let (member, host) = (job.member.clone(), job.place().host.clone());
                     unprepared.push(UnpreparedHost { member, host, lacks });
+                    findings.extend(less_tls::on_hosts(plan, hosts, job, &values));
                 } else {
                     findings.extend(refusal);
                 }

@@ -14,7 +14,7 @@ use std::fmt::Display;
 use serde::Deserialize;
 
 use crate::base::amount::TimeSpan;
-use crate::base::finding::{Code, Finding};
+use crate::base::finding::{Code, Finding, permit};
 use crate::base::help::{Hint, HintSubcommand};
 use crate::base::json;
 use crate::cluster::member::Name;
@@ -24,7 +24,7 @@ use crate::plan::diff::Change;
 use crate::plan::diff::pair::fits;
 use crate::plan::document::{PlanDocument, Requirements};
 use crate::plan::draft::PlanDraft;
-use crate::plan::warnings;
+use crate::plan::{less_tls, warnings};
 use crate::safety::Limits;
 
 // The path of earlier releases.
@@ -51,6 +51,8 @@ struct SavedPlanSections {
     restarts_stalled_learners: bool,
     #[serde(default)]
     skippable_restarts: BTreeSet<Name>,
+    #[serde(default)]
+    reverted_members: BTreeSet<Name>,
     min_healthy_time: Option<TimeSpan>,
     hosts: Option<HostSection>,
     #[serde(default)]
@@ -66,6 +68,7 @@ impl PlanDocument {
             extras_digest,
             restarts_stalled_learners,
             skippable_restarts,
+            reverted_members,
             min_healthy_time,
             hosts,
             silence,
@@ -76,6 +79,7 @@ impl PlanDocument {
             extras_digest,
             restarts_stalled_learners,
             skippable_restarts,
+            reverted_members,
             min_healthy_time,
             silence,
             ..Self::stored(plan, requires, hosts)
@@ -125,6 +129,7 @@ impl PlanDocument {
     pub(crate) fn check_safe_now(&self) -> Result<Vec<Finding>, Vec<Finding>> {
         let mut today = PlanDraft::reopen(self);
         today.set_steps(self.purpose, self.steps.clone())?;
+        permit(less_tls::of_saved_plan(self))?;
         today.warn(warnings::of_plan(&today, self.sites()));
         let is_new = |found: &&Finding| self.findings.iter().all(|saved| saved.code != found.code);
         Ok(today.findings.iter().filter(is_new).cloned().collect())

@@ -181,7 +181,7 @@ impl Planner<'_> {
         let seen = versions::in_file(file).into_iter().chain(versions::in_recording(recording));
         draft.warn(unknown::warning(seen).into_iter().collect());
         draft.warn(warnings::of_plan(draft, hosts));
-        draft.warn(less_tls::in_file(draft, &recording.evidence.settings, hosts));
+        less_tls::check(draft, self);
         draft.add(reverts::tls_warning(draft));
         draft.add(interrupted_move::check_is_not_moved_twice(draft, recording));
         interrupted_move::offer_to_continue(&mut draft.plan.findings, recording);

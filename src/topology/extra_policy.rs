@@ -33,6 +33,9 @@ pub struct ExtraPolicy {
     /// Whether restarts may stop all writes in a cluster with fewer than three voters (`allowOutage`).
     #[serde(skip_serializing_if = "is_default")]
     pub allows_restart_outage: bool,
+    /// Whether a member may start with weaker TLS than it or its peers have (`allowWeakerTLS`).
+    #[serde(skip_serializing_if = "is_default")]
+    pub allows_weaker_tls: bool,
     /// How long the first changed member must stay healthy before the next one is changed (`minHealthyTime`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_healthy_time: Option<TimeSpan>,
@@ -82,6 +85,7 @@ pub(super) fn take(
         forbids_reverts: switch(file, "allowReverts", out) == Some(false),
         refreshes: refresh.unwrap_or(has_ssh_driver),
         allows_restart_outage: switch(file, "allowOutage", out) == Some(true),
+        allows_weaker_tls: switch(file, "allowWeakerTLS", out) == Some(true),
         min_healthy_time: min_healthy_time(file, out),
         listed_listeners: listed_listeners(file),
         declines_backup: file.pointer("/policy/backup").is_some_and(|word| word == "none"),
@@ -182,6 +186,8 @@ pub(super) fn policy_schema(schema: &mut Schema) {
     add_property(schema, "refresh", json!({ "description": about, "type": "boolean" }));
     let about = "Allow restarts that stop all writes, if both the cluster and the file have fewer than three voters. A plan that needs it stores it in `requires`.";
     add_property(schema, "allowOutage", json!({ "description": about, "type": "boolean" }));
+    let about = "Allow a member to start with weaker TLS than it or its peers have. A plan that starts a member stores it in `requires`.";
+    add_property(schema, "allowWeakerTLS", json!({ "description": about, "type": "boolean" }));
     let about = "How long the first member to get a change must stay healthy before the next one gets it; default: `10s`. Plans store it in `minHealthyTime`.";
     add_property(schema, "minHealthyTime", json!({ "description": about, "type": "string" }));
 }

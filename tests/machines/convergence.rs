@@ -69,7 +69,7 @@ const STATELESS: &[(&str, &str)] = &[
         "which plans are allowed, and how they are performed",
         "policy.minCanLose policy.copyDataAbove policy.maxLearnerLag policy.backup policy.backupDir policy.wipeRemoved
          policy.allowEvenVoters policy.allowOutage policy.zoneSpread policy.stepTimeout policy.minHealthyTime policy.onFailedJoin
-         policy.allowReverts members[].zone members[].data members[].protect",
+         policy.allowReverts policy.allowWeakerTLS members[].zone members[].data members[].protect",
     ),
 ];
 
@@ -357,8 +357,11 @@ fn client_listener(_: &Layout) {
     let (open, unlisted) =
         (format!("http://{}:12379", address(2)), running(2, "listen-client-urls").unwrap());
     set(2, "listenClientURLs", vec![endpoint(2), open]);
-    plan("--no-refresh", 0).mentions(&["W0347"]);
+    plan("--no-refresh", 3).mentions(&["E0347"]);
+    is_refused(|| (), &["E0347", "12379", "allowWeakerTLS"]);
+    edit(|file| file["policy"]["allowWeakerTLS"] = true.into());
     converges("", &["12379", "W0347"]);
+    edit(|file| unset(&mut file["policy"], "allowWeakerTLS"));
     assert!(listens(2, 12379));
     edit_member(2, |member| unset(&mut member["host"], "listenClientURLs"));
     plan("--no-refresh --detailed-exitcode", 2).mentions(&["12379"]);
@@ -368,7 +371,7 @@ fn client_listener(_: &Layout) {
 
     // An apply writes a listener and fails, and the whole edit is reverted.
     let file = operator::topology();
-    set(2, "listenClientURLs", vec![endpoint(2), format!("http://{}:22379", address(2))]);
+    set(2, "listenClientURLs", vec![endpoint(2), format!("https://{}:22379", address(2))]);
     edit_member(2, |member| member["host"]["env"]["ETCD_AUTH_TOKEN"] = "bogus".into());
     apply("", 5);
     edit(|topology| *topology = file);

@@ -159,6 +159,7 @@ codes! {
         "E0342" MemberDataMissing,
         "E0343" QuotaTooSmall,
         "E0344" WrongMemberOnHost,
+        "E0347" WeakerTlsNotAllowed,
         "E0350" MembersSwapAddresses,
         "E0360" CertificateBlocksRejoin,
         "E0370" V2KeysBlockUpgrade,

@@ -219,12 +219,9 @@ pub(crate) fn refresh_hint() -> Hint {
 /// Warns if the plan restores original TLS settings. They may name a retired CA, or allow what has since been
 /// forbidden.
 pub(in crate::plan) fn tls_warning(plan: &PlanDocument) -> Option<Finding> {
-    let words = ["TLS", "CIPHER", "CERT_AUTH", "CERT_ALLOWED", "SAN_VERIFICATION"];
-    let is_tls = |key: &SettingName| {
-        names_a_file(key) || words.iter().any(|word| key.as_str().contains(word))
-    };
     let lines_of = |step: &Step| {
-        let restored = plan.restored_settings(step).into_iter().filter(|(key, _)| is_tls(key));
+        let restored =
+            plan.restored_settings(step).into_iter().filter(|(key, _)| is_about_tls(key));
         restored.map(|(key, value)| format!("`{key}={value}`"))
     };
 
@@ -237,4 +234,9 @@ pub(in crate::plan) fn tls_warning(plan: &PlanDocument) -> Option<Finding> {
                 "if one is outdated, give it an explicit value in the file, or `\"\"` to remove it",
             )
     })
+}
+
+pub(in crate::plan) fn is_about_tls(key: &SettingName) -> bool {
+    let words = ["TLS", "CIPHER", "CERT_AUTH", "CERT_ALLOWED", "SAN_VERIFICATION"];
+    names_a_file(key) || words.iter().any(|word| key.as_str().contains(word))
 }
