@@ -3,6 +3,7 @@
 //! [`recording::Recording`] joins an observation with all of its evidence. Only [`debug_log`] does I/O.
 
 pub(crate) mod certificates;
+pub(crate) mod closed_listeners;
 pub(crate) mod comparison;
 pub(crate) mod databases;
 pub(crate) mod debug_log;

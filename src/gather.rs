@@ -19,7 +19,7 @@ use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::member::MemberId;
-use crate::cluster::observation::Observation;
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::features::Features;
 use crate::evidence::hosts;
 use crate::evidence::originals::HostSettings;
@@ -77,8 +77,13 @@ pub(crate) async fn recording(
     }
 
     let unread_keys = settings.as_ref().err().cloned();
-    let SettingsRecord { given, originals, is_managed_by_kubespray, cluster_name } =
-        settings.unwrap_or_default();
+    let SettingsRecord {
+        given,
+        originals,
+        is_managed_by_kubespray,
+        lacks_listed_defaults,
+        cluster_name,
+    } = settings.unwrap_or_default();
     let evidence = Evidence {
         checks,
         databases: cluster.databases(),
@@ -93,6 +98,7 @@ pub(crate) async fn recording(
         settings: given,
         originals,
         is_managed_by_kubespray,
+        lacks_listed_defaults,
         cluster_name,
         local_settings: file.map(|file| local_settings(file, &live)).unwrap_or_default(),
         unfinished_starts: unfinished_starts(cluster, &live).await,
@@ -109,7 +115,7 @@ pub(crate) async fn recording(
         ..Evidence::default()
     };
 
-    resolve_host_names(&mut live, topology, cluster).await;
+    live.addresses = resolve_host_names(&live.members, topology, cluster).await;
 
     let mut recording = Recording { live, evidence };
     if let Some(file) = file
@@ -120,14 +126,14 @@ pub(crate) async fn recording(
     Ok(recording)
 }
 
-/// Adds the addresses of all host names to an observation, because two names may point to one machine.
+/// Returns the addresses of all host names, because two names may point to one machine.
 async fn resolve_host_names(
-    live: &mut Observation,
+    members: &[LiveMember],
     topology: Option<&Topology>,
     cluster: &impl Etcd,
-) {
+) -> BTreeMap<String, BTreeSet<String>> {
     let mut names: BTreeSet<String> = BTreeSet::new();
-    for member in &live.members {
+    for member in members {
         names.extend(member.peer_urls.iter().chain(&member.client_urls).map(Url::canonical_host));
     }
     if let Some(topology) = topology {
@@ -141,7 +147,7 @@ async fn resolve_host_names(
         let found = cluster.resolve(&name).await?;
         Some((name, found))
     }));
-    live.addresses = answers.await.into_iter().flatten().collect();
+    answers.await.into_iter().flatten().collect()
 }
 
 /// The settings of the members that run on this machine.

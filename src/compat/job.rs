@@ -9,6 +9,7 @@ use crate::base::url::Urls;
 use crate::cluster::action::{DataLocation, HostTask};
 use crate::cluster::member::{ClusterId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::originals::ManagedSettings;
 use crate::machines::{Machines, Script};
 use crate::plan::job::{self, JobKind};
@@ -88,7 +89,7 @@ impl Job {
             kind,
             live,
             entry,
-            closes: Urls::default(),
+            closes: ClosedListeners::default(),
             managed: ManagedSettings::default(),
             members,
             cluster,

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
 use crate::config::{SettingName, SettingValues};
+use crate::evidence::closed_listeners::{ClosedListeners, lists_of};
 use crate::evidence::hosts::{covers, listeners_of, variables};
 use crate::evidence::secret_values;
 use crate::topology::{MemberSpec, identity};
@@ -97,9 +98,9 @@ impl GivenSettings {
         }
     }
 
-    /// Returns the listeners that a start must close, because the file no longer lists them. Includes their wildcard
-    /// forms, except one that also serves a listener that stays.
-    pub(crate) fn closed_listeners(&self, id: MemberId, entry: &MemberSpec) -> Urls {
+    /// Returns the listeners that a start must close, because the file has edited its lists. A dropped URL includes its
+    /// wildcard forms, except one that also serves a listener that stays.
+    pub(crate) fn closed_listeners(&self, id: MemberId, entry: &MemberSpec) -> ClosedListeners {
         let sides = listeners_of(entry);
         let dropped = sides.iter().flat_map(|(key, _)| self.dropped(Some(id), key, entry).to_vec());
 
@@ -111,7 +112,12 @@ impl GivenSettings {
             [url].into_iter().chain(wildcards.into_iter().filter(|it| !is_needed(it)))
         };
 
-        dropped.flat_map(with_wildcards).collect::<BTreeSet<_>>().into_iter().collect()
+        let dropped: BTreeSet<_> = dropped.flat_map(with_wildcards).collect();
+
+        let mut new_lists = lists_of(entry);
+        new_lists
+            .retain(|key, list| self.get(id, key).is_none_or(|it| Urls::from_setting(it) != *list));
+        ClosedListeners { dropped: dropped.into_iter().collect(), new_lists }
     }
 
     /// Returns the URLs recorded under `key` that the entry no longer listens on.

@@ -67,6 +67,9 @@ pub struct Evidence {
     /// The values that `settings` had before the topology file named them.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) originals: RecordedOriginals,
+    /// Whether `settings` is from a release before 0.8. Those leave out a list of listeners that equals the default.
+    #[serde(rename = "lacksListedDefaults", skip_serializing_if = "json::is_default")]
+    pub(crate) lacks_listed_defaults: bool,
     /// Whether an apply has recorded that kubespray manages the hosts.
     #[serde(rename = "kubespray", skip_serializing_if = "json::is_default")]
     pub(crate) is_managed_by_kubespray: bool,

@@ -1,6 +1,6 @@
 //! What is left of a lost cluster: all the evidence that a recovery is planned from.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
@@ -38,6 +38,8 @@ pub struct RecoveryEvidence {
     pub(crate) half_done_restore: Option<HalfDoneRestore>,
     /// What was found at the old addresses of the members that a restore would give up.
     pub(crate) lost_members: BTreeMap<MemberId, LostMemberTraces>,
+    /// The IP addresses of the host names in the file, unless the driver reads the hosts.
+    pub addresses: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// A restore that was interrupted before its first start.

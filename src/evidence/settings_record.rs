@@ -27,6 +27,8 @@ pub(crate) struct SettingsRecord {
     pub given: GivenSettings,
     pub originals: RecordedOriginals,
     pub is_managed_by_kubespray: bool,
+    /// Whether a release before 0.8 has written `given`. Those leave out a list of listeners that equals the default.
+    pub lacks_listed_defaults: bool,
     /// The `cluster.name` that was last applied. Earlier releases do not record it.
     pub cluster_name: Option<String>,
 }

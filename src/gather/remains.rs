@@ -19,6 +19,7 @@ use crate::evidence::remains::{HalfDoneRestore, RecoveryEvidence};
 use crate::evidence::v2::{Inspection, V2KeysReport};
 use crate::gather::look::{START, look_until_settled, while_watching_for_silence};
 use crate::gather::lost_members;
+use crate::gather::resolve_host_names;
 use crate::plan::document::PlanDocument;
 use crate::plan::make::make;
 use crate::plan::purpose::PlanPurpose;
@@ -50,6 +51,10 @@ pub async fn survey(
     on_failures(disks.failures.values().cloned().map(Finding::into_warning).collect());
     disks.inspections.extend(by_hand);
     add_disks(&mut remains, disks);
+    // These drivers listen on the addresses of a host name, because they cannot read them from the host.
+    if !topology.driver.capabilities().probes_hosts {
+        remains.addresses = resolve_host_names(&[], Some(topology), cluster).await;
+    }
 
     // An unconfigured etcd would answer as if it were the lost cluster.
     if unconfigured_data::refusals(topology, &remains).is_empty() {

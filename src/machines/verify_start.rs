@@ -9,7 +9,7 @@ pub(super) fn is_needed(start: &Job) -> bool {
     start.entry.as_ref().is_some_and(|entry| {
         !entry.host.env.is_empty()
             || entry.own_listeners().next().is_some()
-            || !start.closes.is_empty()
+            || !start.closes.dropped.is_empty()
             || !start.managed.dropped.is_empty()
     })
 }

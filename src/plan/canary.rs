@@ -6,11 +6,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::base::url::Urls;
 use crate::base::version::Version;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::op::Op;
 use crate::config::SettingName;
+use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::given_settings::settings_of;
 use crate::evidence::hosts::MemberDrift;
 use crate::plan::Step;
@@ -127,7 +127,7 @@ impl PlanDocument {
         if let Some(site) = start.member_id.and_then(|id| self.sites()?.of_member(id))
             && let Ok(facts) = site.facts()
         {
-            let edits = MemberDrift::between(entry, &Urls::default(), facts).pending;
+            let edits = MemberDrift::between(entry, &ClosedListeners::default(), facts).pending;
             changes.extend(edits.iter().map(|edit| StartChange::HostEdit(generalize(edit))));
         }
 

@@ -131,6 +131,10 @@ pub(crate) struct Requirements {
     /// longer sets.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) sync_settings: Option<SettingsBase>,
+    /// The listen URLs in `topology` that equal the default, and that the file lists all the same: their variables, by
+    /// member.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) listed_defaults: BTreeMap<Name, BTreeSet<String>>,
     /// `--reboot`: each step of the kind `restart` reboots the host of its member, and writes no settings.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reboot: Option<RebootMethod>,
@@ -164,6 +168,10 @@ impl PlanDocument {
     ) -> Self {
         if requires.reboot.is_some() {
             plan.steps.iter_mut().for_each(|step| step.action.turn_into_reboot());
+        }
+        for entry in &mut plan.topology.members {
+            let listed = requires.listed_defaults.get(&entry.name);
+            entry.host.listed_defaults.extend(listed.into_iter().flatten().cloned());
         }
         let caveats = Caveat::of_stored_plan(&plan.findings);
         Self { hosts, caveats, ..Self::new(plan, requires) }

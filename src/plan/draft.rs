@@ -147,7 +147,11 @@ impl PlanDraft {
         let is_new_maintenance = |op: Op<'_>| {
             op.channel() == StepChannel::Maintenance && !matches!(op, Op::Backup { .. })
         };
+        let listing = self.topology.members.iter().filter(|it| !it.host.listed_defaults.is_empty());
         self.requires = Requirements {
+            listed_defaults: listing
+                .map(|it| (it.name.clone(), it.host.listed_defaults.clone()))
+                .collect(),
             maintenance: self.has_step(is_new_maintenance),
             downgrade: self.controls_downgrade(),
             destroy: self.purpose() == PlanPurpose::Destroy,

@@ -13,6 +13,7 @@ mod resolution;
 pub(crate) mod reverts;
 pub(super) mod skippable;
 pub(crate) mod sync;
+pub(super) mod whole_lists;
 
 use std::collections::BTreeSet;
 

@@ -6,15 +6,16 @@ use prost::encoding::encode_varint;
 
 use crate::base::url::Urls;
 use crate::cluster::action::{Action, DataLocation, HostTask};
-use crate::cluster::member::{ClusterId, Health, MemberId, Name};
+use crate::cluster::member::{ClusterId, Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
+use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::hosts::{WalOwner, variables};
 use crate::evidence::originals::ManagedSettings;
 use crate::evidence::restored_data::RestoreMarker;
 use crate::plan::Step;
 use crate::plan::document::PlanDocument;
-use crate::plan::host_names::keeping_addresses;
+use crate::plan::host_names::with_addresses;
 use crate::plan::purpose::PlanPurpose;
 use crate::topology::MemberSpec;
 
@@ -37,8 +38,8 @@ pub struct Job {
     /// The member's entry in the topology file. `None`: the member has no entry, as when it is removed, or the job was
     /// built from only a name and a location.
     pub entry: Option<MemberSpec>,
-    /// The listeners that a start closes, because the file has dropped them.
-    pub closes: Urls,
+    /// The listeners that a start closes.
+    pub closes: ClosedListeners,
     /// The settings whose original values on the host a start saves or restores.
     pub managed: ManagedSettings,
     /// The members that the cluster lists, each with a unique name and its peer URLs. Empty if the job was built
@@ -97,7 +98,7 @@ impl Job {
             live: listed.cloned(),
             entry: plan
                 .entry_for(step)
-                .map(|entry| with_token(with_listeners(entry, plan, step.member_id), plan, step)),
+                .map(|entry| with_token(with_addresses(entry, plan), plan, step)),
             closes: plan.closed_listeners(step),
             managed: plan.managed_settings(step),
             members: listed_members(plan, live),
@@ -132,7 +133,8 @@ impl Job {
         let before = plan.base.member(step.member_id?)?;
         let entry = job.entry.as_ref();
         let entry = entry.map(|entry| entry.before_move(before, job.place(), &plan.topology));
-        Some(Self { entry, closes: Urls::default(), ..job })
+        let entry = entry.map(|entry| with_addresses(entry, plan));
+        Some(Self { entry, closes: ClosedListeners::default(), ..job })
     }
 
     /// The job that would start a member where it runs now. A hook gets the variables of this job. `step` is the one
@@ -145,7 +147,7 @@ impl Job {
     ) -> Self {
         let name = plan.name(member);
         let entry = plan.topology.member(&name).cloned().map(|entry| {
-            let entry = with_listeners(entry, plan, Some(member.id));
+            let entry = with_addresses(entry, plan);
             // A member that is about to move still has its old URLs.
             let (peer_urls, client_urls) = (member.peer_urls.clone(), member.client_urls.clone());
             MemberSpec { peer_urls, client_urls, ..entry }
@@ -187,7 +189,7 @@ impl Job {
             task: HostTask::Start { at },
             live: None,
             entry: None,
-            closes: Urls::default(),
+            closes: ClosedListeners::default(),
             managed: ManagedSettings::default(),
             members: Vec::new(),
             cluster: None,
@@ -462,17 +464,6 @@ impl JobKind {
 fn listed_members(plan: &PlanDocument, live: &Observation) -> Vec<(Name, Urls)> {
     let members = plan.observed(live).members.into_iter();
     members.map(|(name, member)| (name, member.peer_urls)).collect()
-}
-
-/// Returns `entry`, adjusted so that an existing member keeps its listen addresses. The entry is unchanged for a driver
-/// that probes hosts, which chooses the listeners from the host's facts.
-fn with_listeners(entry: MemberSpec, plan: &PlanDocument, member: Option<MemberId>) -> MemberSpec {
-    match member.and_then(|id| plan.base.member(id)) {
-        Some(before) if !plan.topology.driver.capabilities().probes_hosts => {
-            keeping_addresses(entry, before, &plan.base)
-        }
-        _ => entry,
-    }
 }
 
 /// Adds the cluster token to the entry of a bootstrap's first member. etcd derives the ids from that token.

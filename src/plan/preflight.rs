@@ -41,7 +41,7 @@ use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
 use crate::plan::host_settings::keeps_originals;
 use crate::plan::host_settings::sync::HostComparison;
-use crate::plan::host_settings::{SettingsSource, StartSettings, reverts};
+use crate::plan::host_settings::{SettingsSource, StartSettings, reverts, whole_lists};
 use crate::plan::invalid_settings::{self, ProblemsByMember};
 use crate::plan::job::Job;
 use crate::plan::less_tls;
@@ -145,6 +145,7 @@ pub(crate) fn review(
         ..PreflightResult::default()
     };
     review.findings.extend(reverts::check_hosts(plan, hosts));
+    review.findings.extend(whole_lists::check_hosts(plan, hosts));
     review.findings.extend(reviewer.of_stops());
     review.findings.extend(reviewer.of_side_effects());
     review.findings.extend(reviewer.of_logs().err());
@@ -610,3 +611,5 @@ mod trust_tests;
 mod unconfigured_data_tests;
 #[cfg(test)]
 mod upgrade_tests;
+#[cfg(test)]
+mod whole_list_tests;

@@ -24,7 +24,7 @@ use crate::plan::diff::Change;
 use crate::plan::diff::pair::fits;
 use crate::plan::document::{PlanDocument, Requirements};
 use crate::plan::draft::PlanDraft;
-use crate::plan::{less_tls, warnings};
+use crate::plan::{host_names, less_tls, warnings};
 use crate::safety::Limits;
 
 // The path of earlier releases.
@@ -130,6 +130,7 @@ impl PlanDocument {
         let mut today = PlanDraft::reopen(self);
         today.set_steps(self.purpose, self.steps.clone())?;
         permit(less_tls::of_saved_plan(self))?;
+        today.warn(permit(host_names::findings(self))?);
         today.warn(warnings::of_plan(&today, self.sites()));
         let is_new = |found: &&Finding| self.findings.iter().all(|saved| saved.code != found.code);
         Ok(today.findings.iter().filter(is_new).cloned().collect())

@@ -23,8 +23,8 @@ use crate::plan::request::ChangeRequest;
 use crate::plan::situation::Situation;
 use crate::plan::{
     abandoned_change, api_servers, bootstrap, change, cluster_identity, defragment_and_compact,
-    destroy, divergence, failed_joins, hooks, install_hook, kubespray, less_tls, one_way_upgrade,
-    preflight, recovery, repairs, restart_outage, upgrade, warnings,
+    destroy, divergence, failed_joins, hooks, host_names, install_hook, kubespray, less_tls,
+    one_way_upgrade, preflight, recovery, repairs, restart_outage, upgrade, warnings,
 };
 use crate::topology::Hook;
 
@@ -181,6 +181,7 @@ impl Planner<'_> {
         let seen = versions::in_file(file).into_iter().chain(versions::in_recording(recording));
         draft.warn(unknown::warning(seen).into_iter().collect());
         draft.warn(warnings::of_plan(draft, hosts));
+        draft.add(host_names::findings(draft));
         less_tls::check(draft, self);
         draft.add(reverts::tls_warning(draft));
         draft.add(interrupted_move::check_is_not_moved_twice(draft, recording));

@@ -13,7 +13,6 @@ use crate::evidence::hosts::MemberSites;
 use crate::plan::change::downgrade::members_first;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::PlanDocument;
-use crate::plan::host_names::listens_wider;
 use crate::plan::{Plan, Step, invalid_settings, listening, quotas};
 use crate::safety::{known_bugs_of_target, troubles, unfinished_apply};
 use crate::topology::DataPolicy;
@@ -55,7 +54,6 @@ fn of_cluster(plan: &PlanDocument, hosts: Option<&MemberSites>) -> Vec<Finding> 
         );
     }
     warnings.extend(plan.changes.iter().filter_map(|change| no_certificate(plan, change)));
-    warnings.extend(plan.changes.iter().filter_map(|change| listens_wider(plan, change)));
     warnings.extend(plan.warnings_of_wipes());
 
     let mut lasting = plan.base.clone();

@@ -1,7 +1,5 @@
 //! The policies of a topology file for which the released [`Policy`](super::Policy) has no field, such as `refresh`.
 
-use std::collections::BTreeSet;
-
 use schemars::Schema;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -9,7 +7,6 @@ use serde_json::{Value, json};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::Code;
 use crate::base::json::is_default;
-use crate::cluster::member::Name;
 use crate::topology::api_version::ApiVersion;
 use crate::topology::deserialize::driver_kind;
 use crate::topology::extra_keys::{add_property, remove, report_misspelt, take_word};
@@ -44,10 +41,6 @@ pub struct ExtraPolicy {
     /// Whether the file has `backup: none`. It can only lift a refusal, so no digest covers it.
     #[serde(skip)]
     pub declines_backup: bool,
-    /// The listen URL settings that the file sets explicitly, each as a member's name and a variable such as
-    /// `ETCD_LISTEN_PEER_URLS`.
-    #[serde(skip)]
-    pub listed_listeners: BTreeSet<(Name, String)>,
     /// The program that reboots a host (`driver.exec.reboot`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reboot_program: Option<Vec<String>>,
@@ -87,29 +80,10 @@ pub(super) fn take(
         allows_restart_outage: switch(file, "allowOutage", out) == Some(true),
         allows_weaker_tls: switch(file, "allowWeakerTLS", out) == Some(true),
         min_healthy_time: min_healthy_time(file, out),
-        listed_listeners: listed_listeners(file),
         declines_backup: file.pointer("/policy/backup").is_some_and(|word| word == "none"),
         backup_dir: backup_dir(file, out),
         reboot_program: reboot_program(file, out),
     }
-}
-
-fn listed_listeners(file: &Value) -> BTreeSet<(Name, String)> {
-    let fields = [
-        ("/host/listenPeerURLs/0", "ETCD_LISTEN_PEER_URLS"),
-        ("/host/listenClientURLs/0", "ETCD_LISTEN_CLIENT_URLS"),
-    ];
-
-    let mut listed = BTreeSet::new();
-    for member in file.get("members").and_then(Value::as_array).into_iter().flatten() {
-        let Some(name) = member.get("name").and_then(Value::as_str) else { continue };
-        for (field, variable) in fields {
-            if member.pointer(field).is_some() {
-                listed.insert((name.into(), variable.to_owned()));
-            }
-        }
-    }
-    listed
 }
 
 /// Removes a boolean key of `policy`, and returns its value.

@@ -257,6 +257,7 @@ fn read(values: Value, access: &SshAccess, findings: &mut TopologyFindings) -> O
 
     let services = topology.services();
     for member in &mut topology.members {
+        member.note_listed_defaults();
         member.complete(&topology.host, &services);
     }
     is_whole.then_some(topology)

@@ -23,6 +23,10 @@ pub struct HostDefaults {
     pub unit: Option<String>,
     /// Whether etcdplan writes etcd's settings, or only checks them.
     pub settings: SettingsPolicy,
+    /// The variables of the listen URLs that the file lists, although they only repeat the default. They are left out of
+    /// the topology's digest, so a plan stores them in `requires`.
+    #[serde(skip)]
+    pub listed_defaults: BTreeSet<String>,
     /// Extra environment variables for etcd.
     #[schemars(extend("additionalProperties" = { "type": ["string", "number", "boolean"] }))]
     pub env: BTreeMap<String, String>,
@@ -84,10 +88,11 @@ pub struct Host {
     pub wal_dir: Option<String>,
     /// The systemd unit that runs etcd.
     pub unit: Option<String>,
-    /// etcd's --listen-peer-urls; default: the peer URLs, with `0.0.0.0` in place of a host name.
+    /// etcd's --listen-peer-urls; default: the peer URLs. A list closes all other listeners except those on loopback.
     #[serde(rename = "listenPeerURLs")]
     pub listen_peer_urls: Urls,
-    /// etcd's --listen-client-urls; default: the member's own client URLs, with `0.0.0.0` in place of a host name.
+    /// etcd's --listen-client-urls; default: the member's own client URLs. A list closes all other listeners except those
+    /// on loopback and Unix sockets.
     #[serde(rename = "listenClientURLs")]
     pub listen_client_urls: Urls,
     /// Extra environment variables for etcd.
@@ -151,8 +156,7 @@ impl MemberSpec {
         }
     }
 
-    /// Returns the listen URLs that the file sets explicitly, each with its variable. Lists that only
-    /// hold the defaults are left out.
+    /// Returns the listen URLs that the file sets explicitly, each with its variable.
     pub(crate) fn own_listeners(&self) -> impl Iterator<Item = (&'static str, &Urls)> {
         let sides = [
             ("ETCD_LISTEN_PEER_URLS", &self.host.listen_peer_urls, &self.peer_urls),
@@ -160,7 +164,8 @@ impl MemberSpec {
         ];
         sides.into_iter().filter_map(|(setting, listeners, advertised)| {
             let is_default = |url: &Url| advertised.iter().any(|own| listen_url(own) == *url);
-            (!listeners.iter().all(is_default)).then_some((setting, listeners))
+            let is_listed = self.host.listed_defaults.contains(setting);
+            (is_listed || !listeners.iter().all(is_default)).then_some((setting, listeners))
         })
     }
 
@@ -194,6 +199,18 @@ impl MemberSpec {
         let mut entry = Self { peer_urls, client_urls, host, ..self.clone() };
         entry.complete(&topology.host, &topology.services());
         entry
+    }
+
+    /// Notes the lists of listeners that could not be told from the defaults once `complete` has filled those in.
+    pub(super) fn note_listed_defaults(&mut self) {
+        for (setting, is_empty) in [
+            ("ETCD_LISTEN_PEER_URLS", self.host.listen_peer_urls.is_empty()),
+            ("ETCD_LISTEN_CLIENT_URLS", self.host.listen_client_urls.is_empty()),
+        ] {
+            if !is_empty && self.own_listeners().all(|(own, _)| own != setting) {
+                self.host.listed_defaults.insert(setting.to_owned());
+            }
+        }
     }
 
     /// Fills in the defaults. Service URLs are not used as listen URLs: a member cannot bind to them.

@@ -72,28 +72,53 @@ fn only_a_plan_that_withholds_a_value_needs_its_file() {
 
 /// The operator's program gets the listeners, and nothing shows etcdplan those of the host.
 #[test]
-fn a_host_name_opens_no_member_wider_without_a_warning() {
+fn a_host_name_opens_no_member_wider() {
     use etcdplan::machines::Job;
+    use etcdplan::observation::Observation;
     use etcdplan::plan::{PlanOptions, build};
+    use etcdplan::url::Urls;
 
-    let planned = |host: &str, listeners: &str| {
+    // m3 has advertised the host `before`, and its entry has the host `after`.
+    let planned = |driver: &str, m3: &str, [before, after]: [&str; 2], more: &str| {
         let file = format!(
-            "apiVersion: etcdplan/v1\ncluster: {{ name: test }}\n\
-             driver: {{ kind: exec, exec: {{ start: [start] }} }}\nmembers:\n\
-             - {{ name: m1, peerURLs: ['http://10.0.0.1:2380'], clientURLs: ['http://{host}:2379'], {listeners} }}\n"
+            "apiVersion: etcdplan/v2\ncluster: {{ name: test }}\ndriver: {driver}\nmembers:\n\
+             - {{ name: m1, peerURLs: ['http://10.0.0.1:2380'], clientURLs: ['http://10.0.0.1:2379'] }}\n\
+             - {{ name: m2, peerURLs: ['http://10.0.0.2:2380'], clientURLs: ['http://10.0.0.2:2379'] }}\n\
+             - {{ name: m3, peerURLs: ['http://10.0.0.3:2380'], clientURLs: ['http://{after}:2379'], {more} }}\n"
         );
         let topology = etcdplan::topology::load("test.yaml", file.as_bytes()).unwrap().topology;
-        let mut live: etcdplan::observation::Observation = "voters=(m1*)".parse().unwrap();
-        live.addresses.insert("m1.example".to_owned(), ["10.0.0.1".to_owned()].into());
-        let plan =
-            build(&topology, &live, &PlanOptions { allow_outage: true, ..PlanOptions::default() });
-        let job = plan.steps.iter().find_map(|step| Job::new(&plan, step, &live)).unwrap();
-        let is_warned = plan.findings.iter().any(|finding| finding.code == "W0551");
-        (job.settings().remove("ETCD_LISTEN_CLIENT_URLS").unwrap(), is_warned)
+        let mut live: Observation = format!("voters=(m1* m2 {m3})").parse().unwrap();
+        live.members[2].client_urls = Urls::observed(&[format!("http://{before}:2379")]);
+        live.addresses.insert("known".to_owned(), ["10.0.0.3".to_owned()].into());
+
+        let mut options = PlanOptions { allow_outage: true, ..PlanOptions::default() };
+        options.requests.restart.extend(m3.starts_with("m3").then(|| "m3".into()));
+        let plan = build(&topology, &live, &options);
+        let codes = plan.findings.iter().map(|finding| &*finding.code);
+        let codes: String = codes.filter(|it| ["E0351", "W0353", "W0551"].contains(it)).collect();
+        if !plan.applyable {
+            return codes;
+        }
+
+        let mut jobs = plan.steps.iter().filter_map(|step| Job::new(&plan, step, &live));
+        let listeners = jobs.find_map(|job| job.settings().remove("ETCD_LISTEN_CLIENT_URLS"));
+        format!("{} {codes}", listeners.unwrap())
     };
-    assert_eq!(planned("m1.example", ""), ("http://10.0.0.1:2379".to_owned(), true));
-    assert_eq!(planned("other.example", ""), ("http://0.0.0.0:2379".to_owned(), true));
-    assert_eq!(planned("localhost", ""), ("http://localhost:2379".to_owned(), false));
-    let own = "host: { listenClientURLs: ['http://10.0.0.1:2379'] }";
-    assert_eq!(planned("other.example", own), ("http://10.0.0.1:2379".to_owned(), false));
+
+    let (exec, process) = ("{ kind: exec, exec: { start: [start] } }", "{ kind: process }");
+    let everywhere = "host: { listenClientURLs: ['http://0.0.0.0:2379'] }";
+    for (driver, m3, hosts, more, expected) in [
+        (exec, "m3", ["10.0.0.3", "known"], "", "http://10.0.0.3:2379 W0353"),
+        (exec, "m3", ["known", "known"], "", "E0351"),
+        (exec, "m3", ["10.0.0.3", "unknown"], "", "E0351"),
+        (exec, "m3", ["known", "known"], everywhere, "http://0.0.0.0:2379 "),
+        (exec, "m3!", ["known", "known"], "", "http://10.0.0.3:2379 W0353"),
+        (exec, "m3!", ["unknown", "unknown"], "", "E0351"),
+        (exec, "m4!", ["10.0.0.4", "known"], "", "http://10.0.0.3:2379 W0353"),
+        (exec, "m4!", ["10.0.0.4", "unknown"], "", "http://0.0.0.0:2379 W0551"),
+        (process, "m3", ["known", "known"], "", "http://10.0.0.3:2379 "),
+        (process, "m3", ["unknown", "unknown"], "", "E0351"),
+    ] {
+        assert_eq!(planned(driver, m3, hosts, more), expected, "{driver} {m3} {hosts:?}");
+    }
 }

@@ -353,7 +353,7 @@ fn spelled(layout: &Layout, flag: &str) -> String {
     format!("{}=", layout.syntax.spell(flag).trim_end_matches('='))
 }
 
-fn client_listener(_: &Layout) {
+fn client_listener(layout: &Layout) {
     let (open, unlisted) =
         (format!("http://{}:12379", address(2)), running(2, "listen-client-urls").unwrap());
     set(2, "listenClientURLs", vec![endpoint(2), open]);
@@ -378,6 +378,22 @@ fn client_listener(_: &Layout) {
     apply("", 0);
     assert!(!listens(2, 22379));
     assert_converged();
+
+    // Somebody opens another listener, which the unchanged list does not close.
+    let other = format!("https://{}:32379", address(2));
+    let file = operator::topology();
+    set(2, "listenClientURLs", vec![endpoint(2)]);
+    apply("", 0);
+    edit_host(layout, 2, &unlisted, &format!("{unlisted},{other}"));
+    is_refused(|| (), &["E0352", "32379"]);
+    set(2, "listenClientURLs", vec![endpoint(2), other]);
+    apply("", 0);
+    assert!(listens(2, 32379));
+    set(2, "listenClientURLs", vec![endpoint(2)]);
+    converges("", &["32379"]);
+    assert!(!listens(2, 32379));
+    edit(|topology| *topology = file);
+    apply("", 0);
 
     // A wildcard displaces the host's own listener on localhost.
     set(2, "listenClientURLs", vec!["https://0.0.0.0:2379"]);

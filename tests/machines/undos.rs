@@ -29,7 +29,7 @@ pub(crate) fn run(_: &Layout) {
     });
     undo("a listener", || listen_on(&[&endpoint(2), "https://127.0.0.1:12379"]));
     let before = process(2);
-    undo("a listener that the host has", || listen_on(&["https://127.0.0.1:2379"]));
+    undo("a listener that the host has", || listen_on(&[&endpoint(2), "https://127.0.0.1:2379"]));
     assert_eq!(process(2), before);
     damaged_originals();
 

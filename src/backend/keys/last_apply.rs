@@ -39,6 +39,9 @@ struct LastApplyValue<'a> {
     change: Option<LastChange>,
     #[serde(rename = "clusterName", skip_serializing_if = "Option::is_none")]
     cluster_name: Option<&'a str>,
+    /// Whether `settings` also has the lists of listeners that equal the default.
+    #[serde(rename = "hasListedDefaults")]
+    has_listed_defaults: bool,
     #[serde(flatten)]
     outcome: ApplyOutcome,
 }
@@ -90,6 +93,7 @@ pub(crate) async fn write(
     let raft_index = observation.raft_index.unwrap_or_default();
     let apply = LastApply { plan_id: plan_id.into(), by: holder.into(), raft_index, finished };
     let cluster_name = settings.cluster_name.as_deref();
+    let has_listed_defaults = !settings.lacks_listed_defaults;
     let settings = settings_to_store(settings, observation);
 
     // Serializing strings and numbers cannot fail.
@@ -99,6 +103,7 @@ pub(crate) async fn write(
         settings,
         change,
         cluster_name,
+        has_listed_defaults,
         outcome,
     })
     .unwrap_or_default();

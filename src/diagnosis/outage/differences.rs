@@ -4,9 +4,9 @@
 use super::{DiagnosedHost, OutageContext};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintMembers, HintSubcommand};
-use crate::base::url::Urls;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
+use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::hosts::{HostDifference, LackingTools};
 use crate::plan::host_settings::reverts;
 use crate::topology::DriverKind;
@@ -81,7 +81,7 @@ impl OutageContext<'_> {
                 let (entry, closed) = reverts::on_host(topology, recorded, member.id, entry, facts);
                 facts.differences(Some(&entry), &closed)
             }
-            _ => facts.differences(entry, &Urls::default()),
+            _ => facts.differences(entry, &ClosedListeners::default()),
         };
         all.retain(|difference| match (difference, &untrusted) {
             (HostDifference::File(file), Some(untrusted)) => !file.is_at(&untrusted.path),

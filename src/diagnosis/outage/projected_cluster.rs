@@ -323,6 +323,7 @@ impl ProjectedCluster {
                 entry.client_urls = clients;
             }
             (entry.host.listen_peer_urls, entry.host.listen_client_urls) = <_>::default();
+            entry.host.listed_defaults.clear();
             entry.complete(&HostDefaults::default(), &BTreeSet::new());
         }
 

@@ -3,10 +3,10 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::text::listed;
-use crate::base::url::Urls;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::config::SettingName;
+use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::hosts::changed_files::UnloadedFile;
 use crate::evidence::hosts::drift::pending_edits;
 use crate::evidence::hosts::{HostFacts, MemberDrift, Relocation, Supervisor};
@@ -30,11 +30,11 @@ pub(crate) enum HostDifference<'a> {
 
 impl HostFacts {
     /// Compares this host with its process, and with the member's `entry` if a topology file has one. `closed` has
-    /// the listeners that the file has dropped.
+    /// the listeners that the file closes.
     pub(crate) fn differences(
         &self,
         entry: Option<&MemberSpec>,
-        closed: &Urls,
+        closed: &ClosedListeners,
     ) -> Vec<HostDifference<'_>> {
         let mut drift = match entry {
             Some(entry) => MemberDrift::between(entry, closed, self),

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use crate::base::url::{Url, Urls};
 use crate::config::{SettingName, SettingValues, StoredSettings};
+use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::hosts::HostFacts;
 use crate::evidence::secret_values;
 use crate::topology::MemberSpec;
@@ -30,9 +31,9 @@ pub(crate) enum SettingDrift {
 }
 
 impl MemberDrift {
-    /// Compares an entry with the stored and running settings on its host. `closed` has the listeners that the file has
-    /// dropped.
-    pub(crate) fn between(entry: &MemberSpec, closed: &Urls, facts: &HostFacts) -> Self {
+    /// Compares an entry with the stored and running settings on its host. `closed` has the listeners that the file
+    /// closes.
+    pub(crate) fn between(entry: &MemberSpec, closed: &ClosedListeners, facts: &HostFacts) -> Self {
         let (mut wanted, mut from_file) = (variables(entry), BTreeMap::new());
         secret_values::withhold(&mut wanted);
         let stored = facts.stored.as_ref().map(StoredSettings::values);
@@ -60,7 +61,7 @@ impl MemberDrift {
                 let present = &listed(has);
                 (is_needed && !serves(present))
                     || present.iter().any(|url| {
-                        closed.contains(url) || (is_own && has_other_scheme(url, listeners))
+                        closed.contains(&key, url) || (is_own && has_other_scheme(url, listeners))
                     })
             };
 

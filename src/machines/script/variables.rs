@@ -53,7 +53,11 @@ pub(super) fn all(job: &Job, host: &ScriptInputs) -> ScriptVariables {
             "GUESSED",
             job.entry.iter().flat_map(MemberSpec::guessed_listeners).collect::<Vec<_>>().join(" "),
         ),
-        ("CLOSED", job.closes.to_strings().join(" ")),
+        ("CLOSED", job.closes.dropped.to_strings().join(" ")),
+        (
+            "NEW_LISTS",
+            Vec::from_iter(job.closes.new_lists.keys().map(|key| key.as_str())).join(" "),
+        ),
         ("WRITES", yes_or_no(host.may_write_settings)),
         ("ETCD", host.etcd.as_deref().unwrap_or("etcd").to_owned()),
         ("VERSION", version.map(|version| version.to_string()).unwrap_or_default()),

@@ -1,5 +1,5 @@
 //! The URLs that a member listens on: those of the topology file, merged with the additional URLs that the
-//! member already has or inherits from its peer. Those that the file has dropped are closed.
+//! member already has or inherits from its peer. A new or edited list closes those, except on loopback.
 
 use std::collections::BTreeSet;
 
@@ -51,7 +51,7 @@ pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &SettingValues) ->
         let present: Urls = listed
             .iter()
             .chain(&displaced)
-            .filter(|url| !job.closes.contains(url))
+            .filter(|url| !job.closes.contains(&side.key, url))
             .cloned()
             .collect();
 
@@ -87,7 +87,7 @@ fn displaced_by_closed_wildcard(
     let Some(original) = facts.originals.get(key) else { return Urls::default() };
     let was_displaced = |url: &Url| {
         !listed.contains(url)
-            && listed.iter().any(|it| job.closes.contains(it) && collides(it, url))
+            && listed.iter().any(|it| job.closes.contains(key, it) && collides(it, url))
     };
     Urls::from_setting(&original.value).iter().filter(|url| was_displaced(url)).cloned().collect()
 }

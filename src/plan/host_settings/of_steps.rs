@@ -1,8 +1,8 @@
 //! Which settings each step of a plan sets, restores and removes.
 
-use crate::base::url::Urls;
 use crate::cluster::member::MemberId;
 use crate::config::{SettingName, SettingValues};
+use crate::evidence::closed_listeners::{ClosedListeners, lists_of};
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings, settings_of};
 use crate::evidence::hosts::{HostFacts, MemberDrift};
@@ -10,6 +10,7 @@ use crate::evidence::originals::ManagedSettings;
 use crate::evidence::settings_record::{SettingsBase, SettingsRecord, is_listener, is_named};
 use crate::plan::Step;
 use crate::plan::document::PlanDocument;
+use crate::plan::host_settings::whole_lists;
 use crate::topology::{MemberSpec, identity};
 
 impl PlanDocument {
@@ -183,15 +184,28 @@ impl PlanDocument {
     }
 
     /// The listeners that a step closes.
-    pub(crate) fn closed_listeners(&self, step: &Step) -> Urls {
-        if step.op().applies_settings()
-            && let Some(base) = self.settings_base()
-            && let Some(entry) = self.topology.member(&step.action.member)
-            && let Some(id) = self.settings_owner(step)
-        {
-            return base.given.closed_listeners(id, &base.with_originals(id, entry));
+    pub(crate) fn closed_listeners(&self, step: &Step) -> ClosedListeners {
+        let entry = self.topology.member(&step.action.member);
+        let Some(entry) = entry.filter(|_| step.op().applies_settings()) else {
+            return ClosedListeners::default();
+        };
+
+        let mut closed = match self.settings_base().zip(self.settings_owner(step)) {
+            Some((base, id)) => base.given.closed_listeners(id, &base.with_originals(id, entry)),
+            None => ClosedListeners::default(),
+        };
+
+        // No client depends on a host that is new to the cluster. An outage may hide whether a list was edited.
+        let has_served =
+            self.base.members.iter().any(|member| {
+                member.name.is_some() && member.peer_urls.shares_any(&entry.peer_urls)
+            });
+        if self.is_recovery() && (has_served || !self.arrives(step)) {
+            closed.new_lists.clear();
+        } else if self.arrives(step) && self.predecessor(step).is_none() {
+            closed.new_lists = lists_of(entry);
         }
-        Urls::default()
+        closed
     }
 
     /// Returns the id of the member that the step's member replaces on the same host. The old member's settings are
@@ -207,6 +221,7 @@ impl PlanDocument {
     pub(crate) fn update_record(&self, record: &mut SettingsRecord) {
         if let Some(base) = self.settings_base() {
             record.update_from(base);
+            whole_lists::complete_record(self, base, record);
         }
         if let Some(hosts) = self.sites() {
             record.note_installer(hosts);

@@ -15,11 +15,11 @@ use crate::plan::diff::ChangeKind;
 use crate::plan::diff::pair::{fits, kept, pair};
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
-use crate::plan::host_settings::keeps_originals;
 use crate::plan::host_settings::resolution::{ProcessSettings, ReportedQuota, SettingsEvidence};
 use crate::plan::host_settings::reverts::probed_settings;
 use crate::plan::host_settings::skippable::are_unrecorded;
 use crate::plan::host_settings::sync::HostComparison;
+use crate::plan::host_settings::{keeps_originals, whole_lists};
 use crate::plan::planner::{BegunRestarts, Planner};
 use crate::plan::repairs::may_be_down_for_its_settings;
 use crate::plan::request::DriftMode;
@@ -41,6 +41,9 @@ fn resolve(planner: Planner<'_>, processes: &BTreeMap<MemberId, ProcessSettings>
     let kept = kept(file, &recording.live);
 
     let mut base = recording.evidence.recorded_settings();
+    for (entry, live) in kept.iter().filter(|_| recording.evidence.lacks_listed_defaults) {
+        whole_lists::assume_applied(&mut base, entry, live);
+    }
     if let Some(intent) = &recording.evidence.intent {
         for (entry, live) in &kept {
             base.given.recall_listeners(live.id, entry, &intent.settings, &intent.listeners);

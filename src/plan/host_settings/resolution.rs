@@ -15,7 +15,7 @@ use crate::evidence::secret_values::OTHER;
 use crate::evidence::settings_record::{
     GivenValue, SettingState, SettingsBase, is_listener, is_named,
 };
-use crate::plan::host_settings::urls;
+use crate::plan::host_settings::{urls, whole_lists};
 use crate::topology::{MemberSpec, SettingsPolicy, Topology, TopologyFile};
 
 /// Whether the driver saves the original value of each setting that it overrides, so that it can be restored later.
@@ -88,10 +88,13 @@ impl SettingsEvidence<'_> {
             setting = self.with_reported_quota(setting);
         }
 
+        // A list that is marked as unknown would count as edited, and close such a listener.
+        let has_unlisted =
+            || self.host.is_some_and(|it| whole_lists::has_unlisted(self.entry, key, &it.current));
         match self.process {
             ProcessSettings::AsInFile(host) => self.as_found(key, in_file, host.as_ref(), setting),
             ProcessSettings::Drifted(keys)
-                if keys.contains(key) && setting.given != GivenValue::Never =>
+                if keys.contains(key) && setting.given != GivenValue::Never && !has_unlisted() =>
             {
                 SettingState { given: GivenValue::Unknown, ..setting }
             }
@@ -147,7 +150,7 @@ impl SettingsEvidence<'_> {
 
         if !self.may_restore(key, original.unwrap_or_default()) {
             // Deleting the whole field closes only the listeners that the file has added to the host's own.
-            let own = original.filter(|_| !self.lists_listeners(key));
+            let own = original.filter(|_| !is_named(self.entry, key));
             match given.zip(own).map(|(given, own)| added_urls(&Urls::from_setting(given), own)) {
                 Some(added) if added.is_empty() => stays(WhyLeftAlone::Original),
                 Some(added) => SettingState {
@@ -243,15 +246,7 @@ impl SettingsEvidence<'_> {
                 .iter()
                 .any(|url| covers(url, needed) || (covers(needed, url) && !url.is_localhost()))
         };
-        !self.lists_listeners(key) && needed.iter().all(is_served)
-    }
-
-    /// Whether the entry has the field for these listen URLs, even if it only repeats the default.
-    fn lists_listeners(&self, key: &SettingName) -> bool {
-        self.file
-            .extra_policy
-            .listed_listeners
-            .contains(&(self.entry.name.clone(), key.to_string()))
+        !is_named(self.entry, key) && needed.iter().all(is_served)
     }
 }
 

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
-use crate::base::url::Urls;
 use crate::cluster::member::MemberId;
 use crate::config::SettingName;
+use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::given_settings::settings_of;
 use crate::evidence::hosts::{HostFacts, MemberSites};
@@ -97,7 +97,7 @@ pub(crate) fn on_host(
     id: MemberId,
     entry: &MemberSpec,
     facts: &HostFacts,
-) -> (MemberSpec, Urls) {
+) -> (MemberSpec, ClosedListeners) {
     let mut base = recorded.clone();
     if !keeps_originals(file) {
         base.originals.0.clear();

@@ -10,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintFlag, NEW_HOST};
 use crate::base::json;
-use crate::base::url::Urls;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::SettingName;
+use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::hosts::{HostFacts, MemberDrift, MemberSite, unchecked};
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Recording;
@@ -53,8 +53,8 @@ struct UnresolvedDrift {
 struct ComparedMember<'a> {
     /// The member's entry, plus the original or an empty value for each setting that the file has dropped.
     entry: MemberSpec,
-    /// The listeners that the file has dropped.
-    closed: Urls,
+    /// The listeners that the file closes.
+    closed: ClosedListeners,
     live: &'a LiveMember,
     site: &'a MemberSite,
     /// Whether an unfinished apply includes a restart of this member. The new settings may be why the member is down.

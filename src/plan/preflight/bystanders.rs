@@ -5,10 +5,10 @@ use std::slice;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
-use crate::base::url::Urls;
 use crate::cluster::action::DataLocation;
 use crate::cluster::observation::LiveMember;
 use crate::config::SettingEffect;
+use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::hosts::{HostDifference, HostFacts, MemberSite, unchecked};
 use crate::plan::invalid_settings::ProblemsByMember;
 use crate::plan::job::Job;
@@ -183,6 +183,10 @@ impl PreflightChecker<'_> {
                 }
             }
         };
-        facts.differences(Some(entry), &Urls::default()).into_iter().filter_map(warning).collect()
+        facts
+            .differences(Some(entry), &ClosedListeners::default())
+            .into_iter()
+            .filter_map(warning)
+            .collect()
     }
 }

@@ -84,6 +84,15 @@ impl Bed {
         Self { hosts: MemberSites(sites.collect()), topology, live, requests: Requests::default() }
     }
 
+    /// Gives the entries their default listeners, as loading a file does.
+    pub(super) fn with_listeners(mut self) -> Self {
+        for entry in &mut self.topology.members {
+            entry.host.listen_peer_urls = entry.peer_urls.clone();
+            entry.host.listen_client_urls = entry.client_urls.clone();
+        }
+        self
+    }
+
     /// Adds a `prepare` hook to the file.
     pub(super) fn with_hook(mut self) -> Self {
         self.topology.hooks =

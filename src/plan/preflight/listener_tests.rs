@@ -44,13 +44,12 @@ fn a_member_that_gets_a_name_keeps_its_listeners() {
 }
 
 #[test]
-fn a_wildcard_is_the_last_resort_and_has_a_warning() {
+fn a_member_that_has_run_gets_no_wildcard() {
     let mut bed = renamed(&[]);
     bed.stored(3).remove(&SettingName::named("ETCD_LISTEN_PEER_URLS"));
-    assert_eq!(listeners(&bed), ["ETCD_LISTEN_PEER_URLS=https://0.0.0.0:2380"]);
-    bed.assert_finds("W0551: m3 will listen on all addresses");
+    bed.assert_finds("E0351: m3 may begin to listen on all addresses");
     bed.topology.members[2].host.listen_peer_urls = Urls::observed(&["https://10.0.0.3:2380"]);
-    assert!(!bed.findings().contains("W0551"));
+    assert!(!bed.findings().contains("E0351"));
 }
 
 #[test]

@@ -149,7 +149,7 @@ fn a_dropped_listener_is_closed_also_after_an_interruption_or_in_a_successor() {
     begun.begin_start(id, &entry);
     let other = serde_json::from_value(json!({ "3": { KEY: "http://10.0.0.3:22379" } })).unwrap();
     begun.recall_listeners(id, &entry, &record, &other);
-    let closed = begun.closed_listeners(id, &entry);
+    let closed = begun.closed_listeners(id, &entry).dropped;
     for url in [
         "http://10.0.0.3:12379",
         "http://10.0.0.3:22379",

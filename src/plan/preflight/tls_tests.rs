@@ -31,7 +31,7 @@ fn secured(mut bed: Bed) -> Bed {
         bed.store(number, "ETCD_PEER_TRUSTED_CA_FILE", "/etc/ca.crt");
     }
     bed.topology.extra_policy.syncs_settings = true;
-    bed
+    bed.with_listeners()
 }
 
 /// Plans from the record in `seen`, without the hosts.
@@ -173,7 +173,7 @@ fn without_a_record_only_a_removal_is_refused() {
 /// That driver starts a member with the settings of its entry alone.
 #[test]
 fn a_local_member_without_a_record_is_compared_with_the_entries_of_its_peers() {
-    for mut bed in [Bed::restart(), Bed::replacement_in_place()] {
+    for mut bed in [Bed::restart(), Bed::replacement_in_place()].map(Bed::with_listeners) {
         bed.topology.driver.kind = DriverKind::Process;
         bed.ask_for(CA, "/etc/ca.crt");
         let found = |bed: &Bed| codes(&less_tls::in_file(&bed.plan(), &BTreeMap::new(), None));

@@ -148,6 +148,7 @@ impl<'a> Roster<'a> {
             observed_at: self.survey.observed_at.clone(),
             cluster_id: cluster_id.unwrap_or_default(),
             members,
+            addresses: self.remains.addresses.clone(),
             ..Observation::default()
         }
     }

@@ -10,7 +10,7 @@ use crate::cluster::observation::LiveMember;
 use crate::evidence::hosts::{
     DataState, ListeningSocket, PeerReachability, Supervisor, covers, listeners_of,
 };
-use crate::plan::host_names::listens_everywhere;
+use crate::plan::host_names::{listens_everywhere, would_widen};
 use crate::plan::host_settings::{LISTENERS, urls};
 use crate::plan::listening::{Listening, Traffic};
 use crate::plan::start_obstacles::{StartContext, StartTrigger, program};
@@ -164,7 +164,7 @@ pub(super) fn closes_listeners(start: &StartContext<'_>) -> Vec<Finding> {
     let all: Vec<_> = LISTENERS.iter().flat_map(|key| urls(start.values, key).to_vec()).collect();
     let is_listed =
         |url: &Url| start.job.entry.iter().flat_map(listeners_of).any(|(_, it)| it.contains(url));
-    let still_open = start.job.closes.iter().filter_map(|closed| {
+    let still_open = start.job.closes.dropped.iter().filter_map(|closed| {
         let wildcard = all.iter().find(|url| covers(url, closed) && !is_listed(url))?;
         let problem =
             format!("`{closed}` stays open, because the host's settings have `{wildcard}`");
@@ -177,7 +177,8 @@ pub(super) fn closes_listeners(start: &StartContext<'_>) -> Vec<Finding> {
     still_open.collect()
 }
 
-/// Warns if a member would begin to listen on all addresses only because no address was found for its host name.
+/// Refuses a start that would begin to listen on all addresses only because no address was found for its host name. A
+/// member that is new on its host has no listener to widen, and gets a warning.
 pub(super) fn listens_no_wider(start: &StartContext<'_>) -> Vec<Finding> {
     let guessed: Vec<_> = start.job.entry.iter().flat_map(MemberSpec::guessed_listeners).collect();
     let open_ports = |urls: &Option<String>| -> BTreeSet<_> {
@@ -190,15 +191,15 @@ pub(super) fn listens_no_wider(start: &StartContext<'_>) -> Vec<Finding> {
     let of_peers: BTreeSet<_> = of_peers.map(|listener| Some(listener.port)).collect();
 
     let widened = start.changes.iter().filter(|change| {
-        let before = &open_ports(&change.from) | &of_peers;
+        let running = start.facts.running().and_then(|values| values.get(&change.key).cloned());
+        let before = &(&open_ports(&change.from) | &open_ports(&running)) | &of_peers;
         guessed.contains(&change.key.as_str()) && !open_ports(&change.to).is_subset(&before)
     });
     let lines: Vec<_> = widened
         .filter_map(|change| Some(format!("`{}={}`", change.key, change.to.as_ref()?)))
         .collect();
-    Vec::from_iter(
-        (!lines.is_empty()).then(|| listens_everywhere(&start.job.member).details(lines)),
-    )
+    let finding = if start.job.arrives() { listens_everywhere } else { would_widen };
+    Vec::from_iter((!lines.is_empty()).then(|| finding(&start.job.member).details(lines)))
 }
 
 /// Lists the network checks that could not be made because the host lacks a tool.

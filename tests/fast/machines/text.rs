@@ -185,7 +185,7 @@ fn systemd_does_not_hide_why_etcd_has_exited() {
 #[test]
 fn a_script_keeps_the_address_that_etcd_listens_on() {
     let functions = include_str!("../../../src/machines/shell/start/write_settings_by_hand.sh");
-    let host = "MEMBER=m3; ip() { echo 'inet 10.0.0.3/24 inet 10.1.0.3/24 inet6 fd00::3/64'; }";
+    let host = "MEMBER=m3; IS_NEW=yes; ip() { echo 'inet 10.0.0.3/24 inet 10.1.0.3/24 inet6 fd00::3/64'; }";
     let listeners = |present: &str| {
         let calls = format!("listen \"$(narrowed http://0.0.0.0:2379 '{present}')\" '{present}'");
         run("sh", &["-es"], &format!("{functions}{host}; {calls}")).0
@@ -196,4 +196,33 @@ fn a_script_keeps_the_address_that_etcd_listens_on() {
     for useless in ["http://localhost:2379", "http://10.9.9.9:2379"] {
         assert!(listeners(useless).starts_with("http://0.0.0.0:2379\nm3 will listen on all"));
     }
+    assert_eq!(listeners("http://10.0.0.3:4001").trim(), "http://10.0.0.3:2379");
+}
+
+#[test]
+fn a_script_closes_what_a_new_list_leaves_out_and_widens_nothing() {
+    let functions = include_str!("../../../src/machines/shell/start/write_settings_by_hand.sh");
+    let missing = |variables: &str, wanted: &str, present: &str| {
+        let host = format!(
+            "MEMBER=m3 IS_NEW=no CLOSED= GUESSED= NEW_LISTS= {variables}=ETCD_LISTEN_CLIENT_URLS
+             SETTINGS=ETCD_LISTEN_CLIENT_URLS={wanted}
+             read_settings() {{ :; }}; setting() {{ value={present}; }}; fail() {{ echo \"$1\" >&2; exit 1; }}"
+        );
+        run(
+            "sh",
+            &["-es"],
+            &format!("{functions}{host}; compare_settings; echo \"${{missing#*=}}\""),
+        )
+        .0
+    };
+
+    let (own, local) = ("https://10.0.0.3:2379", "http://127.0.0.1:4001,unix://etcd:0");
+    for present in
+        [format!("{own},http://0.0.0.0:4002,{local}"), format!("https://0.0.0.0:2379,{local}")]
+    {
+        assert_eq!(missing("NEW_LISTS", own, &present).trim(), format!("{own},{local}"));
+        assert_eq!(missing("OTHER", own, &present).trim(), "");
+    }
+    let refused = missing("GUESSED", "http://0.0.0.0:2379", "http://localhost:2379");
+    assert_eq!(refused, "m3 may begin to listen on all addresses\n");
 }

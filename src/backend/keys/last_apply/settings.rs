@@ -35,7 +35,7 @@ impl From<LastApplySettings> for SettingsRecord {
             given: settings.members,
             originals: settings.originals,
             is_managed_by_kubespray: settings.kubespray,
-            cluster_name: None,
+            ..Self::default()
         }
     }
 }
@@ -49,6 +49,12 @@ struct SettingsPart {
 struct NamePart {
     #[serde(rename = "clusterName")]
     name: String,
+}
+
+#[derive(Deserialize)]
+struct ListsPart {
+    #[serde(rename = "hasListedDefaults")]
+    has_listed_defaults: bool,
 }
 
 /// Replaces only the settings and the name in the record, and leaves its apply as it is. The error is etcd's message.
@@ -68,6 +74,7 @@ pub(crate) async fn write_settings(
     if let Some(name) = &settings.cluster_name {
         record.insert("clusterName".into(), name.as_str().into());
     }
+    record.insert("hasListedDefaults".into(), (!settings.lacks_listed_defaults).into());
     record.insert("settings".into(), serde_json::json!(settings_to_store(settings, observation)));
     etcd.write_key(LAST_APPLY_KEY, &Value::Object(record).to_string()).await?;
     forget_noted_starts(etcd, observation);
@@ -122,6 +129,8 @@ pub(crate) async fn settings(
         .filter(|settings| settings.cluster == observation.cluster_id && !has_new_log(observation));
     let mut record = settings.map(SettingsRecord::from).unwrap_or_default();
     record.cluster_name = serde_json::from_slice::<NamePart>(value).ok().map(|part| part.name);
+    record.lacks_listed_defaults =
+        !serde_json::from_slice::<ListsPart>(value).is_ok_and(|part| part.has_listed_defaults);
 
     // A run on another machine cannot know of the starts whose record is deferred here.
     if let Some(waiting) = DeferredWrites::load(etcd, observation).last_value(LAST_APPLY_KEY)

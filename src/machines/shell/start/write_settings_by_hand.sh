@@ -4,10 +4,8 @@ listen() {
   *",$1,"* | *",${1%%:*}://0.0.0.0:${1##*:},"*) echo "$2" && return ;;
   esac
   for url in $(echo "$2" | tr , ' '); do
-    case $1,$url in
-    *//0.0.0.0:*) ;;
-    *,*//127.* | *,*//localhost:* | *,*"//[::1]:"*) set -- "$1,$url" ;;
-    esac
+    case ,$1, in *//0.0.0.0:"${url##*:}",* | *"//[::]:${url##*:},"* | *",$url,"*) continue ;; esac
+    if is_local "$url"; then set -- "$1,$url"; fi
   done
   echo "$1"
 }
@@ -19,19 +17,43 @@ still_open() {
   done | paste -s -d , -
 }
 
+# listed_or_local WANTED PRESENT: without the listeners that a new list closes.
+listed_or_local() {
+  echo "$2" | tr , '\n' | while read -r url; do
+    case ,$1, in *",$url,"*) echo "$url" ;; *) if is_local "$url"; then echo "$url"; fi ;; esac
+  done | paste -s -d , -
+}
+
+is_local() {
+  case $1 in *//127.* | *//localhost:* | *"//[::1]:"* | unix:* | unixs:*) ;; *) return 1 ;; esac
+}
+
 # narrowed WANTED PRESENT: 0.0.0.0 only stands for a host name, so the address that etcd listens on takes its place.
+# The listeners on other ports count only if the port changes.
 narrowed() {
   port=${1##*//0.0.0.0:}
-  for address in $(echo "$2" | tr , '\n' | sed -nE "s,^https?://(.*):${port%%,*}\$,\\1,p" | tr -d '[]'); do
-    case $address in 127.* | localhost | ::1) continue ;; esac
+  port=${port%%,*}
+  case $2, in *":$port,"*) ;; *) port='[0-9]+' ;; esac
+  for address in $(echo "$2" | tr , '\n' | sed -nE "s,^https?://(.*):$port\$,\\1,p" | tr -d '[]'); do
+    case $address in
+    127.* | localhost | ::1) continue ;;
+    0.0.0.0 | ::) ;;
     # The host may have been given another address.
-    [ "$address" = 0.0.0.0 ] || ! command -v ip >/dev/null || ip -o address | grep -qF " $address/" || continue
+    *) ! command -v ip >/dev/null || ip -o address | grep -qF " $address/" || continue ;;
+    esac
     case $address in *:*) address=[$address] ;; esac
     echo "$1" | sed "s,//0\.0\.0\.0:,//$address:,g"
     return
   done
-  echo "$MEMBER will listen on all addresses: to avoid that, set host.listenPeerURLs and host.listenClientURLs" >&2
+  may_listen_everywhere
   echo "$1"
+}
+
+# Only a new member has no listener that 0.0.0.0 would widen.
+may_listen_everywhere() {
+  [ "$IS_NEW" = yes ] ||
+    fail "$MEMBER may begin to listen on all addresses" "set host.listenPeerURLs and host.listenClientURLs"
+  echo "$MEMBER will listen on all addresses: to avoid that, set host.listenPeerURLs and host.listenClientURLs" >&2
 }
 
 # Puts the settings of the member that the unit does not have yet into `missing`.
@@ -41,11 +63,13 @@ compare_settings() {
     echo "$SETTINGS" | while IFS= read -r line; do
       name=${line%%=*} new=${line#*=}
       setting "$name"
-      case " $GUESSED " in *" $name "*) new=$(narrowed "$new" "$value") ;; esac
-      case $name in ETCD_LISTEN_*) new=$(listen "$new" "$(still_open "$value")") ;; esac
+      case " $GUESSED " in *" $name "*) new=$(narrowed "$new" "$value") || exit 1 ;; esac
+      kept=$value
+      case " $NEW_LISTS " in *" $name "*) kept=$(listed_or_local "$new" "$value") ;; esac
+      case $name in ETCD_LISTEN_*) new=$(listen "$new" "$(still_open "$kept")") ;; esac
       [ "$new" = "$value" ] || echo "$name=$new"
     done
-  )
+  ) || exit 1
 }
 
 # etcd exits if a setting is both a flag and a variable, and ignores variables if it has a configuration file.
