@@ -59,6 +59,7 @@ pub use crate::gather::remains::survey;
 pub use crate::plan::decision::EvidenceFlags;
 pub use crate::plan::hooks::{HookCall, PrepareInputs};
 pub use crate::plan::job::{Job, JobKind};
+pub use crate::plan::wipe_or_keep_data::{ObstacleToKeeping, WhyUnverified};
 pub use crate::topology::hooks::{Hook, Hooks as HookPrograms};
 
 // The items that the simulation needs to answer as real clusters and hosts do.

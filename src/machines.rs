@@ -33,7 +33,7 @@ mod subprocess;
 mod trial_start;
 mod verify_start;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
@@ -42,7 +42,7 @@ use futures_util::future::join_all;
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::text::{Say, Text};
-use crate::cluster::member::{MemberId, Name};
+use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::{DiskInspections, HostStates};
 use crate::evidence::hosts::{ControlPlane, HostReport, MemberSites};
@@ -79,8 +79,6 @@ pub struct Machines {
     folder: PathBuf,
     /// The secret values that plans withhold. They are put back into each job, and hidden in the driver's output.
     secrets: Secrets,
-    /// The members whose data must be deleted to make room for their successors, as the last check has found.
-    pub(crate) without_room: BTreeSet<MemberId>,
     /// The quota that each member will start with, according to the last check of the hosts.
     pub(crate) next_quotas: BTreeMap<Name, Size>,
     pub(crate) control_plane: ControlPlane,
@@ -117,7 +115,6 @@ impl Machines {
             driver,
             folder: folder.to_owned(),
             secrets: Secrets::default(),
-            without_room: BTreeSet::new(),
             next_quotas: BTreeMap::new(),
             control_plane: ControlPlane::default(),
         })

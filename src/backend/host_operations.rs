@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::text::{Say, Text};
-use crate::cluster::member::{MemberId, Name};
+use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::hosts;
@@ -20,6 +20,7 @@ use crate::machines::{CopyProgress, Script};
 use crate::plan::document::PlanDocument;
 use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
+use crate::plan::wipe_or_keep_data::ObstacleToKeeping;
 use crate::topology::Topology;
 
 /// A callback that receives the progress of a data copy.
@@ -71,8 +72,12 @@ pub trait HostOperations {
     /// Returns the quota that each member will start with, where `check` found one in the host's settings.
     fn next_quotas(&self) -> BTreeMap<Name, Size>;
 
-    /// Whether `check` found too little disk space to keep this member's data beside its successor's.
-    fn lacks_room_to_keep(&self, member: MemberId) -> bool;
+    /// Returns what prevents a `wipe` job from renaming its data instead. Returns `None` if the data is gone.
+    fn obstacle_to_keeping(
+        &self,
+        plan: &PlanDocument,
+        wipe: &Job,
+    ) -> impl Future<Output = Option<ObstacleToKeeping>>;
 
     /// Returns what `check` found out about the Kubernetes control plane.
     fn control_plane(&self) -> hosts::ControlPlane;

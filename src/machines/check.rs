@@ -23,10 +23,10 @@ use crate::machines::{HostDriver, Machines, data_owner};
 use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::key_pairs;
 use crate::plan::job::Job;
-use crate::plan::preflight::{PreflightResult, emptiness, review, set_aside};
+use crate::plan::preflight::{PreflightResult, emptiness, kept_data, review, set_aside};
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::upgrade;
-use crate::plan::wipe_or_keep_data::UnverifiedWipeReason;
+use crate::plan::wipe_or_keep_data::{ObstacleToKeeping, WhyUnverified};
 use crate::topology::Topology;
 
 impl Machines {
@@ -51,7 +51,6 @@ impl Machines {
         };
 
         findings.extend(self.check_hooks(plan));
-        findings.extend(self.check_room_to_keep_data(plan));
         findings.extend(self.check_data_for_upgrade(plan).await);
         permit(findings)
     }
@@ -63,30 +62,24 @@ impl Machines {
         Some(HostSection { sites, settings, unprepared: ssh.unprepared.clone() })
     }
 
-    /// Finds data that the plan would keep, but that must be deleted to make room for a new member. Records those
-    /// members in `without_room`, and returns a warning for each.
-    fn check_room_to_keep_data(&mut self, plan: &PlanDocument) -> Vec<Finding> {
-        let mut warnings = Vec::new();
-        self.without_room.clear();
-        for job in Job::all(plan).iter().filter(|job| matches!(job.op(), Op::Wipe { .. })) {
-            let Some(member) =
-                job.live.as_ref().filter(|live| plan.renames_unseen_data_of(live.id))
-            else {
-                continue;
-            };
-
-            let lacks_room = match &self.driver {
-                HostDriver::Ssh(ssh) => ssh.last_facts().lacks_room_for_new_member(job),
-                HostDriver::Process(process) => process.lacks_room_for_new_member(job, &plan.base),
-                HostDriver::Manual(_) | HostDriver::Exec(_) => false,
-            };
-            if lacks_room {
-                self.without_room.insert(member.id);
-                warnings.push(UnverifiedWipeReason::NoRoom.warning(member));
+    /// Returns what prevents a `wipe` job from renaming its data. For the `ssh` driver, the facts of the last check
+    /// decide.
+    pub(crate) async fn obstacle_to_keeping(
+        &self,
+        plan: &PlanDocument,
+        wipe: &Job,
+    ) -> Option<ObstacleToKeeping> {
+        match &self.driver {
+            HostDriver::Ssh(ssh) => kept_data::lack_of_room(plan, ssh.last_facts(), wipe),
+            HostDriver::Process(process) => process.lack_of_room(plan, wipe),
+            HostDriver::Exec(exec) if plan.lacks_put_aside(wipe) => {
+                let inspected = exec.inspect(&self.revealed(wipe)).await;
+                let is_gone = inspected.is_ok_and(|inspected| inspected.is_gone());
+                (!is_gone).then_some(ObstacleToKeeping::NoProgram)
             }
+            // A rename needs no room, so at worst the new member's start fails.
+            HostDriver::Manual(_) | HostDriver::Exec(_) => None,
         }
-
-        warnings
     }
 
     /// Checks the hosts for a driver that cannot probe them: the data directories, the key pairs, and the settings that
@@ -109,6 +102,11 @@ impl Machines {
         }
         if plan.purpose() == PlanPurpose::Bootstrap {
             findings.extend(emptiness::of_disks(plan, &self.inspect_disks(&plan.topology).await));
+        }
+
+        for wipe in plan.wipes_of_unseen_data() {
+            let obstacle = self.obstacle_to_keeping(plan, &wipe).await;
+            findings.extend(obstacle.map(|it| it.refusal(plan, &wipe, WhyUnverified::IsDown)));
         }
 
         // The other starts are checked once the `prepare` hook has run for them.

@@ -26,6 +26,17 @@ pub enum InspectedData {
     Found(Box<Inspection>),
 }
 
+impl InspectedData {
+    /// Whether the directory is known to have no data on which etcd could start.
+    pub(super) fn is_gone(&self) -> bool {
+        match self {
+            Self::Empty => true,
+            Self::Found(found) => found.disk.state == DiskState::PutAside,
+            Self::NotPossible => false,
+        }
+    }
+}
+
 impl From<Option<Inspection>> for InspectedData {
     fn from(inspection: Option<Inspection>) -> Self {
         inspection.map_or(Self::Empty, |inspection| Self::Found(inspection.into()))

@@ -10,7 +10,6 @@ use crate::base::finding::{Code, Finding};
 use crate::base::text::Say;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
-use crate::cluster::survey::DiskState;
 use crate::evidence::lost_members::HostWait;
 use crate::evidence::v2::Inspection;
 use crate::machines::data_owner::{self, InspectedData};
@@ -160,11 +159,7 @@ impl ExecDriver {
         }
 
         let inspected = self.inspect(job).await;
-        let is_gone = match &inspected {
-            Ok(InspectedData::Empty) => true,
-            Ok(InspectedData::Found(found)) => found.disk.state == DiskState::PutAside,
-            Ok(InspectedData::NotPossible) | Err(_) => false,
-        };
+        let is_gone = inspected.as_ref().is_ok_and(InspectedData::is_gone);
         data_owner::check_owner(job, async { inspected }).await.map(|()| is_gone)
     }
 

@@ -29,7 +29,10 @@ use crate::machines::local::{self, is_on_path, is_program};
 use crate::machines::script::{MoveSource, Script, ScriptInputs, ScriptSupervisor};
 use crate::machines::subprocess::{self, OnLine};
 use crate::machines::{force_new_cluster, trial_start};
+use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
+use crate::plan::start_obstacles::{WAL_KIB, room_for_new_member};
+use crate::plan::wipe_or_keep_data::ObstacleToKeeping;
 use crate::storage;
 use crate::topology::Topology;
 
@@ -183,13 +186,24 @@ impl ProcessDriver {
         )
     }
 
-    /// Whether the disk is too full for a new member, which needs two WAL segments, and two copies of the leader's
-    /// database until it has applied the snapshot.
-    pub(super) fn lacks_room_for_new_member(&self, job: &Job, live: &Observation) -> bool {
-        let largest =
-            live.voters().filter_map(|voter| Some(voter.db_size?.0)).max().unwrap_or_default();
-        free_bytes(&self.folders(job).current)
-            .is_some_and(|free| free < 2 * largest + WAL_SPACE / 2)
+    /// Returns the lack of room that results if a `wipe` job renames the data instead.
+    pub(super) fn lack_of_room(
+        &self,
+        plan: &PlanDocument,
+        wipe: &Job,
+    ) -> Option<ObstacleToKeeping> {
+        let has_successor = Job::all(plan).iter().any(|job| job.starts() && job.is_new());
+        if !has_successor || self.inspect(wipe).is_ok_and(|inspected| inspected.is_gone()) {
+            return None;
+        }
+
+        // A peer uses the space of its database and of its WAL.
+        let largest = plan.base.voters().filter_map(|voter| Some(voter.db_size?.0)).max();
+        let needed_kib = room_for_new_member(largest.unwrap_or_default() / 1024 + WAL_KIB, false);
+        let data_dir = self.host(wipe).data_dir?;
+        let free_kib = free_bytes(data_dir.as_ref())? / 1024;
+        let obstacle = ObstacleToKeeping::NoRoom { data_dir, free_kib, needed_kib };
+        (free_kib < needed_kib).then_some(obstacle)
     }
 
     /// The version of the installed etcd, unless a wrapper hides it.

@@ -183,7 +183,7 @@ impl<'a> Decision<'a> {
             }
             Situation::Recovery { .. } => plan.applyable && plan.needs_run(),
             _ => {
-                (self.flags.is_for_apply || self.reads_hosts())
+                (self.flags.is_for_apply || self.reads_hosts() || plan.needs_check_to_keep_data())
                     && plan.applyable
                     && (plan.needs_run() || self.lacks_probes())
             }

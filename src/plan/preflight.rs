@@ -9,6 +9,7 @@ mod control_plane;
 pub(crate) mod emptiness;
 mod generated_files;
 pub(crate) mod installers;
+pub(crate) mod kept_data;
 mod lost_data;
 mod moves;
 mod new_hosts;
@@ -160,7 +161,7 @@ pub(crate) fn review(
             review.control_plane.left_to_kubeadm.insert(job.member.clone(), join);
             continue;
         }
-        if let Some(refusal) = reviewer.of_relocation(job) {
+        if let Some(refusal) = reviewer.of_relocation(job).or_else(|| reviewer.of_kept_data(job)) {
             review.findings.push(refusal);
             continue;
         }
@@ -264,16 +265,6 @@ impl HostSection {
 }
 
 impl MemberSites {
-    /// Whether the job's host has too little free space for a new member, which needs twice as much as the largest peer
-    /// uses.
-    pub(crate) fn lacks_room_for_new_member(&self, job: &Job) -> bool {
-        let own = job.live.as_ref().map(|live| live.id);
-        let peers = self.0.iter().filter(|site| site.member_id.is_some() && site.member_id != own);
-        let largest = peers.filter_map(|site| Some(site.facts().ok()?.readiness.used_kib)).max();
-        let free = self.of_job(job).and_then(|site| site.facts().ok()?.readiness.free_kib);
-        free.zip(largest).is_some_and(|(free, largest)| free < 2 * largest)
-    }
-
     /// Returns the facts of the host that a job works on, if they could be read.
     pub(crate) fn facts_of(&self, job: &Job) -> Option<&HostFacts> {
         self.of_job(job)?.facts().ok().map(|facts| facts.for_job(job))

@@ -104,6 +104,11 @@ impl CompletedPreparations {
         }
     }
 
+    /// Whether the hashes are still to be compared before a member is removed.
+    pub(crate) fn awaits_hashes(&self) -> bool {
+        !self.skips_hashes && self.verified < VerifiedFor::Removals
+    }
+
     /// The next preparation that is due before an action.
     pub(crate) fn next(
         &self,

@@ -239,6 +239,7 @@ impl Planner<'_> {
         for_rules.evidence.quotas_on_hosts.extend(review.iter().flat_map(|it| it.quotas.clone()));
         draft.add(draft.judge_remaining_steps(&for_rules));
 
+        draft.add(draft.refusals_of_wipes());
         draft.add(upgrade::findings(draft, &recording.evidence));
         draft.add(one_way_upgrade::refusal(draft, self.file, recording));
         draft.add(cluster_identity::ports_in_use(draft, situation, &recording.evidence.listening));

@@ -1,53 +1,142 @@
-//! Decides whether a `wipe` step deletes a member's data, or renames it because its hash has matched no other member's.
+//! Decides whether a `wipe` step deletes a member's data, or renames it.
 //!
-//! The data of a member that does not answer cannot be compared, and a typo in the settings is enough to silence a member.
-//! So `apply` renames such data where it can, and warns before the confirmation where it cannot.
+//! Data is deleted only if its hash has matched another member's, or if `policy.wipeRemoved` asks for that. A typo in
+//! the settings is enough to silence a member, and its disk may have the only copy of a write. So all other data is
+//! renamed, and the plan is refused where that is impossible.
 
 use crate::base::finding::{Code, Finding};
+use crate::cluster::action::HostTask;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::HostFacts;
 use crate::plan::document::PlanDocument;
+use crate::plan::job::Job;
 use crate::plan::preparation::CompletedPreparations;
 use crate::plan::{Plan, Step};
 
-/// Why data is deleted although it was not compared.
-#[derive(Clone, Copy, Debug, strum::Display)]
-pub(crate) enum UnverifiedWipeReason {
-    #[strum(to_string = "`policy.wipeRemoved` asks for that")]
-    Policy,
-    #[strum(to_string = "`driver.exec` has no `putAside` program to rename it")]
-    NoProgram,
-    #[strum(to_string = "its host has no room for both the old data and the new")]
-    NoRoom,
+/// Why a member's data has not been verified.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
+pub enum WhyUnverified {
+    /// The member was down when the plan was made.
+    #[strum(to_string = "did not answer")]
+    IsDown,
+    /// The run compares no hashes.
+    #[strum(to_string = "was not compared because of `--no-verify`")]
+    NotCompared,
+    /// The member gave no hash, or a different one.
+    #[strum(to_string = "has no hash that matches another member's")]
+    NoMatchingHash,
 }
 
-impl UnverifiedWipeReason {
-    pub(crate) fn warning(self, member: &LiveMember) -> Finding {
-        let message =
-            format!("{member} does not answer, so its data is deleted without a comparison");
-        Code::DeletesUncomparedData.warning(message).detail(self)
+/// What prevents a `wipe` step from renaming the data instead of deleting it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ObstacleToKeeping {
+    /// The `exec` driver has a `wipe` program, but no `putAside` program.
+    NoProgram,
+    /// The new member does not fit beside the old data.
+    NoRoom {
+        /// The directory that has the old data.
+        data_dir: String,
+        /// The space that is free beside that data.
+        free_kib: u64,
+        /// The space that the new member needs.
+        needed_kib: u64,
+    },
+}
+
+impl ObstacleToKeeping {
+    /// Refuses the `job` that wipes or renames unverified data.
+    pub fn refusal(&self, plan: &Plan, job: &Job, why: WhyUnverified) -> Finding {
+        let member = job.live.as_ref().and_then(|old| old.name.as_ref()).unwrap_or(&job.member);
+        let host = &job.place().host;
+        let refusal = Code::CannotKeepUnverifiedData
+            .refusal(format!("`{host}`: the unverified data of {member} cannot be kept"))
+            .detail(format!("{member} {why}, so it may have writes that the cluster lacks"));
+        let move_away = |data: &str| {
+            format!(
+                "or stop and disable etcd there, move {data} and any separate WAL to another disk, and run the same command again"
+            )
+        };
+
+        let mut refusal = match self {
+            Self::NoProgram => {
+                let refusal = refusal
+                    .detail("`driver.exec` has no `putAside` program to rename the data")
+                    .help("add a `putAside` program that renames the data directory to `ETCDPLAN_ASIDE_DIR`");
+                // Only the `check` program can show that the data is gone.
+                if plan.topology.driver.has_check() {
+                    refusal.help(move_away("the `member` directory"))
+                } else {
+                    refusal
+                }
+            }
+            Self::NoRoom { data_dir, free_kib, needed_kib } => refusal
+                .detail(format!(
+                    "{} MiB are free beside that data, and the new member needs {}",
+                    free_kib / 1024,
+                    needed_kib / 1024
+                ))
+                .help("free up space for etcd's data, or mount a larger disk")
+                .help(move_away(&format!("`{data_dir}/member`"))),
+        };
+
+        if why == WhyUnverified::NotCompared {
+            refusal = refusal.help("or omit `--no-verify`, so that the data is verified first");
+        }
+        if matches!(job.op(), Op::Wipe { .. }) && why != WhyUnverified::NoMatchingHash {
+            refusal = refusal.help("or, to delete the data, set `policy.wipeRemoved: true`");
+        }
+        refusal
     }
 }
 
 impl CompletedPreparations {
-    /// Whether a member's data is renamed although the plan wipes it: the data was to be compared first, and its hash
-    /// has not matched another member's.
-    pub(crate) fn keeps_data_of(&self, plan: &Plan, member: MemberId) -> bool {
-        let was_alive = plan.base.member(member).is_some_and(|member| member.health.may_run());
-        was_alive && !self.skips_hashes && !self.hashed.contains(&member)
+    /// Returns why a member's data is renamed although the plan wipes it, or `None` if it is deleted.
+    pub(crate) fn reason_to_keep_data(
+        &self,
+        plan: &Plan,
+        member: MemberId,
+    ) -> Option<WhyUnverified> {
+        if !plan.base.member(member)?.health.may_run() {
+            return plan.renames_unseen_data_of(member).then_some(WhyUnverified::IsDown);
+        }
+        if self.skips_hashes {
+            return (!plan.topology.policy.wipe_removed).then_some(WhyUnverified::NotCompared);
+        }
+        (!self.hashed.contains(&member)).then_some(WhyUnverified::NoMatchingHash)
     }
 }
 
 impl Plan {
-    /// Whether the plan wipes this member while it is down, so that its data is renamed instead if its host has room.
+    /// Whether the plan wipes this member while it is down, so that its data is renamed instead.
     pub(crate) fn renames_unseen_data_of(&self, member: MemberId) -> bool {
-        self.cannot_keep_data().is_none() && self.unseen_wipes().any(|wiped| wiped.id == member)
+        !self.topology.policy.wipe_removed && self.unseen_wipes().any(|wiped| wiped.id == member)
     }
 
+    /// Whether a program would delete the data in this `wipe` job, and none can rename it. If the operator runs the
+    /// step, the script renames the data.
+    pub fn lacks_put_aside(&self, wipe: &Job) -> bool {
+        let driver = &self.topology.driver;
+        !self.topology.policy.wipe_removed
+            && !driver.is_by_hand(&wipe.task)
+            && driver.is_by_hand(&self.put_aside_instead_of(wipe))
+    }
+
+    /// Returns the task that renames the data which a job would wipe.
+    pub(crate) fn put_aside_instead_of(&self, wipe: &Job) -> HostTask {
+        HostTask::PutAside { at: wipe.place().clone(), cluster: self.base.cluster_id }
+    }
+
+    /// Warns of the data that `policy.wipeRemoved` deletes although its member is down.
     pub(super) fn warnings_of_wipes(&self) -> impl Iterator<Item = Finding> {
-        self.unseen_wipes().filter_map(|member| Some(self.cannot_keep_data()?.warning(member)))
+        self.unseen_wipes().filter(|_| self.topology.policy.wipe_removed).map(|member| {
+            let message =
+                format!("{member} does not answer, so its data is deleted without a comparison");
+            Code::DeletesUncomparedData
+                .warning(message)
+                .detail("`policy.wipeRemoved` asks for that")
+        })
     }
 
     /// Returns the members that the plan wipes while they are down, so that their data cannot be compared.
@@ -57,17 +146,35 @@ impl Plan {
         // A member without a name has never served.
         members.filter(|member| member.name.is_some() && !member.health.may_run())
     }
-
-    fn cannot_keep_data(&self) -> Option<UnverifiedWipeReason> {
-        if self.topology.policy.wipe_removed {
-            return Some(UnverifiedWipeReason::Policy);
-        }
-        let exec = self.topology.driver.exec.as_ref()?;
-        exec.put_aside.is_none().then_some(UnverifiedWipeReason::NoProgram)
-    }
 }
 
 impl PlanDocument {
+    /// Returns the `wipe` jobs that are known to rename their data, because their members are down.
+    pub fn wipes_of_unseen_data(&self) -> Vec<Job> {
+        let wipes = self.steps.iter().filter(|step| {
+            matches!(step.op(), Op::Wipe { .. })
+                && step.member_id.is_some_and(|id| self.renames_unseen_data_of(id))
+        });
+        wipes.filter_map(|step| Job::for_step(self, step, &self.base)).collect()
+    }
+
+    /// Refuses each wipe of unseen data that no program can rename. With a `check` program, the check of the hosts
+    /// decides instead, because the data may be gone.
+    pub(super) fn refusals_of_wipes(&self) -> Vec<Finding> {
+        let mut wipes = self.wipes_of_unseen_data();
+        wipes.retain(|wipe| self.lacks_put_aside(wipe) && !self.topology.driver.has_check());
+        let refusal =
+            |wipe| ObstacleToKeeping::NoProgram.refusal(self, wipe, WhyUnverified::IsDown);
+        wipes.iter().map(refusal).collect()
+    }
+
+    /// Whether only the check of the hosts can tell if unseen data can be kept. The `ssh` driver reads that with the
+    /// other facts of a host.
+    pub(super) fn needs_check_to_keep_data(&self) -> bool {
+        let is_local = self.topology.driver.capabilities().runs_locally;
+        self.wipes_of_unseen_data().iter().any(|wipe| is_local || self.lacks_put_aside(wipe))
+    }
+
     /// The facts of the host on which a `wipe` only renames the data, because the member moves to another directory.
     pub(crate) fn relocated_by(&self, step: &Step) -> Option<&HostFacts> {
         if !matches!(step.op(), Op::Wipe { .. }) {
@@ -76,5 +183,43 @@ impl PlanDocument {
 
         let site = self.sites()?.of_member(step.member_id?)?;
         site.facts().ok().filter(|facts| facts.keeps_old_data())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::{PlanOptions, build};
+    use crate::topology::Topology;
+
+    fn replacement_of_m3(live: &str, topology: &Topology) -> Plan {
+        let mut options = PlanOptions::default();
+        options.requests.replace.insert("m3".into());
+        build(topology, &live.parse().unwrap(), &options)
+    }
+
+    #[test]
+    fn skipping_the_comparison_is_no_request_to_delete() {
+        let mut topology: Topology = "m1 m2 m3".parse().unwrap();
+        for (wipes, why) in [(false, Some(WhyUnverified::NotCompared)), (true, None)] {
+            topology.policy.wipe_removed = wipes;
+            let plan = replacement_of_m3("voters=(m1* m2 m3)", &topology);
+            let without_hashes = CompletedPreparations::new(true);
+            assert_eq!(without_hashes.reason_to_keep_data(&plan, MemberId(3)), why);
+        }
+    }
+
+    #[test]
+    fn a_wipe_program_needs_a_put_aside_program_for_a_dead_member() {
+        let mut topology: Topology = "m1 m2 m3".parse().unwrap();
+        for (programs, is_refused) in
+            [("wipe: [x]", true), ("wipe: [x], putAside: [x]", false), ("stop: [x]", false)]
+        {
+            let driver = format!("{{ kind: exec, exec: {{ {programs} }} }}");
+            topology.driver = serde_yaml::from_str(&driver).unwrap();
+            let findings = replacement_of_m3("voters=(m1* m2 m3!)", &topology).findings;
+            let refused = findings.iter().any(|it| it.is(Code::CannotKeepUnverifiedData));
+            assert_eq!(refused, is_refused, "{programs}: {findings:?}");
+        }
     }
 }

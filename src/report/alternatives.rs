@@ -18,10 +18,9 @@ pub(super) enum StepFallback {
     MoveLeaderToTrusted,
     /// Starts the member on its old host if copying its data fails. See `Run::action_for`.
     UndoMove,
-    /// Renames the data instead of deleting it, if it cannot be verified. See `CompletedPreparations::keeps_data_of`.
+    /// Renames the data instead of deleting it, if it cannot be verified. See `plan/wipe_or_keep_data.rs`.
     RenameData,
-    /// Renames data that is known to be unverifiable, unless the host is short of space. See
-    /// `plan/wipe_or_keep_data.rs`.
+    /// Renames data that is known to be unverifiable.
     RenameUnseenData,
 }
 
@@ -82,9 +81,7 @@ impl StepFallback {
             Self::UndoMove => {
                 "starts the member on its old host, with its old peer URLs, if the copy fails"
             }
-            Self::RenameUnseenData => {
-                "keeps the old data, which cannot be verified, unless the host is short of space"
-            }
+            Self::RenameUnseenData => "keeps the old data, which cannot be verified",
             Self::RenameData => "keeps the old data if it cannot be verified",
         }
     }

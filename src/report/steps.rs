@@ -93,8 +93,10 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
         Op::MoveData { to, .. } => {
             format!("copy the data of {member} to {}", code(&to.host))
         }
-        Op::Wipe { .. } => format!("delete the data of {member}"),
-        Op::PutAside { .. } => format!("rename the data directory of {member}"),
+        Op::Wipe { .. } if !live.is_some_and(|old| plan.renames_unseen_data_of(old.id)) => {
+            format!("delete the data of {member}")
+        }
+        Op::Wipe { .. } | Op::PutAside { .. } => format!("rename the data directory of {member}"),
         Op::Restore { from: Origin::Backup { .. }, .. } => {
             format!("restore {member} from the backup")
         }

@@ -39,6 +39,12 @@ pub(crate) fn run(_: &Layout) {
         assert!(variables.split('\0').any(|it| it == format!("ETCD_NOTE={TEXT}")), "{variables}");
     }
     assert_eq!(bed::run(3, "systemctl is-enabled etcd; ls /var/lib/etcd"), "disabled\n");
+
+    // The data of a dead member cannot be verified, so the playbook keeps it.
+    operator::edit(|topology| topology["policy"]["wipeRemoved"] = false.into());
+    bed::run(4, "systemctl stop etcd");
+    apply("--replace etcd4", 0).mentions(&["renamed instead of deleted"]);
+    bed::run(4, "test -s /var/lib/etcd.differs-*/member/snap/db");
     writers.verify(&[1, 2, 4]);
 }
 

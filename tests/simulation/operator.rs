@@ -148,6 +148,11 @@ impl Life {
         }
     }
 
+    pub fn add_put_aside(&mut self) {
+        self.site.policies.retain(|policy| *policy != Policy::NoPutAside);
+        self.topology = Rc::new(load(&self.file, &self.site));
+    }
+
     pub fn edit(&mut self, file: &File) {
         if *file == self.file {
             return;

@@ -125,6 +125,17 @@ fn the_data_of_a_dead_member_is_deleted_only_on_request() {
 }
 
 #[test]
+fn unverified_data_that_cannot_be_kept_refuses_the_replacement() {
+    for (lack, words) in [("noPutAside", "no `putAside` program"), ("smallDisks", "are free")] {
+        let cluster = format!("cluster m1 m2 m3 driver=exec policy={lack}");
+        let dead = "crash 2\napply --replace m2";
+        ends(&format!("{cluster}\n{dead}"), Exit::Refused, words);
+        ends(&format!("{cluster},wipeRemoved\n{dead}"), Exit::Done, "W0340");
+        ends(&format!("{cluster}\napply --replace m2"), Exit::Done, "3 of 3 members agree");
+    }
+}
+
+#[test]
 fn a_start_without_a_quorum_is_judged_by_the_disks() {
     let down = "crash 1\ncrash 2\ncrash 3";
     ends(

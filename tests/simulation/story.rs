@@ -131,6 +131,10 @@ pub enum Policy {
     /// The file has the `ssh` driver. The hosts behave as with the life's own driver, and show their facts.
     Refresh,
     AllowOutage,
+    /// The `exec` driver has no `putAside` program.
+    NoPutAside,
+    /// No host has room for a new member beside the old data.
+    SmallDisks,
 }
 
 /// What the topology file asks for.

@@ -111,6 +111,8 @@ pub struct Host {
     pub unconfigured: Option<Unconfigured>,
     /// Whether a `prepare` hook has replaced its CA file.
     pub has_other_ca: bool,
+    /// Whether the operator has made room, in a life with small disks.
+    pub has_larger_disk: bool,
     /// The minor version that a `prepare` hook for another host has found here, and the one that it has left.
     pub replaced_binary: Option<(u16, u16)>,
     /// Whether the hook `install` has put that version there, and not a person.

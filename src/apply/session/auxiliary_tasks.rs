@@ -7,6 +7,8 @@
 //!    └──────────────── do the task <───────────────┘
 //! ```
 
+use std::collections::BTreeSet;
+
 use crate::apply::session::api_servers::ApiServerState;
 use crate::apply::session::canaries::{CanaryGate, CanaryWatch, WatchTimer};
 use crate::apply::session::changed_members::ChangedMembers;
@@ -31,6 +33,7 @@ use crate::plan::hooks::takes_out_of_service;
 use crate::plan::preparation::{CompletedPreparations, Preparation};
 use crate::plan::progress::Progress;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::wipe_or_keep_data::WhyUnverified;
 use crate::topology::Hook;
 
 /// An auxiliary task of a run that is not a step of the plan, such as a hook or a check.
@@ -61,6 +64,8 @@ pub(super) enum AuxiliaryTask<'p> {
     /// Gathers the evidence that a start is judged by.
     GatherEvidence(StartEvidenceRequest),
     Prepare(Preparation),
+    /// Checks that this `wipe` step can rename its unverified data instead.
+    CheckKeepsData(&'p Step, WhyUnverified),
     /// Ends a downgrade in a recovered cluster that runs an etcd before 3.6, which does not report downgrades.
     EndUnseenDowngrade(&'p Step, Version),
     /// Runs the `install` hook, and checks its result.
@@ -82,6 +87,8 @@ pub(super) struct AuxiliaryTaskState {
     pub allowed: Option<Action>,
     pub evidence: GatheredEvidence,
     pub prepared: CompletedPreparations,
+    /// The numbers of the `wipe` steps that were checked for renaming their data.
+    pub checked_wipes: BTreeSet<usize>,
     pub conversions: ConvertedMembers,
     pub has_awaited_downgrade: bool,
     pub hooks: HookState,
@@ -125,6 +132,7 @@ pub(super) fn next<'p>(
         // What the next action needs.
         AuxiliaryTaskContext::leave_to_kubeadm,
         AuxiliaryTaskContext::refuse_unconverted,
+        AuxiliaryTaskContext::check_keeps_data,
         AuxiliaryTaskContext::pause,
         AuxiliaryTaskContext::prepare_host,
         AuxiliaryTaskContext::await_api_servers,
@@ -336,6 +344,22 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
         let preparation =
             self.state.prepared.next(self.plan, self.action?, &self.progress.last_observation)?;
         Some(AuxiliaryTask::Prepare(preparation))
+    }
+
+    /// Picks a wipe whose data turns out to stay unverified, while its member is still in the cluster. The wipes of
+    /// members that are down were checked with the hosts.
+    fn check_keeps_data(&self) -> Option<AuxiliaryTask<'p>> {
+        let prepared = &self.state.prepared;
+        if self.action.is_none() || prepared.awaits_hashes() {
+            return None;
+        }
+
+        let wipes = self.plan.steps.iter().filter(|step| matches!(step.op(), Op::Wipe { .. }));
+        wipes.filter(|wipe| !self.state.checked_wipes.contains(&wipe.id)).find_map(|wipe| {
+            let member = self.progress.last_observation.member(wipe.member_id?)?;
+            let why = prepared.reason_to_keep_data(self.plan, member.id)?;
+            (why != WhyUnverified::IsDown).then_some(AuxiliaryTask::CheckKeepsData(wipe, why))
+        })
     }
 
     fn install(&self) -> Option<AuxiliaryTask<'p>> {

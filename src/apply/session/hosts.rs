@@ -11,11 +11,12 @@ use crate::backend::{Backend, HostOperations as _};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
-use crate::cluster::action::{Action, HostTask};
-use crate::cluster::member::MemberId;
+use crate::cluster::action::Action;
 use crate::cluster::op::Op;
 use crate::machines::Script;
+use crate::plan::Step;
 use crate::plan::job::Job;
+use crate::plan::wipe_or_keep_data::WhyUnverified;
 
 /// The pause between two probes for a process that is starting.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -28,11 +29,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 Code::ManualStepRequired
                     .error(format!("{} is not a host task of this plan", action.doing()))
             })?;
-        if let (Op::Wipe { at }, Some(live)) = (action.op(), &job.live)
-            && let Some(why) = self.reason_to_keep_data(live.id)
-        {
-            self.show_and_journal(format!("{live} {why}"))?;
-            job.task = HostTask::PutAside { at: at.clone(), cluster: self.plan.base.cluster_id };
+        if let Some(why) = self.reason_to_rename(&job).await {
+            let member = job.live.as_ref().map_or_else(|| job.subject(), ToString::to_string);
+            self.show_and_journal(format!(
+                "{member} {why}, so its data is renamed instead of deleted"
+            ))?;
+            job.task = self.plan.put_aside_instead_of(&job);
         }
 
         self.record_outage(action).await?;
@@ -82,13 +84,28 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             .help("to confirm it and continue: run the same command again, on a terminal"))
     }
 
-    fn reason_to_keep_data(&self, member: MemberId) -> Option<&'static str> {
-        if self.auxiliary.prepared.keeps_data_of(self.plan, member) {
-            return Some("gave no hash, so its data is renamed; `--no-verify` would wipe it");
-        }
-        let is_kept = self.plan.renames_unseen_data_of(member)
-            && !self.backend.hosts().lacks_room_to_keep(member);
-        is_kept.then_some("did not answer, so its data is renamed instead of deleted")
+    /// Refuses to go on if the unverified data of a member that the plan wipes cannot be renamed.
+    pub(super) async fn check_keeps_data(
+        &mut self,
+        wipe: &Step,
+        why: WhyUnverified,
+    ) -> Result<(), Finding> {
+        self.auxiliary.checked_wipes.insert(wipe.id);
+        let Some(job) = Job::for_step(self.plan, wipe, &self.progress.last_observation) else {
+            return Ok(());
+        };
+        let obstacle = self.backend.hosts().obstacle_to_keeping(self.plan, &job).await;
+        obstacle.map_or(Ok(()), |obstacle| Err(obstacle.refusal(self.plan, &job, why)))
+    }
+
+    /// Returns why a `wipe` job renames its data instead, or `None` if the job runs as planned.
+    async fn reason_to_rename(&self, job: &Job) -> Option<WhyUnverified> {
+        let member = job.live.as_ref().filter(|_| matches!(job.op(), Op::Wipe { .. }))?;
+        let why = self.auxiliary.prepared.reason_to_keep_data(self.plan, member.id)?;
+        // Without a `putAside` program, the operator would be asked to rename data that is gone.
+        let is_gone = self.plan.lacks_put_aside(job)
+            && self.backend.hosts().obstacle_to_keeping(self.plan, job).await.is_none();
+        (!is_gone).then_some(why)
     }
 
     /// Waits for a started member's process, and fails if its settings differ from the file's. Settings that cannot be

@@ -7,7 +7,7 @@ use crate::backend::{HostOperations, OnCopy};
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::text::{Say, Text};
-use crate::cluster::member::{MemberId, Name};
+use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::hosts::{self, ApiReadiness, ApiServer, ControlPlane};
@@ -21,6 +21,7 @@ use crate::machines::{Machines, Script};
 use crate::plan::document::PlanDocument;
 use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
+use crate::plan::wipe_or_keep_data::ObstacleToKeeping;
 use crate::topology::Topology;
 
 impl HostOperations for Machines {
@@ -72,8 +73,12 @@ impl HostOperations for Machines {
         self.next_quotas.clone()
     }
 
-    fn lacks_room_to_keep(&self, member: MemberId) -> bool {
-        self.without_room.contains(&member)
+    async fn obstacle_to_keeping(
+        &self,
+        plan: &PlanDocument,
+        wipe: &Job,
+    ) -> Option<ObstacleToKeeping> {
+        self.obstacle_to_keeping(plan, wipe).await
     }
 
     fn control_plane(&self) -> ControlPlane {

@@ -167,6 +167,7 @@ codes! {
         "E0370" V2KeysBlockUpgrade,
         "E0371" NoRaftSnapshot,
         "E0372" RemovedMembersWouldReturn,
+        "E0373" CannotKeepUnverifiedData,
         "E0380" LeaderRevisionUnknown,
         "E0381" CannotDefragmentMember,
         "E0382" DefragmentMustWait,

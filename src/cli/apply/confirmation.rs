@@ -155,8 +155,11 @@ fn needs_name(plan: &PlanDocument) -> bool {
 fn loss(plan: &PlanDocument) -> Option<String> {
     let stops_writes =
         plan.summary.min_can_lose < 0 && (plan.base.serves() || plan.base.standing().has_quorum());
-    let deletes =
-        |step: &Step| matches!(step.op(), Op::Wipe { .. }) && plan.relocated_by(step).is_none();
+    let deletes = |step: &Step| {
+        matches!(step.op(), Op::Wipe { .. })
+            && plan.relocated_by(step).is_none()
+            && !step.member_id.is_some_and(|id| plan.renames_unseen_data_of(id))
+    };
 
     let mut losses = Vec::new();
     if plan.has(Caveat::StartsRestoredData) {

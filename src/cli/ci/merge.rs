@@ -52,7 +52,7 @@ struct ApplyJobRun<'a> {
 
 pub(super) fn run(args: &ApplyArgs, job: &CiJob, console: Console) -> Result<Exit, Vec<Finding>> {
     if args.no_verify {
-        let message = "`--no-verify` would delete data that the reviewed plan keeps";
+        let message = "`--no-verify` would skip a check of the reviewed plan";
         return Err(Code::Usage.error(message).into());
     }
 

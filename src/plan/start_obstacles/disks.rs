@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::finding::{Code, Finding};
-use crate::evidence::hosts::{FileSystem, HostFacts, ListedMount, MountAtBoot};
+use crate::evidence::hosts::{FileSystem, HostFacts, HostReadiness, ListedMount, MountAtBoot};
 use crate::plan::job::Job;
 use crate::plan::start_obstacles::{StartContext, StartTrigger, boot};
 
@@ -13,48 +13,75 @@ const SMALL_KIB: u64 = 64;
 /// The space that a new WAL needs: etcd preallocates two segments of 64 MB.
 pub(crate) const WAL_KIB: u64 = 125_000;
 
-/// Checks the free space for the data and the WAL. A new member needs twice the size of the data: the leader sends its
-/// whole database, which takes extra space until the member has applied it.
+/// The free space that a member needs to restart. It has preallocated its next WAL segment, but nothing starts on a
+/// full disk.
+const RESTART_KIB: u64 = 1024;
+
+/// A file system that has too little free space.
+pub(crate) struct Shortage {
+    pub free_kib: u64,
+    pub needed_kib: u64,
+    is_of_wal: bool,
+}
+
+/// Returns the space that a new member needs in its data directory, given the most that a peer uses.
+///
+/// That is twice as much: the leader sends its whole database, which takes extra space until the member has applied it.
+pub(crate) fn room_for_new_member(largest_peer_kib: u64, has_wal_apart: bool) -> u64 {
+    (2 * largest_peer_kib).max(if has_wal_apart { 0 } else { WAL_KIB })
+}
+
+/// Returns the file systems of a host that are too full for a new member's data or WAL.
+pub(crate) fn shortages_for_new_member(
+    facts: &HostFacts,
+    peers: &[&HostReadiness],
+) -> Vec<Shortage> {
+    let largest = peers.iter().map(|peer| peer.used_kib).max().unwrap_or_default();
+    let needed = room_for_new_member(largest, separate_wal_disk(facts).is_some());
+    let of_data = shortage_of_data(facts, needed.saturating_sub(facts.readiness.used_kib));
+    of_data.into_iter().chain(shortage_of_wal(facts)).collect()
+}
+
+/// Checks the free space for the data and the WAL.
 pub(super) fn has_room(start: &StartContext<'_>) -> Vec<Finding> {
-    let readiness = &start.facts.readiness;
-    let largest = start.peers.iter().map(|peer| peer.used_kib).max().unwrap_or_default();
-    let data = &start.facts.data;
-    let disk = |path| readiness.file_systems.get(path);
-    let apart = data
-        .wal_dir
-        .as_ref()
-        .and_then(disk)
-        .filter(|wal| disk(&data.path).is_some_and(|own| own.device != wal.device));
-    let for_wal = if apart.is_none() { WAL_KIB } else { 0 };
-
-    // A member that has run before has preallocated its next WAL segment. It still needs a little room, because
-    // nothing starts on a full disk.
-    let needed = if start.job.is_new() {
-        (2 * largest).max(for_wal).saturating_sub(readiness.used_kib)
+    let StartContext { job, facts, peers, .. } = *start;
+    let shortages = if job.is_new() {
+        shortages_for_new_member(facts, peers)
     } else {
-        1024
+        let of_wal = shortage_of_wal(facts).filter(|_| job.arrives());
+        shortage_of_data(facts, RESTART_KIB).into_iter().chain(of_wal).collect()
     };
-    let mut demands = vec![(readiness.free_kib, needed, "")];
-    if start.job.arrives()
-        && let Some(wal) = apart
-    {
-        demands.push((wal.free_kib, WAL_KIB.saturating_sub(readiness.wal_kib), " for the WAL"));
-    }
 
-    let mut findings = Vec::new();
-    for (free, needed, purpose) in demands {
-        let Some(free) = free.filter(|free| *free < needed) else { continue };
-        let problem = match free / 1024 {
-            0 if disk(&data.path).is_some_and(|own| own.lacks_inodes) => {
-                format!("the disk of `{}` is full: it has no free inode", data.path)
-            }
-            0 if purpose.is_empty() => format!("the disk of `{}` is full", data.path),
-            free => format!("{free} MiB are free{purpose}, {} are needed", needed / 1024),
+    let path = &facts.data.path;
+    let lacks_inodes = facts.readiness.file_systems.get(path).is_some_and(|own| own.lacks_inodes);
+    let refusal = |Shortage { free_kib, needed_kib, is_of_wal }| {
+        let purpose = if is_of_wal { " for the WAL" } else { "" };
+        let problem = match free_kib / 1024 {
+            0 if lacks_inodes => format!("the disk of `{path}` is full: it has no free inode"),
+            0 if !is_of_wal => format!("the disk of `{path}` is full"),
+            free => format!("{free} MiB are free{purpose}, {} are needed", needed_kib / 1024),
         };
-        let help = "free up space for etcd's data, or mount a larger disk";
-        findings.push(start.refusal(problem).help(help));
-    }
-    findings
+        start.refusal(problem).help("free up space for etcd's data, or mount a larger disk")
+    };
+    shortages.into_iter().map(refusal).collect()
+}
+
+fn shortage_of_data(facts: &HostFacts, needed_kib: u64) -> Option<Shortage> {
+    let free_kib = facts.readiness.free_kib.filter(|free| *free < needed_kib)?;
+    Some(Shortage { free_kib, needed_kib, is_of_wal: false })
+}
+
+fn shortage_of_wal(facts: &HostFacts) -> Option<Shortage> {
+    let needed_kib = WAL_KIB.saturating_sub(facts.readiness.wal_kib);
+    let free_kib = separate_wal_disk(facts)?.free_kib.filter(|free| *free < needed_kib)?;
+    Some(Shortage { free_kib, needed_kib, is_of_wal: true })
+}
+
+/// Returns the file system of the WAL, if the data is on a different one.
+fn separate_wal_disk(facts: &HostFacts) -> Option<&FileSystem> {
+    let disks = &facts.readiness.file_systems;
+    let (wal, data) = (disks.get(facts.data.wal_dir.as_ref()?)?, disks.get(&facts.data.path)?);
+    (wal.device != data.device).then_some(wal)
 }
 
 /// Refuses a start that must write to a read-only or full file system, reporting each file system once. [`has_room`]

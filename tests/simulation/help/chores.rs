@@ -40,6 +40,7 @@ pub(super) enum Chore {
     RecordName,
     PassEndpoints,
     NameDataDir,
+    AddPutAside,
 }
 
 /// Without a result, there is nothing that the operator could do.
@@ -76,6 +77,7 @@ const WORK: &[Work] = &[
         it.on_each_host(Chore::SetUp)
     }),
     (&["the member's data: `host.dataDir`"], |_| vec![Chore::NameDataDir]),
+    (&["add a `putAside` program"], |_| vec![Chore::AddPutAside]),
     (&["put the old CA"], |it| it.on_each_host(Chore::PutCaBack)),
     (&["which records the name"], |_| vec![Chore::RecordName]),
     (&["delete these ids"], |_| vec![Chore::ForgetClusterId]),
@@ -232,7 +234,12 @@ impl Life {
             }
             Chore::PowerOn(host) => self.world.suffer(Fault { kind: FaultKind::On, host }),
             Chore::Enable(host) => self.world.host(host).starts_at_boot = true,
-            Chore::Mend(host, defect) => _ = self.world.host(host).defects.remove(&defect),
+            Chore::Mend(host, defect) => {
+                let host = self.world.host(host);
+                host.defects.remove(&defect);
+                host.has_larger_disk |= defect == FaultKind::FullDisk;
+            }
+            Chore::AddPutAside => self.add_put_aside(),
             Chore::DeleteForce(host) => {
                 self.world
                     .host(host)

@@ -85,6 +85,9 @@ pub(super) fn load(file: &File, site: &Site) -> Topology {
     let driver = match site.driver {
         _ if site.refreshes() => return load_over_ssh(file, site),
         Driver::Process => "{ kind: process }",
+        Driver::Exec if site.policies.contains(&Policy::NoPutAside) => {
+            "{ kind: exec, exec: { start: [o], stop: [o], restart: [o], moveData: [o], wipe: [o], check: [o], restore: [o] } }"
+        }
         Driver::Exec => {
             "{ kind: exec, exec: { start: [o], stop: [o], restart: [o], moveData: [o], wipe: [o], check: [o], putAside: [o], restore: [o] } }"
         }

@@ -225,6 +225,7 @@ impl RealLife {
             Policy::WipeRemoved => ", wipeRemoved: true",
             Policy::AllowOutage => ", allowOutage: true",
             Policy::Refresh => unreachable!("real servers have no ssh"),
+            Policy::NoPutAside | Policy::SmallDisks => unreachable!("real lives keep their data"),
             Policy::RemoveFailedJoins => ", onFailedJoin: remove",
         });
         format!(

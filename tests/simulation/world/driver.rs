@@ -10,12 +10,13 @@ use etcdplan::finding::{Finding, permit};
 use etcdplan::internal::{
     ApiReadiness, ApiServer, BootId, ControlPlane, DiskInspections, Hook, HookCall, HostOperations,
     HostReport, HostSection, HostSettings, HostWait, InspectedData, Inspection, Job, JobKind,
-    MemberSites, OldHost, OnCopy, PlanDocument, PlanPurpose, ProcessIds, Recording, Say,
-    SettingsBase, StartOriginals, StoredState, UnstartedRestore, V2Keys, check_before_start,
-    check_disks_are_empty, check_owner, old_host, review_as_over_ssh, review_findings,
+    MemberSites, ObstacleToKeeping, OldHost, OnCopy, PlanDocument, PlanPurpose, ProcessIds,
+    Recording, Say, SettingsBase, StartOriginals, StoredState, UnstartedRestore, V2Keys,
+    WhyUnverified, check_before_start, check_disks_are_empty, check_owner, old_host,
+    review_as_over_ssh, review_findings,
 };
 use etcdplan::machines::Script;
-use etcdplan::member::{ClusterId, Health, MemberId, Name};
+use etcdplan::member::{ClusterId, Health, Name};
 use etcdplan::observation::Observation;
 use etcdplan::survey::{Disk, DiskState, Flaw, ListedMember, Log};
 use etcdplan::text::Text;
@@ -24,7 +25,7 @@ use etcdplan::url::Urls;
 
 use crate::laws::{Effect, warns_of_lost_writes};
 use crate::scene::{Failed, Scene, State};
-use crate::story::{Driver, HookKind, Site, release};
+use crate::story::{Driver, HookKind, Policy, Site, release};
 use crate::world::api_servers::Pod;
 use crate::world::bare_hosts::{Lack, Unconfigured};
 use crate::world::{
@@ -599,6 +600,10 @@ impl HostOperations for Machines {
                 findings.extend(self.check_program(job).err());
             }
         }
+        for wipe in plan.wipes_of_unseen_data() {
+            let obstacle = self.obstacle_to_keeping(plan, &wipe).await;
+            findings.extend(obstacle.map(|it| it.refusal(plan, &wipe, WhyUnverified::IsDown)));
+        }
         // A review takes longer than the rest of a command, so sound worlds go without.
         self.0.with(|state| {
             if state.site.reads_new_hosts() {
@@ -628,8 +633,21 @@ impl HostOperations for Machines {
         BTreeMap::new()
     }
 
-    fn lacks_room_to_keep(&self, _: MemberId) -> bool {
-        false
+    async fn obstacle_to_keeping(
+        &self,
+        plan: &PlanDocument,
+        wipe: &Job,
+    ) -> Option<ObstacleToKeeping> {
+        self.0.with(|State { world, site, .. }| {
+            let host = world.host(host_number(&wipe.place().host));
+            host.data.as_ref()?;
+            if plan.lacks_put_aside(wipe) {
+                return Some(ObstacleToKeeping::NoProgram);
+            }
+            let is_small = site.policies.contains(&Policy::SmallDisks) && !host.has_larger_disk;
+            let data_dir = "/data".to_owned();
+            is_small.then_some(ObstacleToKeeping::NoRoom { data_dir, free_kib: 1, needed_kib: 2 })
+        })
     }
 
     fn control_plane(&self) -> ControlPlane {
