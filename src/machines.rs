@@ -175,7 +175,13 @@ impl Machines {
             let inspected = self.inspect(&HostJob::at_home(entry), &mut states).await;
             (entry.name.clone(), inspected, states)
         });
-        data_owner::collect(join_all(inspections).await)
+        let mut all = data_owner::collect(join_all(inspections).await);
+        if let HostDriver::Process(process) = &self.driver
+            && let Some(version) = process.version().await
+        {
+            all.hosts.installed.extend(all.inspections.keys().map(|name| (name.clone(), version)));
+        }
+        all
     }
 
     /// Looks for an etcd with the ids of a job's member on the job's host.

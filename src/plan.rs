@@ -65,6 +65,7 @@ pub(crate) mod situation;
 mod stages;
 pub(crate) mod start_obstacles;
 pub(crate) mod summary;
+pub(crate) mod unasked_upgrade;
 pub(crate) mod unfinished;
 pub(crate) mod upgrade;
 mod warnings;

@@ -94,6 +94,7 @@ impl Job {
             members,
             cluster,
             is_in_outage: recovery.is_some(),
+            version_limit: None,
         }
     }
 

@@ -207,7 +207,7 @@ impl ProcessDriver {
     }
 
     /// The version of the installed etcd, unless a wrapper hides it.
-    async fn version(&self) -> Option<Version> {
+    pub(super) async fn version(&self) -> Option<Version> {
         let mut version = None;
         let on_line: &mut OnLine<'_> = &mut |_, line| {
             version =

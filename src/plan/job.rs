@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use prost::encoding::encode_varint;
 
 use crate::base::url::Urls;
+use crate::base::version::Version;
 use crate::cluster::action::{Action, DataLocation, HostTask};
 use crate::cluster::member::{ClusterId, Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -50,6 +51,8 @@ pub struct Job {
     pub cluster: Option<ClusterId>,
     /// Whether the cluster was last seen without a quorum.
     pub is_in_outage: bool,
+    /// A release of the latest minor version with which the job may start etcd. `None`: there is no such limit.
+    pub version_limit: Option<Version>,
 }
 
 /// The larger operation that a job belongs to. It decides whose data the job may find, and how its member starts.
@@ -105,6 +108,7 @@ impl Job {
             cluster: Some(live.cluster_id),
             kind: JobKind::of_step(plan, step),
             is_in_outage: !live.serves(),
+            version_limit: plan.version_limit(step),
         };
 
         let restores =
@@ -195,6 +199,7 @@ impl Job {
             cluster: None,
             kind: JobKind::Change,
             is_in_outage: false,
+            version_limit: None,
         }
     }
 

@@ -19,6 +19,7 @@ use crate::plan::hooks::{HookCall, PrepareInputs};
 use crate::plan::host_settings::{SettingsSource, StartSettings};
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::unasked_upgrade::oldest_version;
 use crate::topology::Hook;
 
 impl PlanDocument {
@@ -107,11 +108,13 @@ impl PlanDocument {
         live: &Observation,
         hosts: Option<&MemberSites>,
     ) -> Option<Version> {
-        let running = live.members.iter().filter_map(|member| member.version).max();
+        let oldest = oldest_version(live);
+        let fits = |version: &Version| oldest.is_none_or(|oldest| oldest.minor == version.minor);
+        let running = live.members.iter().filter_map(|member| member.version).filter(fits).max();
         let installed = |is_peer: fn(&&MemberSite) -> bool| {
             let sites = hosts.iter().flat_map(|hosts| &hosts.0).filter(is_peer);
             let versions = sites.filter_map(|site| site.facts().ok()?.readiness.version);
-            versions.filter(|it| running.is_none_or(|runs| runs.minor == it.minor)).max()
+            versions.filter(fits).max()
         };
         let has_data = |site: &&MemberSite| site.data().is_some_and(|data| data.owner.is_some());
         let of_peers = installed(has_data).max(running);

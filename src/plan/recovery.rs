@@ -35,6 +35,7 @@ use crate::plan::Step;
 use crate::plan::caveats::Caveat;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::draft::{PlanDraft, ProposedSteps};
+use crate::plan::unasked_upgrade;
 use crate::safety::Limits;
 
 use blockers::{ALWAYS, a_quorum_lives, check, data_is_of_another_cluster};
@@ -123,6 +124,10 @@ pub(super) fn propose(
     if proposal.steps.iter().any(|step| step.op().replaces_cluster()) {
         proposal.warnings.extend(lost_members::accept_unrelated_ports(draft, &roster));
     }
+    if let Some(refusal) = unasked_upgrade::check_outage(topology, remains) {
+        return Err(refusal.into());
+    }
+
     proposal.warnings.extend(who_was_a_member(&roster));
     proposal.warnings.extend(warnings::who_went_on_alone(&roster));
     proposal.warnings.extend(warnings::unjudged_data(&roster));

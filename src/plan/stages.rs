@@ -240,6 +240,7 @@ impl Planner<'_> {
         draft.add(draft.judge_remaining_steps(&for_rules));
 
         draft.add(draft.refusals_of_wipes());
+        draft.add(draft.check_promotions());
         draft.add(upgrade::findings(draft, &recording.evidence));
         draft.add(one_way_upgrade::refusal(draft, self.file, recording));
         draft.add(cluster_identity::ports_in_use(draft, situation, &recording.evidence.listening));

@@ -191,11 +191,27 @@ fn a_defect_refuses_only_the_plans_that_it_would_fail() {
 }
 
 #[test]
-fn a_change_that_falls_short_is_not_on_record_as_finished() {
-    let mut life = ends("cluster m1 driver=exec\nfile m1 m2\nplan", Exit::Done, "");
+fn a_learner_that_turns_out_to_run_a_later_minor_version_does_not_vote() {
+    let mut life = ends("cluster m1 version=3.5 driver=exec\nfile m1 m2\nplan", Exit::Done, "");
     life.world.host(2).installed = 6;
     life.live(&"apply".parse().unwrap());
-    assert_eq!(life.last.as_ref().unwrap().1.exit, Some(Exit::Partial));
+    let (_, output) = life.last.as_ref().unwrap();
+    assert_eq!(output.exit, Some(Exit::Partial));
+    assert_eq!(output.at_the_end[0].code, "E0374");
+    life.find_way_out();
+    assert!(life.judge.breach.is_none(), "{:?}", life.judge.breach);
+}
+
+#[test]
+fn a_change_that_falls_short_is_not_on_record_as_finished() {
+    let mut life = ends(
+        "cluster m1 m2 m3 version=3.5 driver=exec\nfile m1 m2 m4 version=3.6\nplan",
+        Exit::Done,
+        "W0528",
+    );
+    life.world.host(4).installed = 5;
+    life.live(&"apply".parse().unwrap());
+    assert_eq!(life.last.as_ref().unwrap().1.exit, Some(Exit::Refused));
     let record = life.world.last_apply().unwrap();
     assert_eq!([&record["finished"], &record["change"]["finished"]], [true, false]);
 }

@@ -132,6 +132,7 @@ pub(super) fn next<'p>(
         // What the next action needs.
         AuxiliaryTaskContext::leave_to_kubeadm,
         AuxiliaryTaskContext::refuse_unconverted,
+        AuxiliaryTaskContext::refuse_unasked_upgrade,
         AuxiliaryTaskContext::check_keeps_data,
         AuxiliaryTaskContext::pause,
         AuxiliaryTaskContext::prepare_host,
@@ -287,6 +288,25 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
         let refusal =
             self.state.conversions.refusal(version, member, &self.progress.last_observation)?;
         Some(AuxiliaryTask::Refuse(refusal))
+    }
+
+    /// Refuses to continue the plan once a member turns out to run a later minor version than the file asks for. A
+    /// failed step is still undone.
+    fn refuse_unasked_upgrade(&self) -> Option<AuxiliaryTask<'p>> {
+        let done = self.gate.as_ref()?.steps_done;
+        if self.action.is_some() && self.planned().is_none() {
+            return None;
+        }
+
+        let (plan, cluster) = (self.plan, self.progress.cluster());
+        let promotion = self.action.filter(|action| action.op() == Op::Promote);
+        let refusal = match promotion {
+            Some(promotion) => plan.check_promotion(&cluster, &promotion.member),
+            None => {
+                plan.steps.iter().take(done).find_map(|step| plan.check_started(&cluster, step))
+            }
+        };
+        refusal.map(AuxiliaryTask::Refuse)
     }
 
     fn pause(&self) -> Option<AuxiliaryTask<'p>> {

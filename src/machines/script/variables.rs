@@ -61,6 +61,7 @@ pub(super) fn all(job: &Job, host: &ScriptInputs) -> ScriptVariables {
         ("WRITES", yes_or_no(host.may_write_settings)),
         ("ETCD", host.etcd.as_deref().unwrap_or("etcd").to_owned()),
         ("VERSION", version.map(|version| version.to_string()).unwrap_or_default()),
+        ("LATEST_MINOR", job.version_limit.map(|it| it.minor.to_string()).unwrap_or_default()),
         ("ETCDPLAN", host.etcdplan.as_deref().unwrap_or("etcdplan").to_owned()),
         ("BOOT", host.boot.clone().map(|boot| boot.0).unwrap_or_default()),
         ("IS_DISABLED", yes_or_no(host.is_disabled)),

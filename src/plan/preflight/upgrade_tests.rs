@@ -89,14 +89,33 @@ fn no_start_skips_a_minor_version() {
     bed.host(4).readiness.version = "3.7.3".parse().ok();
     bed.assert_finds("m4 must run etcd 3.5.30");
     bed.host(4).readiness.version = "3.6.16".parse().ok();
-    assert_eq!(codes(&bed), ["W0527"], "{}", bed.findings());
+    assert_eq!(codes(&bed), ["E0374"], "{}", bed.findings());
+}
+
+#[test]
+fn a_dead_member_does_not_come_back_with_a_later_minor_version() {
+    let mut bed = Bed::restart();
+    let dead = &mut bed.live.members[2];
+    (dead.health, dead.version) = (crate::cluster::member::Health::Dead, None);
+    bed.host(3).readiness.version = "3.6.16".parse().ok();
+    bed.assert_finds("m3 would start with etcd 3.6.16, but the cluster has 3.5");
+}
+
+#[test]
+fn a_peer_with_a_later_binary_does_not_spread_it() {
+    let mut bed = Bed::replacement();
+    bed.host(1).readiness.version = "3.6.16".parse().ok();
+    assert!(!bed.findings().contains("is needed"), "{}", bed.findings());
 }
 
 #[test]
 fn the_bugs_of_a_version_that_only_a_host_shows_are_told() {
     let mut bed = Bed::replacement();
-    bed.host(4).readiness.version = "3.6.2".parse().ok();
-    assert_eq!(codes(&bed), ["W0527", "W0304"], "{}", bed.findings());
+    bed.host(4).readiness.version = "3.5.2".parse().ok();
+    for peer in 1..=3 {
+        bed.host(peer).readiness.version = "3.5.1".parse().ok();
+    }
+    assert_eq!(codes(&bed), ["W0304"], "{}", bed.findings());
 }
 
 /// The members go back to an older etcd, and the first one has these flags.

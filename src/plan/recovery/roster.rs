@@ -14,6 +14,7 @@ use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::diff::own_name;
 use crate::plan::diff::pair::{Pairing, fits, pair};
 use crate::plan::start_obstacles::cannot_open;
+use crate::plan::unasked_upgrade::version_of_data;
 use crate::topology::{MemberSpec, Topology};
 
 /// Every member that a recovery must account for, with the evidence about it.
@@ -149,6 +150,7 @@ impl<'a> Roster<'a> {
             cluster_id: cluster_id.unwrap_or_default(),
             members,
             addresses: self.remains.addresses.clone(),
+            version: version_of_data(self.topology, self.remains),
             ..Observation::default()
         }
     }

@@ -11,6 +11,7 @@ use crate::plan::host_settings::{is_flag, is_same_image};
 use crate::plan::job::JobKind;
 use crate::plan::start_obstacles::installed_version::differs_from_pin;
 use crate::plan::start_obstacles::{StartContext, StartTrigger, as_warning};
+use crate::plan::unasked_upgrade::check_installed;
 use crate::safety::known_bugs_of_target;
 
 pub(super) fn exists(start: &StartContext<'_>) -> Vec<Finding> {
@@ -210,7 +211,11 @@ pub(super) fn version_fits(start: &StartContext<'_>) -> Vec<Finding> {
         pinned.or(runs.filter(|version| !version.is_beside(installed)))
     };
     let of_peers = start.peers.iter().filter_map(|peer| peer.version);
-    let newest = of_peers.filter(|version| needed_instead(*version).is_none()).max();
+    let limit = start.job.version_limit;
+    let is_allowed = |version: &Version| {
+        needed_instead(*version).is_none() && limit.is_none_or(|it| !it.is_minor_before(*version))
+    };
+    let newest = of_peers.filter(is_allowed).max();
     let needed = if start.job.is_new() { planned.or(newest) } else { planned };
     if let Some(needed) = needed.filter(|needed| installed < *needed) {
         let problem = format!("etcd {installed} is installed, but {needed} is needed");
@@ -230,8 +235,8 @@ pub(super) fn version_fits(start: &StartContext<'_>) -> Vec<Finding> {
     }
 
     let Some(needed) = needed_instead(installed) else {
-        let warnings = [unplanned_upgrade(start, installed), unplanned_bugs(start, installed)];
-        return warnings.into_iter().flatten().collect();
+        let upgrade = limit.and_then(|it| check_installed(start.host(), member, installed, it));
+        return Vec::from_iter(upgrade.or_else(|| unplanned_bugs(start, installed)));
     };
     let problem = format!("{member} must run etcd {needed}, but {installed} is installed");
     needs_install(start, &problem, needed).into()
@@ -245,23 +250,6 @@ fn unplanned_bugs(start: &StartContext<'_>, installed: Version) -> Option<Findin
         return None;
     }
     known_bugs_of_target(installed)
-}
-
-/// Warns if a new member would upgrade the cluster by accident. Only a planned upgrade is checked and prepared.
-fn unplanned_upgrade(start: &StartContext<'_>, installed: Version) -> Option<Finding> {
-    let runs = start.members.iter().filter_map(|member| member.version).max()?;
-    let is_unplanned = start.topology.cluster.version.is_none() && runs.is_minor_before(installed);
-    let message = format!(
-        "{} will start with etcd {installed}, while the others run {runs}",
-        start.job.member
-    );
-    (is_unplanned && start.job.is_new()).then(|| {
-        Code::JoinStartsUnplannedUpgrade
-            .warning(message)
-            .detail("the checks for an upgrade were not run")
-            .help(format!("install etcd {runs} there"))
-            .help(format!("to plan that upgrade: `cluster.version: \"{installed}\"`"))
-    })
 }
 
 fn needs_install(start: &StartContext<'_>, problem: &str, version: Version) -> Finding {
