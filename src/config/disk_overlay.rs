@@ -25,7 +25,7 @@ impl<'a> DiskOverlay<'a> {
         let mut files = self.files.matching(pattern).to_vec();
         for path in self.created.iter().filter(|path| matches(pattern, path)) {
             let (path, real_path) = (path.clone(), path.clone());
-            files.push(FetchedFile { path, real_path, text: None, modified: 0 });
+            files.push(FetchedFile { path, real_path, text: None, times: <_>::default() });
         }
 
         for file in &mut files {

@@ -119,7 +119,7 @@ impl Host {
             path: path.into(),
             real_path,
             text: (text != BINARY).then_some(text),
-            modified: 0,
+            times: <_>::default(),
         }
     }
 }

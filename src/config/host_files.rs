@@ -28,8 +28,18 @@ pub(crate) struct FetchedFile {
     pub real_path: String,
     /// The file's content. `None` if the file is binary, is very large, or holds a private key.
     pub text: Option<String>,
-    /// The modification time, in milliseconds since 1970. It is 0 for a file that does not exist on the host yet.
-    pub modified: i64,
+    pub times: FileTimes,
+}
+
+/// When a file last changed, in milliseconds since 1970. All are 0 for a file that does not exist on the host yet.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct FileTimes {
+    /// The modification time, which a copy may have kept.
+    pub written: i64,
+    /// When the file, or a link or directory on its path, got its name.
+    pub moved: i64,
+    /// The change time, which any write sets, but so does `chown`.
+    pub inode: i64,
 }
 
 /// The new text of a file, which may not exist yet.

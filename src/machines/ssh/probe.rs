@@ -16,6 +16,7 @@ mod credentials;
 mod database;
 mod disks;
 mod facts;
+mod file_times;
 mod find_supervisor_and_data;
 mod first_pod;
 mod installation;

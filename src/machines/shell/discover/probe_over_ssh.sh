@@ -107,11 +107,11 @@ files() {
     [ -f "$file" ] || [ "$file" -ef /dev/null ] || continue
     if ! [ "$file" -ef "$last_file" ]; then
       last_file=$file last_text=
-      last_about=$(find -L "$file" -maxdepth 0 -printf '%s %T@')
-      [ "${last_about% *}" -le 262144 ] && ! grep -q 'BEGIN.*PRIVATE KEY' "$file" && last_text="text $(base64 -w 0 "$file")"
+      [ "$(stat -L -c %s "$file")" -le 262144 ] && ! grep -q 'BEGIN.*PRIVATE KEY' "$file" && last_text="text $(base64 -w 0 "$file")"
     fi
-    printf 'path %s\nabout %s\n%s\nreal ' "$file" "$last_about" "$last_text"
+    printf 'path %s\n%s\nreal ' "$file" "$last_text"
     real_path "$file"
+    path_times "$file"
   done
 }
 
@@ -228,13 +228,31 @@ readable() {
   fi
 }
 
-# file_times FILE: when a file or the link to it was last written, and when its inode last changed.
 file_times() {
   [ -f "$1" ] || return
   printf 'path %s\n' "$1"
-  find -L "$1" -maxdepth 0 -printf 'written %T@\ninode %C@\n'
-  find "$1" -maxdepth 0 -type l -printf 'written %T@\n'
+  path_times "$1"
 }
+
+# path_times FILE: the type and times of each directory and link that leads to a file, and of the file. Each comes after
+# those of the directory that it is in.
+path_times() (
+  case $1 in /*) at= ;; *) at=. ;; esac
+  rest=$1/
+  set --
+  while [ -n "$rest" ] && [ $# -lt 400 ]; do
+    name=${rest%%/*} rest=${rest#*/}
+    [ -n "$name" ] || continue
+    set -- "$@" "$at/." "$at/$name"
+    if [ -L "$at/$name" ]; then
+      rest=$(readlink "$at/$name")/$rest
+      case $rest in /*) at= ;; esac
+    else
+      at=$at/$name
+    fi
+  done
+  find "$@" -maxdepth 0 -printf 'inode %y %T@ %C@\n'
+)
 
 # old_copy FILE COPY: whether a file differs from what a process finds in its place. No digest leaves the host.
 old_copy() {

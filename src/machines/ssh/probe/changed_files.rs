@@ -2,15 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::config::FileTimes;
 use crate::evidence::hosts::{ChangedFile, FileChange, HostFacts, read_only_at_start};
+use crate::machines::ssh::probe::file_times::STARTUP;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::HostInventory;
-use crate::machines::ssh::probe::parse::{self, RawProcess};
+use crate::machines::ssh::probe::parse::RawProcess;
 use crate::machines::ssh::probe::session::{ProbeAnswer, question};
 use crate::plan::host_settings::names_a_file;
-
-/// For how many milliseconds after a process has started a wrapper may still write its files, before it runs etcd.
-const STARTUP: i64 = 1000;
 
 /// Builds the probe command for the files of a running member. Returns `None` if there is nothing to ask.
 pub(super) fn of_process(facts: &HostFacts) -> Option<String> {
@@ -55,17 +54,17 @@ impl HostInventory<'_> {
     pub(super) fn needs_reload(&self, own: &Installation, process: &RawProcess) -> bool {
         let Installation::Unit { state, service: Some(service), .. } = own else { return false };
         let mut files = service.files.iter().filter_map(|path| self.files.fetched(path));
-        state.needs_reload && process.began.is_some_and(|began| files.any(|it| it.modified > began))
+        state.needs_reload
+            && process.began.is_some_and(|began| files.any(|it| it.times.may_be_newer_than(began)))
     }
 }
 
 /// `began` is the start of the process, in milliseconds since 1970.
 fn changed_since(began: i64, answer: &ProbeAnswer) -> BTreeMap<String, ChangedFile> {
     let by_times = answer.parse("path", |record| {
-        let is_later =
-            |name| record.all(name).filter_map(parse::milliseconds).any(|at| at > began + STARTUP);
-        let changes = [("written", FileChange::Written), ("inode", FileChange::Inode)];
-        let change = changes.into_iter().find(|(name, _)| is_later(name)).map(|(_, change)| change);
+        let FileTimes { written, moved, inode } = FileTimes::parse(record)?;
+        let changes = [(written.max(moved), FileChange::Written), (inode, FileChange::Inode)];
+        let change = changes.into_iter().find(|(at, _)| *at > began + STARTUP).map(|(_, it)| it);
         Some((record.get("path")?.to_owned(), change))
     });
     let by_times = by_times.into_iter().filter_map(|(path, change)| Some((path, change?)));
@@ -84,17 +83,19 @@ mod tests {
 
     #[test]
     fn only_files_that_are_newer_than_the_process_count() {
-        let answer = "path /old\nwritten 50.0\ninode 60.0\npath /by-wrapper\nwritten 100.5\ninode 100.5\n\
-            path /moved\nwritten 50.0\ninode 200.0\npath /link\nwritten 50.0\ninode 50.0\nwritten 200.0\n\
+        let answer = "path /old\ninode d 50.0 50.0\ninode f 50.0 60.0\n\
+            path /by-wrapper\ninode d 100.5 100.5\ninode f 100.5 100.5\n\
+            path /chowned\ninode d 50.0 50.0\ninode f 50.0 200.0\n\
+            path /moved\ninode d 200.0 200.0\ninode f 50.0 200.0\n\
             old-copy /key";
         let found = changed_since(100_000, &ProbeAnswer(answer.to_owned()));
         let found: Vec<_> = found.iter().map(|(path, it)| (path.as_str(), it.change)).collect();
         assert_eq!(
             found,
             [
+                ("/chowned", FileChange::Inode),
                 ("/key", FileChange::OldCopy),
-                ("/link", FileChange::Written),
-                ("/moved", FileChange::Inode)
+                ("/moved", FileChange::Written)
             ]
         );
     }

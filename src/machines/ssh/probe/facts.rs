@@ -196,7 +196,7 @@ impl HostInventory<'_> {
     }
 
     /// Returns the settings of a running process, or `None` if they are unknown. etcd reads its configuration file only
-    /// at startup, so the file counts only if it is older than the process.
+    /// at startup, so the file counts only if it has not changed since.
     fn running(
         &self,
         process: &RawProcess,
@@ -218,7 +218,7 @@ impl HostInventory<'_> {
         let file = self.files.get(&stored.for_flags.first()?.file)?;
         values.retain(|key, _| key.flag().is_none());
         values.extend(stored.values().into_iter().filter(|(key, _)| key.flag().is_some()));
-        (file.modified <= process.began?).then_some(values)
+        (!file.times.may_be_newer_than(process.began?)).then_some(values)
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::{self, FetchedFile, SettingValues};
+use crate::config::{self, FetchedFile, FileTimes, SettingValues};
 use crate::evidence::hosts::{DataDirectory, DataState, ListeningSocket};
 use crate::machines::ssh::probe::session::ProbeAnswer;
 use crate::machines::ssh::probe::text::decode;
@@ -138,13 +138,12 @@ pub(super) fn units(answer: &ProbeAnswer) -> Vec<UnitState> {
 
 pub(super) fn files(answer: &ProbeAnswer) -> Vec<FetchedFile> {
     let file = |record: &ProbeAnswer| {
-        let (_, modified) = record.get("about")?.split_once(' ')?;
         let bytes = record.bytes("text").filter(|bytes| !bytes.contains(&0));
         Some(FetchedFile {
             path: record.get("path")?.to_owned(),
             real_path: record.get("real")?.to_owned(),
             text: bytes.map(|bytes| decode(&bytes)),
-            modified: milliseconds(modified)?,
+            times: FileTimes::parse(record)?,
         })
     };
     answer.parse("path", file)

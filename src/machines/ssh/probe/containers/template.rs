@@ -75,7 +75,7 @@ impl ComposeTemplate {
                 path: path.clone(),
                 real_path: path.clone(),
                 text: Some(self.text.clone()),
-                modified: 0,
+                times: <_>::default(),
             });
         }
     }
