@@ -85,7 +85,7 @@ pub(crate) struct SettingsWrite<'a> {
     pub originals: &'a StartOriginals,
     pub current: &'a SettingValues,
     pub next: &'a SettingValues,
-    /// Whether the member is new. It treats the values that a former member was given as the host's own.
+    /// Whether the member is new. The values that a former member was given count only while the host stores them.
     pub is_new_member: bool,
     /// Whether the host stores its settings. If not, the originals file must also keep the values that never changed,
     /// because nothing else shows them while the member is down.
@@ -147,14 +147,18 @@ impl OriginalsFile {
     pub(crate) fn around(&self, write: SettingsWrite<'_>) -> [Self; 2] {
         let SettingsWrite { managed, next, .. } = write;
         let mut before = self.before_write(write);
+        let is_leftover = |key: &SettingName| {
+            write.is_new_member
+                && !managed.named.contains_key(key)
+                && !managed.dropped.contains(key)
+        };
         before.0.retain(|key, entry| {
-            let is_managed = managed.named.contains_key(key) || managed.dropped.contains(key);
-            (is_managed || !write.is_new_member)
-                && (entry.was_changed(key) || !write.has_stored_settings)
+            if write.has_stored_settings { entry.was_changed(key) } else { !is_leftover(key) }
         });
 
         // The replaced values no longer count as written by etcdplan.
         let mut after = before.clone();
+        after.0.retain(|key, entry| !is_leftover(key) || entry.is_in(key, next));
         for (key, entry) in after.0.iter_mut().filter(|(key, _)| managed.named.contains_key(*key)) {
             entry.written.retain(|value| has_value(next, key, value));
         }

@@ -5,6 +5,7 @@
 
 pub(super) mod consent;
 mod inheritance;
+mod leftover_overrides;
 mod listeners;
 mod of_steps;
 pub(crate) mod recorded;
@@ -26,7 +27,7 @@ use crate::evidence::hosts::{
 };
 use crate::evidence::originals::StartOriginals;
 use crate::evidence::secret_values;
-use crate::evidence::settings_record::SettingsBase;
+use crate::evidence::settings_record::{SettingsBase, is_listener};
 use crate::plan::job::Job;
 
 pub(crate) use inheritance::SettingsSource;
@@ -72,15 +73,21 @@ impl StartSettings {
         secret_values::withhold(&mut values);
         translate_directories(&mut values, facts);
 
+        let leftovers = leftover_overrides::originals(job, facts);
+        let facts = &leftover_overrides::reverted(facts, &leftovers);
+
         let model = if job.arrives() { model } else { None };
         let inherited = match model {
             Some(model) => {
-                model.reverting(&job.managed.dropped, &SettingValues::new()).inherited(facts)
+                let of_model = leftover_overrides::originals(job, model.facts);
+                let dropped = of_model.keys().filter(|key| !is_listener(key));
+                let dropped = dropped.chain(&job.managed.dropped);
+                model.reverting(dropped, &SettingValues::new()).inherited(facts)
             }
             None => facts.defaults.clone(),
         };
         values.extend(listeners::merged(job, facts, &inherited));
-        for (key, value) in inherited {
+        for (key, value) in inherited.into_iter().chain(leftovers) {
             values.entry(key).or_insert(value);
         }
 

@@ -571,6 +571,8 @@ mod installer_tests;
 #[cfg(test)]
 mod kubespray_tests;
 #[cfg(test)]
+mod leftover_override_tests;
+#[cfg(test)]
 mod listener_tests;
 #[cfg(test)]
 mod lost_host_tests;

@@ -3,7 +3,6 @@
 use crate::config::{SettingValues, StoredSettings};
 use crate::evidence::hosts::{HostFacts, SettingChange, variables};
 use crate::evidence::originals::{ORIGINALS_FOLDER, OriginalsFile, SettingsWrite, StartOriginals};
-use crate::evidence::settings_record::is_listener;
 use crate::machines::script::OriginalsWrite;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::HostInventory;
@@ -49,8 +48,9 @@ impl ProbedHost<'_> {
     ) -> Option<OriginalsWrite> {
         let current = stored_values(self.found.installation.as_ref());
         let mut next = current.clone();
-        next.extend(start.entry.iter().flat_map(variables));
-        for change in changes.iter().filter(|change| is_listener(&change.key)) {
+        let given = start.entry.as_ref().map(variables).unwrap_or_default();
+        next.extend(given.clone());
+        for change in changes.iter().filter(|change| !given.contains_key(&change.key)) {
             next.insert(change.key.clone(), change.to.clone().unwrap_or_default());
         }
 

@@ -43,7 +43,11 @@ pub(crate) fn still_to_write(
         left.push(change.clone());
     }
 
-    let after = HostFacts { stored: Some(after), ..facts.clone() };
+    let mut after = HostFacts { stored: Some(after), ..facts.clone() };
+    // The plan has decided what becomes of the overrides on a reused host, perhaps from a peer's settings.
+    if job.arrives() {
+        after.originals.clear();
+    }
     for SettingChange { key, from, .. } in StartSettings::new(job, &after, None).changes(&after) {
         surprises.push(format!(
             "{key} is `{}`, and the plan does not change it",
