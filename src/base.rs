@@ -7,6 +7,7 @@ pub mod finding;
 pub(crate) mod help;
 pub mod json;
 pub(crate) mod p521;
+pub(crate) mod secret_digest;
 pub mod spelling;
 pub(crate) mod state_folder;
 pub mod text;

@@ -37,7 +37,7 @@ pub(crate) use container::existing::ContainerCommand;
 pub(crate) use container::{ContainerEngine, ContainerSpec, ContainerVolume};
 pub(crate) use flags::of_process;
 pub(crate) use host_files::{FetchedFile, FetchedFiles, FileEdit, FileTimes};
-pub(crate) use mistyped_settings::SettingMistake;
+pub(crate) use mistyped_settings::{SettingMistake, intended_setting};
 pub(crate) use pod::EtcdPod;
 pub(crate) use pod::api_server::ApiServerPod;
 pub(crate) use pod::mount::BindMount;

@@ -25,6 +25,7 @@ pub(crate) mod originals;
 pub(crate) mod peer_certificates;
 pub(crate) mod process;
 pub(crate) mod reboots;
+pub(crate) mod recorded_secrets;
 pub(crate) mod recording;
 pub(crate) mod remains;
 pub(crate) mod restored_data;

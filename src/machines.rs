@@ -50,7 +50,7 @@ use crate::evidence::lost_members::{HostWait, OldHost};
 use crate::evidence::originals::{HostSettings, StartOriginals};
 use crate::evidence::process::ProcessIds;
 use crate::evidence::recording::Recording;
-use crate::evidence::secret_values::Secrets;
+use crate::evidence::secret_values::{self, Secrets};
 use crate::evidence::settings_record::SettingsBase;
 use crate::plan::document::PlanDocument;
 // The released type has the name `Job` in this module.
@@ -212,7 +212,10 @@ impl Machines {
             HostDriver::Exec(exec) => exec.script_if_no_program(job),
             HostDriver::Ssh(_) | HostDriver::Process(_) => None,
         };
-        Some(script(&self.revealed(job))?.recorded_as(script(job)?))
+        // A plan that an earlier release has saved may hold a secret.
+        let mut withheld = job.clone();
+        withheld.entry.iter_mut().for_each(secret_values::withhold_in);
+        Some(script(&self.revealed(job))?.recorded_as(script(&withheld)?))
     }
 
     /// Performs a job, and passes each line of its output to `say`.

@@ -41,6 +41,7 @@ pub(crate) mod leftovers;
 mod less_tls;
 pub(crate) mod listening;
 pub(crate) mod make;
+mod misspelled_settings;
 mod new_cluster;
 mod new_cluster_joins;
 mod one_way_upgrade;

@@ -49,6 +49,7 @@ pub use load::{Loaded, load};
 pub(crate) use load::{
     TopologyContents, check_policy, errors_in, load_file, load_values, not_a_cluster,
 };
+pub(crate) use members::SecretDigests;
 pub use members::{DataPolicy, Host, HostDefaults, MemberSpec, SettingsPolicy};
 pub(crate) use paths::{SharedFiles, is_yaml};
 pub use policy::{MinCanLose, Policy, ZoneSpread};

@@ -21,6 +21,7 @@ use textwrap::{WordSeparator, WordSplitter};
 
 use crate::base::finding::{Code, Finding, Location, Severity};
 use crate::base::text::{Text, acts, without_userinfo};
+use crate::evidence::secret_values::is_secret;
 use crate::report::label;
 
 /// The line length limit for excerpts, in bytes. A file with a longer line gets none: it is not hand-written, and
@@ -30,9 +31,6 @@ const LONGEST_LINE: usize = 400;
 /// A placeholder for a non-breaking space. It is a private-use character, one column wide, that ordinary text does not
 /// contain.
 const FIXED: &str = "\u{f8fe}";
-
-/// The suffixes that mark the name of a field or variable as secret.
-const SECRET_ENDINGS: [&str; 6] = ["password", "pass", "secret", "token", "_key", "credentials"];
 
 /// Draws a finding, for a terminal of this width.
 pub(super) fn draw(finding: &Finding, width: usize) -> String {
@@ -160,15 +158,18 @@ fn source(places: &[Location]) -> Option<NamedSource<String>> {
     Some(NamedSource::new(Text::from(file).as_str(), shown))
 }
 
-/// Whether a line may contain a password: in a URL, after a user name, or as a field.
+/// Whether a line may contain a secret, as the value of a field or anywhere in its text.
 fn has_secret(line: &str) -> bool {
-    let bare = line.to_lowercase().replace(['"', '\'', ' '], "");
+    let bare = line.replace(['"', '\'', ' '], "");
     let mut fields = bare.split([',', '{', '}']).filter_map(|field| field.split_once(':'));
-    fields.any(|(name, value)| {
-        // With `>` or `|`, the value is in the next line.
-        SECRET_ENDINGS.iter().any(|end| name.ends_with(end))
-            || (name.ends_with("user") && value.contains([':', '>', '|']))
-    }) || without_userinfo(line) != line
+    let has_secret_field = fields.any(|(name, value)| {
+        // A value that is empty, `>` or `|` may go on in the next line, and may be `name:password` there.
+        let is_elsewhere = value.is_empty() || value.starts_with(['>', '|']);
+        name != "passwordFile" && is_secret(name, if is_elsewhere { ":" } else { value })
+    });
+    has_secret_field
+        || without_userinfo(line) != line
+        || is_secret("", &line.replace(['"', '\'', '[', '{'], " "))
 }
 
 /// Whether the terminal supports Unicode. Some serial consoles do not.

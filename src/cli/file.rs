@@ -114,6 +114,14 @@ impl LoadedTopology {
                 .help("put the plan's topology file at that path: only its secrets are read"));
         }
 
+        if let Some(name) = secrets.first_changed(&topology) {
+            let message = format!("the secret `{name}` has changed since this plan was made");
+            return Err(Code::SecretChangedSincePlan.error(message).details(shared).help(format!(
+                "plan again, or put the planned value back into `{}`",
+                source.file
+            )));
+        }
+
         // A run takes the hooks and the extra policies from the plan's requirements.
         let file = TopologyFile {
             source,

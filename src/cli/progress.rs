@@ -239,7 +239,7 @@ impl ProgressView {
         }
     }
 
-    /// Hands a script to the operator: saved to a file on a terminal, otherwise printed in the log.
+    /// Hands a script to the operator: saved to a private file on a terminal, otherwise printed without its secrets.
     fn hand_over(&self, script: &Script) {
         let (Script { purpose, host, .. }, text) = (script, script.to_string());
         let save = || {
@@ -260,7 +260,12 @@ impl ProgressView {
             console.note(format!("        `ssh {host} sudo sh < {path}`"));
         } else {
             console.note("    The following script does that. Run it there as root:");
-            Console::quote(&text);
+            for variable in &script.secret_variables {
+                console.note(format!(
+                    "      First export `{variable}` there, with the value in the topology file."
+                ));
+            }
+            Console::quote(script.without_secrets());
         }
     }
 

@@ -8,7 +8,7 @@ use crate::cli::Exit;
 use crate::cli::args::{ValidateArgs, ValidateFormat};
 use crate::cli::console::Console;
 use crate::cli::fleet::Fleet;
-use crate::plan::invalid_settings::problems_in;
+use crate::plan::invalid_settings::{fail_validation, problems_in};
 use crate::report::{Report, diagnostics, failure, github};
 use crate::topology::TopologyContents;
 
@@ -34,8 +34,9 @@ pub(super) fn run(args: &ValidateArgs, console: Console) -> Result<Exit, Vec<Fin
             }
             Err(findings) => ("invalid", findings.clone()),
         };
-        if read.contents.is_ok() && findings.iter().any(|it| it.is(Code::InvalidSettingValue)) {
-            verdict = "well-formed, but `plan` will refuse to start etcd with these settings";
+        fail_validation(&mut findings);
+        if findings.iter().any(|finding| finding.is(Code::InvalidSettingInFile)) {
+            verdict = "invalid";
         }
         if let Some(refusal) = duplicates.as_ref().and_then(|all| all.finding(read)) {
             verdict = "refused";

@@ -1,11 +1,16 @@
 //! Detects misspelled names and invalid values of settings, and suggests corrections.
 
+use strsim::damerau_levenshtein;
+
 use crate::base::amount::Size;
 use crate::base::spelling::nearest;
 use crate::base::version::Version;
 use crate::config::flag_types;
 use crate::config::removed_flags::{UnsupportedSetting, real_spelling};
 use crate::config::setting_name::SettingName;
+
+/// Variables that resemble settings, but belong to the wrappers of Flatcar and of Bitnami's image.
+const READ_BY_WRAPPERS: [&str; 2] = ["ETCD_SSL_DIR", "ETCD_CONF_FILE"];
 
 /// A problem with a setting's name or value, and its remedy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,22 +23,14 @@ impl SettingMistake {
     /// Reports a variable that etcd does not know, and so ignores. A name without `ETCD_` is reported only if it spells
     /// a flag, because it may be meant for Go or a wrapper.
     pub(crate) fn in_name(key: &SettingName) -> Option<Self> {
-        let spelt = key.as_str().to_lowercase().replace('_', "-");
-        let spelt = spelt.trim_start_matches('-').trim_start_matches("etcd-");
-        let spells_flag = spelt.contains('-') && SettingName::from_flag(spelt).is_known();
+        let spelt = as_flag(key);
+        let spells_flag = spelt.contains('-') && SettingName::from_flag(&spelt).is_known();
         if is_setting(key) || (key.flag().is_none() && !spells_flag) {
             return None;
         }
 
-        let plain = spelt.trim_start_matches("experimental-");
-        let longer = || flag_types::names().find(|flag| flag.starts_with(plain));
-        let remedy = match nearest(plain, flag_types::names()).or_else(longer) {
-            Some(meant) => {
-                format!(
-                    "did you mean `{}`?",
-                    SettingName::from_flag(&real_spelling(&spelt.replace(plain, meant)))
-                )
-            }
+        let remedy = match similar_setting(&spelt, |_| true) {
+            Some(meant) => format!("did you mean `{meant}`?"),
             None => "delete it, unless a wrapper or a later etcd reads it".to_owned(),
         };
         Some(Self { problem: format!("etcd has no setting `{key}`"), remedy })
@@ -64,6 +61,35 @@ impl SettingMistake {
         };
         Some(Self { problem: format!("`{key}` must be {expected}"), remedy })
     }
+}
+
+/// Returns the setting that an unknown `ETCD_` name is a near miss of: it has a typo, or lacks less than half of the name.
+pub(crate) fn intended_setting(key: &SettingName) -> Option<SettingName> {
+    let has_prefix = key.as_str().to_uppercase().starts_with("ETCD_");
+    if !has_prefix || READ_BY_WRAPPERS.contains(&key.as_str()) {
+        return None;
+    }
+
+    SettingMistake::in_name(key)?;
+    let spelt = as_flag(key);
+    let meant = similar_setting(&spelt, |longer| longer.len() <= 2 * spelt.len())?;
+    // Two typos turn one short word into another, such as `note` into `name`.
+    let is_other_word = spelt.len() < 6 && damerau_levenshtein(&spelt, &as_flag(&meant)) > 1;
+    (!is_other_word).then_some(meant)
+}
+
+/// Spells a variable as a flag, without the dashes.
+fn as_flag(key: &SettingName) -> String {
+    let spelt = key.as_str().to_lowercase().replace('_', "-");
+    spelt.trim_start_matches('-').trim_start_matches("etcd-").to_owned()
+}
+
+/// Returns the setting whose flag is nearest to `spelt`, or else one that begins with it and `may_complete` it.
+fn similar_setting(spelt: &str, may_complete: impl Fn(&str) -> bool) -> Option<SettingName> {
+    let plain = spelt.trim_start_matches("experimental-");
+    let longer = || flag_types::names().find(|flag| flag.starts_with(plain) && may_complete(flag));
+    let meant = nearest(plain, flag_types::names()).or_else(longer)?;
+    Some(SettingName::from_flag(&real_spelling(&spelt.replace(plain, meant))))
 }
 
 /// Whether some release has this setting with exactly this spelling, including the `experimental-` prefix.

@@ -10,11 +10,12 @@ use crate::cluster::member::MemberId;
 use crate::config::{SettingName, SettingValues};
 use crate::evidence::closed_listeners::{ClosedListeners, lists_of};
 use crate::evidence::hosts::{covers, listeners_of, variables};
-use crate::evidence::secret_values;
+use crate::evidence::recorded_secrets::{self, RecordedSecret, Redact, without_digest};
+use crate::evidence::secret_values::{self, OTHER, WITHHELD, is_secret};
 use crate::topology::{MemberSpec, identity};
 
 /// The settings that each member was last given, by member id. A value is `null` if it is unknown, as when a start that
-/// changes it was not seen to succeed.
+/// changes it was not seen to succeed. A secret appears as `(withheld:DIGEST)`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct GivenSettings(pub BTreeMap<MemberId, BTreeMap<SettingName, Option<String>>>);
 
@@ -22,7 +23,7 @@ pub(crate) struct GivenSettings(pub BTreeMap<MemberId, BTreeMap<SettingName, Opt
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ChangedSetting {
     pub key: SettingName,
-    /// The recorded value, or `None` if it is unknown.
+    /// The recorded value, or `None` if it is unknown. A secret that the file replaces with a new one is `(secret)`.
     pub from: Option<String>,
     /// The value in the file. An empty value removes the setting, as it does in `host.env`.
     pub to: String,
@@ -38,10 +39,19 @@ pub(crate) fn settings_of(entry: &MemberSpec) -> SettingValues {
     values
 }
 
+/// Returns the settings of an entry as the cluster records them, with the digests of its secrets.
+pub(crate) fn settings_to_record(entry: &MemberSpec) -> SettingValues {
+    let mut values = settings_of(entry);
+    for (key, value) in values.iter_mut().filter(|(_, value)| *value == WITHHELD) {
+        *value = recorded_secrets::to_record(entry, key);
+    }
+    values
+}
+
 impl GivenSettings {
-    /// Returns the value that a member was last given, if it is known.
+    /// Returns the value that a member was last given, if it is known. A secret is [`WITHHELD`].
     pub(crate) fn get(&self, id: MemberId, key: &SettingName) -> Option<&str> {
-        self.0.get(&id)?.get(key)?.as_deref()
+        self.0.get(&id)?.get(key)?.as_deref().map(without_digest)
     }
 
     pub(crate) fn contains(&self, id: MemberId, key: &SettingName) -> bool {
@@ -81,9 +91,20 @@ impl GivenSettings {
         }
 
         let changes = wanted.into_iter().filter_map(|(key, to)| {
-            let from = given.and_then(|given| given.get(&key)).cloned().flatten();
-            let is_same = from.is_some() && key.is_same(from.as_deref(), Some(&to));
-            (!is_same).then_some(ChangedSetting { key, from, to })
+            let from = match given.and_then(|given| given.get(&key)?.as_deref()) {
+                Some(recorded) if to == WITHHELD && without_digest(recorded) == WITHHELD => {
+                    match recorded_secrets::compare(entry, &key, recorded) {
+                        RecordedSecret::Same => return None,
+                        RecordedSecret::Different => Some(OTHER),
+                        RecordedSecret::Unknown => None,
+                    }
+                }
+                Some(recorded) if key.is_same(Some(recorded), Some(&to)) => return None,
+                // A plan that an earlier release has saved may hold the secret itself.
+                Some(recorded) if is_secret(key.as_str(), recorded) => Some(WITHHELD),
+                recorded => recorded.map(without_digest),
+            };
+            Some(ChangedSetting { from: from.map(str::to_owned), key, to })
         });
         changes.collect()
     }
@@ -162,7 +183,7 @@ impl GivenSettings {
 
     /// Records that a member was seen to run with the settings of its entry.
     pub(crate) fn confirm(&mut self, id: MemberId, entry: &MemberSpec) {
-        let values = settings_of(entry).into_iter().map(|(key, value)| (key, Some(value)));
+        let values = settings_to_record(entry).into_iter().map(|(key, value)| (key, Some(value)));
         let given = self.0.entry(id).or_default();
         given.retain(|key, _| listeners_of(entry).iter().all(|(side, _)| side != key));
         given.extend(values);
@@ -208,6 +229,20 @@ impl GivenSettings {
 
     pub(crate) fn has_unfinished_start(&self, id: MemberId) -> bool {
         self.0.get(&id).is_some_and(|given| given.values().any(Option::is_none))
+    }
+}
+
+impl Redact for GivenSettings {
+    fn redacted(mut self) -> Self {
+        for (key, value) in self.0.values_mut().flatten() {
+            if let Some(value) = value
+                && without_digest(value) != WITHHELD
+                && is_secret(key.as_str(), value)
+            {
+                WITHHELD.clone_into(value);
+            }
+        }
+        self
     }
 }
 

@@ -21,6 +21,7 @@ mod own_writes;
 mod readiness;
 mod relocation;
 mod restore_tools;
+mod secret_files;
 mod selinux;
 mod stored_members;
 mod supervisor;
@@ -59,6 +60,7 @@ pub(crate) use readiness::{
     ListeningSocket, PeerReachability, RejectedSettings, image_version,
 };
 pub(crate) use restore_tools::RestoreNeeds;
+pub(crate) use secret_files::SecretExposure;
 pub(crate) use selinux::{FileAccess, Selinux, SelinuxDenial};
 pub(crate) use stored_members::{StoredCluster, StoredMembers, advertised_client_urls};
 pub(crate) use supervisor::{EtcdStarter, Kubelet, ManifestState, SupervisingUnit, Supervisor};

@@ -16,8 +16,10 @@ use crate::cluster::op::Op;
 use crate::evidence::comparison::Divergence;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::reboots::Reboots;
+use crate::evidence::recorded_secrets::read_redacted;
 use crate::evidence::reviewed_scope::ReviewedScope;
 use crate::evidence::settings_record::RecordedOriginals;
+use crate::topology::Topology;
 
 /// The key that records the last apply. Every observation reads it.
 pub const LAST_APPLY_KEY: &str = "etcdplan/last-apply";
@@ -48,6 +50,9 @@ pub struct Intent {
     pub(crate) divergence: Option<Divergence>,
     /// A digest of the topology. The topology itself may hold secrets.
     pub(crate) topology_digest: String,
+    /// A digest of the slow digests of the topology's secret settings. Absent if it has none, and before 0.8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) secrets_digest: Option<String>,
     /// The plan's steps.
     pub(crate) steps: Vec<Action>,
     /// The progress of the plan's restarts.
@@ -66,9 +71,11 @@ pub struct Intent {
     pub(crate) converted: BTreeSet<MemberId>,
     /// The recorded settings when the plan was made.
     #[serde(default, skip_serializing_if = "json::is_default")]
+    #[serde(deserialize_with = "read_redacted")]
     pub(crate) settings: GivenSettings,
     /// The values that `settings` had before the topology file named them.
     #[serde(default, skip_serializing_if = "json::is_default")]
+    #[serde(deserialize_with = "read_redacted")]
     pub(crate) originals: RecordedOriginals,
     /// The listen URLs that the plan writes. They are added to the cluster's record of settings only after a start has
     /// succeeded.
@@ -148,12 +155,12 @@ impl Intent {
         restarts.map(|step| step.member.clone()).collect()
     }
 
-    /// The members that a later plan must restart, even if they run with its settings. That plan's file has this
-    /// `digest`. A different file withdraws the restarts that only wrote this file's settings.
-    pub(crate) fn required_restarts(&self, digest: &str) -> BTreeSet<Name> {
+    /// The members that a later plan must restart, even if they run with its settings. A different file
+    /// withdraws the restarts that only wrote this file's settings.
+    pub(crate) fn required_restarts(&self, later: &Self) -> BTreeSet<Name> {
         let is_withdrawn = |name: &Name| {
             let mut own = self.steps.iter().filter(|step| step.member == *name);
-            self.topology_digest != digest
+            !self.has_same_file(later)
                 && own.all(|step| matches!(step.op(), Op::Restart { .. } | Op::MoveLeader { .. }))
                 && self.old_member(name).is_some_and(|it| self.with_new_settings.contains(&it.id))
         };
@@ -211,6 +218,28 @@ impl Intent {
     pub(crate) fn is_same_change(&self, other: &Self) -> bool {
         self.base.members == other.base.members
             && self.has_same_steps(other)
-            && self.topology_digest == other.topology_digest
+            && self.has_same_file(other)
     }
+
+    /// Whether the apply was planned from this topology, with the same secrets.
+    pub(crate) fn is_for(&self, topology: &Topology) -> bool {
+        self.topology_digest == json::digest(topology)
+            && self.may_have_secrets(secrets_digest(topology).as_ref())
+    }
+
+    /// Whether both applies were planned from the same topology, with the same secrets.
+    pub(crate) fn has_same_file(&self, other: &Self) -> bool {
+        self.topology_digest == other.topology_digest
+            && self.may_have_secrets(other.secrets_digest.as_ref())
+    }
+
+    fn may_have_secrets(&self, digest: Option<&String>) -> bool {
+        self.secrets_digest.as_ref().zip(digest).is_none_or(|(own, other)| own == other)
+    }
+}
+
+/// Returns one digest for all secret settings of a topology, or `None` if it has none.
+pub(crate) fn secrets_digest(topology: &Topology) -> Option<String> {
+    let digests = topology.secret_digests();
+    (!digests.is_empty()).then(|| json::digest(&digests))
 }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::json;
 use crate::config::{SettingName, SettingValues};
+use crate::evidence::recorded_secrets::without_digest;
 use crate::evidence::secret_values::{self, OTHER, WITHHELD};
 
 /// The folder in which the `ssh` driver saves the originals.
@@ -305,7 +306,7 @@ impl HostSettings {
 
 /// Whether a value stands for a secret.
 pub(crate) fn is_placeholder(value: &str) -> bool {
-    value == WITHHELD || value == OTHER
+    without_digest(value) == WITHHELD || value == OTHER
 }
 
 fn has_value(values: &SettingValues, key: &SettingName, value: &str) -> bool {

@@ -23,6 +23,7 @@ use crate::evidence::intent::Intent;
 use crate::evidence::links::BrokenLink;
 use crate::evidence::originals::HostSettings;
 use crate::evidence::reboots::Reboots;
+use crate::evidence::recorded_secrets::read_redacted;
 use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::settings_record::{RecordedOriginals, SettingsBase};
 use crate::evidence::unread_keys::UnreadKeys;
@@ -63,9 +64,11 @@ pub struct Evidence {
     pub intent: Option<Intent>,
     /// The settings that each member was last given.
     #[serde(skip_serializing_if = "json::is_default")]
+    #[serde(deserialize_with = "read_redacted")]
     pub(crate) settings: GivenSettings,
     /// The values that `settings` had before the topology file named them.
     #[serde(skip_serializing_if = "json::is_default")]
+    #[serde(deserialize_with = "read_redacted")]
     pub(crate) originals: RecordedOriginals,
     /// Whether `settings` is from a release before 0.8. Those leave out a list of listeners that equals the default.
     #[serde(rename = "lacksListedDefaults", skip_serializing_if = "json::is_default")]

@@ -9,6 +9,7 @@ use crate::base::json;
 use crate::base::text::sha256;
 use crate::cluster::member::ClusterId;
 use crate::evidence::given_settings::GivenSettings;
+use crate::evidence::recorded_secrets::read_redacted;
 
 /// The number of hex digits in a change id. With half as many, the author of a file could find two changes with one id.
 pub(crate) const CHANGE_ID_LENGTH: usize = 32;
@@ -21,7 +22,7 @@ pub(crate) struct ReviewedScope {
     /// The cluster that is changed. Absent for a new cluster, whose id depends on the time.
     #[serde(rename = "clusterID")]
     pub(crate) cluster: Option<ClusterId>,
-    /// A digest of all that the topology file says, except the values of its secrets.
+    /// A digest of all that the topology file says. Its secrets count through their slow digests.
     pub(crate) file: String,
     /// The effects of the change, and the safety checks that it overrides.
     pub(crate) effects: BTreeSet<String>,
@@ -29,6 +30,7 @@ pub(crate) struct ReviewedScope {
     pub(crate) min_can_lose: i64,
     /// The recorded values of the settings that the change overwrites, except those of secrets.
     #[serde(default, skip_serializing_if = "json::is_default")]
+    #[serde(deserialize_with = "read_redacted")]
     pub(crate) old_values: GivenSettings,
 }
 

@@ -11,6 +11,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use crate::base::secret_digest::SecretDigest;
 use crate::base::text::{Text, without_userinfo};
 use crate::cluster::member::Name;
 use crate::cluster::observation::BOOTSTRAP_TOKEN;
@@ -23,29 +24,70 @@ pub(crate) const WITHHELD: &str = "(withheld)";
 /// The placeholder for a secret on a host that is not known to match the topology file.
 pub(crate) const OTHER: &str = "(secret)";
 
-/// Whether a variable's name or value looks secret. `ETCD_AUTH_TOKEN` only names a kind of token.
+/// Words that mark a name as secret.
+const SECRET_WORDS: [&str; 4] = ["PASS", "SECRET", "TOKEN", "CREDENTIAL"];
+
+/// Words in the names of variables that often carry credentials, such as the headers of a trace exporter.
+const CARRIER_WORDS: [&str; 3] = ["AUTH", "DSN", "HEADER"];
+
+/// Whether a variable is secret. This is the only rule, for the values of the topology file and of hosts alike.
 pub(crate) fn is_secret(name: &str, value: &str) -> bool {
     let name = name.to_uppercase();
-    let words = || value.split([',', ' ']);
-    let has_flag = words()
-        .filter_map(|word| word.strip_prefix('-')?.split('=').next())
-        .any(|flag| is_secret_name(SettingName::from_flag(flag.trim_start_matches('-')).as_str()));
-    let has_password =
-        words().any(|word| without_userinfo(word) != word && !word.contains("@sha256:"));
-    // etcdctl takes `name:password`.
-    let is_login = name.ends_with("USER") && value.contains(':');
-
-    if name == "ETCD_INITIAL_CLUSTER_TOKEN" && value.starts_with(BOOTSTRAP_TOKEN) {
+    if value.is_empty()
+        || (name == "ETCD_INITIAL_CLUSTER_TOKEN" && value.starts_with(BOOTSTRAP_TOKEN))
+    {
         return false;
     }
-    !value.is_empty() && (is_secret_name(&name) || has_flag || has_password || is_login)
+
+    // A comma may separate URLs, or be part of a password.
+    let mut words =
+        value.split([',', ' ']).chain(value.split(' ').filter(|it| it.matches("://").count() == 1));
+    let has_password = words.any(|it| without_userinfo(it) != it && !it.contains("@sha256:"));
+    // etcdctl takes `name:password`.
+    let is_login = name.ends_with("USER") && value.contains(':');
+    // In etcd's own settings, the keys of a list are member names, features and paths.
+    let has_secret_part = !is_etcd_setting(&name) && has_secret_part(value);
+    is_secret_pair(&name, value) || has_password || is_login || has_secret_part
 }
 
-/// Whether an upper-case name suggests a secret value.
+/// Whether an upper-case name marks any value as secret. `ETCD_AUTH_TOKEN` only names a kind of token.
 pub(super) fn is_secret_name(name: &str) -> bool {
-    let has_word = ["PASS", "SECRET", "TOKEN", "CREDENTIAL"].iter().any(|word| name.contains(word));
+    let has_word = SECRET_WORDS.iter().any(|word| name.contains(word));
     let is_reference = name.starts_with("ETCD_AUTH_TOKEN") || name.ends_with("_FILE");
     (has_word || name.ends_with("KEY")) && !is_reference
+}
+
+/// Whether the name of a variable, flag or key marks this value as secret.
+fn is_secret_pair(name: &str, value: &str) -> bool {
+    let name = match name.trim_matches(['"', '\'']) {
+        flag if flag.starts_with('-') => {
+            SettingName::from_flag(flag.trim_start_matches('-')).to_string()
+        }
+        name => name.to_uppercase().replace('-', "_"),
+    };
+    is_secret_name(&name) || carries_credentials(&name, value)
+}
+
+/// Whether a variable may carry credentials. A path, a switch, and etcd's own `ETCD_CLIENT_CERT_AUTH` do not.
+fn carries_credentials(name: &str, value: &str) -> bool {
+    let switches = ["true", "false", "yes", "no", "on", "off", "0", "1"];
+    CARRIER_WORDS.iter().any(|word| name.contains(word))
+        && !["FILE", "PATH", "DIR", "SOCK"].iter().any(|ending| name.ends_with(ending))
+        && !switches.iter().any(|switch| value.eq_ignore_ascii_case(switch))
+        && !is_etcd_setting(name)
+}
+
+/// Whether a value contains a secret flag or assignment, as in `--password x`, `https://host/?token=x` or `Bearer x`.
+fn has_secret_part(value: &str) -> bool {
+    value.split([',', ' ', ';', '&', '?']).any(|word| match word.split_once('=') {
+        Some((name, value)) => is_secret_pair(name, value),
+        None if word.starts_with('-') => is_secret_pair(word, ""),
+        None => word.eq_ignore_ascii_case("bearer"),
+    })
+}
+
+fn is_etcd_setting(name: &str) -> bool {
+    SettingName::from_variable(name).is_known()
 }
 
 /// Replaces each secret of the topology file by [`WITHHELD`].
@@ -53,6 +95,11 @@ pub(crate) fn withhold(values: &mut SettingValues) {
     for (_, value) in values.iter_mut().filter(|(key, value)| is_secret(key.as_str(), value)) {
         WITHHELD.clone_into(value);
     }
+}
+
+/// Replaces each secret in an entry's `host.env` by [`WITHHELD`].
+pub(crate) fn withhold_in(entry: &mut MemberSpec) {
+    take(&mut entry.host.env);
 }
 
 /// Returns a host's value as it is recorded in the facts. For a secret, the result reveals only whether it equals the
@@ -66,30 +113,18 @@ pub(crate) fn redacted(key: &SettingName, value: &str, of_the_file: &SettingValu
     .to_owned()
 }
 
-/// Redacts a variable that neither etcd nor the topology file names. It hides more than `is_secret` would, such as the
-/// headers of a trace exporter.
-pub(crate) fn redacted_foreign(key: &SettingName, value: &str) -> String {
-    let name = key.as_str().to_uppercase();
-    let may_hold_credentials = ["AUTH", "DSN", "HEADER"].iter().any(|word| name.contains(word));
-    if may_hold_credentials || is_secret(&name, value) { OTHER } else { value }.to_owned()
-}
-
 /// Redacts a log line: hides these secrets, and the values in words such as `PASSWORD=x`.
 pub(crate) fn hidden_in(line: &str, secrets: &[String]) -> String {
     let line = without(line, secrets.iter());
-    let is_name = |name: &str| {
-        is_secret_name(&name.trim_matches(['"', '\'']).to_uppercase().replace('-', "_"))
-    };
-
     let mut follows_flag = false;
     let words = line.split(' ').map(|word| {
         let is_value = std::mem::replace(
             &mut follows_flag,
-            word.starts_with("--") && !word.contains('=') && is_name(word),
+            word.starts_with("--") && !word.contains('=') && is_secret_pair(word, ""),
         );
         match word.split_once('=') {
             _ if is_value => OTHER.to_owned(),
-            Some((name, _)) if is_name(name) => format!("{name}={OTHER}"),
+            Some((name, value)) if is_secret_pair(name, value) => format!("{name}={OTHER}"),
             _ => word.to_owned(),
         }
     });
@@ -121,7 +156,9 @@ struct SecretVariables {
 
 impl Secrets {
     /// Replaces the values in `host.env` and `host.vars` that look secret by [`WITHHELD`], and returns the real values.
+    /// Each member gets the digests of its secret settings.
     pub(crate) fn withhold(topology: &mut Topology) -> Self {
+        add_digests(topology);
         let members = topology.members.iter_mut().map(|entry| {
             (entry.name.clone(), SecretVariables::take(&mut entry.host.env, &mut entry.host.vars))
         });
@@ -140,6 +177,21 @@ impl Secrets {
             put_back(&mut entry.host.vars, &own.vars);
         }
         entry
+    }
+
+    /// Returns the name of the first secret setting whose value here differs from the one that `planned` has a digest of.
+    pub(crate) fn first_changed(&self, planned: &Topology) -> Option<String> {
+        if planned.secret_digests().is_empty() {
+            return None;
+        }
+
+        let mut now = self.reveal_all(planned);
+        add_digests(&mut now);
+        planned.members.iter().zip(&now.members).find_map(|(then, now)| {
+            let mut digests = then.host.secret_digests.iter();
+            let changed = digests.find(|(name, it)| now.host.secret_digests.get(*name) != Some(it));
+            changed.map(|(name, _)| name.clone())
+        })
     }
 
     /// Removes these secrets from a line of output. A host or a program may quote its settings.
@@ -167,6 +219,19 @@ pub(crate) fn first_withheld(topology: &Topology) -> Option<&str> {
     let members = topology.members.iter().flat_map(|entry| [&entry.host.env, &entry.host.vars]);
     let mut variables = members.chain([&topology.host.env, &topology.host.vars]).flatten();
     variables.find(|(_, value)| *value == WITHHELD).map(|(name, _)| name.as_str())
+}
+
+/// Gives each member the digests of the secrets in its `host.env`. A value that members share is hashed only once.
+fn add_digests(topology: &mut Topology) {
+    let mut known = BTreeMap::new();
+    for host in topology.members.iter_mut().map(|entry| &mut entry.host) {
+        for (name, value) in host.env.iter().filter(|(name, value)| is_secret(name, value)) {
+            let digest = known
+                .entry((name.clone(), value.clone()))
+                .or_insert_with(|| SecretDigest::new(&topology.cluster.name, name, value));
+            host.secret_digests.insert(name.clone(), digest.clone());
+        }
+    }
 }
 
 impl SecretVariables {
@@ -210,7 +275,7 @@ mod tests {
         let whole = topology.clone();
         let secrets = Secrets::withhold(&mut topology);
         assert_eq!(first_withheld(&topology), Some("S3_PASSWORD"));
-        assert_eq!(secrets.reveal_all(&topology), whole);
+        assert_eq!(secrets.reveal_all(&topology).members[0].host.env, whole.members[0].host.env);
         assert_eq!(secrets.hide(&"hunter2 hunter2-prod".into()).as_str(), "(withheld) (withheld)");
     }
 
@@ -221,16 +286,35 @@ mod tests {
             assert!(is_secret(name, "value"), "{name}");
         }
         assert!(is_secret("HTTPS_PROXY", "http://ops:hunter2@proxy:3128"));
+        assert!(is_secret("HTTPS_PROXY", "http://ops:hunter,2@proxy:3128"));
         for name in ["ETCD_KEY_FILE", "ETCD_AUTH_TOKEN", "ETCD_AUTH_TOKEN_TTL", "PASSWORD_FILE"] {
             assert!(!is_secret(name, "value"), "{name}");
         }
         assert!(is_secret("ETCDCTL_USER", "root:hunter2") && !is_secret("ETCDCTL_USER", "root"));
         assert!(is_secret("ETCD_OPTS", "--debug --discovery-password hunter2"));
         assert!(!is_secret("ETCD_OPTS", "--key-file=/pki/key"));
-        assert_eq!(
-            redacted_foreign(&SettingName::named("OTEL_EXPORTER_OTLP_HEADERS"), "a=b"),
-            OTHER
-        );
         assert!(!is_secret("image", "registry.k8s.io/etcd:3.5.21-0@sha256:d58c"));
+    }
+
+    #[test]
+    fn headers_and_parts_of_a_value_are_secret_but_switches_and_paths_are_not() {
+        for (name, value, expected) in [
+            ("OTEL_EXPORTER_OTLP_HEADERS", "a=b", true),
+            ("SENTRY_DSN", "https://abc@sentry.example/1", true),
+            ("PROXY_AUTH", "abc", true),
+            ("WEBHOOK", "https://hooks.example/?id=1&token=abc", true),
+            ("DATABASE", "host=db password=abc", true),
+            ("EXTRA", "Bearer abc", true),
+            ("ETCD_CLIENT_CERT_AUTH", "T", false),
+            ("ETCD_PEER_CLIENT_CERT_AUTH", "maybe", false),
+            ("ETCD_AUTH_TOKEN", "jwt,pub-key=/a,priv-key=/b", false),
+            ("ETCD_INITIAL_CLUSTER", "auth-1=https://10.0.0.1:2380", false),
+            ("DAEMON_ARGS", "--client-cert-auth --auth-token=simple", false),
+            ("ALLOW_NONE_AUTHENTICATION", "yes", false),
+            ("SSH_AUTH_SOCK", "/run/agent", false),
+            ("GODEBUG", "madvdontneed=1", false),
+        ] {
+            assert_eq!(is_secret(name, value), expected, "{name}");
+        }
     }
 }

@@ -14,7 +14,8 @@ use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings, may_be_removed, settings_of};
 use crate::evidence::hosts::MemberSites;
 use crate::evidence::originals::{ManagedSettings, WhyLeftAlone, is_placeholder};
-use crate::evidence::secret_values::WITHHELD;
+use crate::evidence::recorded_secrets::{Redact, without_digest};
+use crate::evidence::secret_values::{OTHER, WITHHELD, is_secret};
 use crate::topology::MemberSpec;
 
 /// The value that each setting had before the file named it, by member id. An empty value means that it was not set.
@@ -79,7 +80,12 @@ pub(crate) enum GivenValue {
 }
 
 impl GivenValue {
+    /// Returns the value, if it is known. A secret is [`WITHHELD`].
     pub(crate) fn known(&self) -> Option<&str> {
+        self.recorded().map(without_digest)
+    }
+
+    fn recorded(&self) -> Option<&str> {
         if let Self::Known(value) = self { Some(value) } else { None }
     }
 
@@ -116,6 +122,17 @@ impl RecordedOriginals {
             values.retain(|key, _| keeps(*id, key));
             !values.is_empty()
         });
+    }
+}
+
+impl Redact for RecordedOriginals {
+    fn redacted(mut self) -> Self {
+        for (key, value) in self.0.values_mut().flatten() {
+            if !is_placeholder(value) && is_secret(key.as_str(), value) {
+                OTHER.clone_into(value);
+            }
+        }
+        self
     }
 }
 
@@ -210,7 +227,8 @@ impl SettingsBase {
         let mut restored = SettingValues::new();
         for key in self.dropped(id, entry) {
             if let Some(value) = self.originals.get(id, &key).filter(|value| !value.is_empty()) {
-                let value = if is_placeholder(value) { WITHHELD } else { value };
+                let is_hidden = is_placeholder(value) || is_secret(key.as_str(), value);
+                let value = if is_hidden { WITHHELD } else { value };
                 restored.insert(key, value.to_owned());
             }
         }
@@ -295,7 +313,7 @@ impl SettingsBase {
     pub(crate) fn insert(&mut self, id: MemberId, key: &SettingName, setting: &SettingState) {
         match &setting.given {
             GivenValue::Never => self.given.remove(id, key),
-            given => self.given.insert(id, key, given.known()),
+            given => self.given.insert(id, key, given.recorded()),
         }
         match &setting.original {
             Some(original) => self.originals.insert(id, key, original),

@@ -15,6 +15,7 @@ use std::fmt;
 use crate::base::text::Text;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{ApiServer, HostFacts};
+use crate::evidence::secret_values::WITHHELD;
 use crate::plan::job::Job;
 use crate::topology::Topology;
 
@@ -31,8 +32,10 @@ pub struct Script {
     /// The address of the host on which the script runs.
     pub host: String,
     text: String,
-    /// The text with placeholders instead of secrets, for the journal.
+    /// The text without secrets, for logs and the journal. It takes them from `secret_variables`.
     withheld: Option<String>,
+    /// The variables that a person must export before running the text without secrets.
+    pub(crate) secret_variables: Vec<String>,
     /// A summary of the script for the operator, in a few lines. Empty over ssh.
     pub(crate) outline: Vec<Text>,
 }
@@ -41,7 +44,12 @@ impl Script {
     /// Builds the script for a job on a host that was not probed. The operator runs it, or it runs on this machine.
     pub(super) fn new(job: &Job, host: &ScriptInputs) -> Self {
         let outline = outline::outline(job, host);
-        Self { outline, ..Self::assemble(&ScriptRecipe::by_hand(job, host), job, host) }
+        let withheld = host.settings.iter().filter(|(_, value)| job.starts() && *value == WITHHELD);
+        Self {
+            outline,
+            secret_variables: withheld.map(|(name, _)| variables::secret_variable(name)).collect(),
+            ..Self::assemble(&ScriptRecipe::by_hand(job, host), job, host)
+        }
     }
 
     /// The script that performs a job on a host that was just probed.
@@ -109,12 +117,13 @@ impl Script {
         )
     }
 
-    /// Attaches a copy of the script without secrets. The journal records that copy, and the outline comes from it.
+    /// Attaches a copy of the script without secrets. Only that copy is printed or recorded.
     pub(super) fn recorded_as(self, withheld: Self) -> Self {
-        Self { withheld: Some(withheld.text), outline: withheld.outline, ..self }
+        let Self { text, outline, secret_variables, .. } = withheld;
+        Self { withheld: Some(text), outline, secret_variables, ..self }
     }
 
-    /// Returns the text to record in the journal: the copy without secrets, if one was attached.
+    /// Returns the text to print or record: the copy without secrets, if one was attached.
     pub(crate) fn without_secrets(&self) -> &str {
         self.withheld.as_ref().unwrap_or(&self.text)
     }
@@ -156,8 +165,12 @@ impl Script {
             uses.iter().any(|usage| recipe.main.contains(usage) || functions.contains(usage))
         };
         let values = variables::all(job, host).into_iter().filter(|(name, _)| is_used(name));
-        let values: Vec<_> =
-            values.map(|(name, value)| format!("{name}={}", quote(&value))).collect();
+        let writes_by_hand = recipe.parts.contains(&ShellFile::WriteSettingsByHand);
+        let values = values.map(|(name, value)| match name {
+            "SETTINGS" if writes_by_hand => variables::settings_by_hand(host),
+            _ => format!("{name}={}", quote(&value)),
+        });
+        let values: Vec<_> = values.collect();
 
         let (values, main) = (values.join("\n"), recipe.main.trim_end().replace('\n', "\n  "));
         Self {
@@ -167,6 +180,7 @@ impl Script {
                 "(\n{values}\n\nmain() {{\n  {main}\n}}\n\n{functions}\nmain\n) </dev/null\n"
             ),
             withheld: None,
+            secret_variables: Vec::new(),
             outline: Vec::new(),
         }
     }

@@ -14,9 +14,10 @@ use crate::cluster::op::Op;
 use crate::config::SettingName;
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings};
+use crate::evidence::intent::secrets_digest;
 use crate::evidence::last_change::{LastChange, RecordedStart};
+use crate::evidence::originals::is_placeholder;
 use crate::evidence::reviewed_scope::ReviewedScope;
-use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Step;
 use crate::plan::caveats::Caveat;
 use crate::plan::document::PlanDocument;
@@ -155,7 +156,7 @@ impl PlanDocument {
         for step in &self.steps {
             for ChangedSetting { key, from, .. } in self.reviewed_settings(step) {
                 if let Some(id) = step.member_id
-                    && from.as_ref().is_some_and(|from| from != WITHHELD)
+                    && from.as_ref().is_some_and(|from| !is_placeholder(from))
                 {
                     old.0.entry(id).or_default().insert(key, from);
                 }
@@ -245,7 +246,11 @@ impl PlanDocument {
 
 /// Returns the digest that identifies a topology file in a change id and in the cluster's record.
 pub(super) fn file_digest(topology: &Topology, extras_digest: Option<&str>) -> String {
-    sha256(json::write(&(topology, extras_digest)).as_bytes())
+    let text = match secrets_digest(topology) {
+        Some(secrets) => json::write(&(topology, extras_digest, secrets)),
+        None => json::write(&(topology, extras_digest)),
+    };
+    sha256(text.as_bytes())
 }
 
 /// Describes a step for the change id, or returns `None` for a leadership transfer.

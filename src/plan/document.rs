@@ -14,13 +14,14 @@ use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::evidence::comparison::Divergence;
 use crate::evidence::hosts::{ApiServer, HostSection, MemberChanges, MemberSites};
-use crate::evidence::intent::{Intent, Restarted, is_upkeep};
+use crate::evidence::intent::{Intent, Restarted, is_upkeep, secrets_digest};
+use crate::evidence::recorded_secrets::Redact as _;
 use crate::evidence::settings_record::SettingsBase;
 use crate::evidence::silence::Silence;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
 use crate::plan::purpose::PlanPurpose;
-use crate::topology::{Hooks, SshAccess};
+use crate::topology::{Hooks, SecretDigests, SshAccess};
 
 /// A plan: the ordered steps that change a cluster, with the observation and findings needed to review them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, JsonSchema)]
@@ -108,6 +109,9 @@ pub(crate) struct Requirements {
     /// `topology` has `(withheld)` for values that look secret. They are read from the topology file.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) withheld_values: bool,
+    /// The salted bcrypt digests of the secrets in `host.env`, by member. The topology file must still have these values.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) secret_digests: SecretDigests,
     /// A step enables or cancels a downgrade.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) downgrade: bool,
@@ -172,6 +176,10 @@ impl PlanDocument {
         for entry in &mut plan.topology.members {
             let listed = requires.listed_defaults.get(&entry.name);
             entry.host.listed_defaults.extend(listed.into_iter().flatten().cloned());
+        }
+        for entry in &mut plan.topology.members {
+            let digests = requires.secret_digests.get(&entry.name);
+            entry.host.secret_digests.extend(digests.cloned().unwrap_or_default());
         }
         let caveats = Caveat::of_stored_plan(&plan.findings);
         Self { hosts, caveats, ..Self::new(plan, requires) }
@@ -286,14 +294,21 @@ impl PlanDocument {
             base: self.base.clone(),
             divergence: self.requires.divergence.clone(),
             topology_digest: json::digest(&self.topology),
+            secrets_digest: secrets_digest(&self.topology),
             steps: self.steps.iter().map(|step| step.action.as_saved()).collect(),
             restarted,
             not_started: BTreeSet::new(),
             skippable_restarts: self.skippable_restarts.clone(),
             hashed: BTreeSet::new(),
             converted: BTreeSet::new(),
-            settings: self.settings_base().map(|base| base.given.clone()).unwrap_or_default(),
-            originals: self.settings_base().map(|base| base.originals.clone()).unwrap_or_default(),
+            settings: self
+                .settings_base()
+                .map(|base| base.given.clone().redacted())
+                .unwrap_or_default(),
+            originals: self
+                .settings_base()
+                .map(|base| base.originals.clone().redacted())
+                .unwrap_or_default(),
             listeners: self.new_listeners(),
             with_new_settings: changing.filter_map(|step| step.member_id).collect(),
             scopes: Vec::new(),

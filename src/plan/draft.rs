@@ -158,6 +158,7 @@ impl PlanDraft {
             force_new_cluster: self.survivor().is_some(),
             roll_back: self.purpose() == PlanPurpose::RollBack,
             withheld_values: secret_values::first_withheld(&self.topology).is_some(),
+            secret_digests: self.topology.secret_digests(),
             restart_outage: self.requires.restart_outage && restart_outage::is_needed(&self),
             ..self.requires.clone()
         };

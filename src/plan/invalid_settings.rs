@@ -58,9 +58,7 @@ pub(crate) fn problems_in(topology: &Topology) -> Vec<Finding> {
     let (mut fatal, mut others) = (BTreeSet::new(), ProblemsByMember::default());
     for entry in &topology.members {
         for problem in file_problems(topology, &file_settings(entry, topology.cluster.version)) {
-            let fails =
-                matches!(problem.effect, SettingEffect::Exits | SettingEffect::BlocksRequests);
-            if fails && problem.assumed.is_none() {
+            if is_certain_failure(&problem) {
                 fatal.insert(problem.mistake);
             } else if problem.is_likely() {
                 others.add(&entry.name, [problem]);
@@ -74,8 +72,17 @@ pub(crate) fn problems_in(topology: &Topology) -> Vec<Finding> {
     fatal.chain(others.findings(warning)).collect()
 }
 
-/// Refuses the starts that would fail or block requests, and warns of those that depend on a setting which the driver
-/// cannot see.
+/// Turns the warnings about values that are certain to fail into errors, for `validate`. Loading a file only warns of
+/// them, so that commands which start no member still work.
+pub(crate) fn fail_validation(findings: &mut [Finding]) {
+    for finding in findings.iter_mut().filter(|finding| finding.is(Code::InvalidSettingValue)) {
+        finding.code = Code::InvalidSettingInFile.as_str().into();
+        finding.severity = Severity::Error;
+    }
+}
+
+/// Refuses the settings that would make a start fail or block requests, and warns of those that depend on a setting
+/// which the driver cannot see.
 pub(super) fn refusals(plan: &PlanDocument) -> Vec<Finding> {
     let findings = PlannedStarts::judge(plan).failing.findings(|problem, members| {
         if problem.effect == SettingEffect::BlocksRequests {
@@ -120,10 +127,20 @@ struct PlannedStarts {
 
 impl PlannedStarts {
     fn judge(plan: &PlanDocument) -> Self {
+        // Upkeep, a reboot or a repair must not wait for a value that none of its members gets.
+        let is_for_whole_file = plan.purpose() == PlanPurpose::Change
+            && !plan.reboots_hosts()
+            && !plan.repairs_a_member();
+
         let mut starts = Self::default();
         for entry in &plan.topology.members {
             let start = plan.steps_of(&entry.name).find(|step| step.op().applies_settings());
-            let Some(start) = start else { continue };
+            let Some(start) = start else {
+                if is_for_whole_file {
+                    starts.failing.add(&entry.name, certain_failures(plan, entry));
+                }
+                continue;
+            };
             match plan.settings_base().zip(plan.settings_owner(start)) {
                 Some((base, id)) => starts.add(plan, &base.with_originals(id, entry)),
                 None => starts.add(plan, entry),
@@ -134,9 +151,7 @@ impl PlannedStarts {
 
     /// Records each problem with a member's settings as failing or tolerated.
     fn add(&mut self, plan: &PlanDocument, entry: &MemberSpec) {
-        let running_version = plan.base.members.iter().filter_map(|member| member.version).max();
-        let version = plan.topology.cluster.version.or(running_version);
-        let settings = MemberSettings { running_version, ..file_settings(entry, version) };
+        let settings = planned_settings(plan, entry);
         self.failing.add(&entry.name, wrong_types(&settings));
 
         let probes_hosts = plan.topology.driver.capabilities().probes_hosts;
@@ -144,7 +159,7 @@ impl PlannedStarts {
             let fails = match problem.effect {
                 // The checks of a probed host will see the assumed setting.
                 SettingEffect::Exits => problem.assumed.is_none() || !probes_hosts,
-                SettingEffect::BlocksRequests => is_introduced(plan, entry, &settings, &problem),
+                SettingEffect::BlocksRequests => true,
                 _ => false,
             };
             if !fails {
@@ -164,6 +179,24 @@ impl PlannedStarts {
             self.failing.add(&entry.name, [problem]);
         }
     }
+}
+
+/// Returns the problems of an entry with which etcd is certain to exit or to block requests, whatever its host sets.
+fn certain_failures(plan: &PlanDocument, entry: &MemberSpec) -> Vec<SettingProblem> {
+    let settings = planned_settings(plan, entry);
+    let problems = wrong_types(&settings).chain(file_problems(&plan.topology, &settings));
+    problems.filter(is_certain_failure).collect()
+}
+
+fn is_certain_failure(problem: &SettingProblem) -> bool {
+    matches!(problem.effect, SettingEffect::Exits | SettingEffect::BlocksRequests)
+        && problem.assumed.is_none()
+}
+
+fn planned_settings(plan: &PlanDocument, entry: &MemberSpec) -> MemberSettings {
+    let running_version = plan.base.members.iter().filter_map(|member| member.version).max();
+    let version = plan.topology.cluster.version.or(running_version);
+    MemberSettings { running_version, ..file_settings(entry, version) }
 }
 
 fn file_settings(entry: &MemberSpec, version: Option<Version>) -> MemberSettings {
@@ -192,30 +225,6 @@ fn wrong_types(settings: &MemberSettings) -> impl Iterator<Item = SettingProblem
         let mistake = SettingMistake::in_value(key, settings.values.get(key)?, settings.version)?;
         Some(SettingProblem { effect: SettingEffect::Exits, mistake, assumed: None })
     })
-}
-
-/// Whether the plan gives a member a problem that its recorded settings lack. A recovery is never held up for one.
-fn is_introduced(
-    plan: &PlanDocument,
-    entry: &MemberSpec,
-    settings: &MemberSettings,
-    problem: &SettingProblem,
-) -> bool {
-    if matches!(plan.purpose(), PlanPurpose::Recovery | PlanPurpose::RollBack) {
-        return false;
-    }
-
-    // Without a record, only the host can tell.
-    if plan.settings_base().is_none() {
-        return !plan.topology.driver.capabilities().probes_hosts
-            || plan.purpose() == PlanPurpose::Bootstrap;
-    }
-
-    let mut before = settings.clone();
-    for change in plan.steps_of(&entry.name).flat_map(|step| plan.changed_settings(step)) {
-        before.values.insert(change.key, change.from.unwrap_or_default());
-    }
-    !before.problems().contains(problem)
 }
 
 /// Whether the plan stops this running member to give it settings that may be new. Always false in a recovery.

@@ -24,7 +24,8 @@ use crate::plan::situation::Situation;
 use crate::plan::{
     abandoned_change, api_servers, bootstrap, change, cluster_identity, defragment_and_compact,
     destroy, divergence, failed_joins, hooks, host_names, install_hook, kubespray, less_tls,
-    one_way_upgrade, preflight, recovery, repairs, restart_outage, upgrade, warnings,
+    misspelled_settings, one_way_upgrade, preflight, recovery, repairs, restart_outage, upgrade,
+    warnings,
 };
 use crate::topology::Hook;
 
@@ -241,6 +242,7 @@ impl Planner<'_> {
 
         draft.add(draft.refusals_of_wipes());
         draft.add(draft.check_promotions());
+        draft.add(misspelled_settings::refusals(draft, &recording.evidence));
         draft.add(upgrade::findings(draft, &recording.evidence));
         draft.add(one_way_upgrade::refusal(draft, self.file, recording));
         draft.add(cluster_identity::ports_in_use(draft, situation, &recording.evidence.listening));

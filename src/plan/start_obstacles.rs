@@ -14,6 +14,7 @@ mod missing_data;
 mod network;
 mod peer_certificates;
 mod program;
+mod secrets;
 mod selinux;
 mod setting_rules;
 mod settings;
@@ -116,6 +117,7 @@ const INSTALLATION: &[StartCheck] = &[
     (FailureCause::Settings, setting_rules::refusals),
     (FailureCause::Settings, settings::pass_validation),
     (FailureCause::Settings, settings::may_be_written),
+    (FailureCause::Settings, secrets::stay_private),
     (FailureCause::Settings, data::directory_matches_settings),
     (FailureCause::Mount, disks::survive_a_boot),
     (FailureCause::Mount, disks::can_create_wal),

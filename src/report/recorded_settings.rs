@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::text::{Text, listed};
-use crate::evidence::given_settings::{ChangedSetting, settings_of};
+use crate::evidence::given_settings::ChangedSetting;
 use crate::evidence::originals::WhyLeftAlone;
-use crate::evidence::secret_values::WITHHELD;
 use crate::evidence::settings_record::{SettingsBase, is_listener};
 use crate::plan::Step;
 use crate::plan::document::PlanDocument;
@@ -57,8 +56,7 @@ fn lacks_record(plan: &PlanDocument, step: &Step) -> bool {
     started.is_some_and(|(live, base)| !base.given.0.contains_key(&live.id))
 }
 
-/// Returns the notes that say which settings are recorded, reverted or left alone, and which secrets
-/// cannot be compared.
+/// Returns the notes that say which settings are recorded, reverted or left alone.
 pub(super) fn notes(plan: &PlanDocument) -> Vec<Text> {
     if !plan.applyable {
         return Vec::new();
@@ -73,15 +71,6 @@ pub(super) fn notes(plan: &PlanDocument) -> Vec<Text> {
     notes.extend(skippable_restarts(plan));
     notes.extend(reverts(plan));
     notes.extend(left_alone(plan, base));
-
-    // A host shows whether it has a secret.
-    let settings = plan.topology.members.iter().flat_map(settings_of);
-    let secrets = settings.filter(|(_, value)| value == WITHHELD).map(|(key, _)| code(key));
-    if plan.sites().is_none()
-        && let Some(secrets) = list(secrets)
-    {
-        notes.push(format!("Secret values are not recorded, so `policy.syncSettings` cannot notice a changed secret: {secrets}."));
-    }
     notes.into_iter().map(Text::from).collect()
 }
 

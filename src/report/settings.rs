@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::finding::Code;
 use crate::base::text::Text;
 use crate::config::SettingName;
-use crate::evidence::given_settings::settings_of;
+use crate::evidence::given_settings::{settings_of, settings_to_record};
 use crate::evidence::hosts::{MemberChanges, SettingChange};
 use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Step;
@@ -62,7 +62,51 @@ pub(super) fn section(plan: &PlanDocument) -> Option<Section> {
         }));
     }
 
+    rows.extend(private_files(plan));
     Section::diff(TITLE, rows)
+}
+
+/// Returns a row for each file that becomes private because it holds a secret.
+fn private_files(plan: &PlanDocument) -> Vec<Row> {
+    let mut members = BTreeMap::<_, BTreeSet<_>>::new();
+    for step in plan.steps.iter().filter(|step| step.op().applies_settings()) {
+        for file in private_files_at(plan, step) {
+            members.entry(file).or_default().insert(code(&step.action.member));
+        }
+    }
+
+    let rows = members.into_iter().map(|(file, names)| {
+        let names = Vec::from_iter(names).join(", ");
+        Row::new(Sign::Change, [format!("{names}: {file}")])
+    });
+    rows.collect()
+}
+
+/// Describes the files that a start makes private. They have names only if the hosts were read.
+fn private_files_at(plan: &PlanDocument, step: &Step) -> Vec<String> {
+    let describe = |file: String, reader: &str| {
+        let owner = if reader == "root" { "its owner".to_owned() } else { code(reader) };
+        format!("{file} holds a secret, so only {owner} will be able to read it")
+    };
+    let member = &step.action.member;
+    let may_write = plan.topology.host.settings == SettingsPolicy::Write
+        && matches!(plan.topology.driver.kind, DriverKind::Ssh | DriverKind::Manual);
+    if !may_write {
+        return Vec::new();
+    }
+
+    let Some(all) = plan.settings() else {
+        let values = plan.entry_for(step).map(|entry| settings_of(&entry)).unwrap_or_default();
+        let has_secret = values.values().any(|value| value == WITHHELD);
+        return Vec::from_iter(
+            has_secret.then(|| describe("the settings file".to_owned(), "root")),
+        );
+    };
+    let site = plan.sites().and_then(|sites| sites.of_entry(member));
+    let Some(facts) = site.and_then(|site| site.facts().ok()) else { return Vec::new() };
+    let own = all.iter().filter(|own| own.member == *member);
+    let files = own.flat_map(|own| facts.private_files(&own.changes));
+    files.map(|(file, reader)| describe(code(file), reader)).collect()
 }
 
 /// Returns rows for drift that causes a restart but appears in no diff: the member's files have a setting, but its
@@ -150,11 +194,13 @@ fn possible_change(plan: &PlanDocument, step: &Step, shown: &BTreeSet<String>) -
     }
     set.extend(entry.own_listeners().map(|(name, _)| code(name)));
 
-    // The record shows which settings change, unless they are secret.
+    // The record shows which settings change, unless they are secrets without a digest.
     if plan.settings_base().is_some() {
         let changed: Vec<_> =
             plan.shown_settings(step).into_iter().map(|it| code(it.key)).collect();
-        for (key, _) in settings_of(&entry).into_iter().filter(|(_, value)| value != WITHHELD) {
+        for (key, _) in
+            settings_to_record(&entry).into_iter().filter(|(_, value)| value != WITHHELD)
+        {
             set.retain(|name| *name != code(&key) || changed.contains(name));
         }
         removed.retain(|name| changed.contains(name));

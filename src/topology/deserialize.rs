@@ -127,6 +127,9 @@ fn report_and_repair(
         let found = if found.starts_with("string") { "text" } else { found };
         let is_unquoted = expected == "a string" && found.contains('`');
         let help = if is_unquoted { "write it in quotes" } else { "" };
+        // The value of a variable may be a password too, even if it is a number.
+        let is_variable = parent.ends_with("/vars") || parent.ends_with("/env");
+        let found = if is_variable { found.split(" `").next().unwrap_or(found) } else { found };
         let message = format!("expected {}, found {found}", plain(expected));
         findings.report(Code::InvalidFieldValue, [at], message, help);
     }

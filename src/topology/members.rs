@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::base::secret_digest::SecretDigest;
 use crate::base::url::{Url, Urls};
 use crate::cluster::action::DataLocation;
 use crate::cluster::member::{MemberId, Name, Role};
@@ -100,6 +101,20 @@ pub struct Host {
     pub env: BTreeMap<String, String>,
     /// Values for the driver's programs: `ETCDPLAN_VAR_<NAME>`.
     pub vars: BTreeMap<String, String>,
+    /// The digest of each secret in `env`, once its value is withheld. Plans store them in `requires`.
+    #[serde(skip)]
+    pub secret_digests: BTreeMap<String, SecretDigest>,
+}
+
+/// The digests of the secrets in `host.env`, by member and variable.
+pub(crate) type SecretDigests = BTreeMap<Name, BTreeMap<String, SecretDigest>>;
+
+impl Topology {
+    /// Returns the digests of all members' secret settings. A member without secrets is left out.
+    pub(crate) fn secret_digests(&self) -> SecretDigests {
+        let members = self.members.iter().filter(|entry| !entry.host.secret_digests.is_empty());
+        members.map(|entry| (entry.name.clone(), entry.host.secret_digests.clone())).collect()
+    }
 }
 
 /// What happens to a member's data when its address changes.
@@ -192,8 +207,15 @@ impl MemberSpec {
     ) -> Self {
         let DataLocation { host: address, data_dir, wal_dir } = place.clone();
         // Leave the listen URLs empty: `complete` derives them from the advertised URLs.
-        let Host { unit, env, vars, .. } = self.host.clone();
-        let host = Host { address, data_dir, wal_dir, unit, env, vars, ..Host::default() };
+        let (listen_peer_urls, listen_client_urls) = Default::default();
+        let host = Host {
+            address,
+            data_dir,
+            wal_dir,
+            listen_peer_urls,
+            listen_client_urls,
+            ..self.host.clone()
+        };
 
         let (peer_urls, client_urls) = (live.peer_urls.clone(), live.client_urls.clone());
         let mut entry = Self { peer_urls, client_urls, host, ..self.clone() };

@@ -55,13 +55,16 @@ fn settings_are_synced_only_where_the_hosts_were_seen() {
 
 #[test]
 fn only_a_plan_that_withholds_a_value_needs_its_file() {
-    let save = "etcdplan plan -f prod.yaml --live live.json --restart all -o plan.json >/dev/null; cat plan.json";
+    let save = "etcdplan plan -f prod.yaml --live live.json --restart all -o plan.json >/dev/null 2>&1; cat plan.json";
     let apply = "etcdplan apply plan.json --yes --timeout 1s";
     let desk = desk(ASKED);
     let plan = run(&desk, save);
     assert!(plan.contains("withheldValues") && !plan.contains("hunter2"), "{plan}");
-    // Nothing in the plan depends on the secret, so no guess can be tried against it.
-    assert_eq!(run(&desk, &format!("sed -i s/hunter2/other/g prod.yaml; {save}")), plan);
+    // Only the slow digests depend on a secret, so no guess can be tried against the digest of the file.
+    let other = run(&desk, &format!("sed -i s/hunter2/other/g prod.yaml; {save}"));
+    let [plan, other] =
+        [plan, other].map(|it| serde_json::from_str::<serde_json::Value>(&it).unwrap());
+    assert_eq!((&plan["source"], &plan["topology"]), (&other["source"], &other["topology"]));
     assert!(run(&desk, &format!("mv prod.yaml away.yaml; {apply}")).contains("E0416"));
     assert!(!run(&desk, &format!("mv away.yaml prod.yaml; {apply}")).contains("E0416"));
 

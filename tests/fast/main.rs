@@ -64,6 +64,7 @@ mod rollouts;
 mod rules;
 mod runs;
 mod saved;
+mod secrets;
 mod servers;
 mod sessions;
 mod settings;
@@ -78,6 +79,7 @@ mod urls;
 mod variables;
 mod whole_truth;
 mod world;
+mod wrong_settings;
 
 use std::fs;
 use std::path::{Path, PathBuf};

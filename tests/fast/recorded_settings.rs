@@ -216,7 +216,7 @@ fn no_changes_says_what_was_not_compared() {
     let secret = json!({ "S3_PASSWORD": "(withheld)" });
     let inputs = synced(THREE, &secret, &secret);
     let [text, ..] = shown(&inputs);
-    assert!(says(&text, "No changes.") && says(&text, "cannot notice a changed secret"), "{text}");
+    assert!(says(&text, "No changes.") && says(&text, "last applied"), "{text}");
 }
 
 #[test]

@@ -157,7 +157,10 @@ fn change_ids_stay() {
                 assert_eq!(today["findings"][0]["code"], "E0216", "{release:?}: {name}");
             } else if release.0 != "6e237da" || !CHANGE_A_RECORDED_VALUE.contains(&name.as_str()) {
                 let (today, saved) = (release.plan_today(&arguments), release.saved_plan(&name));
-                assert_eq!(today["changeID"], saved["changeID"], "{release:?}: {name}");
+                // Earlier ids do not cover secrets, so they must not approve a plan that has some.
+                let has_secrets = today.pointer("/requires/secretDigests").is_some();
+                let is_same = today["changeID"] == saved["changeID"];
+                assert_eq!(is_same, !has_secrets, "{release:?}: {name}");
             }
         }
     }
@@ -169,7 +172,7 @@ fn a_change_of_a_recorded_value_has_a_new_id() {
     for name in CHANGE_A_RECORDED_VALUE {
         let (today, saved) =
             (release.plan_today(&release.requests()[name]), release.saved_plan(name));
-        assert_eq!(today["requires"], saved["requires"], "{name}");
+        assert_eq!(today["requires"]["syncSettings"], saved["requires"]["syncSettings"], "{name}");
         assert_ne!(today["changeID"], saved["changeID"], "{name}");
     }
 }
@@ -214,9 +217,20 @@ fn unfinished_reboots_and_changes_of_settings_are_continued() {
     ];
     for release in with_change_ids() {
         for (begun, recording, request) in runs {
-            let rest = release
-                .plan_today(&format!("--live recordings/{recording}.json -f topologies/{request}"));
-            let begun = release.saved_plan(begun);
+            let plan =
+                |live: &str| release.plan_today(&format!("--live {live} -f topologies/{request}"));
+            let (path, begun) = (format!("recordings/{recording}.json"), release.saved_plan(begun));
+            let mut rest = plan(&path);
+
+            // The finished member restarts again only because its secret has no digest on record.
+            if let Some(digest) = rest.pointer("/requires/secretDigests/infra0/S3_PASSWORD") {
+                assert_eq!(restarted(&rest), restarted(&begun), "{release:?}: {recording}");
+                let recorded = format!("(withheld:{})", digest.as_str().unwrap());
+                let text = fs::read_to_string(release.folder().join(&path)).unwrap();
+                let copy = tempfile::NamedTempFile::new().unwrap();
+                fs::write(&copy, text.replace("(withheld)", &recorded)).unwrap();
+                rest = plan(copy.path().to_str().unwrap());
+            }
             assert_eq!(restarted(&rest), restarted(&begun)[1..], "{release:?}: {recording}");
             assert_eq!(rest["requires"]["reboot"].is_null(), begun["requires"]["reboot"].is_null());
         }

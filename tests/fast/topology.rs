@@ -174,16 +174,13 @@ fn unquoted_variables_are_taken_as_written() {
 }
 
 #[test]
-fn a_wrong_value_refuses_only_a_plan_that_starts_a_member() {
+fn a_wrong_value_refuses_even_a_plan_that_starts_no_member() {
     let live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
-    for (members, is_refused) in [("m1 m2 m3", false), ("m1 m2 m4", true)] {
+    for members in ["m1 m2 m3", "m1 m2 m4"] {
         let mut file: etcdplan::topology::Topology = members.parse().unwrap();
         file.members[2].host.env.insert("ETCD_QUOTA_BACKEND_BYTES".into(), "8GB".into());
         let plan = build(&file, &live, &PlanOptions::default());
-        assert_eq!(
-            (plan.applyable, plan.findings.iter().any(|found| found.code == "E0528")),
-            (!is_refused, is_refused)
-        );
+        assert!(!plan.applyable && plan.findings.iter().any(|found| found.code == "E0528"));
     }
 }
 

@@ -51,6 +51,7 @@ mod reverts;
 mod reviews;
 mod rollouts;
 mod runs;
+mod secrets;
 mod soak;
 mod stalled_learners;
 mod starts;

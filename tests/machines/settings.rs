@@ -14,6 +14,7 @@ const SECRET: &str = "correct-horse-battery-staple";
 pub(crate) fn run(layout: &Layout) {
     let writers = Writers::start();
     operator::adopt();
+    a_secret_needs_an_environment_file(layout);
     a_secret_reaches_only_the_hosts();
     the_log_lacks_a_key_that_is_read_from_a_host();
     a_dropped_setting_is_removed();
@@ -21,10 +22,24 @@ pub(crate) fn run(layout: &Layout) {
     writers.verify(&[1, 2, 3]);
 }
 
-fn a_secret_reaches_only_the_hosts() {
+/// A unit without an environment file would show the secret to every user.
+fn a_secret_needs_an_environment_file(layout: &Layout) {
     operator::set_variable("BACKUP_PASSWORD", SECRET);
+    if !matches!(layout.syntax, Syntax::ExecStart | Syntax::Yaml) {
+        return;
+    }
+
+    plan("", 3).mentions(&["E0148", "EnvironmentFile="]);
+    let follow_hint = "touch /etc/etcd.env && cd /etc/systemd/system && mkdir -p etcd.service.d && \
+        printf '[Service]\\nEnvironmentFile=/etc/etcd.env\\n' >etcd.service.d/env.conf && systemctl daemon-reload";
+    for host in 1..=3 {
+        bed::run(host, follow_hint);
+    }
+}
+
+fn a_secret_reaches_only_the_hosts() {
     let mut outputs = vec![plan("--sync-settings -v -o secret.json", 0), plan("--check-hosts", 0)];
-    outputs[0].mentions(&["BACKUP_PASSWORD"]);
+    outputs[0].mentions(&["BACKUP_PASSWORD", "holds a secret"]);
     for format in ["json", "markdown", "html", "dot", "github", "gitlab"] {
         outputs.push(etcdplan(&format!("show secret.json --format {format}"), 0));
     }
@@ -49,6 +64,9 @@ fn a_secret_reaches_only_the_hosts() {
     for host in 1..=3 {
         let variables = bed::run(host, &format!("cat /proc/{}/environ", process(host)));
         assert!(variables.split('\0').any(|it| it == format!("BACKUP_PASSWORD={SECRET}")));
+        let readable =
+            format!("find /etc -type f -perm /044 -exec grep -lF {SECRET} {{}} + || true");
+        assert_eq!(bed::run(host, &readable), "");
         // sudo logs its command line.
         assert!(!bed::run(host, "journalctl -q -t sudo; ps -eww -o args").contains(SECRET));
     }

@@ -103,11 +103,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         if let Some(earlier) = &earlier {
             self.auxiliary.conversions.0.extend(&earlier.converted);
-            self.auxiliary.skips.required = earlier.required_restarts(&own.topology_digest);
+            self.auxiliary.skips.required = earlier.required_restarts(&own);
             // Another file or kind of plan may be the repair of an API server, and must not wait for it.
-            if earlier.topology_digest == own.topology_digest
-                && earlier.is_upkeep() == own.is_upkeep()
-            {
+            if earlier.has_same_file(&own) && earlier.is_upkeep() == own.is_upkeep() {
                 let were_ready = earlier.ready_api_servers.iter().cloned();
                 self.auxiliary.api_servers.were_ready.extend(were_ready);
             }
@@ -202,7 +200,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 (Some(start), _) => start.topology == self.plan.scope().file,
                 // Releases before 0.6 record only their restarts.
                 (None, Some(intent)) if intent.has_restarted(member.id) => {
-                    intent.topology_digest == own.topology_digest
+                    intent.has_same_file(own)
                 }
                 (None, _) => continue,
             };

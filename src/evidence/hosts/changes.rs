@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::member::Name;
 use crate::config::{SettingLocation, SettingName};
+use crate::evidence::originals::is_placeholder;
+use crate::evidence::secret_values::{OTHER, WITHHELD, is_secret};
 
 /// The settings that are written for one member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -47,19 +49,30 @@ impl SettingChange {
         files
     }
 
+    /// Whether the new value is a secret, which the driver fills in.
+    pub(crate) fn writes_secret(&self) -> bool {
+        self.to.as_deref() == Some(WITHHELD)
+    }
+
     /// Returns the line that is removed, in the syntax of its file.
     pub(crate) fn old_line(&self) -> Option<String> {
-        self.from.as_ref().map(|value| self.place.syntax.line(&self.key, value))
+        self.from.as_ref().map(|value| self.line(value))
     }
 
     /// Returns the line that is added, in the syntax of its file.
     pub(crate) fn new_line(&self) -> Option<String> {
-        self.to.as_ref().map(|value| self.place.syntax.line(&self.key, value))
+        self.to.as_ref().map(|value| self.line(value))
     }
 
     /// Returns the removed and the added line, with the `-` and `+` prefixes of a diff.
     pub(crate) fn diff(&self) -> impl Iterator<Item = String> {
         let old = self.old_line().map(|line| format!("- {line}"));
         old.into_iter().chain(self.new_line().map(|line| format!("+ {line}")))
+    }
+
+    /// Formats the setting with this value. A plan that an earlier release has saved may hold a secret.
+    fn line(&self, value: &str) -> String {
+        let is_unredacted = !is_placeholder(value) && is_secret(self.key.as_str(), value);
+        self.place.syntax.line(&self.key, if is_unredacted { OTHER } else { value })
     }
 }

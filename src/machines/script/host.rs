@@ -118,6 +118,8 @@ pub(in crate::machines) struct FileWrite {
     /// The file mode. Like `owner`, it applies only if the file is new.
     pub mode: &'static str,
     pub owner: String,
+    /// If the file holds a secret: the user who must be able to read it. Others lose their access.
+    pub private_to: Option<String>,
 }
 
 /// The content of a host's file of original settings, before and after new settings are written.

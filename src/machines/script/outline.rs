@@ -3,6 +3,7 @@
 use crate::base::text::Text;
 use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
+use crate::evidence::secret_values::WITHHELD;
 use crate::machines::script::ScriptInputs;
 use crate::plan::job::Job;
 
@@ -77,6 +78,9 @@ fn start(host: &ScriptInputs, check: String, start: &str) -> Vec<String> {
 
     let mut lines = vec![check, settings.to_owned()];
     lines.extend(host.settings.iter().map(|(name, value)| format!("  `{name}={value}`")));
+    if host.may_write_settings && host.settings.values().any(|value| value == WITHHELD) {
+        lines.push("Make that file readable only by its owner.".to_owned());
+    }
     lines.push(start.to_owned());
     lines
 }

@@ -8,8 +8,10 @@ use base64::prelude::BASE64_STANDARD;
 use crate::base::text::sha256;
 use crate::cluster::action;
 use crate::cluster::op::{Op, force_new_cluster_token};
+use crate::evidence::given_settings::settings_of;
 use crate::evidence::hosts::{Container, EtcdStarter, ManifestState};
 use crate::evidence::originals::OriginalsFile;
+use crate::evidence::secret_values::WITHHELD;
 use crate::machines::script::host::{
     ContainerMaker, FileWrite, OriginalsWrite, ScriptInputs, ScriptSupervisor,
 };
@@ -49,6 +51,7 @@ pub(super) fn all(job: &Job, host: &ScriptInputs) -> ScriptVariables {
         ("WAL_DIR", host.wal_dir.as_deref().unwrap_or_default().trim_end_matches('/').to_owned()),
         ("HOW", if job.op().restarts() { "restart" } else { "start" }.to_owned()),
         ("SETTINGS", settings.collect::<Vec<_>>().join("\n")),
+        ("SECRETS", secret_names(job).join(" ")),
         (
             "GUESSED",
             job.entry.iter().flat_map(MemberSpec::guessed_listeners).collect::<Vec<_>>().join(" "),
@@ -77,13 +80,39 @@ pub(super) fn all(job: &Job, host: &ScriptInputs) -> ScriptVariables {
     all
 }
 
+/// Returns the assignment of `SETTINGS` for a script that a person runs. A withheld value comes from a variable that the
+/// person exports, and the script stops at this line without it.
+pub(super) fn settings_by_hand(host: &ScriptInputs) -> String {
+    let lines = host.settings.iter().map(|(name, value)| {
+        if value != WITHHELD {
+            return format!("{name}={value}").replace('\'', r"'\''");
+        }
+        let variable = secret_variable(name);
+        let name = name.replace('\'', r"'\''");
+        format!("{name}='\"${{{variable}:?export it with the value in the topology file}}\"'")
+    });
+    format!("SETTINGS='{}'", lines.collect::<Vec<_>>().join("\n"))
+}
+
+/// Returns the shell variable from which a printed script takes a secret setting.
+pub(super) fn secret_variable(name: &str) -> String {
+    format!("SECRET_{}", name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "_"))
+}
+
+/// Returns the names of the secrets in the `host.env` of a job's member.
+fn secret_names(job: &Job) -> Vec<String> {
+    let settings = job.entry.iter().flat_map(settings_of);
+    settings.filter(|(_, value)| value == WITHHELD).map(|(key, _)| key.to_string()).collect()
+}
+
 /// The shell function `each_file`, which calls its argument for each file to write
 /// (`start/write_settings_over_ssh.sh`).
 pub(super) fn each_file(files: &[FileWrite]) -> String {
-    let calls = files.iter().map(|FileWrite { path, before, after, mode, owner }| {
+    let calls = files.iter().map(|FileWrite { path, before, after, mode, owner, private_to }| {
         let before = before.as_deref().map_or_else(|| "none".to_owned(), sha256);
         let (path, owner, content) = (quote(path), quote(owner), BASE64_STANDARD.encode(after));
-        format!("  \"$1\" {path} {before} {} {mode} {owner} '{content}'\n", sha256(after))
+        let (after, reader) = (sha256(after), quote(private_to.as_deref().unwrap_or_default()));
+        format!("  \"$1\" {path} {before} {after} {mode} {owner} '{content}' {reader}\n")
     });
     format!("\neach_file() {{\n{}  true\n}}\n", calls.collect::<String>())
 }

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::repeated_replace::has_failed;
 use super::{DraftFor, is_work};
 use crate::base::finding::{Code, Finding};
-use crate::base::json;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::ClusterModel;
@@ -43,7 +42,7 @@ impl InterruptedPlan {
     ) -> Option<Self> {
         let mut then = recording_then(intent, &now.live);
         then.evidence.suspects.clone_from(&now.evidence.suspects);
-        let is_same_file = intent.topology_digest == json::digest(topology);
+        let is_same_file = intent.is_for(topology);
         if !is_same_file {
             adopt_newer_settings(&mut then, intent, now);
         }
@@ -97,7 +96,7 @@ impl InterruptedPlan {
             plan.steps.iter().filter(|step| step.op().restarts()).filter_map(|step| step.member_id);
         let has_other_old_values = plan.settings_base().is_some()
             && restarted.any(|id| now.evidence.settings.0.get(&id) != intent.settings.0.get(&id));
-        let is_outdated = again.topology_digest != intent.topology_digest
+        let is_outdated = !again.has_same_file(intent)
             && (has_other_old_values || has_started_otherwise(&plan, done, now));
         (!is_outdated).then_some(Self { plan, cluster, done })
     }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::json;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
@@ -24,8 +23,7 @@ pub(super) fn has_failed(new: &LiveMember, now: &Observation) -> bool {
 /// new member has failed are left out.
 pub(super) fn without_effect(topology: &Topology, now: &Recording) -> BTreeSet<Name> {
     let intent = now.evidence.intent.as_ref();
-    let Some(intent) = intent.filter(|intent| intent.topology_digest == json::digest(topology))
-    else {
+    let Some(intent) = intent.filter(|intent| intent.is_for(topology)) else {
         return BTreeSet::new();
     };
 

@@ -8,9 +8,10 @@ use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
 use crate::config::SettingName;
 use crate::evidence::databases::{QUOTA, quota_setting};
-use crate::evidence::given_settings::settings_of;
+use crate::evidence::given_settings::settings_to_record;
 use crate::evidence::hosts::covers;
 use crate::evidence::originals::{HostSettings, WhyLeftAlone, is_placeholder};
+use crate::evidence::recorded_secrets::without_digest;
 use crate::evidence::secret_values::OTHER;
 use crate::evidence::settings_record::{
     GivenValue, SettingState, SettingsBase, is_listener, is_named,
@@ -55,7 +56,7 @@ pub(super) enum ProcessSettings {
 impl SettingsEvidence<'_> {
     /// Replaces each of the member's recorded settings with its resolution.
     pub(super) fn resolve_all(&self, base: &mut SettingsBase) {
-        let named = settings_of(self.entry);
+        let named = settings_to_record(self.entry);
         let recorded = base.given.0.get(&self.id).into_iter().flat_map(|given| given.keys());
         let saved = self.host.iter().flat_map(|host| host.originals.keys());
         let keys: BTreeSet<_> = named.keys().chain(recorded).chain(saved).cloned().collect();
@@ -207,7 +208,8 @@ impl SettingsEvidence<'_> {
             let is_new = setting.original.is_none() && !setting.given.may_be_set();
             if let Some(host) = host.filter(|_| is_new && keeps_originals(self.file)) {
                 let saved = host.originals.get(key).filter(|saved| !saved.is_overwritten);
-                setting.original = Some(saved.map_or(value, |saved| &saved.value).to_owned());
+                let original = saved.map_or(without_digest(value), |saved| &saved.value);
+                setting.original = Some(original.to_owned());
             }
             setting.given = GivenValue::Known(value.to_owned());
         } else if setting.is_dropped(key, self.entry) {

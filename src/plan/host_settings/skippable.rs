@@ -10,6 +10,7 @@ use crate::cluster::op::Op;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings};
 use crate::evidence::originals::HostSettings;
 use crate::evidence::recording::Recording;
+use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
 use crate::plan::document::PlanDocument;
@@ -45,14 +46,17 @@ pub(in crate::plan) fn restarts(
     plan.steps.iter().filter(is_skippable).map(|step| step.action.member.clone()).collect()
 }
 
-/// Whether there are changes, and the record has never had any of their settings. A value that an interrupted start
-/// left unknown counts as recorded.
+/// Whether there are changes, and the record has never had any of their settings, or has them as secrets that it cannot
+/// compare. A value that an interrupted start left unknown counts as recorded.
 pub(in crate::plan) fn are_unrecorded(
     changes: &[ChangedSetting],
     id: MemberId,
     record: &GivenSettings,
 ) -> bool {
-    !changes.is_empty() && changes.iter().all(|change| !record.contains(id, &change.key))
+    let is_unrecorded = |ChangedSetting { key, from, .. }: &ChangedSetting| {
+        !record.contains(id, key) || (from.is_none() && record.get(id, key) == Some(WITHHELD))
+    };
+    !changes.is_empty() && changes.iter().all(is_unrecorded)
 }
 
 /// Whether a step is the plain restart of a healthy member, which no flag asks for.

@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintFlag, NEW_HOST};
-use crate::base::json;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::SettingName;
@@ -110,7 +109,7 @@ impl HostComparison {
         // someone has done a part of it manually, only the hosts show what is left.
         let is_repeated = intent.is_some_and(|intent| {
             let mut matching = sync.matching.iter().filter_map(|id| recording.live.member(*id));
-            intent.topology_digest == json::digest(topology)
+            intent.is_for(topology)
                 && !matching.any(|member| {
                     intent.not_started.contains(&member.id)
                         && intent.was_restarted_otherwise(member)
@@ -282,7 +281,7 @@ fn may_write(topology: &Topology, facts: &HostFacts) -> bool {
 /// Returns the members that an unfinished apply of this file restarts, or `None` if there is no such apply.
 pub(crate) fn begun_restarts(topology: &Topology, recording: &Recording) -> Option<BTreeSet<Name>> {
     let intent = recording.evidence.intent.as_ref().filter(|intent| !intent.is_upkeep())?;
-    (intent.topology_digest == json::digest(topology)).then(|| intent.restarts())
+    intent.is_for(topology).then(|| intent.restarts())
 }
 
 /// Adds hints for repairing the member that is down. A plan that repairs a member is never refused for drift.

@@ -26,15 +26,14 @@ fn verdict(bed: &Bed) -> String {
 }
 
 #[test]
-fn a_limit_that_blocks_writes_is_refused_only_when_it_is_introduced() {
+fn a_limit_that_blocks_writes_is_refused_unless_only_the_hosts_have_it() {
     const LIMIT: &str = "ETCD_MAX_REQUEST_BYTES";
     let mut bed = Bed::restart();
-    bed.ask_for(LIMIT, "0");
-    assert_eq!(verdict(&bed), "E0144");
-    bed.assert_finds("E0144");
-
     store_everywhere(&mut bed, LIMIT, "0");
     assert_eq!(verdict(&bed), "W0143");
+
+    bed.ask_for(LIMIT, "0");
+    assert!(verdict(&bed).starts_with("E0144"));
 
     bed.ask_for(LIMIT, "2000");
     assert_eq!(verdict(&bed), "W0143");
@@ -103,8 +102,12 @@ fn a_bad_value_that_only_the_file_has_is_not_blamed_on_a_host() {
     bed.host(2).readiness.rejection =
         Some("invalid value \"8GB\" for flag -quota-backend-bytes".to_owned());
     bed.ask_for(QUOTA, "8GB");
-    assert!(!bed.findings().contains("etcd rejects"), "{}", bed.findings());
+    let blames_host = |bed: &Bed| {
+        let found = super::review(&bed.refreshed(&GivenSettings::default()), &bed.hosts, None);
+        found.findings.iter().any(|it| it.to_string().contains("etcd rejects a setting of m2"))
+    };
+    assert!(!blames_host(&bed));
 
     bed.store(2, QUOTA, "8GB");
-    bed.assert_finds("etcd rejects a setting of m2");
+    assert!(blames_host(&bed));
 }

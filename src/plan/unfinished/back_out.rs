@@ -2,7 +2,6 @@
 
 use super::UnfinishedWork;
 use crate::base::help::{Hint, HintSubcommand};
-use crate::base::json;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::hosts::MemberSite;
@@ -114,7 +113,7 @@ fn has_edit(file: &TopologyFile, intent: &Intent, task: UndoTask) -> bool {
     } else {
         file.members.len() == started().count() && started().all(|old| entry_of(old).is_some())
     };
-    let has_old_members = has_old_entries && intent.topology_digest != json::digest(&file.topology);
+    let has_old_members = has_old_entries && !intent.is_for(&file.topology);
     let has_old_settings = |old: &LiveMember| {
         entry_of(old).is_some_and(|entry| intent.settings.changes(Some(old.id), entry).is_empty())
     };

@@ -7,7 +7,6 @@ use super::remaining::RemainingStep;
 use super::{UnfinishedWork, is_down};
 use crate::base::finding::Finding;
 use crate::base::help::{Hint, HintCommand, HintFlag, HintMembers, HintSubcommand};
-use crate::base::json;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
@@ -143,7 +142,7 @@ impl UnfinishedWork {
     /// Whether this file is the one that the unfinished apply used, or gives the same steps. An older file would undo
     /// the change.
     fn continues_with(&self, file: &TopologyFile, intent: &Intent, command: &HintCommand) -> bool {
-        if intent.topology_digest == json::digest(&file.topology) || intent.is_upkeep() {
+        if intent.is_for(&file.topology) || intent.is_upkeep() {
             return true;
         }
         // The steps do not show which values a start writes.

@@ -2,7 +2,7 @@
 
 use crate::cluster::op::Op;
 use crate::config::SettingName;
-use crate::evidence::given_settings::settings_of;
+use crate::evidence::given_settings::{settings_of, settings_to_record};
 use crate::evidence::intent::{FileUndo, Intent, SettingsUndo};
 use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Step;
@@ -64,8 +64,8 @@ impl PlanDocument {
                 let own = written.iter().filter(|it| it.member == entry.name);
                 own.flat_map(|it| &it.changes).any(|change| named.contains_key(&change.key))
             }
-            // The record shows every change, except that of a secret.
-            (None, Some(_)) => named.values().any(|value| value == WITHHELD),
+            // The record shows every change, except that of a secret without a digest.
+            (None, Some(_)) => settings_to_record(entry).values().any(|value| value == WITHHELD),
             (None, None) => !named.is_empty() || self.topology.driver.capabilities().runs_locally,
         }
     }

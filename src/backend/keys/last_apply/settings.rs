@@ -13,7 +13,8 @@ use crate::cluster::observation::Observation;
 use crate::config::SettingValues;
 use crate::etcd::is_auth_error;
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::intent::LAST_APPLY_KEY;
+use crate::evidence::intent::{Intent, LAST_APPLY_KEY};
+use crate::evidence::recorded_secrets::{Redact as _, read_redacted};
 use crate::evidence::settings_record::{RecordedOriginals, SettingsRecord};
 use crate::evidence::unread_keys::UnreadKeys;
 use crate::topology::MemberSpec;
@@ -22,8 +23,10 @@ use crate::topology::MemberSpec;
 pub(super) struct LastApplySettings {
     #[serde(rename = "clusterID")]
     cluster: ClusterId,
+    #[serde(deserialize_with = "read_redacted")]
     members: GivenSettings,
     #[serde(default, skip_serializing_if = "json::is_default")]
+    #[serde(deserialize_with = "read_redacted")]
     originals: RecordedOriginals,
     #[serde(default, skip_serializing_if = "json::is_default")]
     kubespray: bool,
@@ -71,6 +74,12 @@ pub(crate) async fn write_settings(
         None => Map::new(),
     };
 
+    // Parsing redacts the secrets that an earlier release has left in its intent.
+    if let Some(stored) = record.get_mut("intent")
+        && let Ok(intent) = Intent::deserialize(&*stored)
+    {
+        *stored = serde_json::json!(intent);
+    }
     if let Some(name) = &settings.cluster_name {
         record.insert("clusterName".into(), name.as_str().into());
     }
@@ -97,8 +106,8 @@ pub(super) fn settings_to_store(
     originals.retain(|id, key| members.contains(id, key));
     (kubespray || !members.0.is_empty()).then_some(LastApplySettings {
         cluster: observation.cluster_id,
-        members,
-        originals,
+        members: members.redacted(),
+        originals: originals.redacted(),
         kubespray,
     })
 }
@@ -187,8 +196,8 @@ fn noted_starts(etcd: &impl Etcd, observation: &Observation) -> SettingsRecord {
     let given = deferred.last_value(STARTS).and_then(|text| json::read(text).ok());
     let originals = deferred.last_value(START_ORIGINALS).and_then(|text| json::read(text).ok());
     SettingsRecord {
-        given: given.unwrap_or_default(),
-        originals: originals.unwrap_or_default(),
+        given: given.map(GivenSettings::redacted).unwrap_or_default(),
+        originals: originals.map(RecordedOriginals::redacted).unwrap_or_default(),
         ..SettingsRecord::default()
     }
 }

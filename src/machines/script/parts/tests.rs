@@ -34,6 +34,7 @@ fn over_ssh() -> Vec<(Job, ScriptInputs)> {
         after: b"a".into(),
         mode: "600",
         owner: "root".into(),
+        private_to: None,
     };
     let container = r#"{ "engine": "docker", "isEngineUp": true, "names": ["a"], "mounts": [], "hasHostNetwork": true }"#;
     let container = ScriptSupervisor::Container(
@@ -146,8 +147,14 @@ fn a_manifest_that_an_earlier_script_has_put_back_is_not_written_again() {
     std::fs::write(manifest, "new").unwrap();
     for before in [None, Some(b"old".into())] {
         let path = ManifestState::parked(manifest);
-        let file =
-            FileWrite { path, before, after: b"new".into(), mode: "600", owner: "root".into() };
+        let file = FileWrite {
+            path,
+            before,
+            after: b"new".into(),
+            mode: "600",
+            owner: "root".into(),
+            private_to: None,
+        };
         let parts = [
             ShellFile::MemberData,
             ShellFile::LockHost,
@@ -161,6 +168,39 @@ fn a_manifest_that_an_earlier_script_has_put_back_is_not_written_again() {
             + r#"SUPERVISOR=pod MANIFEST=$0; write_files; echo "written: $last_written""#;
         let output = Command::new("sh").args(["-ec", &script, manifest]).output().unwrap();
         assert_eq!(output.stdout, b"written: \n", "{output:?}");
+    }
+}
+
+#[test]
+fn a_file_with_a_secret_and_its_backup_become_private() {
+    let folder = tempfile::tempdir().unwrap();
+    let write = |name: &str, private_to: Option<&str>| FileWrite {
+        path: format!("{}/{name}", folder.path().display()),
+        before: Some(Vec::new()),
+        after: b"new".into(),
+        mode: "644",
+        owner: "root".into(),
+        private_to: private_to.map(str::to_owned),
+    };
+    let parts = [ShellFile::MemberData, ShellFile::LockHost, ShellFile::WriteSettingsOverSsh];
+    let script = parts.map(ShellFile::text).join("\n")
+        + &variables::each_file(&[write("plain", None), write("secret", Some("root"))])
+        + r#"labelled() { "$@"; }; SUPERVISOR=unit; cd "$0"; touch plain secret; chmod 644 plain secret
+each_file write_file; stat -c %a plain .plain.old secret .secret.old"#;
+    let output = Command::new("sh").args(["-ec", &script]).arg(folder.path()).output().unwrap();
+    assert_eq!(output.stdout, b"644\n600\n600\n600\n", "{output:?}");
+}
+
+#[test]
+fn a_printed_script_takes_its_secrets_from_the_person_who_runs_it() {
+    let settings = [("GOGC", "it's"), ("TOKEN", "(withheld)")];
+    let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+    let script = variables::settings_by_hand(&ScriptInputs { settings, ..ScriptInputs::default() })
+        + r#"; printf %s "$SETTINGS""#;
+    for (exported, expected) in [("a 'b' $c", "GOGC=it's\nTOKEN=a 'b' $c"), ("", "")] {
+        let mut shell = Command::new("sh");
+        let output = shell.args(["-c", &script]).env("SECRET_TOKEN", exported).output().unwrap();
+        assert_eq!(output.stdout, expected.as_bytes(), "{output:?}");
     }
 }
 

@@ -3,7 +3,7 @@ may_start
 is_not_forced
 manifest=$(own_manifests | sed -n 1p)
 if [ -n "$manifest" ]; then
-  needed=$(echo "$SETTINGS" | awk -F = -v guessed=" $GUESSED " 'index(guessed, " " $1 " ") { next } /^ETCD_/ {
+  needed=$(without_secrets "$SETTINGS" | awk -F = -v guessed=" $GUESSED " 'index(guessed, " " $1 " ") { next } /^ETCD_/ {
     flag = tolower(substr($1, 6)); gsub(/_/, "-", flag); $0 = "--" flag substr($0, length($1) + 1) } 1')
   fail "the kubelet runs $MEMBER from $manifest, and this script does not edit manifests. The manifest must have:
 $needed" "add these settings, keep the listen URLs on localhost, and restart the pod; or let etcdplan do it: driver: { kind: ssh }"

@@ -2,7 +2,9 @@ start_process() {
   [ ! -e "$DATA_DIR" ] || [ -z "$(processes)" ] || return 0
   labelled install -d -m 700 "$DATA_DIR"
   cd "$DATA_DIR/.."
-  : >>etcd.log
+  (umask 077 && : >>etcd.log)
+  # etcd logs the values of its variables.
+  [ -z "$SECRETS" ] || chmod go= etcd.log
   begin=$(wc -c <etcd.log)
   (
     while IFS= read -r line; do export "${line?}"; done <<END

@@ -72,6 +72,14 @@ compare_settings() {
   ) || exit 1
 }
 
+# without_secrets SETTINGS: prints the settings for a message.
+without_secrets() {
+  printf '%s\n' "$1" | while IFS= read -r line; do
+    case " $SECRETS " in *" ${line%%=*} "*) line="${line%%=*}=(as in the topology file)" ;; esac
+    printf '%s\n' "$line"
+  done
+}
+
 # etcd exits if a setting is both a flag and a variable, and ignores variables if it has a configuration file.
 may_write() {
   [ -n "$missing" ] || return 0
@@ -79,7 +87,7 @@ may_write() {
   names=$(echo "$missing" | cut -d = -f 1)
   if [ "$WRITES" = no ] || [ -n "$value" ] || flags | cut -d = -f 1 | grep -qxF "$names"; then
     fail "$UNIT lacks settings of $MEMBER
-$missing" "add them to the unit's configuration"
+$(without_secrets "$missing")" "add them to the unit's configuration"
   fi
 }
 
@@ -95,11 +103,14 @@ write_settings() {
     systemctl daemon-reload
   fi
   case $file in *[*?]*) fail "$UNIT lacks settings of $MEMBER
-$missing" "add them to one of $file" ;; esac
+$(without_secrets "$missing")" "add them to one of $file" ;; esac
   file=$(readlink -m "$file")
   [ -e "$file" ] || install -m 600 /dev/null "$file"
+  rm -f "$file.old" "$file.new"
   cp -a "$file" "$file.old"
-  cp -a "$file" "$file.new"
+  chmod go= "$file.old"
+  # With a secret, the new file is private from the start. systemd reads it as root.
+  if [ -n "$SECRETS" ]; then cp -a "$file.old" "$file.new"; else cp -a "$file" "$file.new"; fi
   echo "$missing" | awk -F = '
     FNR == NR { lines[$1] = $0; order[++count] = $1; next }
     goes_on { goes_on = /\\$/; next }

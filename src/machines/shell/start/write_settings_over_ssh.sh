@@ -8,7 +8,7 @@ write_files() {
   [ "$ORIGINALS_AFTER" = "$ORIGINALS_BEFORE" ] || store_originals "$ORIGINALS_AFTER"
 }
 
-# These take: PATH DIGEST-BEFORE DIGEST-AFTER MODE-IF-NEW OWNER-IF-NEW BASE64
+# These take: PATH DIGEST-BEFORE DIGEST-AFTER MODE-IF-NEW OWNER-IF-NEW BASE64 READER-IF-PRIVATE
 is_unchanged() {
   [ "$(digest "$1")" = "$2" ] || is_written "$@" || fail "$1 has changed since etcdplan read it" "run the same command again"
 }
@@ -28,12 +28,16 @@ write_file() {
   labelled mkdir -p "$folder"
   rm -f "$hidden.new"
   if [ -e "$file" ]; then
+    # The old text may hold a secret. A private file begins as a copy of it, so that nobody else can ever open it.
+    rm -f "$hidden.old"
     cp -a "$file" "$hidden.old"
-    cp -a "$file" "$hidden.new"
+    chmod go= "$hidden.old"
+    if [ -n "$7" ]; then cp -a "$hidden.old" "$hidden.new"; else cp -a "$file" "$hidden.new"; fi
   else
     install -m "$4" -o "$5" /dev/null "$hidden.new"
     label_as "$file" file "$hidden.new"
   fi
+  case $7 in '' | root) ;; *) chown "$7" "$hidden.new" ;; esac
   printf %s "$6" | base64 -d >"$hidden.new"
   [ "$(digest "$hidden.new")" = "$3" ] || fail "cannot write $hidden.new" "free up space there"
   flush "$hidden.new" "$hidden.old"

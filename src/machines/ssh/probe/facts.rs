@@ -248,7 +248,7 @@ fn redact(facts: &mut HostFacts, wanted: &SettingValues) {
             let is_in_inventory = kubespray_file.is_some_and(|file| file.path() == setting.file)
                 && !key.as_str().starts_with("ETCDCTL_");
             if is_in_inventory && !matters(key) {
-                let value = secret_values::redacted_foreign(key, &setting.value);
+                let value = secret_values::redacted(key, &setting.value, wanted);
                 facts.other_variables.insert(key.clone(), value);
             }
         }

@@ -59,6 +59,10 @@ impl HostInventory<'_> {
             }
         }
 
+        // A stopped pod's manifest gets a different path below.
+        let private = facts.private_files(changes);
+        let mut readers: Vec<_> = edits.iter().map(|it| private.get(&*it.path).copied()).collect();
+
         let mut before: Vec<_> = edits
             .iter()
             .map(|file| self.files.fetched(&file.path).and_then(|file| file.text.clone()))
@@ -69,6 +73,7 @@ impl HostInventory<'_> {
             {
                 edits.push(FileEdit { path: manifest.clone(), text: text.clone() });
                 before.push(None);
+                readers.push(None);
             }
             if let Some((edit, old)) =
                 edits.iter_mut().zip(&mut before).find(|(edit, _)| edit.path == *manifest)
@@ -80,12 +85,12 @@ impl HostInventory<'_> {
             }
         }
 
-        let has_secret =
-            changes.iter().any(|change| change.to.as_deref() == Some(secret_values::WITHHELD));
+        let has_secret = changes.iter().any(SettingChange::writes_secret);
         let is_private = has_secret || own.is_absent() || matches!(own, Installation::Pod { .. });
         let configuration =
             facts.stored.as_ref().filter(|stored| stored.get(&SettingName::CONFIG_FILE).is_some());
-        let files = edits.into_iter().zip(before).map(|(FileEdit { path, text }, before)| {
+        let files = edits.into_iter().zip(before).zip(readers);
+        let files = files.map(|((FileEdit { path, text }, before), reader)| {
             // systemd reads its files as root, but etcd reads its configuration file as the unit's user.
             let is_read_by_etcd = configuration
                 .is_some_and(|stored| stored.for_flags.iter().any(|place| place.file == path));
@@ -95,6 +100,7 @@ impl HostInventory<'_> {
                 mode: if is_private { "600" } else { "644" },
                 owner: if is_private && is_read_by_etcd { facts.supervisor.user() } else { "root" }
                     .to_owned(),
+                private_to: reader.map(str::to_owned),
                 path,
             }
         });

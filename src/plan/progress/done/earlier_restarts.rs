@@ -11,7 +11,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::json;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::model::{is_same_process, is_same_start};
@@ -53,7 +52,7 @@ impl ProcessComparison {
         hosts: Option<&MemberSites>,
     ) -> Self {
         let mut seen = Self::default();
-        if intent.topology_digest != json::digest(topology) {
+        if !intent.is_for(topology) {
             return seen;
         }
 
