@@ -42,7 +42,7 @@ pub(crate) use pod::EtcdPod;
 pub(crate) use pod::api_server::ApiServerPod;
 pub(crate) use pod::mount::BindMount;
 pub(crate) use program_names::is_etcd;
-pub(crate) use removed_flags::UnsupportedSetting;
+pub(crate) use removed_flags::{SettingUse, UnsupportedSetting};
 pub(crate) use rules::{
     CompactionRetention, KeyAlgorithm, MemberSettings, SettingEffect, SettingProblem,
 };

@@ -225,8 +225,13 @@ impl FleetFile {
 }
 
 impl DuplicateDetector<'_> {
-    /// Returns a finding if another file describes the same cluster: a refusal with `--recursive`, and a warning
-    /// without it.
+    /// Makes every duplicate a refusal. A rollout would apply both files, and the second would undo the first.
+    pub(super) fn for_rollout(self) -> Self {
+        Self { refuses: true, ..self }
+    }
+
+    /// Returns a finding if another file describes the same cluster: a refusal in a rollout or with `--recursive`, and
+    /// otherwise a warning.
     pub(super) fn finding(&self, file: &FleetFile) -> Option<Finding> {
         let (_, own) = self.identities.iter().find(|(path, _)| *path == file.path)?;
         own.duplicates(self.identities.iter().map(|(_, identity)| identity), self.refuses)

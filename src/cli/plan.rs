@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::base::finding::{Code, Finding};
 use crate::cli::args::{self, PlanOutputFormat};
 use crate::cli::console::Console;
-use crate::cli::fleet::{self, ChangedPaths, FileNames, Fleet, FleetFile};
+use crate::cli::fleet::{self, ChangedPaths, DuplicateDetector, FileNames, Fleet, FleetFile};
 use crate::cli::output::{PlanResults, fail};
 use crate::cli::planning::refuse_flags_for_one;
 use crate::cli::{Exit, block_on};
@@ -33,7 +33,8 @@ pub(super) fn run(args: &args::PlanArgs, console: Console) -> Result<Exit, Vec<F
     let planning =
         files.iter().map(|file| Box::pin(FilePlanner::new(file, names, args).plan(console)));
     let plans = block_on(async { Ok(fleet::concurrently(planning).await) })?;
-    let plans = with_duplicates(plans, &files, &fleet);
+    let duplicates = find_duplicates(&plans, &files, &fleet);
+    let plans = with_duplicates(plans, &files, &duplicates);
 
     let (_, exit) = report(&files, plans, names, args, console)?;
     Ok(exit)
@@ -130,15 +131,23 @@ pub(super) fn files_to_plan<'f>(
     Ok(files)
 }
 
+/// Identifies the cluster of each file in the fleet, with the help of what the plans of `files` have observed.
+pub(super) fn find_duplicates<'f>(
+    plans: &[Result<PlanDocument, Vec<Finding>>],
+    files: &[&FleetFile],
+    fleet: &'f Fleet,
+) -> DuplicateDetector<'f> {
+    let observed = files.iter().zip(plans);
+    let observed = observed.filter_map(|(file, made)| Some((*file, &made.as_ref().ok()?.base)));
+    fleet.duplicates(&observed.collect::<Vec<_>>())
+}
+
 /// Adds a finding to each result whose cluster is also described by another file, even one that is not being planned.
 pub(super) fn with_duplicates(
     plans: Vec<Result<PlanDocument, Vec<Finding>>>,
     files: &[&FleetFile],
-    fleet: &Fleet,
+    duplicates: &DuplicateDetector<'_>,
 ) -> Vec<Result<PlanDocument, Vec<Finding>>> {
-    let observed = files.iter().zip(&plans);
-    let observed = observed.filter_map(|(file, made)| Some((*file, &made.as_ref().ok()?.base)));
-    let duplicates = fleet.duplicates(&observed.collect::<Vec<_>>());
     let marked =
         files.iter().zip(plans).map(|(file, made)| match (made, duplicates.finding(file)) {
             (made, None) => made,

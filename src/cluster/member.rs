@@ -228,6 +228,11 @@ impl Health {
     pub const fn may_run(self) -> bool {
         !matches!(self, Self::Unstarted | Self::Dead | Self::Stopped | Self::Wiped)
     }
+
+    /// Whether the member is up and needs no repair. A learner may still be catching up.
+    pub(crate) const fn serves(self) -> bool {
+        matches!(self, Self::Healthy | Self::Behind)
+    }
 }
 
 /// Returns the member id and cluster id that etcd generates when a single member bootstraps a cluster with this token.

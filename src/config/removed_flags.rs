@@ -109,6 +109,22 @@ pub(crate) struct UnsupportedSetting {
     value: Option<&'static str>,
     /// The replacement with the same effect, as lines of `host.env`.
     successors: Vec<String>,
+    /// Whether `host.env` has the whole replacement.
+    is_replaced: bool,
+    /// Whether the value only turns a feature off.
+    is_off: bool,
+}
+
+/// How a setting reaches etcd, which decides what happens in a version that lacks it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SettingUse {
+    /// A command-line flag. etcd exits.
+    Flag,
+    /// A variable or configuration key that the plan may do without. etcd ignores it.
+    Optional,
+    /// A variable or configuration key that the file requires of a healthy member. etcd ignores it, so the member would
+    /// no longer match the file.
+    Required,
 }
 
 impl UnsupportedSetting {
@@ -122,6 +138,8 @@ impl UnsupportedSetting {
             minor,
             value: None,
             successors: Vec::new(),
+            is_replaced: false,
+            is_off: value.eq_ignore_ascii_case("false"),
         };
 
         if let Some(added) = added_after(flag, version) {
@@ -168,18 +186,18 @@ impl UnsupportedSetting {
     pub(crate) fn given(mut self, env: &BTreeMap<String, String>) -> Self {
         let has =
             |line: &String| env.iter().any(|(key, value)| *line == format!("{key}: \"{value}\""));
+        self.is_replaced |= !self.successors.is_empty() && self.successors.iter().all(has);
         self.successors.retain(|line| !has(line));
         self
     }
 
     /// Builds the refusal or warning for this setting. `runs` is the member's current version.
     ///
-    /// etcd exits on a removed flag, but ignores a removed variable or key. An ignored setting is reported only once:
-    /// in the change from a version that has it.
+    /// An ignored setting is reported only once: in the change from a version that has it.
     pub(crate) fn finding(
         &self,
         owner: &str,
-        is_flag: bool,
+        usage: SettingUse,
         runs: Option<Version>,
     ) -> Option<Finding> {
         let Self { key, minor, added, .. } = self;
@@ -191,13 +209,17 @@ impl UnsupportedSetting {
         let has_it = |runs: Version| added.map_or(runs.minor < *minor, |added| has(added, runs));
         // `host.env` must not name these, and they have no effect on a member that has data.
         let is_reserved = flag.starts_with("proxy") || flag.starts_with("discovery");
-        let finding = if is_flag || self.value.is_some() {
+        let finding = if usage == SettingUse::Flag || self.value.is_some() {
             let message =
                 format!("{owner} has `--{setting}`, with which etcd {etcd} does not start");
             Code::TargetVersionRejectsSetting.refusal(message)
         } else if runs.is_some_and(has_it) && !is_reserved {
-            Code::TargetVersionIgnoresSetting
-                .warning(format!("{owner} has `{key}`, which etcd {etcd} ignores"))
+            let message = format!("{owner} has `{key}`, which etcd {etcd} ignores");
+            if usage == SettingUse::Required && self.loses_its_effect() {
+                Code::TargetVersionRejectsSetting.refusal(message)
+            } else {
+                Code::TargetVersionIgnoresSetting.warning(message)
+            }
         } else {
             return None;
         };
@@ -211,6 +233,13 @@ impl UnsupportedSetting {
                 finding.help(format!("to keep its effect, add this to `host.env`: `{successor}`"));
         }
         Some(finding)
+    }
+
+    /// Whether etcd behaves differently once it ignores the setting. A feature without a successor is gone, and so
+    /// stays off.
+    const fn loses_its_effect(&self) -> bool {
+        let stays_off = self.is_off && self.successors.is_empty();
+        !self.is_replaced && !stays_off
     }
 }
 

@@ -1,6 +1,6 @@
 //! Hints for a `plan` or `apply` that finds an outage: they name the command that ends it.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintMembers, HintSubcommand, StockHint};
 use crate::evidence::recording::Recording;
 use crate::gather::look::is_no_answer;
@@ -41,9 +41,10 @@ pub(super) fn request_to_start(
 
 /// Returns the hint that follows from the plan of `--restart all`, unless that plan does not end the outage.
 pub(super) fn hint_for_start(plan: &PlanDocument) -> Option<Hint> {
-    if plan.has(Caveat::StartsRestoredData) {
-        let purpose = "to see how to continue the unfinished restore, or back out of it";
-        return Some(Hint::ask_doctor(purpose));
+    if plan.has(Caveat::StartsRestoredData)
+        || plan.findings.iter().any(|finding| finding.is(Code::WouldStartRestoredData))
+    {
+        return Some(Hint::ask_about_unfinished_restore());
     }
 
     let help = Hint::new("start the stopped members with the file's settings");

@@ -289,6 +289,11 @@ impl Job {
         self.live.as_ref().is_some_and(|live| live.health == Health::Dead)
     }
 
+    /// Whether the job's member was observed to serve clients, so that the job does not repair it.
+    pub(crate) fn targets_serving_member(&self) -> bool {
+        self.live.as_ref().is_some_and(|live| live.health.serves())
+    }
+
     /// Whether an etcd that is slow to stop is killed early. One that serves needs time to close its clients' watches.
     /// In an outage or on a dead member, waiting only delays the repair.
     pub(crate) fn kills_early(&self) -> bool {

@@ -20,6 +20,7 @@ mod restore;
 mod retired_hosts;
 pub(crate) mod set_aside;
 mod side_effects;
+mod sudo_log;
 mod unconfigured_data;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -149,6 +150,7 @@ pub(crate) fn review(
     review.findings.extend(whole_lists::check_hosts(plan, hosts));
     review.findings.extend(reviewer.of_stops());
     review.findings.extend(reviewer.of_side_effects());
+    review.findings.extend(reviewer.of_other_etcds());
     review.findings.extend(reviewer.of_logs().err());
     review.findings.extend(set_aside::warnings(plan, &reviewer.jobs, hosts));
     review.findings.extend(reviewer.effects_on_api_servers());
@@ -209,6 +211,7 @@ pub(crate) fn review(
     review.findings.extend(review.setting_problems.findings(invalid_settings::warning));
     review.findings.extend(reviewer.of_installer(&review.settings));
     review.findings.extend(reviewer.of_generated_files(&review.settings));
+    review.findings.extend(reviewer.of_sudo_logs(&review.settings));
 
     // An unreachable host is reported only once, with the highest severity that applies.
     review.findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
@@ -594,6 +597,8 @@ mod removed_data_tests;
 mod setting_rule_tests;
 #[cfg(test)]
 mod settings_tests;
+#[cfg(test)]
+mod sudo_log_tests;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]

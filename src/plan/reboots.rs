@@ -119,8 +119,7 @@ pub(super) fn other_changes() -> Finding {
 fn member_is_down(plan: &PlanDocument, change: &Change, earlier: &Reboots) -> Option<Finding> {
     let live = plan.live(change)?;
     let is_concerned = change.kind == ChangeKind::Restart || earlier.is_done(live.id);
-    let serves = matches!(live.health, Health::Healthy | Health::Behind);
-    (is_concerned && !serves && !earlier.is_requested(live.id)).then(|| {
+    (is_concerned && !live.health.serves() && !earlier.is_requested(live.id)).then(|| {
         let message = format!("no host is rebooted while {live} is {}", live.health);
         with_repairs(Code::MemberBlocksReboots.refusal(message), live)
     })

@@ -21,6 +21,7 @@ mod roll_back;
 mod roster;
 pub(super) mod stopped_members;
 pub(crate) mod unconfigured_data;
+mod v2_keys;
 mod warnings;
 
 use std::collections::BTreeSet;
@@ -106,7 +107,7 @@ pub(super) fn propose(
     };
 
     if continued.is_none()
-        && let Some(warning) = half_done::start_warning(remains, &proposal.steps)
+        && let Some(warning) = half_done::check_start(topology, remains, &proposal.steps)?
     {
         proposal.warnings.push(warning);
         proposal.caveats.push(Caveat::StartsRestoredData);

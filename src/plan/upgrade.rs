@@ -4,7 +4,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
-use crate::config::{SettingName, UnsupportedSetting};
+use crate::config::{SettingName, SettingUse, UnsupportedSetting};
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::features::{NEW_AUTHENTICATION, crosses, need_raft_snapshots};
 use crate::evidence::hosts::MemberSites;
@@ -159,5 +159,13 @@ fn removed_variables(plan: &Plan, to: Version) -> Vec<Finding> {
     let of_all = |flag| {
         plan.topology.members.iter().map(|it| &it.host.env).fold(flag, UnsupportedSetting::given)
     };
-    removed.filter_map(|flag| of_all(flag).finding("the file", false, from)).collect()
+    // The start of a member that is down must not wait for an edit of the file.
+    let starts = plan.steps.iter().filter(|step| step.op().starts());
+    let mut started = starts.filter_map(|step| plan.base.member(step.member_id?));
+    let usage = if started.any(|member| member.health.serves()) {
+        SettingUse::Required
+    } else {
+        SettingUse::Optional
+    };
+    removed.filter_map(|flag| of_all(flag).finding("the file", usage, from)).collect()
 }

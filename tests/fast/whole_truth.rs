@@ -80,11 +80,15 @@ fn the_version_that_will_run_is_judged() {
 }
 
 #[test]
-fn a_variable_that_the_older_etcd_ignores_is_told_without_ssh() {
+fn a_variable_that_the_older_etcd_ignores_is_refused_without_ssh() {
     let mut inputs = inputs("voters=(m1*@3.5.30 m2@3.5.30 m3@3.5.30)", "m1 m2 m3");
     inputs.topology.cluster.version = "3.5.7".parse().ok();
     inputs.topology.members[0].host.env.insert("ETCD_TLS_MIN_VERSION".into(), "TLS1.3".into());
-    assert!(inputs.document().findings.iter().any(|finding| finding.code == "W0526"));
+    let plan = inputs.document();
+    assert!(!plan.applyable && plan.findings.iter().any(|finding| finding.code == "E0526"));
+
+    inputs.topology.members[0].host.env.insert("ETCD_TLS_MIN_VERSION".into(), String::new());
+    assert!(inputs.document().applyable);
 }
 
 #[test]

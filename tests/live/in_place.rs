@@ -141,6 +141,27 @@ fn a_learner_goes_on_in_place_after_failed_attempts() {
 
 #[test]
 #[ignore = "long"]
+fn v2_keys_are_dropped_only_by_way_of_a_backup() {
+    for program in Program::all_with("the v2 API", has_v2) {
+        let stage = lost_quorum(&program);
+        let restore = RECOVER.replace("--in-place", "");
+        let refused = stage.run(&restore, 3);
+        assert!(refused.contains("E0596") && refused.contains("--in-place"), "{refused}");
+
+        crash(&stage, &[2]);
+        let (data, etcd) = (data_dir(&stage, 2), program.path("etcd"));
+        stage.run(
+            &format!("salvage {} -o salvaged.db --etcd {}", data.display(), etcd.display()),
+            0,
+        );
+        assert!(stage.run(&format!("{restore} --backup salvaged.db"), 0).contains("W0489"));
+        stage.run("apply plan.json --yes", 0);
+        assert!(http(&stage, 3, "POST /v3/kv/range", LAST).contains("bGFzdA=="));
+    }
+}
+
+#[test]
+#[ignore = "long"]
 fn the_loss_of_v2_keys_is_announced() {
     let warns = |stage: &Stage, line: &str| stage.run(line, 0).contains("W0489");
     for program in Program::all_with("the v2 API", has_v2) {

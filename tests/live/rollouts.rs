@@ -58,6 +58,16 @@ async fn a_rollout_changes_only_what_was_shown_and_stops_at_a_cluster_that_is_no
     assert_eq!(fleet.apply(&ids, 0), ["unchanged", "unchanged"]);
 }
 
+#[test]
+fn a_forgotten_copy_of_a_file_is_not_applied() {
+    let desk = Desk::with_sandbox(&Program::all().pop().unwrap());
+    desk.replace("copy.yaml", "infra3");
+    let both = "-f sandbox/topology.yaml sandbox/copy.yaml";
+    assert!(desk.run(&format!("plan {both}"), 0).contains("W0142"));
+    assert!(desk.run(&format!("apply {both} --yes"), 3).contains("E0142"));
+    assert!(desk.run("apply -f sandbox/topology.yaml --yes", 0).contains("No changes."));
+}
+
 /// A hook of the first cluster kills the member that the second one removes, so its data can no longer be compared.
 #[test]
 #[ignore = "long"]

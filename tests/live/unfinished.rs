@@ -236,13 +236,45 @@ fn a_failed_restart_of_the_only_voter_is_diagnosed() {
 
 #[test]
 #[ignore = "long"]
+fn restored_data_replaces_newer_data_only_if_the_file_names_its_cluster() {
+    let desk = &Desk::with_sandbox(&Program::all().pop().unwrap());
+    let etcdctl = |arguments: &[&str]| {
+        let mut command = Command::new(desk.etcd.with_file_name("etcdctl"));
+        let output = command.args(["--endpoints", &desk.client_url(0)]).args(arguments).output();
+        let output = output.unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    etcdctl(&["put", "key", "older"]);
+    desk.run(&format!("backup {FILE} old.db"), 0);
+    etcdctl(&["put", "key", "newer"]);
+    let restore = format!("recover {FILE} --backup old.db --allow-outage");
+    desk.run(&format!("{restore} -o restore.json"), 0);
+    desk.run("apply restore.json --yes --until 7", 0);
+
+    desk.edit("topology.yaml", "topology.yaml", |file| {
+        file["cluster"].as_mapping_mut().unwrap().remove("id");
+    });
+    let start = format!("apply {FILE} --restart all --yes");
+    assert!(told(desk, &format!("recover {FILE}"), 3).contains("E0597"));
+    let refused = told(desk, &start, 3);
+    assert!(refused.contains("E0597") && refused.contains("old.db"), "{refused}");
+    assert!(told(desk, &format!("apply {FILE} --yes"), 1).contains("the unfinished restore"));
+    desk.run(&restore, 0);
+
+    let id = after(&refused, "in the file to `");
+    desk.edit("topology.yaml", "topology.yaml", |file| file["cluster"]["id"] = id.into());
+    assert!(told(desk, &format!("plan {FILE} --restart all"), 0).contains("W0498"));
+    desk.run(&format!("recover {FILE} -o start.json"), 0);
+    desk.run("apply start.json --yes", 0);
+    assert!(etcdctl(&["get", "key"]).contains("older"));
+}
+
+#[test]
+#[ignore = "long"]
 fn a_restore_that_was_backed_out_of_elsewhere_does_not_come_back() {
     let desk = &Desk::with_sandbox(&Program::all().pop().unwrap());
     restore_until(desk, 7);
-    assert!(
-        told(desk, &format!("plan {FILE} --restart all"), 0)
-            .contains("starts the data of an unfinished restore")
-    );
     let status = told(desk, &format!("status {FILE} --hosts"), 1);
     let [state, kept] = [".local", "kept"].map(|name| desk.folder.path().join(name));
     fs::rename(&state, &kept).unwrap();

@@ -202,7 +202,14 @@ fn an_io_log_is_found_only_where_there_is_one() {
     moves::send(2, 4);
     write(2, "/etc/sudoers.d/ops", "Defaults use_pty\nops ALL=(ALL) NOPASSWD: ALL\n");
     write(4, "/etc/sudoers.d/ops", "Defaults log_input\nops ALL=(ALL) ALL\n");
-    let output = operator::plan("--check-hosts", 0);
-    output.mentions(&["10.77.0.14: the data of h2 may end up in the I/O log"]);
-    assert_eq!(output.all.matches("W0553").count(), 1);
+    let output = operator::plan("--check-hosts", 3);
+    output.mentions(&["10.77.0.14: sudo would write the data of h2 to its I/O log"]);
+    assert_eq!(output.all.matches("to its I/O log").count(), 1);
+
+    write(
+        4,
+        "/etc/sudoers.d/ops",
+        "Defaults log_input\nDefaults:ops !log_input\nops ALL=(ALL) ALL\n",
+    );
+    operator::plan("--check-hosts", 0);
 }

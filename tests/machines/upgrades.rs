@@ -6,7 +6,7 @@ use support::Program;
 
 use crate::bed::{self, wait_for};
 use crate::cluster::{process, status};
-use crate::layouts::{Layout, Syntax};
+use crate::layouts::Layout;
 use crate::operator::{self, Run, TOPOLOGY, apply, assert_no_changes, set_variable};
 use crate::writers::Writers;
 
@@ -17,7 +17,7 @@ pub(crate) fn first_etcd() -> PathBuf {
     Program::release("3.4.").path("")
 }
 
-pub(crate) fn run(layout: &Layout) {
+pub(crate) fn run(_: &Layout) {
     let writers = Writers::start();
     operator::adopt();
     let [v5, v6, v7] = ["3.5.", "3.6.", "3.7."].map(Program::release);
@@ -36,7 +36,7 @@ pub(crate) fn run(layout: &Layout) {
 
     pin(&v6);
     install(&v6);
-    remove_setting(layout, "ETCD_ENABLE_V2");
+    remove_setting("ETCD_ENABLE_V2");
     goes_back(&v6, &v5);
     pin(&v6);
     install(&v6);
@@ -44,7 +44,7 @@ pub(crate) fn run(layout: &Layout) {
 
     pin(&v7);
     install(&v7);
-    remove_setting(layout, "ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK");
+    remove_setting("ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK");
     set_variable("ETCD_FEATURE_GATES", "InitialCorruptCheck=true");
     apply("", 0).mentions(&["raft snapshot"]);
     assert_all_run(&v7);
@@ -55,14 +55,9 @@ pub(crate) fn run(layout: &Layout) {
     writers.verify(&HOSTS);
 }
 
-/// A flag would keep the new etcd from starting. It ignores a variable or a key.
-fn remove_setting(layout: &Layout, name: &str) {
-    let help = format!("{name}: \"\"");
-    if layout.syntax == Syntax::ExecStart {
-        is_refused(&["E0526", &help]);
-    } else {
-        operator::plan("--check-hosts", 0).mentions(&["W0526", &help]);
-    }
+/// The new etcd would not start with the file's setting as a flag, and would ignore it as a variable or a key.
+fn remove_setting(name: &str) {
+    is_refused(&["E0526", &format!("{name}: \"\"")]);
     set_variable(name, "");
 }
 

@@ -104,6 +104,11 @@ impl Hint {
         Self::new("follow the hints for the unfinished apply")
     }
 
+    /// Refers to the diagnosis of an unfinished restore, which has the commands for both ways on.
+    pub(crate) fn ask_about_unfinished_restore() -> Self {
+        Self::ask_doctor("to see how to continue the unfinished restore, or back out of it")
+    }
+
     pub(crate) fn ask_doctor(purpose: &str) -> Self {
         Self::when(purpose).run(HintSubcommand::Doctor.with([HintFlag::Hosts]))
     }

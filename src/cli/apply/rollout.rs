@@ -12,7 +12,7 @@ use crate::cli::args::{ApplyArgs, ChangeIds, ChangeRequestFlags, HostFlags};
 use crate::cli::connection::ConnectionFlags;
 use crate::cli::console::Console;
 use crate::cli::fleet::{self, Fleet, FleetFile};
-use crate::cli::plan::with_duplicates;
+use crate::cli::plan::{find_duplicates, with_duplicates};
 use crate::cli::planning::{plan_file, request};
 use crate::cli::{Exit, block_on};
 use crate::evidence::last_change::LastChange;
@@ -75,7 +75,9 @@ impl<'f> Rollout<'f> {
 
         let plans =
             surveys.iter().map(|it| it.as_ref().map(|it| it.plan.clone()).map_err(Clone::clone));
-        let plans = with_duplicates(plans.collect(), files, fleet);
+        let plans: Vec<_> = plans.collect();
+        let duplicates = find_duplicates(&plans, files, fleet).for_rollout();
+        let plans = with_duplicates(plans, files, &duplicates);
 
         let mut stages = Vec::new();
         for ((file, plan), surveyed) in files.iter().zip(plans).zip(surveys) {

@@ -159,6 +159,14 @@ impl Bed {
         plan.into()
     }
 
+    /// The plan that reboots the hosts of the members to restart, made without the facts of those hosts.
+    pub(super) fn reboots(&self) -> PlanDocument {
+        let change =
+            ChangeRequest { members: self.requests.clone(), reboots: true, ..<_>::default() };
+        let request = PlanRequest { task: PlanTask::Change(change), ..<_>::default() };
+        make(&self.topology, &self.live.clone().into(), &request)
+    }
+
     /// The plan of a file with `policy.refresh`, for a cluster with this record.
     pub(super) fn refreshed(&self, record: &GivenSettings) -> PlanDocument {
         let task =

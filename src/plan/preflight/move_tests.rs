@@ -8,7 +8,7 @@ use crate::plan::make::make;
 use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
 
 /// m3 moves to the fourth host.
-fn bed() -> Bed {
+pub(super) fn bed() -> Bed {
     let mut bed = Bed::new("m1 m2 m3@4/copy");
     bed.hosts.0[3].entry = bed.hosts.0[2].entry.take();
     let data = &mut bed.host(4).data;

@@ -1,5 +1,7 @@
 //! What keeps a host from being rebooted.
 
+use serde_json::json;
+
 use super::fixture::{Bed, codes};
 use super::review;
 use crate::config::SettingName;
@@ -78,6 +80,29 @@ fn all_that_runs_on_the_host_counts() {
         bed.host(2).machine = bed.host(3).machine.clone();
     };
     assert_eq!(of_unit(second_member), "E0561");
+}
+
+#[test]
+fn several_hosts_with_another_etcd_need_a_hook_that_waits() {
+    let with_events_cluster = |bed: &mut Bed| {
+        bed.requests.restart.insert("m2".into());
+        for number in 1..=3 {
+            bed.host(number).boot.other_etcds.push("/events".into());
+        }
+    };
+    let of_two_reboots = |hooks| {
+        let mut bed = Bed::restart();
+        with_events_cluster(&mut bed);
+        bed.topology.hooks = serde_json::from_value(hooks).unwrap();
+        codes(&review(&bed.reboots(), &bed.hosts, None).findings)
+    };
+    assert_eq!(of_two_reboots(json!({})), "E0598 W0561 W0561");
+    assert_eq!(of_two_reboots(json!({ "afterStart": ["./wait"] })), "W0561 W0561");
+
+    let mut bed = Bed::restart();
+    with_events_cluster(&mut bed);
+    bed.requests.restart.remove("m3");
+    assert_eq!(codes(&review(&bed.reboots(), &bed.hosts, None).findings), "W0561");
 }
 
 #[test]

@@ -1,10 +1,13 @@
 //! Checks what else goes down when a member's host reboots.
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::Hint;
+use crate::cluster::op::Op;
 use crate::evidence::hosts::HostFacts;
 use crate::plan::job::Job;
 use crate::plan::preflight::PreflightChecker;
 use crate::plan::reboots::shared_host;
+use crate::topology::Hook;
 
 impl PreflightChecker<'_> {
     pub(super) fn of_reboot(&self, job: &Job, facts: &HostFacts) -> Vec<Finding> {
@@ -15,6 +18,41 @@ impl PreflightChecker<'_> {
             self.jump_host(host, facts),
         ];
         found.into_iter().flatten().collect()
+    }
+
+    /// Refuses to reboot several hosts that also run another etcd, unless a hook can wait for that etcd. Otherwise the
+    /// next host may go down before the other cluster has its member back.
+    pub(super) fn of_other_etcds(&self) -> Option<Finding> {
+        if self.plan.hooks().program(Hook::AfterStart).is_some() {
+            return None;
+        }
+
+        let mut shared = Vec::new();
+        for job in self.jobs.iter().filter(|job| matches!(job.op(), Op::Reboot { .. })) {
+            let Ok(facts) = self.facts(job) else { continue };
+            let others = &facts.boot.other_etcds;
+            if !others.is_empty() && self.other_member(job, facts).is_none() {
+                let (host, data) = (&job.place().host, others.join("`, `"));
+                shared.push(format!("`{host}` also runs an etcd with data in `{data}`"));
+            }
+        }
+
+        let one_by_one =
+            "name one member in `--reboot`, and check the other cluster before the next";
+        (shared.len() > 1).then(|| {
+            Code::RebootsEndangerAnotherEtcd
+                .refusal("these reboots could cost another etcd cluster its quorum")
+                .details(shared)
+                .help(
+                    Hint::new(
+                        "add an `afterStart` hook that waits until the other etcd is healthy",
+                    )
+                    .edits_file(),
+                )
+                .help(
+                    Hint::alternative("to reboot one host per run").say(one_by_one).changes_flags(),
+                )
+        })
     }
 
     /// Reports another member on the machine that reboots. Two addresses in the file may lead to the same machine.

@@ -1,7 +1,6 @@
 //! Checks the tools that each step needs on its host, and the step's side effects there.
 
 use crate::base::finding::{Code, Finding};
-use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{HostFacts, LackingTools};
 use crate::plan::job::Job;
@@ -9,7 +8,7 @@ use crate::plan::preflight::PreflightChecker;
 use crate::plan::start_obstacles::as_warning;
 
 impl PreflightChecker<'_> {
-    /// Checks each job's host for missing tools, sudo's I/O log and dependent units. For a move, it checks both hosts.
+    /// Checks each job's host for missing tools and dependent units. For a move, it checks both hosts.
     /// A finding that several steps share is reported to the user only once.
     pub(super) fn of_side_effects(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
@@ -19,8 +18,7 @@ impl PreflightChecker<'_> {
             for at in [job].into_iter().chain(&target) {
                 let Ok(facts) = self.facts(at) else { continue };
                 let host = &at.origin().host;
-                let found =
-                    [tools(job, host, facts), io_log(job, host, facts), dependents(host, facts)];
+                let found = [tools(job, host, facts), dependents(host, facts)];
                 findings.extend(found.into_iter().flatten());
             }
         }
@@ -39,23 +37,6 @@ fn tools(job: &Job, host: &str, facts: &HostFacts) -> Option<Finding> {
     let refusal = (!lacking.is_empty()).then(|| LackingTools::refusal(host, &lacking))?;
     let only_cleans_up = job.targets_dead_member() && matches!(job.op(), Op::Stop { .. });
     Some(if only_cleans_up { as_warning(Code::HostNotChecked, refusal) } else { refusal })
-}
-
-/// Warns if sudo may log the data or backup that a job transfers.
-fn io_log(job: &Job, host: &str, facts: &HostFacts) -> Option<Finding> {
-    let what = match job.op() {
-        Op::MoveData { .. } => format!("the data of {}", job.member),
-        Op::Restore { from: Origin::Backup { .. }, .. } => "the backup".to_owned(),
-        _ => return None,
-    };
-    facts.has_io_log.then(|| {
-        Code::SudoLogsData
-            .warning(format!("`{host}`: {what} may end up in the I/O log of sudo"))
-            .detail(
-                "that log needs disk space for the data, and will then contain every key and value",
-            )
-            .help("turn `log_input` and `log_output` off for this user, or log in as root")
-    })
 }
 
 /// Warns of the systemd units that stop or restart together with etcd's unit.

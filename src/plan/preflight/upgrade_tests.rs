@@ -3,6 +3,8 @@
 use super::fixture::Bed;
 use crate::base::version::Version;
 use crate::config::{SettingName, SettingSyntax};
+use crate::plan::make::make;
+use crate::plan::request::PlanRequest;
 
 /// All hosts have this version, and the file names it.
 fn upgrade(mut bed: Bed, version: &str) -> Bed {
@@ -73,6 +75,28 @@ fn an_experimental_flag_is_told_its_successor() {
     // The running etcd binary comes from the old image.
     bed.host(1).readiness.rejection = Some("flag provided but not defined: -feature-gates".into());
     assert_eq!(codes(&bed), [""; 0]);
+}
+
+#[test]
+fn a_variable_of_the_file_must_keep_its_effect() {
+    const CHECK: &str = "ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK";
+    let with = |runs: &str, to, env: &[(&str, &str)]| {
+        let mut bed = upgrade(Bed::new("m1 m2 m3"), to);
+        bed.live.members.iter_mut().for_each(|member| member.version = runs.parse().ok());
+        for (name, value) in env {
+            bed.ask_for(name, value);
+        }
+        let findings = make(&bed.topology, &bed.recording(), &PlanRequest::default()).plan.findings;
+        let codes = findings.into_iter().map(|finding| finding.code.to_string());
+        codes.filter(|code| code.ends_with("0526")).collect::<Vec<_>>()
+    };
+
+    assert_eq!(with("3.6.16", "3.7.3", &[(CHECK, "true")]), ["E0526"; 3]);
+    assert_eq!(with("3.6.16", "3.7.3", &[(CHECK, "")]), [""; 0]);
+    let gate = ("ETCD_FEATURE_GATES", "InitialCorruptCheck=true");
+    assert_eq!(with("3.6.16", "3.7.3", &[(CHECK, "true"), gate]), ["W0526"; 3]);
+    assert_eq!(with("3.5.30", "3.6.16", &[("ETCD_ENABLE_V2", "true")]), ["E0526"; 3]);
+    assert_eq!(with("3.5.30", "3.6.16", &[("ETCD_ENABLE_V2", "false")]), ["W0526"; 3]);
 }
 
 #[test]

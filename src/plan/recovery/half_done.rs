@@ -1,4 +1,5 @@
-//! Planning after an unfinished restore: the same request continues it, and other plans warn if they start its data.
+//! Planning after an unfinished restore: the same request continues it, and other plans may start its data only
+//! if that gives up no newer data, or the file names the restored cluster.
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
@@ -44,27 +45,61 @@ pub(super) fn continued<'a>(
     is_same_request.then_some(ContinuedRestore { member, marker })
 }
 
-/// Warns if the steps would start a member on the data of an unfinished restore, instead of bringing back the old
-/// cluster.
-pub(super) fn start_warning(remains: &RecoveryEvidence, steps: &[Step]) -> Option<Finding> {
-    let restore = remains.half_done_restore.as_ref()?;
+/// Checks whether the steps would start a member on the data of an unfinished restore, instead of bringing back the old
+/// cluster. Refuses that if it may lose writes that nobody has agreed to give up, and otherwise returns a warning.
+pub(super) fn check_start(
+    topology: &Topology,
+    remains: &RecoveryEvidence,
+    steps: &[Step],
+) -> Result<Option<Finding>, Finding> {
+    let Some(restore) = &remains.half_done_restore else { return Ok(None) };
     let HalfDoneRestore { member, data, .. } = restore;
-    let first_start = steps.iter().find(|step| step.op().starts())?;
-    if first_start.action.member != *member || remains.survey.backup.is_some() {
-        return None;
+    let first_start = steps.iter().find(|step| step.op().starts());
+    if first_start.is_none_or(|step| step.action.member != *member)
+        || remains.survey.backup.is_some()
+    {
+        return Ok(None);
     }
 
     let revisions = source_revision(restore).zip(remains.revision).map(|(source, old)| {
         format!("it was restored from revision {source}, and the old data is at revision {old}")
     });
+    let explained = |finding: Finding| {
+        finding
+            .detail(format!("the data of {member} comes from {}", data.source()))
+            .details(revisions)
+            .detail(format!("you lose {}", data.lost_writes()))
+    };
     let message = "this plan starts the data of an unfinished restore, and not the old cluster";
-    Code::StartsRestoredData
-        .warning(message)
-        .detail(format!("the data of {member} comes from {}", data.source()))
-        .details(revisions)
-        .detail(format!("you lose {}", data.lost_writes()))
-        .help(Hint::ask_doctor("to see how to back out instead"))
-        .into()
+
+    if let Some(Some(restored)) = remains.survey.disks.get(member)
+        && topology.cluster.id != Some(restored.cluster)
+        && may_lack_old_writes(restore, remains)
+    {
+        let edit = format!("set `cluster.id` in the file to `{}`", restored.cluster);
+        return Err(explained(Code::WouldStartRestoredData.refusal(message))
+            .help(Hint::ask_about_unfinished_restore())
+            .help(Hint::alternative("to start the restored data anyway").say(edit).edits_file()));
+    }
+
+    let warning = explained(Code::StartsRestoredData.warning(message));
+    Ok(Some(warning.help(Hint::ask_doctor("to see how to back out instead"))))
+}
+
+/// Whether the old data on the hosts may have writes that the restored data lacks.
+///
+/// A backup with a higher revision proves nothing: it comes from a different history.
+fn may_lack_old_writes(restore: &HalfDoneRestore, remains: &RecoveryEvidence) -> bool {
+    match restore.data.origin() {
+        // That restore used the most complete log.
+        Some(Origin::Log) => false,
+        Some(Origin::Backup { .. }) | None => {
+            let has_old_data = remains.survey_before_restore().disks().next().is_some();
+            let is_level =
+                remains.revision.is_some_and(|old| source_revision(restore) == Some(old));
+            has_old_data && !is_level
+        }
+    }
 }
 
 /// The revision of the restored data before it was raised. Old versions of etcdutl cannot raise it.

@@ -18,9 +18,9 @@ use crate::plan::recovery::blockers::{RESTORE, a_disk_is_unseen, check};
 use crate::plan::recovery::choose_survivor::{self, Survivor};
 use crate::plan::recovery::half_done::ContinuedRestore;
 use crate::plan::recovery::roster::{Roster, RosterEntry};
-use crate::plan::recovery::warnings::{data_was_put_aside, v2_keys_are_lost, what_may_be_lost};
+use crate::plan::recovery::warnings::{data_was_put_aside, what_may_be_lost};
 use crate::plan::recovery::{
-    FirstMemberRestore, changes, force_new_cluster, loss, roll_back, step, stop,
+    FirstMemberRestore, changes, force_new_cluster, loss, roll_back, step, stop, v2_keys,
 };
 use crate::plan::{Plan, Step, assumed_health};
 use crate::topology::{MemberSpec, MinCanLose, Topology};
@@ -112,7 +112,7 @@ pub(super) fn propose(
     }
 
     if !in_place {
-        warnings.extend(v2_keys_are_lost(roster, seed, &remains.v2_keys));
+        warnings.extend(v2_keys::check_restore(roster)?);
     }
     if spec.role == Role::Learner {
         let message = format!("`{}` will vote in the new cluster", seed.name);

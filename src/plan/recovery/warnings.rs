@@ -6,7 +6,6 @@ use crate::base::text::listed;
 use crate::base::version::Version;
 use crate::cluster::survey::{Backup, DiskState, Flaw};
 use crate::evidence::remains::RecoveryEvidence;
-use crate::evidence::v2::{self, V2KeysReport};
 use crate::plan::recovery::loss;
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::topology::Topology;
@@ -87,21 +86,6 @@ pub(super) fn data_was_put_aside(roster: &Roster<'_>, seed: &RosterEntry<'_>) ->
         .detail(format!("the data belongs to cluster {}", disk.cluster))
         .detail("if a restored cluster has accepted writes since then, those writes will be lost")
         .into()
-}
-
-/// Warns that v2 keys will be lost. A restore uses only the database, which does not contain them.
-pub(super) fn v2_keys_are_lost(
-    roster: &Roster<'_>,
-    seed: &RosterEntry<'_>,
-    witnesses: &[V2KeysReport],
-) -> Option<Finding> {
-    let finding = v2::warning("the new cluster", witnesses, Some(roster.topology))?;
-    let can_keep = roster.survey.backup.is_none() && seed.startable().is_some();
-    Some(if can_keep {
-        finding.help(Hint::when("to keep the v2 keys").run(HintFlag::InPlace))
-    } else {
-        finding
-    })
 }
 
 /// Warns about members that have data but are not started, and says what to do about each.

@@ -4,7 +4,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
-use crate::config::{SettingName, UnsupportedSetting};
+use crate::config::{SettingName, SettingUse, UnsupportedSetting};
 use crate::evidence::given_settings::settings_of;
 use crate::evidence::hosts::{HostReadiness, SupervisingUnit, Supervisor, image_version};
 use crate::plan::host_settings::{is_flag, is_same_image};
@@ -134,11 +134,26 @@ pub(super) fn has_no_removed_settings(start: &StartContext<'_>) -> Vec<Finding> 
         let env = start.topology.member(&start.job.member).map(|entry| &entry.host.env);
         env.into_iter().fold(removed(start, key)?, UnsupportedSetting::given).finding(
             &owner,
-            is_passed_as_flag(start, key)?,
+            use_of(start, key)?,
             runs,
         )
     });
     findings.collect()
+}
+
+/// How a start uses a setting. Returns `None` if the stored settings were not read.
+fn use_of(start: &StartContext<'_>, key: &SettingName) -> Option<SettingUse> {
+    if is_passed_as_flag(start, key)? {
+        return Some(SettingUse::Flag);
+    }
+
+    let wanted = start.topology.member(&start.job.member).map(settings_of).unwrap_or_default();
+    let is_in_file = wanted.get(key).is_some_and(|value| !value.is_empty());
+    // The start of a member that is down must not wait for an edit of the file.
+    let is_required = is_in_file
+        && start.occasion == StartTrigger::AsPlanned
+        && start.job.targets_serving_member();
+    Some(if is_required { SettingUse::Required } else { SettingUse::Optional })
 }
 
 /// Checks that `etcd --version` works. A process outlives its binary, so a member that serves may be unable to restart.

@@ -142,8 +142,9 @@ impl UnfinishedWork {
             }
             Some(Origin::Log) => vec![lead.say("plan it again").run(recover(None))],
             None => {
-                let edit =
-                    site.owner().and_then(|new| self.set_cluster_id(lead.clone(), new.cluster));
+                // Data of unknown origin is started only if the file names its cluster.
+                let unnamed = site.owner().filter(|new| self.named_cluster() != Some(new.cluster));
+                let edit = unnamed.map(|new| with_cluster_id(lead.clone(), new.cluster));
                 let start = if edit.is_some() { Hint::default().next() } else { lead };
                 let start =
                     start.say("plan the start of the restored member").run(HintSubcommand::Recover);
@@ -159,9 +160,11 @@ impl UnfinishedWork {
 
     /// Makes `hint` tell the operator to set `cluster.id` to `id`. Returns `None` unless the file has a different id.
     fn set_cluster_id(&self, hint: Hint, id: ClusterId) -> Option<Hint> {
-        let named = self.file.as_ref()?.cluster.id?;
-        (named != id)
-            .then(|| hint.say(format!("set `cluster.id` in the file to `{id}`")).edits_file())
+        (self.named_cluster()? != id).then(|| with_cluster_id(hint, id))
+    }
+
+    fn named_cluster(&self) -> Option<ClusterId> {
+        self.file.as_ref()?.cluster.id
     }
 
     /// Builds the `apply` command that also starts the stopped members and API servers.
@@ -235,7 +238,7 @@ impl UnfinishedWork {
         }
 
         // If the file's cluster was never renamed, all renamed data is left over from earlier restores.
-        if let Some(id) = self.file.as_ref().and_then(|file| file.cluster.id)
+        if let Some(id) = self.named_cluster()
             && !self.emptied().any(|site| has_renamed(site, id))
         {
             return Some(id);
@@ -301,6 +304,10 @@ impl UnfinishedWork {
             None => self.used().filter_map(MemberSite::history).any(|history| voters(history) > 1),
         }
     }
+}
+
+fn with_cluster_id(hint: Hint, id: ClusterId) -> Hint {
+    hint.say(format!("set `cluster.id` in the file to `{id}`")).edits_file()
 }
 
 fn has_renamed(site: &MemberSite, cluster: ClusterId) -> bool {
