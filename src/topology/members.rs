@@ -24,10 +24,6 @@ pub struct HostDefaults {
     pub unit: Option<String>,
     /// Whether etcdplan writes etcd's settings, or only checks them.
     pub settings: SettingsPolicy,
-    /// The variables of the listen URLs that the file lists, although they only repeat the default. They are left out of
-    /// the topology's digest, so a plan stores them in `requires`.
-    #[serde(skip)]
-    pub listed_defaults: BTreeSet<String>,
     /// Extra environment variables for etcd.
     #[schemars(extend("additionalProperties" = { "type": ["string", "number", "boolean"] }))]
     pub env: BTreeMap<String, String>,
@@ -96,6 +92,10 @@ pub struct Host {
     /// on loopback and Unix sockets.
     #[serde(rename = "listenClientURLs")]
     pub listen_client_urls: Urls,
+    /// The variables of the listen URLs that the file lists, although they only repeat the default. They are left out of
+    /// the topology's digest, so a plan stores them in `requires`.
+    #[serde(skip)]
+    pub listed_defaults: BTreeSet<String>,
     /// Extra environment variables for etcd.
     #[schemars(extend("additionalProperties" = { "type": ["string", "number", "boolean"] }))]
     pub env: BTreeMap<String, String>,
@@ -207,13 +207,14 @@ impl MemberSpec {
     ) -> Self {
         let DataLocation { host: address, data_dir, wal_dir } = place.clone();
         // Leave the listen URLs empty: `complete` derives them from the advertised URLs.
-        let (listen_peer_urls, listen_client_urls) = Default::default();
+        let (listen_peer_urls, listen_client_urls, listed_defaults) = Default::default();
         let host = Host {
             address,
             data_dir,
             wal_dir,
             listen_peer_urls,
             listen_client_urls,
+            listed_defaults,
             ..self.host.clone()
         };
 

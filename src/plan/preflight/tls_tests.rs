@@ -30,7 +30,6 @@ fn secured(mut bed: Bed) -> Bed {
         bed.store(number, CA, "/etc/ca.crt");
         bed.store(number, "ETCD_PEER_TRUSTED_CA_FILE", "/etc/ca.crt");
     }
-    bed.topology.extra_policy.syncs_settings = true;
     bed.with_listeners()
 }
 

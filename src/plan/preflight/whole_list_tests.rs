@@ -102,8 +102,7 @@ fn a_repair_keeps_the_listener() {
 
 #[test]
 fn a_list_that_an_earlier_release_did_not_record_counts_as_applied() {
-    let mut bed = with_other_listener();
-    bed.topology.extra_policy.syncs_settings = true;
+    let bed = with_other_listener();
     let mut seen = bed.recording();
     seen.evidence.lacks_listed_defaults = true;
     let request = PlanRequest { drift: DriftMode::Refresh, ..PlanRequest::default() };
