@@ -5,7 +5,6 @@
 
 use serde::{Deserialize, Deserializer};
 
-use crate::base::secret_digest::SecretDigest;
 use crate::config::SettingName;
 use crate::evidence::secret_values::WITHHELD;
 use crate::topology::MemberSpec;
@@ -17,7 +16,7 @@ const DIGEST_PREFIX: &str = "(withheld:";
 pub(crate) enum RecordedSecret {
     Same,
     Different,
-    /// The record has no digest that can be compared with the file's.
+    /// The record has no digest.
     Unknown,
 }
 
@@ -58,9 +57,9 @@ pub(crate) fn compare(entry: &MemberSpec, key: &SettingName, recorded: &str) -> 
     };
 
     let digest = recorded.strip_prefix(DIGEST_PREFIX).and_then(|rest| rest.strip_suffix(')'));
-    match digest.map(SecretDigest::stored) {
-        Some(digest) if digest == *wanted => RecordedSecret::Same,
-        Some(digest) if digest.has_salt_of(wanted) => RecordedSecret::Different,
-        _ => RecordedSecret::Unknown,
+    match digest {
+        Some(digest) if digest == wanted.to_string() => RecordedSecret::Same,
+        Some(_) => RecordedSecret::Different,
+        None => RecordedSecret::Unknown,
     }
 }

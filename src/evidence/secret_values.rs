@@ -228,7 +228,7 @@ fn add_digests(topology: &mut Topology) {
         for (name, value) in host.env.iter().filter(|(name, value)| is_secret(name, value)) {
             let digest = known
                 .entry((name.clone(), value.clone()))
-                .or_insert_with(|| SecretDigest::new(&topology.cluster.name, name, value));
+                .or_insert_with(|| SecretDigest::new(name, value));
             host.secret_digests.insert(name.clone(), digest.clone());
         }
     }

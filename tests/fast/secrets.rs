@@ -87,13 +87,18 @@ fn only_a_changed_secret_restarts_the_members() {
     assert!(told.contains("- TOKEN=(secret)") && told.contains("+ TOKEN=(withheld)"), "{told}");
 }
 
+/// A cluster is renamed only by a plan without steps.
 #[test]
-fn a_secret_that_the_record_cannot_compare_needs_a_restart_unless_the_process_has_it() {
+fn a_new_cluster_name_changes_no_secret() {
     let desk = Desk::new();
     desk.apply_secret("hunter2");
     desk.edit("prod.yaml", "prod.yaml", |file| file["cluster"]["name"] = "renamed".into());
-    assert_eq!(restarts(&desk.plan()), (3, 3));
+    assert_eq!(restarts(&desk.plan()), (0, 0));
+}
 
+#[test]
+fn a_secret_that_the_record_cannot_compare_needs_a_restart_unless_the_process_has_it() {
+    let desk = Desk::new();
     desk.record("settings", &json!({ "TOKEN": "(withheld)" }));
     for (driver, expected) in [("ssh", (3, 3)), ("manual", (3, 0))] {
         desk.set(driver, &json!({ "TOKEN": "hunter2" }));
