@@ -2,7 +2,6 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
-use crate::cluster::op::Op;
 use crate::evidence::hosts::HostFacts;
 use crate::plan::job::Job;
 use crate::plan::preflight::PreflightChecker;
@@ -23,12 +22,12 @@ impl PreflightChecker<'_> {
     /// Refuses to reboot several hosts that also run another etcd, unless a hook can wait for that etcd. Otherwise the
     /// next host may go down before the other cluster has its member back.
     pub(super) fn of_other_etcds(&self) -> Option<Finding> {
-        if self.plan.hooks().program(Hook::AfterStart).is_some() {
+        if !self.plan.reboots_hosts() || self.plan.hooks().program(Hook::AfterStart).is_some() {
             return None;
         }
 
         let mut shared = Vec::new();
-        for job in self.jobs.iter().filter(|job| matches!(job.op(), Op::Reboot { .. })) {
+        for job in self.jobs.iter().filter(|job| job.starts()) {
             let Ok(facts) = self.facts(job) else { continue };
             let others = &facts.boot.other_etcds;
             if !others.is_empty() && self.other_member(job, facts).is_none() {
