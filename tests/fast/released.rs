@@ -117,8 +117,14 @@ fn with_pinned_ids() -> impl Iterator<Item = Release> {
 /// The plans of 6e237da that change or remove a recorded value, other than a secret's. Their ids lack the old value.
 const CHANGE_A_RECORDED_VALUE: [&str; 2] = ["settings-changed", "settings-removed"];
 
-/// The plans of v1 files whose settings are not on record. Those files are refused until they say v2.
-const NEVER_COMPARED: [&str; 4] = ["exec", "withheld", "extends", "uncompared"];
+/// The plans that are refused today: those of v1 files whose settings are not on record, and one under a new name.
+const NOW_REFUSED: [(&str, &str); 5] = [
+    ("exec", "E0216"),
+    ("withheld", "E0216"),
+    ("extends", "E0216"),
+    ("uncompared", "E0216"),
+    ("renamed", "E0549"),
+];
 
 #[derive(Clone, Copy, Debug)]
 struct Release(&'static str);
@@ -152,9 +158,9 @@ impl Release {
 fn change_ids_stay() {
     for release in with_pinned_ids() {
         for (name, arguments) in release.requests() {
-            if NEVER_COMPARED.contains(&name.as_str()) {
+            if let Some((_, code)) = NOW_REFUSED.iter().find(|(refused, _)| *refused == name) {
                 let today = release.plan_today(&arguments);
-                assert_eq!(today["findings"][0]["code"], "E0216", "{release:?}: {name}");
+                assert_eq!(today["findings"][0]["code"], *code, "{release:?}: {name}");
             } else if release.0 != "6e237da" || !CHANGE_A_RECORDED_VALUE.contains(&name.as_str()) {
                 let (today, saved) = (release.plan_today(&arguments), release.saved_plan(&name));
                 // Earlier ids do not cover secrets, so they must not approve a plan that has some.
@@ -285,13 +291,15 @@ fn recorded_originals_give_the_same_plans() {
 #[test]
 fn v2_files_give_the_same_skippable_restarts_and_prepared_hosts() {
     let release = Release("a0fd078b");
-    for (name, part) in
-        [("skipped-restarts", "/skippableRestarts"), ("prepare", "/requires/prepare")]
+    // The secret in `prepare` was recorded without a digest, so two members restart if needed, and one hands over.
+    for (name, part, added) in
+        [("skipped-restarts", "/skippableRestarts", 0), ("prepare", "/requires/prepare", 3)]
     {
         let (today, saved) =
             (release.plan_today(&release.requests()[name]), release.saved_plan(name));
         assert_eq!(today.pointer(part), Some(saved.pointer(part).unwrap()), "{name}");
-        assert_eq!(kinds_and_members(&today), kinds_and_members(&saved), "{name}");
+        let steps = kinds_and_members(&today);
+        assert_eq!(steps[..steps.len() - added], kinds_and_members(&saved), "{name}");
     }
 }
 

@@ -87,9 +87,9 @@ fn a_restore_is_stale_once_the_old_cluster_has_served_again() {
 }
 
 #[test]
-fn a_start_of_restored_data_names_its_backup() {
+fn a_start_of_restored_data_is_refused_and_names_its_backup() {
     let printed = last_output(&format!("{CLUSTER}\n{RESTORE} --until 7\nplan --restart all"));
-    assert!(printed.contains("W0498") && printed.contains("backup-0.db"), "{printed}");
+    assert!(printed.contains("E0597") && printed.contains("backup-0.db"), "{printed}");
 }
 
 /// The members that a text names after `word`.

@@ -211,7 +211,7 @@ fn a_change_that_falls_short_is_not_on_record_as_finished() {
     );
     life.world.host(4).installed = 5;
     life.live(&"apply".parse().unwrap());
-    assert_eq!(life.last.as_ref().unwrap().1.exit, Some(Exit::Refused));
+    assert_eq!(life.last.as_ref().unwrap().1.exit, Some(Exit::Partial));
     let record = life.world.last_apply().unwrap();
     assert_eq!([&record["finished"], &record["change"]["finished"]], [true, false]);
 }

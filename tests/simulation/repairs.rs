@@ -59,7 +59,10 @@ fn reverts(life: &Life, good: &File) -> impl Iterator<Item = Life> {
             life.follow_first_help(None);
         }
 
-        let is_done = life.last.as_ref().unwrap().1.exit == Some(Exit::Done);
+        // A start in an outage leaves the members that still run to the next apply, and says so.
+        let (_, output) = life.last.as_ref().unwrap();
+        let is_done = output.exit == Some(Exit::Done)
+            || output.at_the_end.iter().any(|finding| finding.code == "E0534");
         assert!(is_done && life.judge.breach.is_none(), "{}", told(&life));
         life
     })

@@ -513,7 +513,10 @@ impl Host {
     pub fn local_settings(&self) -> LocalSettings {
         let stored =
             self.stored.iter().flat_map(|it| [QUOTA, HEARTBEAT].map(|name| (name, it.get(name))));
-        let set = stored.filter(|(name, value)| *value != in_effect(name, None));
+        // The quota that a new member inherits counts as its host's own.
+        let inherited = self.inherited_quota.filter(|_| self.stored.is_none());
+        let all = stored.chain(inherited.map(|quota| (QUOTA, quota)));
+        let set = all.filter(|(name, value)| *value != in_effect(name, None));
         LocalSettings::new(
             set.map(|(name, value)| (name, value.to_string())),
             self.originals.clone(),

@@ -93,7 +93,8 @@ fn drift_is_corrected_only_after_a_dead_member_is_replaced() {
         let promoted = plan.steps.iter().skip_while(|step| step.op() != Op::Promote);
         let afterwards = promoted.filter(|step| step.op().restarts()).map(|it| &*it.action.member);
         assert_eq!(afterwards.collect::<Vec<_>>(), Vec::from_iter(last));
-        assert_eq!(restarts(&plan).len(), usize::from(last.is_some()));
+        let all_restarts = plan.steps.iter().filter(|step| step.op().restarts());
+        assert_eq!(all_restarts.count(), usize::from(last.is_some()));
     }
 }
 

@@ -212,8 +212,10 @@ fn only_the_revert_of_an_unfinished_change_needs_no_consent() {
     let id = bed.live.members[2].id;
 
     // An apply has given m3 a stricter setting, and has stopped.
-    bed.topology.members[2].host.env.insert(NAMES.to_owned(), "api".to_owned());
+    let env = [(CA, "/etc/ca.crt"), (NAMES, "api")].map(|(key, value)| (key.into(), value.into()));
+    bed.topology.members[2].host.env = env.into();
     let mut seen = Recording::from(bed.live.clone());
+    seen.evidence.settings.insert(id, &SettingName::named(CA), Some("/etc/ca.crt"));
     let begun = planned(&bed, &seen);
     let mut intent = begun.intent(Restarted::default());
     intent.scopes.push(begun.scope());
@@ -223,7 +225,7 @@ fn only_the_revert_of_an_unfinished_change_needs_no_consent() {
     seen.evidence.unfinished_starts.insert(id, begun.scope().file);
     bed.store(3, NAMES, "api");
 
-    bed.topology.members[2].host.env.clear();
+    bed.topology.members[2].host.env.remove(NAMES);
     let verdicts = |bed: &Bed, seen: &Recording| {
         let plan = planned(bed, seen);
         let on_hosts = review(&plan, &bed.hosts, None).findings;
@@ -246,6 +248,7 @@ fn new_peer_urls_need_certificates_that_still_have_the_old_ones() {
     bed.topology.cluster.id = Some(bed.live.cluster_id);
     let mut seen = Recording::from(bed.live.clone());
     seen.live.observed_at = "2026-01-01T00:00:00Z".to_owned();
+    seen.evidence.cluster_name = Some(bed.topology.cluster.name.clone());
     assert!(make(&bed.topology, &seen, &PlanRequest::default()).applyable);
     seen.evidence.certificates.lacking =
         bed.live.members.iter().map(|it| (it.id, [PeerCertificateDefect::Name].into())).collect();

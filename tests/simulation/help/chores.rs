@@ -82,6 +82,7 @@ const WORK: &[Work] = &[
     (&["which records the name"], |_| vec![Chore::RecordName]),
     (&["delete these ids"], |_| vec![Chore::ForgetClusterId]),
     (&["install etcd 3", "on its host with etcd"], |it| it.install(it.minor())),
+    (&["restart etcd there"], |it| it.on_each_host(Chore::RestartIfRunning)),
     (&["install the file's etcd version"], |it| it.install(Some(it.life.file.minor))),
     (&["start the members that are down", "bring every member back"], |it| {
         it.bring_back(it.world().hosts.keys().copied().collect())

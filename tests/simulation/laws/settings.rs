@@ -106,7 +106,7 @@ impl Judge {
         let source = if is_own { Some(host) } else { leader };
         let Some(bytes) = source.and_then(|it| Some(it.data.as_ref()?.file_size)) else { return };
         let quotas = members(world).filter_map(|(_, it)| Some(it.stored.as_ref()?.quota));
-        let next = settings(job, host, site.driver).quota;
+        let next = settings(job, host, site).quota;
         let is_lower = quotas.min().is_none_or(|least| next < least);
         let holds = next > bytes
             || !is_lower

@@ -147,7 +147,7 @@ impl World {
         if site.keeps_originals() {
             [_, host.originals] = host.local_settings().originals_around(job);
         }
-        host.stored = Some(settings(job, host, driver));
+        host.stored = Some(settings(job, host, site));
         host.starts_at_boot = true;
         // Over ssh, a start that writes settings replaces a process that the supervisor has started meanwhile.
         let mut both = host.process.iter().zip(&host.stored);
@@ -349,14 +349,15 @@ fn check_program(job: &Job, host: &Host) -> Result<(), Finding> {
     Ok(())
 }
 
-/// The program of the driver `exec` changes only the variables that it is given.
-pub fn settings(job: &Job, host: &Host, driver: Driver) -> Settings {
+/// The settings that a start leaves on a host. The `exec` and `ssh` drivers change only those that they are given.
+pub fn settings(job: &Job, host: &Host, site: &Site) -> Settings {
+    let keeps_others = site.driver == Driver::Exec || site.refreshes();
     let all = job.settings();
     let urls = |name: &str| Urls::observed(&[&all[name]]);
     let is_new = all["ETCD_INITIAL_CLUSTER_STATE"] == "new";
     let listed = all["ETCD_INITIAL_CLUSTER"].split(',').filter_map(|member| member.split_once('='));
     let number = |setting| match (all.get(setting), &host.stored) {
-        (None, Some(stored)) if driver == Driver::Exec && !job.is_new() => stored.get(setting),
+        (None, Some(stored)) if keeps_others && !job.is_new() => stored.get(setting),
         (None, _) if setting == QUOTA && job.is_new() => {
             host.inherited_quota.unwrap_or(in_effect(QUOTA, None))
         }
