@@ -92,23 +92,24 @@ pub(crate) fn check_installed(
     })
 }
 
-/// Refuses to end an outage if every member would start with a later minor version than its data has. While one member
-/// has the old version, the cluster keeps it too.
+/// Refuses to end an outage if every member would start with a later minor version than its data and the file have. While
+/// one member has the old version, the cluster keeps it too.
 pub(super) fn check_outage(topology: &Topology, remains: &RecoveryEvidence) -> Option<Finding> {
-    let data = version_of_data(topology, remains)?;
+    let data = version_of_data(remains)?;
+    let limit = topology.cluster.version.map_or(data, |asked| asked.max(data));
     let installed = &remains.hosts.installed;
     let oldest = topology.members.iter().map(|entry| installed.get(&entry.name)).min()??;
-    data.is_minor_before(*oldest).then(|| {
+    limit.is_minor_before(*oldest).then(|| {
         let problem = format!("all members would start with etcd {}", minor_of(*oldest));
-        let help = format!("install etcd {} on the members' hosts", minor_of(data));
-        refusal(&problem, *oldest, data, help)
+        let help = format!("install etcd {} on the members' hosts", minor_of(limit));
+        refusal(&problem, *oldest, limit, help)
     })
 }
 
-/// Returns the cluster version that a recovery keeps: the latest one on the disks or in the backup. Returns `None` if
-/// the file sets the version, or a downgrade is under way.
-pub(super) fn version_of_data(topology: &Topology, remains: &RecoveryEvidence) -> Option<Version> {
-    if topology.cluster.version.is_some() || remains.is_downgrading() {
+/// Returns the cluster version that a recovery keeps: the latest one on the disks or in the backup. Returns `None` if a
+/// downgrade is under way.
+pub(super) fn version_of_data(remains: &RecoveryEvidence) -> Option<Version> {
+    if remains.is_downgrading() {
         return None;
     }
     let on_disks = remains.databases.values().filter_map(|database| database.cluster_version);
@@ -181,6 +182,8 @@ mod tests {
         remains.hosts.installed.insert("m1".into(), "3.6.16".parse().unwrap());
         assert_eq!(check_outage(&topology, &remains), None);
         remains.hosts.installed.insert("m2".into(), "3.6.16".parse().unwrap());
+        assert!(check_outage(&topology, &remains).is_some());
+        topology.cluster.version = "3.5.32".parse().ok();
         assert!(check_outage(&topology, &remains).is_some());
         topology.cluster.version = "3.6.16".parse().ok();
         assert_eq!(check_outage(&topology, &remains), None);

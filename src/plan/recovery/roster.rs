@@ -150,7 +150,8 @@ impl<'a> Roster<'a> {
             cluster_id: cluster_id.unwrap_or_default(),
             members,
             addresses: self.remains.addresses.clone(),
-            version: version_of_data(self.topology, self.remains),
+            version: version_of_data(self.remains)
+                .filter(|_| self.topology.cluster.version.is_none()),
             ..Observation::default()
         }
     }
