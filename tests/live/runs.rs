@@ -264,7 +264,11 @@ async fn a_run_ends_that_has_lost_its_lock() {
 async fn a_wrong_address_costs_one_member_at_most() {
     let stage = crate::changes::Stage::new(&Program::all()[0], "m2 m3 m4");
     let file = stage.folder.path().join("test.yaml");
-    let right = fs::read_to_string(&file).unwrap();
+    // Every member gets another peer URL, so only the id ties the file to its cluster.
+    let seen: serde_json::Value =
+        serde_json::from_str(&stage.run("observe -f test.yaml", 0)).unwrap();
+    let with_id = format!("name: test, id: {}", seen["clusterID"]);
+    let right = fs::read_to_string(&file).unwrap().replace("name: test", &with_id);
     let listens = |line: &str| match line.split_once("peerURLs: ") {
         Some((_, urls)) => {
             let urls = urls.split_once(']').unwrap().0;

@@ -90,6 +90,8 @@ pub enum Effect<'a> {
 pub struct Judge {
     pub breach: Option<Breach>,
     pub coverage: Coverage,
+    /// The id of each plan that was made. An id is a digest of its whole plan.
+    pub plan_ids: Vec<String>,
     /// The members whose hash has ever matched another one.
     hashed: BTreeSet<MemberId>,
     finished_plans: BTreeSet<String>,
@@ -240,6 +242,7 @@ impl Judge {
     /// Judges a plan that was just made for the live cluster.
     pub fn plan_is_made(&mut self, plan: &PlanDocument, world: &World) {
         self.command.plan_made_at = world.now;
+        self.plan_ids.push(plan.plan_id.clone());
         let Some(replica) = world.leading().filter(|_| plan.applyable) else { return };
         let is_misshown = plan.base.members.iter().any(|member| {
             let is_down = replica.member(member.id).is_some()

@@ -41,8 +41,9 @@ mod world;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::Mutex;
-use std::{env, thread};
+use std::{env, fs, thread};
 
 use coverage::Coverage;
 use laws::Breach;
@@ -72,14 +73,21 @@ fn transcript(story: &Story) -> String {
 }
 
 /// Lives these seeds on all cores. Each kind of breach is reported once, with the seed of its shortest life and its shrunk story.
+///
+/// `TRANSCRIPTS=FOLDER` saves what happened in each life, with the ids of its plans, to compare two builds.
 fn simulate(seeds: impl Iterator<Item = u64> + Send) -> Coverage {
     let (seeds, found) =
         (Mutex::new(seeds), Mutex::new((Coverage::default(), BTreeMap::<Breach, Vec<u64>>::new())));
+    let folder = env::var_os("TRANSCRIPTS").map(PathBuf::from);
     let next = || seeds.lock().unwrap().next();
     let work = || {
         while let Some(seed) = next() {
             let (story, errands) = generator::life(seed);
-            let judge = live(&story, None).judge;
+            let Life { judge, transcript, .. } = live(&story, folder.as_ref().map(|_| Vec::new()));
+            if let Some((folder, lines)) = folder.as_ref().zip(transcript) {
+                let text = [lines, judge.plan_ids].concat().join("\n");
+                fs::write(folder.join(seed.to_string()), text).unwrap();
+            }
             let (coverage, breaches) = &mut *found.lock().unwrap();
             coverage.add(&judge.coverage);
             coverage.count_errands(&errands);

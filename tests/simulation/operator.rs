@@ -388,7 +388,9 @@ impl Life {
                 || (!is_typed && says(format!("`{name}` is not lost")))
         };
         seen.evidence.remains.survey.lost.retain(|name| !is_unknown(name));
-        plan_recovery(&file, seen, &request, &cluster, &mut hosts).await
+        let plan = plan_recovery(&file, seen, &request, &cluster, &mut hosts).await?;
+        scene.with(|state| state.judge.plan_ids.push(plan.plan_id.clone()));
+        Ok(plan)
     }
 
     /// The plan goes through its file, so it must mean the same afterwards.
