@@ -1,6 +1,7 @@
 //! Refuses a start that weakens TLS, unless the file sets `policy.allowWeakerTLS`.
 //!
-//! A member is compared with its present self, and a new member with its peers. `weakening.rs` says what is weaker.
+//! A member is compared with its present self. One that is new or stopped is compared with its running peers too,
+//! because the settings on its host do not prove what it accepted. `weakening.rs` says what is weaker.
 
 mod baseline;
 mod reverts;
@@ -9,14 +10,17 @@ mod weakening;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding, Severity};
+use crate::base::url::Urls;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::config::{SettingName, SettingValues};
+use crate::evidence::closed_listeners::lists_of;
 use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::originals::HostSettings;
 use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
+use crate::plan::host_settings::{urls, whole_lists};
 use crate::plan::job::Job;
 use crate::plan::listening::Traffic;
 use crate::plan::planner::Planner;
@@ -57,14 +61,17 @@ pub(super) fn on_hosts(
     job: &Job,
     values: &SettingValues,
 ) -> Option<Finding> {
+    let running = |member: &LiveMember| hosts.facts_of_member(member.id)?.running().cloned();
     let read = |member: &LiveMember| {
-        let facts = hosts.facts_of_member(member.id)?;
-        facts.running().cloned().or_else(|| settings_of_stopped(facts, member))
+        let stopped = || settings_of_stopped(hosts.facts_of_member(member.id)?, member);
+        running(member).or_else(|| Some(without_unlisted(stopped()?, plan, member)))
     };
 
-    let baseline = Baseline::new(plan, job, read);
-    let found = baseline.weakenings(Certainty::Proven, |_| values.clone());
-    let finding = describe(job, &baseline, &found)?;
+    let baselines = [Some(Baseline::new(plan, job, read)), Baseline::of_peers(plan, job, running)];
+    let (finding, found) = baselines.iter().flatten().find_map(|baseline| {
+        let found = baseline.weakenings(Certainty::Proven, |_| values.clone());
+        Some((describe(job, baseline, &found)?, found))
+    })?;
     Some(if is_allowed(plan, job) { finding } else { offer_consent(refusal(finding, job, &found)) })
 }
 
@@ -140,6 +147,21 @@ fn planned_settings(job: &Job) -> SettingValues {
 fn settings_of_stopped(facts: &HostFacts, member: &LiveMember) -> Option<SettingValues> {
     let has_its_data = facts.data.owner.is_some_and(|owner| owner.member == member.id);
     facts.settings().filter(|values| has_its_data || weakening::listens_beyond_host(values))
+}
+
+/// Removes the listeners without TLS that a stopped member's explicit lists leave out. Nothing shows that it had them.
+fn without_unlisted(
+    mut stored: SettingValues,
+    plan: &PlanDocument,
+    member: &LiveMember,
+) -> SettingValues {
+    for (key, list) in plan.topology.member(&plan.name(member)).map(lists_of).unwrap_or_default() {
+        let all = urls(&stored, &key);
+        let unlisted = whole_lists::unlisted(&list, &all);
+        let kept = all.iter().filter(|url| url.is_https() || !unlisted.contains(url));
+        stored.insert(key, kept.cloned().collect::<Urls>().to_string());
+    }
+    stored
 }
 
 fn is_allowed(plan: &PlanDocument, job: &Job) -> bool {

@@ -96,7 +96,7 @@ fn open_after(
 }
 
 /// Returns the `open` listeners that accept connections which the `list` does not.
-fn unlisted(list: &Urls, open: &Urls) -> Urls {
+pub(in crate::plan) fn unlisted(list: &Urls, open: &Urls) -> Urls {
     let is_beyond = |url: &&Url| is_left_out(list, url) && !list.iter().any(|it| covers(it, url));
     open.iter().filter(is_beyond).cloned().collect()
 }

@@ -10,6 +10,7 @@ use crate::evidence::given_settings::settings_of;
 use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::{LISTENERS, urls};
 use crate::plan::job::Job;
+use crate::plan::listening::Traffic;
 
 /// How the settings that were neither read nor recorded are filled in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +27,8 @@ pub(super) struct Baseline<'a> {
     job: &'a Job,
     /// Each member, with its settings if they were read.
     members: Vec<(&'a LiveMember, Option<SettingValues>)>,
+    /// The traffic that is not compared, because the member list shows that the started member has it without TLS.
+    plain_traffic: Vec<Traffic>,
 }
 
 impl<'a> Baseline<'a> {
@@ -47,7 +50,37 @@ impl<'a> Baseline<'a> {
         } else if members.iter().any(|(_, values)| values.is_some()) {
             members.retain(|(_, values)| values.is_some());
         }
-        Self { plan, job, members }
+        Self { plan, job, members, plain_traffic: Vec::new() }
+    }
+
+    /// Chooses the peers whose `running` settings were read. Returns `None` if there are none, or if the member itself
+    /// runs and is not replaced.
+    pub(super) fn of_peers(
+        plan: &'a PlanDocument,
+        job: &'a Job,
+        running: impl Fn(&LiveMember) -> Option<SettingValues>,
+    ) -> Option<Self> {
+        let (own, peers): (Vec<_>, Vec<_>) =
+            plan.base.members.iter().partition(|member| is_own(job, member));
+        if !job.joins_as_new() && own.iter().any(|member| running(member).is_some()) {
+            return None;
+        }
+
+        let applied = applied_settings(plan, job, &own);
+        let mut members = Vec::new();
+        for peer in peers {
+            if let Some(mut values) = running(peer) {
+                values.extend(applied.clone());
+                members.push((peer, Some(values)));
+            }
+        }
+
+        let is_plain = |traffic: &Traffic| {
+            let mut urls = own.iter().flat_map(|member| traffic.advertised_by(member));
+            urls.any(|url| !url.is_https() && !url.is_localhost())
+        };
+        let plain_traffic = Traffic::BOTH.into_iter().filter(is_plain).collect();
+        (!members.is_empty()).then_some(Self { plan, job, members, plain_traffic })
     }
 
     pub(super) fn is_of_peers(&self) -> bool {
@@ -70,7 +103,9 @@ impl<'a> Baseline<'a> {
             }
             weakening::between(member, &before, entry, &after)
         });
-        each.reduce(|all, next| &all & &next).unwrap_or_default()
+        let mut found = each.reduce(|all, next| &all & &next).unwrap_or_default();
+        found.retain(|weakening| !self.plain_traffic.contains(&weakening.traffic()));
+        found
     }
 
     /// Returns the settings that a member was last given.
@@ -135,6 +170,18 @@ impl<'a> Baseline<'a> {
             before.insert(key.clone(), present);
         }
     }
+}
+
+/// Returns the file's settings that the member is on record as having, which may make it differ from its peers. An
+/// outage may hide the record, so then all of them count.
+fn applied_settings(plan: &PlanDocument, job: &Job, own: &[&LiveMember]) -> SettingValues {
+    let mut named = job.entry.as_ref().map(settings_of).unwrap_or_default();
+    if let Some(base) = plan.settings_base().filter(|_| !plan.is_recovery()) {
+        named.retain(|key, value| {
+            own.iter().any(|member| base.given.get(member.id, key) == Some(value.as_str()))
+        });
+    }
+    named
 }
 
 fn is_own(job: &Job, member: &LiveMember) -> bool {

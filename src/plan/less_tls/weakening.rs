@@ -7,6 +7,7 @@ use strum::{EnumIter, IntoEnumIterator as _};
 use crate::base::url::{Url, Urls};
 use crate::cluster::observation::LiveMember;
 use crate::config::{SettingName, SettingValues};
+use crate::evidence::closed_listeners::lists_of;
 use crate::evidence::hosts::{covers, listeners_of};
 use crate::plan::host_settings::urls;
 use crate::plan::job::Job;
@@ -125,10 +126,14 @@ pub(super) fn turns_check_off(key: &SettingName, value: &str) -> bool {
 }
 
 impl Weakening {
+    pub(super) const fn traffic(&self) -> Traffic {
+        let (Self::PlainListener { traffic, .. } | Self::Lost(traffic, _)) = self;
+        *traffic
+    }
+
     /// Names the connections that the member begins to accept.
     pub(super) fn accepted(&self) -> String {
-        let (Self::PlainListener { traffic, .. } | Self::Lost(traffic, _)) = self;
-        let callers = match traffic {
+        let callers = match self.traffic() {
             Traffic::Client => "clients",
             Traffic::Peer => "peers",
         };
@@ -164,11 +169,17 @@ impl Weakening {
             Self::PlainListener { setting, .. } if *setting == HTTP_LISTENERS => {
                 format!("in `host.env`, set `{setting}` to https URLs, or to `\"\"` to remove it")
             }
-            Self::PlainListener { traffic, url, .. } => {
+            Self::PlainListener { traffic, url, setting } => {
                 let mut in_file = job.entry.iter().flat_map(listeners_of).flat_map(|(_, it)| it);
                 let (member, field) = (&job.member, traffic.field());
                 if in_file.any(|listed| covers(listed, url)) {
                     format!("write `https` in the URLs and listeners of {member}")
+                } else if job.entry.iter().any(|entry| lists_of(entry).contains_key(setting)) {
+                    // A list that is as last applied closes nothing.
+                    let host = &job.place().host;
+                    format!(
+                        "delete that listener from `{setting}` on `{host}`, or add it to `{field}` of {member} if clients need it"
+                    )
                 } else {
                     format!("to close that listener, list only the others in `{field}` of {member}")
                 }

@@ -19,6 +19,7 @@ use crate::topology::{DataPolicy, DriverKind};
 
 const CA: &str = "ETCD_TRUSTED_CA_FILE";
 const LISTENERS: &str = "ETCD_LISTEN_CLIENT_URLS";
+const WITH_PLAIN: &str = "https://10.0.0.3:2379,http://0.0.0.0:4001";
 
 fn with_scheme(urls: &Urls, scheme: Scheme) -> Urls {
     urls.iter().map(|url| url.with_scheme(scheme)).collect()
@@ -102,6 +103,62 @@ fn a_listener_that_a_new_host_already_has_counts() {
         (1..=3).for_each(|n| bed.store(n, key, &value.replace("0.0.4", &format!("0.0.{n}"))));
         assert_eq!(on_hosts(&bed), [""; 0]);
     }
+}
+
+/// m3 is stopped, and its host has this setting.
+fn stopped_with(bed: Bed, key: &str, value: &str) -> Bed {
+    let mut bed = secured(bed);
+    bed.store(3, key, value);
+    (bed.live.members[2].health, bed.host(3).process) = (Health::Dead, None);
+    bed
+}
+
+#[test]
+fn a_stopped_member_is_compared_with_its_running_peers() {
+    for (key, value) in [(LISTENERS, WITH_PLAIN), (CA, "")] {
+        for bed in [Bed::restart(), Bed::replacement_in_place()] {
+            let mut bed = stopped_with(bed, key, value);
+            let found = on_hosts(&bed).concat();
+            assert!(found.starts_with("E0347 m3") && found.ends_with("members refuse"), "{found}");
+
+            bed.store(1, key, &value.replace("0.0.3", "0.0.1"));
+            assert_eq!(on_hosts(&bed), [""; 0], "{key}");
+        }
+    }
+}
+
+#[test]
+fn a_replacement_is_compared_with_its_peers_even_if_its_predecessor_runs() {
+    let mut bed = secured(Bed::replacement_in_place());
+    bed.store(3, LISTENERS, WITH_PLAIN);
+    assert!(on_hosts(&bed).concat().starts_with("E0347 m3 will accept clients without TLS"));
+}
+
+#[test]
+fn a_stopped_member_keeps_a_difference_that_is_on_record() {
+    let mut bed = stopped_with(Bed::restart(), LISTENERS, WITH_PLAIN);
+    bed.topology.members[2].host.listen_client_urls = Urls::from_setting(WITH_PLAIN);
+    assert!(on_hosts(&bed).concat().starts_with("E0347"));
+
+    let mut seen = Recording::from(bed.live.clone());
+    seen.evidence.settings.confirm(bed.live.members[2].id, &bed.topology.members[2]);
+    assert_eq!(about_tls(&review(&planned(&bed, &seen), &bed.hosts, None).findings), [""; 0]);
+}
+
+#[test]
+fn a_start_opens_no_plain_listener_that_its_list_leaves_out() {
+    let mut bed = stopped_with(Bed::restart(), LISTENERS, WITH_PLAIN);
+    bed.store(1, LISTENERS, &WITH_PLAIN.replace("0.0.3", "0.0.1"));
+    bed.topology.members[2].host.listed_defaults.insert(LISTENERS.to_owned());
+    let mut seen = Recording::from(bed.live.clone());
+    seen.evidence.settings.confirm(bed.live.members[2].id, &bed.topology.members[2]);
+
+    let findings = review(&planned(&bed, &seen), &bed.hosts, None).findings;
+    let refusal = findings.iter().find(|it| it.is(Code::WeakerTlsNotAllowed)).unwrap();
+    assert!(refusal.help[0].as_str().starts_with("delete that listener"), "{refusal}");
+
+    bed.topology.members[2].host.listen_client_urls = Urls::from_setting(WITH_PLAIN);
+    assert_eq!(about_tls(&review(&planned(&bed, &seen), &bed.hosts, None).findings), [""; 0]);
 }
 
 #[test]
