@@ -27,6 +27,16 @@ pub(crate) const OTHER: &str = "(secret)";
 /// Words that mark a name as secret.
 const SECRET_WORDS: [&str; 4] = ["PASS", "SECRET", "TOKEN", "CREDENTIAL"];
 
+/// Words that mark a name as secret only if they stand alone, as in `DB_PWD` or `PRIVATE_KEY_PEM`.
+const SECRET_PARTS: [&str; 16] = [
+    "APIKEY", "BEARER", "COOKIE", "CRED", "CREDS", "HMAC", "JWT", "KEY", "KEYS", "PAT", "PIN",
+    "PRIVKEY", "PSK", "PW", "PWD", "SALT",
+];
+
+/// Last words that show that a name with one of the [`SECRET_PARTS`] only describes the secret.
+const DESCRIPTIONS: [&str; 10] =
+    ["ALGORITHM", "BITS", "DIR", "ID", "NAME", "PATH", "PREFIX", "SIZE", "TTL", "TYPE"];
+
 /// Words in the names of variables that often carry credentials, such as the headers of a trace exporter.
 const CARRIER_WORDS: [&str; 3] = ["AUTH", "DSN", "HEADER"];
 
@@ -47,7 +57,8 @@ pub(crate) fn is_secret(name: &str, value: &str) -> bool {
     let is_login = name.ends_with("USER") && value.contains(':');
     // In etcd's own settings, the keys of a list are member names, features and paths.
     let has_secret_part = !is_etcd_setting(&name) && has_secret_part(value);
-    is_secret_pair(&name, value) || has_password || is_login || has_secret_part
+    let is_private_key = value.contains("PRIVATE KEY-----");
+    is_secret_pair(&name, value) || has_password || is_login || has_secret_part || is_private_key
 }
 
 /// Whether an upper-case name marks any value as secret. `ETCD_AUTH_TOKEN` only names a kind of token.
@@ -65,7 +76,18 @@ fn is_secret_pair(name: &str, value: &str) -> bool {
         }
         name => name.to_uppercase().replace('-', "_"),
     };
-    is_secret_name(&name) || carries_credentials(&name, value)
+    is_secret_name(&name) || has_secret_word(&name, value) || carries_credentials(&name, value)
+}
+
+/// Whether a name has one of the [`SECRET_PARTS`], or ends like a password. The shell's `PWD` is a directory.
+fn has_secret_word(name: &str, value: &str) -> bool {
+    let last = name.rsplit('_').next().unwrap_or_default();
+    let is_marked = name.split('_').any(|word| SECRET_PARTS.contains(&word))
+        || ["PWD", "PSWD", "PSW"].iter().any(|ending| name.ends_with(ending));
+    let is_reference = last == "FILE"
+        || DESCRIPTIONS.contains(&last)
+        || (["PWD", "OLDPWD"].contains(&name) && value.starts_with('/'));
+    is_marked && !is_reference && !is_etcd_setting(name)
 }
 
 /// Whether a variable may carry credentials. A path, a switch, and etcd's own `ETCD_CLIENT_CERT_AUTH` do not.
@@ -305,6 +327,18 @@ mod tests {
             ("WEBHOOK", "https://hooks.example/?id=1&token=abc", true),
             ("DATABASE", "host=db password=abc", true),
             ("EXTRA", "Bearer abc", true),
+            ("DB_PWD", "/abc", true),
+            ("MYSQLPWD", "abc", true),
+            ("root_pw", "abc", true),
+            ("PRIVATE_KEY_PEM", "abc", true),
+            ("TLS_KEY_B64", "abc", true),
+            ("GITHUB_PAT", "abc", true),
+            ("DATABASE", "uid=etcd;pwd=abc", true),
+            ("IDENTITY", "-----BEGIN EC PRIVATE KEY-----", true),
+            ("PWD", "/var/lib/etcd", false),
+            ("PRIVATE_KEY_PATH", "/pki/key", false),
+            ("KMS_KEY_ID", "7", false),
+            ("KEYBOARD", "us", false),
             ("ETCD_CLIENT_CERT_AUTH", "T", false),
             ("ETCD_PEER_CLIENT_CERT_AUTH", "maybe", false),
             ("ETCD_AUTH_TOKEN", "jwt,pub-key=/a,priv-key=/b", false),
