@@ -6,7 +6,7 @@
 use crate::base::finding::{Code, Finding};
 use crate::evidence::recording::Recording;
 use crate::plan::diff::{self, Change, ChangeKind, Requests};
-use crate::plan::host_settings::recorded;
+use crate::plan::host_settings::{recorded, whole_lists};
 use crate::plan::planner::Planner;
 use crate::plan::request::{PlanRequest, PlanTask};
 use crate::topology::TopologyFile;
@@ -25,11 +25,14 @@ pub(crate) fn find(file: &TopologyFile, now: &Recording, request: &PlanRequest) 
     let planner = Planner::new(file, now, &request);
     let with_other_settings = recorded::differing(planner, &planner.compare_hosts());
 
-    let lines: Vec<_> =
+    let mut lines: Vec<_> =
         match diff::between(file, &now.live, &Requests::default(), &with_other_settings) {
             Ok(changes) => changes.iter().filter_map(describe).collect(),
             Err(refusals) => refusals.iter().map(|it| it.message.as_str().to_owned()).collect(),
         };
+    if let Some(hosts) = &now.evidence.hosts {
+        lines.extend(whole_lists::describe_unlisted(file, hosts));
+    }
     if lines.is_empty() {
         return None;
     }

@@ -15,7 +15,7 @@ use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::urls;
 use crate::plan::listening::Traffic;
 use crate::plan::purpose::PlanPurpose;
-use crate::topology::MemberSpec;
+use crate::topology::{MemberSpec, Topology};
 
 /// Refuses a change if a member has a listener that its unchanged list leaves out. A repair only gets a warning.
 pub(in crate::plan) fn check_hosts(plan: &PlanDocument, hosts: &MemberSites) -> Vec<Finding> {
@@ -33,12 +33,31 @@ pub(in crate::plan) fn check_hosts(plan: &PlanDocument, hosts: &MemberSites) -> 
         for traffic in Traffic::BOTH {
             let key = traffic.setting();
             if lists_of(entry).contains_key(&key) && !closed.new_lists.contains_key(&key) {
-                let open = open_after(plan, entry, &key, facts);
+                let starts = plan.steps_of(&entry.name).any(|step| step.op().starts());
+                let open = open_on(facts, &key, starts);
                 findings.extend(finding(plan, entry, traffic, &open));
             }
         }
     }
     findings
+}
+
+/// Describes each listener that a host has, and that its member's list leaves out.
+pub(in crate::plan) fn describe_unlisted(topology: &Topology, hosts: &MemberSites) -> Vec<String> {
+    let mut lines = Vec::new();
+    for site in &hosts.0 {
+        let entry = site.entry.as_ref().and_then(|name| topology.member(name));
+        let (Some(entry), Ok(facts)) = (entry, site.facts()) else { continue };
+        for traffic in Traffic::BOTH {
+            let key = traffic.setting();
+            let Some(list) = lists_of(entry).remove(&key) else { continue };
+            let unlisted = unlisted(&list, &open_on(facts, &key, false));
+            if !unlisted.is_empty() {
+                lines.push(describe(entry, traffic, &unlisted));
+            }
+        }
+    }
+    lines
 }
 
 /// Whether these settings have a listener that the entry's list for `key` leaves out.
@@ -82,14 +101,8 @@ pub(super) fn complete_record(
     }
 }
 
-/// Returns the listeners that a host has stored, and those of its process unless the plan replaces that process.
-fn open_after(
-    plan: &PlanDocument,
-    entry: &MemberSpec,
-    key: &SettingName,
-    facts: &HostFacts,
-) -> Urls {
-    let starts = plan.steps_of(&entry.name).any(|step| step.op().starts());
+/// Returns the listeners that a host has stored, and those of its process unless a plan `starts` another one.
+fn open_on(facts: &HostFacts, key: &SettingName, starts: bool) -> Urls {
     let stored = urls(&facts.settings().unwrap_or_default(), key);
     let running = facts.running().filter(|_| !starts).map(|it| urls(it, key)).unwrap_or_default();
     stored.iter().chain(running.iter().filter(|url| !stored.contains(url))).cloned().collect()
@@ -114,7 +127,7 @@ fn finding(
     }
 
     let (name, field) = (&entry.name, traffic.field());
-    let message = format!("{name} listens on `{unlisted}`, which its `{field}` leaves out");
+    let message = describe(entry, traffic, &unlisted);
     let finding = if is_repair(plan) {
         Code::SettingsDifferFromFile.warning(message)
     } else {
@@ -130,6 +143,10 @@ fn finding(
             .help(format!("to keep it, set `{field}` of {name} to `[{}]`", all.join(", ")))
             .help("or, to close it, apply that list first, and then apply the current list again"),
     )
+}
+
+fn describe(entry: &MemberSpec, traffic: Traffic, unlisted: &Urls) -> String {
+    format!("{} listens on `{unlisted}`, which its `{}` leaves out", entry.name, traffic.field())
 }
 
 /// Whether the plan has work that must not wait: the cluster is in trouble, an apply is unfinished, or a member is

@@ -8,6 +8,7 @@ use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::settings_record::SettingsRecord;
 use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
+use crate::plan::left_undone;
 use crate::plan::make::make;
 use crate::plan::request::{DriftMode, PlanRequest};
 
@@ -97,6 +98,18 @@ fn a_repair_keeps_the_listener() {
         let plan = bed.refreshed(&applied(&bed));
         assert_eq!(written(&plan, CLIENT), "");
         assert!(plan.findings.iter().any(|finding| finding.message.as_str().contains(OTHER)));
+    }
+}
+
+#[test]
+fn a_listener_that_a_repair_keeps_is_left_undone() {
+    let request = PlanRequest { drift: DriftMode::Refresh, ..PlanRequest::default() };
+    for (present, is_left) in [(&*format!("{OWN},{OTHER}"), true), (OWN, false)] {
+        let bed = listing(Bed::new("m1 m2 m3"), 3, present);
+        let mut now = bed.recording();
+        now.evidence.settings = applied(&bed);
+        let left = left_undone::find(&bed.topology, &now, &request);
+        assert_eq!(left.map(|it| it.to_string().contains(OTHER)), is_left.then_some(true));
     }
 }
 
