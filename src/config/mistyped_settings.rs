@@ -1,5 +1,7 @@
 //! Detects misspelled names and invalid values of settings, and suggests corrections.
 
+use std::collections::BTreeSet;
+
 use strsim::damerau_levenshtein;
 
 use crate::base::amount::Size;
@@ -24,7 +26,8 @@ impl SettingMistake {
     /// a flag, because it may be meant for Go or a wrapper.
     pub(crate) fn in_name(key: &SettingName) -> Option<Self> {
         let spelt = as_flag(key);
-        let spells_flag = spelt.contains('-') && SettingName::from_flag(&spelt).is_known();
+        let spells_flag = (spelt.contains('-') || after_mistyped_prefix(key).is_some())
+            && SettingName::from_flag(&spelt).is_known();
         if is_setting(key) || (key.flag().is_none() && !spells_flag) {
             return None;
         }
@@ -63,9 +66,11 @@ impl SettingMistake {
     }
 }
 
-/// Returns the setting that an unknown `ETCD_` name is a near miss of: it has a typo, or lacks less than half of the name.
+/// Returns the setting that an unknown `ETCD_` name is a near miss of: it has a typo, has the words in another order,
+/// or lacks one word or less than half of the name.
 pub(crate) fn intended_setting(key: &SettingName) -> Option<SettingName> {
-    let has_prefix = key.as_str().to_uppercase().starts_with("ETCD_");
+    let has_prefix =
+        key.as_str().to_uppercase().starts_with("ETCD_") || after_mistyped_prefix(key).is_some();
     if !has_prefix || READ_BY_WRAPPERS.contains(&key.as_str()) {
         return None;
     }
@@ -80,15 +85,43 @@ pub(crate) fn intended_setting(key: &SettingName) -> Option<SettingName> {
 
 /// Spells a variable as a flag, without the dashes.
 fn as_flag(key: &SettingName) -> String {
-    let spelt = key.as_str().to_lowercase().replace('_', "-");
-    spelt.trim_start_matches('-').trim_start_matches("etcd-").to_owned()
+    let name = after_mistyped_prefix(key).unwrap_or(key.as_str());
+    let spelt = name.to_lowercase().replace('_', "-");
+    spelt.trim_start_matches('-').trim_start_matches("etcd-").trim_start_matches('-').to_owned()
 }
 
-/// Returns the setting whose flag is nearest to `spelt`, or else one that begins with it and `may_complete` it.
+/// Returns the rest of a name that begins with `ETCD_` but for one typo. A digit, as in `ETCD1_NAME`, is no typo.
+fn after_mistyped_prefix(key: &SettingName) -> Option<&str> {
+    let name = key.as_str();
+    let (first, rest) = name.split_once('_').unwrap_or((name, ""));
+    if first.eq_ignore_ascii_case("ETCD") || first.contains(|c: char| c.is_ascii_digit()) {
+        return None;
+    }
+    if damerau_levenshtein(&first.to_uppercase(), "ETCD") == 1 {
+        return Some(rest);
+    }
+    name.strip_prefix("ETCD")
+}
+
+/// Returns the flag that has the words of `spelt` in any order, and this many `more`.
+fn with_same_words(spelt: &str, more: usize) -> Option<&'static str> {
+    let words: BTreeSet<_> = spelt.split('-').collect();
+    let fits = |flag: &&str| {
+        let own: BTreeSet<_> = flag.split('-').collect();
+        words.len() > 1 && own.len() == words.len() + more && own.is_superset(&words)
+    };
+    flag_types::names().filter(fits).min_by_key(|flag| damerau_levenshtein(spelt, flag))
+}
+
+/// Returns the setting whose flag has the words of `spelt`, is nearest to it, begins with it and `may_complete` it, or
+/// has one more word.
 fn similar_setting(spelt: &str, may_complete: impl Fn(&str) -> bool) -> Option<SettingName> {
     let plain = spelt.trim_start_matches("experimental-");
     let longer = || flag_types::names().find(|flag| flag.starts_with(plain) && may_complete(flag));
-    let meant = nearest(plain, flag_types::names()).or_else(longer)?;
+    let meant = with_same_words(plain, 0)
+        .or_else(|| nearest(plain, flag_types::names()))
+        .or_else(longer)
+        .or_else(|| with_same_words(plain, 1))?;
     Some(SettingName::from_flag(&real_spelling(&spelt.replace(plain, meant))))
 }
 
@@ -126,6 +159,28 @@ mod tests {
             "ETCD_UNSUPPORTED_ARCH",
         ] {
             assert_eq!(remedy(name), None, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_near_miss_may_have_other_words_or_another_prefix() {
+        for (name, meant) in [
+            ("ETCD_BACKEND_QUOTA_BYTES", "ETCD_QUOTA_BACKEND_BYTES"),
+            ("ETCD_QUOTA_BYTES", "ETCD_QUOTA_BACKEND_BYTES"),
+            ("ETCD_CLIENT_AUTH", "ETCD_CLIENT_CERT_AUTH"),
+            ("ETCD_CA_FILE", "ETCD_TRUSTED_CA_FILE"),
+            ("ECTD_SNAPSHOT_COUNT", "ETCD_SNAPSHOT_COUNT"),
+            ("ETC_METRICS", "ETCD_METRICS"),
+            ("ETCDSNAPSHOT_COUNT", "ETCD_SNAPSHOT_COUNT"),
+            ("ETCD__SNAPSHOT_COUNT", "ETCD_SNAPSHOT_COUNT"),
+            ("ETCD1_DATA_DIR", ""),
+            ("ETCDCTL_KEY", ""),
+            ("ETCDCTL_CERT_FILE", ""),
+            ("ETC_DIR", ""),
+            ("ETCD_IMAGE_TAG", ""),
+        ] {
+            let found = intended_setting(&SettingName::from_variable(name));
+            assert_eq!(found.as_ref().map_or("", SettingName::as_str), meant, "{name}");
         }
     }
 
