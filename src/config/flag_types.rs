@@ -1,5 +1,8 @@
 //! The types of etcd's flags from 3.4 to 3.7, and how Go reads their values.
 
+use std::collections::BTreeSet;
+
+use crate::base::spelling::nearest;
 use crate::base::url::Url;
 use crate::base::version::Version;
 
@@ -119,6 +122,11 @@ const SIGNED: [&str; 5] = [
     "quota-backend-bytes",
 ];
 
+/// The feature gates of etcd 3.6 and 3.7.
+const GATES: &str = "AllAlpha AllBeta CompactHashCheck FastLeaseKeepAlive InitialCorruptCheck \
+     LeaseCheckpoint LeaseCheckpointPersist PriorityRequest SetMemberLocalAddr \
+     StopGRPCServiceOnDefrag TxnModeWriteWithSharedBuffer";
+
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
     FLAGS.iter().flat_map(|(_, flags)| flags.split(' '))
 }
@@ -142,6 +150,24 @@ fn has_name(url: &str) -> bool {
     Url::parse(url.trim()).is_ok_and(|url| url.has_host_name() && !url.host().contains(':'))
 }
 
+/// Whether a value names a kind of token, and options that differ (`decomposeOpts` in etcd's `auth`).
+fn is_token_provider(value: &str) -> bool {
+    let mut words = value.split(',');
+    let mut names = BTreeSet::new();
+    words.next().is_some_and(|kind| ["", "simple", "jwt"].contains(&kind))
+        && words.all(|option| {
+            option.split_once('=').is_some_and(|(name, it)| !it.contains('=') && names.insert(name))
+        })
+}
+
+/// Whether a word sets a feature gate. A name that resembles no known one may belong to a later etcd.
+fn is_gate(word: &str) -> bool {
+    word.split_once('=').is_some_and(|(name, value)| {
+        boolean(value.trim()).is_some()
+            && nearest(name.trim(), GATES.split(' ')).is_none_or(|known| known == name.trim())
+    })
+}
+
 /// Checks a flag's value. If etcd would exit on it, returns a description of the valid values.
 pub(super) fn expected(flag: &str, value: &str, version: Option<Version>) -> Option<&'static str> {
     let flag = flag.strip_prefix("experimental-").unwrap_or(flag);
@@ -149,6 +175,14 @@ pub(super) fn expected(flag: &str, value: &str, version: Option<Version>) -> Opt
 
     let (fits, expected) = match (FlagType::of_flag(flag)?, flag) {
         (FlagType::Boolean, _) => (boolean(value).is_some(), "`true` or `false`"),
+        (FlagType::Number, "max-concurrent-streams") if number(value) > Some(u32::MAX.into()) => {
+            (false, "at most 4294967295")
+        }
+        (FlagType::Duration, "compact-hash-check-time")
+            if nanoseconds(value).is_some_and(|time| time <= 0) =>
+        {
+            (false, "a duration above zero")
+        }
         (FlagType::Number, _) if SIGNED.contains(&flag) => (
             number(value).is_some_and(|number| i64::try_from(number).is_ok()),
             "a whole number without a unit",
@@ -176,6 +210,18 @@ pub(super) fn expected(flag: &str, value: &str, version: Option<Version>) -> Opt
         (_, "tls-min-version" | "tls-max-version") => {
             (is_one_of("TLS1.2 TLS1.3", value), "`TLS1.2` or `TLS1.3`")
         }
+        (_, "auth-token") => {
+            (is_token_provider(value), "`simple`, or `jwt` with options such as `jwt,pub-key=FILE`")
+        }
+        (_, "feature-gates") => (
+            value.split(',').filter(|word| !word.is_empty()).all(is_gate),
+            "a list of etcd's feature gates, such as `InitialCorruptCheck=true`",
+        ),
+        (_, "logger") => (is_one_of("zap capnslog", value), "`zap`"),
+        (_, "v2-deprecation") => (
+            is_one_of("not-yet write-only write-only-drop-data write-only-skip-check gone", value),
+            "`not-yet`, `write-only`, `write-only-drop-data`, `write-only-skip-check` or `gone`",
+        ),
         (_, "log-format") => (is_one_of("json console", value), "`json` or `console`"),
         (_, "log-level")
             if value.eq_ignore_ascii_case("warning") && version >= Some(Version::new(3, 7, 0)) =>

@@ -46,6 +46,10 @@ impl SettingMistake {
         value: &str,
         version: Option<Version>,
     ) -> Option<Self> {
+        if key.as_str() == "GOMEMLIMIT" {
+            return Self::in_memory_limit(value, version);
+        }
+
         let is_ignored = value.is_empty()
             || !is_setting(key)
             || version
@@ -63,6 +67,17 @@ impl SettingMistake {
             "correct it, because etcd does not start with that value".to_owned()
         };
         Some(Self { problem: format!("`{key}` must be {expected}"), remedy })
+    }
+
+    /// Reports a limit on which Go's runtime exits. Go 1.19 added the variable, and older releases of etcd may ignore it.
+    fn in_memory_limit(value: &str, version: Option<Version>) -> Option<Self> {
+        let unit = value.trim_start_matches(|c: char| c.is_ascii_digit());
+        let is_size = unit != value && ["", "B", "KiB", "MiB", "GiB", "TiB"].contains(&unit);
+        let may_be_ignored = version.is_some_and(|version| version < Version::new(3, 5, 16));
+        (!is_size && !["", "off"].contains(&value) && !may_be_ignored).then(|| Self {
+            problem: "`GOMEMLIMIT` must be a whole number with the unit `B`, `KiB`, `MiB`, `GiB` or `TiB`".to_owned(),
+            remedy: "correct it, because etcd does not start with that value".to_owned(),
+        })
     }
 }
 
@@ -185,12 +200,29 @@ mod tests {
     }
 
     #[test]
+    fn a_memory_limit_has_a_binary_unit() {
+        let key = SettingName::from_variable("GOMEMLIMIT");
+        let is_wrong = |value| SettingMistake::in_value(&key, value, None).is_some();
+        assert_eq!(["2GiB", "2000000000B", "1024", "off", ""].map(is_wrong), [false; 5]);
+        assert_eq!(["2GB", "2Gi", "1.5GiB", "-1", "GiB"].map(is_wrong), [true; 5]);
+    }
+
+    #[test]
     fn values_are_read_as_go_reads_them() {
         for (flag, right, wrong) in [
             ("quota-backend-bytes", "-1", "8GB"),
             ("snapshot-count", "0x10", "-1"),
             ("snapshot-count", "10_000", "10_"),
             ("pre-vote", "T", "yes"),
+            ("auth-token", "simple", "Simple"),
+            ("auth-token", "simple,a=b", "simple,a"),
+            ("auth-token", "jwt,a=b,c=d", "jwt,a=b,a=c"),
+            ("logger", "zap", "json"),
+            ("v2-deprecation", "gone", "yes"),
+            ("max-concurrent-streams", "4294967295", "4294967296"),
+            ("experimental-compact-hash-check-time", "1m", "0s"),
+            ("feature-gates", "InitialCorruptCheck=true", "InitialCorruptCheck"),
+            ("feature-gates", "LaterFeature=true", "InitalCorruptCheck=true"),
             ("log-level", "warn", "warning"),
             ("tls-min-version", "TLS1.2", "1.2"),
             ("listen-metrics-urls", "unix://a", "http://10.0.0.1"),

@@ -1,4 +1,5 @@
-//! Settings that a version of etcd does not read. It starts anyway, so they look as if they were applied.
+//! Settings and values that a version of etcd lacks. It starts despite such a setting, which then looks as if it were
+//! applied.
 
 use super::SettingEffect::{Exits, Ignored};
 use super::{MemberSettings, SettingProblem};
@@ -25,6 +26,7 @@ pub(super) fn problems(settings: &MemberSettings) -> Vec<SettingProblem> {
     for (key, value) in settings.values.iter().filter(|(_, value)| !value.is_empty()) {
         let problem = unread_key(settings, key)
             .or_else(|| list_for_a_string(settings, key, value))
+            .or_else(|| rejected_value(settings, key, value))
             .or_else(|| unknown_to_version(settings, key, value));
         problems.extend(problem);
     }
@@ -63,6 +65,21 @@ fn list_for_a_string(
         "`{key}={value}` is written to the configuration file as a list, which etcd 3.5.14 rejects"
     );
     Some(SettingProblem::new(Exits, problem, "upgrade to etcd 3.5.15 or later first"))
+}
+
+/// Finds a value in the topology file that only other versions accept. In a plan for a running cluster,
+/// `UnsupportedSetting::finding` reports it.
+fn rejected_value(
+    settings: &MemberSettings,
+    key: &SettingName,
+    value: &str,
+) -> Option<SettingProblem> {
+    let version = settings.version.filter(|_| settings.running_version.is_none())?;
+    let is_rejected = !UnsupportedSetting::find(key, value, version)?.is_ignored();
+    (is_rejected && settings.requested.contains(key)).then(|| {
+        let problem = format!("etcd {version} does not start with `{key}={value}`");
+        SettingProblem::new(Exits, problem, "set it to `\"\"`, or to a value of that version")
+    })
 }
 
 /// Finds a setting in the topology file that the version lacks. Obsolete settings that only a host has are common and

@@ -358,16 +358,16 @@ fn the_election_timeout_fits_the_heartbeat() {
 
 #[test]
 fn the_verdict_of_etcd_counts_only_for_the_settings_that_it_was_asked_about() {
-    const NAME: &str = "ETCD_EXPERIMENTAL_COMPACT_HASH_CHECK_TIME";
+    const NAME: &str = "ETCD_CORS";
     let mut bed = Bed::restart();
     let mut values = bed.host(3).settings().unwrap();
-    values.insert(SettingName::named(NAME), "0s".to_owned());
+    values.insert(SettingName::named(NAME), "::".to_owned());
     let tried = RejectedSettings::to_try(&values).unwrap();
     bed.host(3).readiness.rejected_settings =
-        Some(RejectedSettings { tried, reason: "must be >0".into() });
-    for (time, is_refused) in [("0s", true), ("1m", false)] {
-        bed.ask_for(NAME, time);
-        assert_eq!(bed.findings().contains("must be >0"), is_refused, "{}", bed.findings());
+        Some(RejectedSettings { tried, reason: "no scheme".into() });
+    for (origins, is_refused) in [("::", true), ("*", false)] {
+        bed.ask_for(NAME, origins);
+        assert_eq!(bed.findings().contains("no scheme"), is_refused, "{}", bed.findings());
     }
 }
 

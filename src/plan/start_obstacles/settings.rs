@@ -145,6 +145,8 @@ pub(super) fn have_valid_values(start: &StartContext<'_>) -> Vec<Finding> {
         start.values.get(*key) == Some(&own.value)
             && proven(start).is_none_or(|running| running.get(*key) != Some(&own.value))
             && (own.place.syntax != SettingSyntax::ConfigFile || start.facts.faults.is_empty())
+            // etcd checks this value only in a flag or a variable.
+            && (own.place.syntax != SettingSyntax::ConfigFile || key.as_str() != "ETCD_V2_DEPRECATION")
             && ![secret_values::WITHHELD, secret_values::OTHER].contains(&&*own.value)
             && readiness.rejection.is_none()
     });
