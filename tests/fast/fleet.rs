@@ -75,6 +75,12 @@ fn a_list_in_another_form_is_refused() {
         "/another/checkout/all/dev/eu.yaml",
         "all\\dev\\eu.yaml",
         "all/dev/*.yaml",
+        "a/all/dev/eu.yaml\nb/all/dev/eu.yaml",
+        "all/dev/{old => eu}.yaml",
+        "all/{old => dev}/eu.yaml",
+        "dev/eu.yaml",
+        "eu.yaml\0gone.txt\0",
+        "../dev/eu.yaml",
         "a\0l\0l\0/\0d\0e\0v\0",
     ] {
         write(&desk, "list", list);
@@ -121,6 +127,8 @@ fn only_touched_clusters_are_planned() {
         ("all/shared.yaml", "dev-eu prod-eu prod-us"),
         ("all/prod/shared.yaml\0", "prod-eu prod-us"),
         ("all/dev", "dev-eu"),
+        ("dev/eu.yaml\0all/dev/eu.yaml\0", "dev-eu"),
+        ("a/gone.yaml\ndev/gone.yaml", ""),
         ("\u{feff}./all/prod/us.yaml\r\nseen/../all/dev/eu.yaml\r\n", "dev-eu prod-us"),
         ("gone file.txt\nall/a, b.yaml\nold/all/dev/eu.yaml\nA note\n[id].tsx\n/gone/eu.yaml", ""),
         ("odd\n\"name\"\\\0copy of all/shared.yaml\0", ""),

@@ -29,10 +29,15 @@ impl ChangedPaths {
             return Err(file::unreadable(list, &"it is in UTF-16").help(help));
         }
 
+        let refusal = |reason: &str, entry: &str| {
+            let start: String = entry.trim().chars().take(80).collect();
+            let detail = format!("the entry begins with {}", code(start));
+            file::unreadable(list, &reason).detail(detail).help(help)
+        };
         let (separator, separators): (_, &[u8]) =
             if bytes.contains(&0) { (Separator::Nul, b"\0") } else { (Separator::Line, b"\r\n") };
         let known = TopologyPaths::new(fleet);
-        let mut paths = BTreeSet::new();
+        let (mut paths, mut entries) = (BTreeSet::new(), Vec::new());
         for entry in bytes.split(|byte| separators.contains(byte)) {
             let name = if separator == Separator::Line { entry.trim_ascii() } else { entry };
             if name.is_empty() {
@@ -44,11 +49,14 @@ impl ChangedPaths {
             if !known.exists_or_is_read(&path)
                 && let Some(reason) = known.why_not_a_path(&text, separator)
             {
-                let start: String = text.trim().chars().take(80).collect();
-                let detail = format!("the entry begins with {}", code(start));
-                return Err(file::unreadable(list, &reason).detail(detail).help(help));
+                return Err(refusal(reason, &text));
             }
             paths.insert(path);
+            entries.push(Path::new(OsStr::from_bytes(name)));
+        }
+
+        if let Some((entry, reason)) = known.find_displaced(&entries) {
+            return Err(refusal(reason, &entry.to_string_lossy()));
         }
         Ok(Self(paths))
     }

@@ -4,12 +4,18 @@
 //! the marks of a known format, or hides the path of a topology file.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::ffi::OsStr;
+use std::path::{Component, Path, PathBuf};
 
 use crate::cli::fleet::{Fleet, FleetFile, resolved};
 
 /// How JSON, a diff and a quoted name begin.
 const STARTS: [&str; 9] = ["\"", "[\"", "['", "[]", "{\"", "diff -", "--- ", "+++ ", "@@ "];
+
+const OTHER_BASE: &str = "an entry is not relative to the working directory";
+
+/// What git puts before the paths in a diff, also with `diff.mnemonicPrefix`.
+const DIFF_PREFIXES: [&str; 6] = ["a", "b", "c", "i", "o", "w"];
 
 /// What separates the entries of a list.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -66,7 +72,9 @@ impl TopologyPaths {
         } else if entry.contains('\\') && (is_line || hidden > 0) {
             Some("an entry has a backslash")
         } else if self.has_other_base(Path::new(entry)) {
-            Some("an entry is not relative to the working directory")
+            Some(OTHER_BASE)
+        } else if is_line && entry.contains(" => ") {
+            Some("an entry is a rename, and not a single path")
         } else if is_line && (has_markup || is_other_format(entry)) {
             Some("a line is not a plain path")
         } else if hidden > 1
@@ -77,6 +85,43 @@ impl TopologyPaths {
         } else {
             None
         }
+    }
+
+    /// Finds an entry that names no file here, but names a topology file without git's prefix or from another directory.
+    /// It is a deleted file instead if another entry shows that the list is relative to the working directory.
+    pub(super) fn find_displaced<'e>(
+        &self,
+        entries: &[&'e Path],
+    ) -> Option<(&'e Path, &'static str)> {
+        let is_list_from_here = |not_from: Option<&Path>| {
+            let mut firsts = entries.iter().filter_map(|entry| names_in(entry).next());
+            firsts.any(|first| {
+                Path::new(first).exists() && not_from.is_none_or(|base| !base.join(first).exists())
+            })
+        };
+
+        for entry in entries.iter().copied().filter(|entry| entry.is_relative()) {
+            if self.exists_or_is_read(&resolved(entry)) {
+                continue;
+            }
+
+            let mut unprefixed = DIFF_PREFIXES.iter().filter_map(|it| entry.strip_prefix(it).ok());
+            if unprefixed.any(|rest| self.resolved.contains(&resolved(rest)))
+                && !is_list_from_here(None)
+            {
+                return Some((entry, "an entry has the prefix of a diff"));
+            }
+
+            let tail: PathBuf = names_in(entry).collect();
+            let leads_up = entry.starts_with("..");
+            let mut bases = self.resolved.iter().filter(|input| input.ends_with(&tail));
+            if bases.any(|input| {
+                leads_up || !is_list_from_here(input.ancestors().nth(tail.components().count()))
+            }) {
+                return Some((entry, OTHER_BASE));
+            }
+        }
+        None
     }
 
     /// Counts the topology files that `entry` names between delimiters.
@@ -99,6 +144,12 @@ impl TopologyPaths {
         }
         self.working_directory.ancestors().any(|base| self.resolved.contains(&base.join(path)))
     }
+}
+
+/// Returns the names in a relative path, without `.` and `..`. An absolute path has none.
+fn names_in(path: &Path) -> impl Iterator<Item = &OsStr> {
+    let names = path.components().filter(|part| matches!(part, Component::Normal(_)));
+    names.filter(|_| path.is_relative()).map(Component::as_os_str)
 }
 
 /// Whether the entry begins with the two columns of `git status --porcelain`.
