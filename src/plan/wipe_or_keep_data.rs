@@ -53,9 +53,9 @@ impl ObstacleToKeeping {
         let refusal = Code::CannotKeepUnverifiedData
             .refusal(format!("`{host}`: the unverified data of {member} cannot be kept"))
             .detail(format!("{member} {why}, so it may have writes that the cluster lacks"));
-        let move_away = |data: &str| {
+        let move_away = |data: &str, then: &str| {
             format!(
-                "or stop and disable etcd there, move {data} and any separate WAL to another disk, and run the same command again"
+                "or stop and disable etcd there, move {data} and any separate WAL to another disk, {then}and run the same command again"
             )
         };
 
@@ -65,11 +65,9 @@ impl ObstacleToKeeping {
                     .detail("`driver.exec` has no `putAside` program to rename the data")
                     .help("add a `putAside` program that renames the data directory to `ETCDPLAN_ASIDE_DIR`");
                 // Only the `check` program can show that the data is gone.
-                if plan.topology.driver.has_check() {
-                    refusal.help(move_away("the `member` directory"))
-                } else {
-                    refusal
-                }
+                let has_check = plan.topology.driver.has_check();
+                let then = if has_check { "" } else { "then set `policy.wipeRemoved: true`, " };
+                refusal.help(move_away("the `member` directory", then))
             }
             Self::NoRoom { data_dir, free_kib, needed_kib } => refusal
                 .detail(format!(
@@ -78,7 +76,7 @@ impl ObstacleToKeeping {
                     needed_kib / 1024
                 ))
                 .help("free up space for etcd's data, or mount a larger disk")
-                .help(move_away(&format!("`{data_dir}/member`"))),
+                .help(move_away(&format!("`{data_dir}/member`"), "")),
         };
 
         if why == WhyUnverified::NotCompared {
@@ -218,8 +216,9 @@ mod tests {
             let driver = format!("{{ kind: exec, exec: {{ {programs} }} }}");
             topology.driver = serde_yaml::from_str(&driver).unwrap();
             let findings = replacement_of_m3("voters=(m1* m2 m3!)", &topology).findings;
-            let refused = findings.iter().any(|it| it.is(Code::CannotKeepUnverifiedData));
-            assert_eq!(refused, is_refused, "{programs}: {findings:?}");
+            let refusal = findings.iter().find(|it| it.is(Code::CannotKeepUnverifiedData));
+            let says_how = refusal.map(|it| it.to_string().contains("move the `member` directory"));
+            assert_eq!(says_how, is_refused.then_some(true), "{programs}: {findings:?}");
         }
     }
 }
