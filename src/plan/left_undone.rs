@@ -3,7 +3,12 @@
 //! A repair, a start in an outage or a continued apply may cover only a part of the file, and a new member may start with
 //! another etcd than planned.
 
+use std::collections::BTreeSet;
+
 use crate::base::finding::{Code, Finding};
+use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::cluster::member::Name;
+use crate::cluster::observation::Observation;
 use crate::evidence::recording::Recording;
 use crate::plan::diff::{self, Change, ChangeKind, Requests};
 use crate::plan::host_settings::{recorded, whole_lists};
@@ -41,7 +46,20 @@ pub(crate) fn find(file: &TopologyFile, now: &Recording, request: &PlanRequest) 
     // A repeated `--replace` would replace the new member.
     let without = if names_members { ", without the flags that name members" } else { "" };
     let error = Code::ChangesLeft.error("the cluster does not match the file yet").details(lines);
+    if needs_outage(file, &now.live, &with_other_settings) {
+        let command = HintSubcommand::Apply.with([HintFlag::AllowOutage]);
+        return Some(error.help(Hint::new("accept the outage of a restart").run(command)));
+    }
     Some(error.help(format!("{when}apply the file again{without}")))
+}
+
+/// Whether the cluster is meant to have no voter to spare, so that a plain apply would refuse these `restarts`.
+fn needs_outage(file: &TopologyFile, live: &Observation, restarts: &BTreeSet<Name>) -> bool {
+    live.down().next().is_none()
+        && live.voters().count() < 3
+        && file.voters().count() < 3
+        && file.voters().any(|entry| restarts.contains(&entry.name))
+        && !file.extra_policy.allows_restart_outage
 }
 
 fn describe(Change { kind, member, reason, .. }: &Change) -> Option<String> {
