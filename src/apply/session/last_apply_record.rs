@@ -172,7 +172,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let continues_plan = last_apply
             .is_some_and(|last| !last.finished && last.plan_id.as_str() == self.plan.plan_id);
 
-        let is_begun = continues_reboots || ends_restart || has_same_steps || continues_plan;
+        // A hook is all that was left of the apply.
+        let ends_with_hook = own.steps.is_empty()
+            && earlier.is_some_and(|it| it.has_same_file(own) && !it.is_upkeep());
+
+        let is_begun =
+            continues_reboots || ends_restart || ends_with_hook || has_same_steps || continues_plan;
         self.record.status =
             if is_begun { ApplyRecordStatus::Inherited } else { ApplyRecordStatus::Other };
     }
