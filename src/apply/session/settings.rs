@@ -1,6 +1,6 @@
 //! Keeps the record of the members' settings up to date during a run. `last_apply_record.rs` writes it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
 use crate::apply::operator::Operator;
@@ -12,9 +12,9 @@ use crate::cluster::action::Action;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::config::SettingValues;
+use crate::config::{SettingName, SettingValues};
 use crate::evidence::originals::StartOriginals;
-use crate::evidence::settings_record::SettingsRecord;
+use crate::evidence::settings_record::{SettingsRecord, is_named};
 use crate::plan::host_settings::reverts::cleanup_jobs;
 use crate::plan::job::Job;
 use crate::topology::MemberSpec;
@@ -140,10 +140,36 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 || (step.id <= self.history.steps_done && self.has_made_the_process(&step.action))
             {
                 self.record.settings.current.given.confirm(id, &entry);
-                let dropped = self.plan.managed_settings(step).dropped;
+                let mut dropped = self.plan.managed_settings(step).dropped;
+                dropped.extend(self.never_written(id, &entry));
                 self.record.settings.current.forget_reverted(id, &dropped);
             }
         }
+    }
+
+    /// Returns the settings that an interrupted start left unknown, and whose original the member has just started with.
+    /// A start in an outage cannot revert them: it has no record, and the host shows no change.
+    fn never_written(&self, id: MemberId, entry: &MemberSpec) -> BTreeSet<SettingName> {
+        let record = &self.record.settings.current;
+        let recorded = record.given.0.get(&id).into_iter().flatten();
+        let mut keys: BTreeSet<_> = recorded
+            .filter(|(key, value)| value.is_none() && !is_named(entry, key))
+            .map(|(key, _)| key.clone())
+            .collect();
+        if keys.is_empty() {
+            return keys;
+        }
+
+        let host = self.backend.hosts().local_settings(&Job::at_home(entry));
+        keys.retain(|key| {
+            host.as_ref().is_some_and(|host| {
+                key.is_same(
+                    host.current.get(key).map(String::as_str),
+                    record.originals.get(id, key),
+                )
+            })
+        });
+        keys
     }
 
     /// Removes the saved original values from hosts whose dropped settings needed no restart.
