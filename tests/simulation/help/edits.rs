@@ -6,7 +6,7 @@ use etcdplan::url::Urls;
 
 use crate::help::reading::{NothingToDo, Reader};
 use crate::story::{Entry, File};
-use crate::world::host_number;
+use crate::world::{HEARTBEAT, QUOTA, host_number, in_effect};
 
 /// `None`: the operator cannot make this edit.
 type Edit = (&'static [&'static str], fn(Reader<'_>, File) -> Option<File>);
@@ -92,6 +92,15 @@ const EDITS: &[Edit] = &[
             entry.stays_in_place = true;
         }
         Some(file)
+    }),
+    (&["its value in the file"], |it, file| {
+        let original = |name| {
+            let line = it.finding.details.iter().find(|line| line.as_str().contains(name))?;
+            Some(in_effect(name, line.as_str().split('`').nth(3).map(str::to_owned).as_ref()))
+        };
+        let quota = file.quota.or(original(QUOTA).map(|bytes| bytes >> 24));
+        let heartbeat = file.heartbeat.or(original(HEARTBEAT));
+        Some(File { quota, heartbeat, ..file })
     }),
     (&["ETCD_QUOTA_BACKEND_BYTES: \""], |it, file| {
         let bytes: u64 = it.help.split('"').nth(1)?.parse().ok()?;
