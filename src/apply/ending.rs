@@ -179,6 +179,8 @@ impl ClusterAfterApply {
         }
 
         outcome.check_starts(plan, &live);
+        // An alarm must be cleared before the changes that are left can be applied.
+        outcome.note_active_alarms(&live);
         if let Some(asked) = asked.filter(|asked| asked.request.asks_for_whole_file()) {
             outcome.check_file(plan, asked, &live, backend).await;
         } else {
@@ -186,7 +188,6 @@ impl ClusterAfterApply {
             outcome.check_client_urls(plan, &live);
         }
         outcome.check_lists(plan, &live);
-        outcome.note_active_alarms(&live);
         outcome.check_free_space(plan, &live);
 
         if !verifies {
