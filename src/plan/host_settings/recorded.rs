@@ -61,11 +61,14 @@ fn resolve(planner: Planner<'_>, processes: &BTreeMap<MemberId, ProcessSettings>
             let is_kept =
                 kept.iter().any(|(own, member)| own.name == entry.name && member.id == id);
             let probed = sites.and_then(|sites| probed_settings(sites, id));
+            let host = probed.as_ref().or(recording.evidence.local_settings.get(&id));
+            // What an earlier member left on a learner's host is not the learner's. Its first start reverts that.
+            let has_had_settings = live.name.is_some() || base.given.0.contains_key(&id);
             let evidence = SettingsEvidence {
                 id,
                 entry,
                 file,
-                host: probed.as_ref().or(recording.evidence.local_settings.get(&id)),
+                host: host.filter(|_| has_had_settings),
                 quota: reported_quota(live, recording).filter(|_| is_change && is_kept),
                 process: processes
                     .get(&id)
