@@ -66,10 +66,12 @@ impl InterruptedPlan {
             plan.base.member(new.id).is_none_or(|then| then.name.is_none())
                 && has_failed(new, &now.live)
         };
+        let is_bootstrap = plan.base.members.iter().all(|member| member.name.is_none());
         let replaces_all = replace.iter().all(|name| {
             let entry = plan.topology.member(name);
             entry.is_some_and(|entry| {
-                plan.base.members.iter().any(|old| fits(entry, old))
+                !is_bootstrap
+                    && plan.base.members.iter().any(|old| fits(entry, old))
                     && !now.live.members.iter().filter(is_broken).any(|new| fits(entry, new))
             })
         });
