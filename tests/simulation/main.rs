@@ -156,7 +156,7 @@ fn many_lives_keep_the_laws() {
 /// Each of these stories has once broken a law. `STORY=FILE` prints what happens in the stories of another file.
 #[test]
 fn stories_keep_the_laws() {
-    let other = env::var("STORY").ok().map(|file| std::fs::read_to_string(file).unwrap());
+    let other = env::var("STORY").ok().map(|file| fs::read_to_string(file).unwrap());
     for text in other.as_deref().unwrap_or(include_str!("stories.txt")).trim().split("\n\n") {
         let story: Story = text.parse().unwrap_or_else(|why| panic!("{why}:\n{text}"));
         if other.is_some() {
