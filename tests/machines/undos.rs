@@ -81,20 +81,24 @@ fn listen_on(urls: &[&str]) -> String {
     apply("", 0).all
 }
 
-/// The cluster's copy replaces a damaged file. A missing one is reported.
+/// The cluster's copy replaces a damaged file. Without the file, the revert is refused until the setting has a value.
 fn damaged_originals() {
     let file = operator::topology();
-    let raise_then = |damage: &str| {
-        let raised = RAISED_QUOTA.to_string();
-        edit_member(2, |member| member["host"]["env"]["ETCD_QUOTA_BACKEND_BYTES"] = raised.into());
+    let set_quota = |bytes: String| {
+        edit_member(2, |member| member["host"]["env"]["ETCD_QUOTA_BACKEND_BYTES"] = bytes.into());
         apply("", 0);
+    };
+    let raise_then = |damage: &str, exit: i32, code: &str| {
+        set_quota(RAISED_QUOTA.to_string());
         bed::run(2, &format!("{damage} /var/lib/etcdplan/originals/*.json"));
         edit(|topology| *topology = file.clone());
-        apply("", 0).mentions(&["W0313", &QUOTA.to_string()]);
+        apply("", exit).mentions(&[code, &QUOTA.to_string()]);
         running(2, "quota-backend-bytes")
     };
-    assert_eq!(raise_then("truncate -s 20"), Some(QUOTA.to_string()));
-    assert_eq!(raise_then("rm"), Some(RAISED_QUOTA.to_string()));
+    assert_eq!(raise_then("truncate -s 20", 0, "W0313"), Some(QUOTA.to_string()));
+    assert_eq!(raise_then("rm", 3, "E0218"), Some(RAISED_QUOTA.to_string()));
+    set_quota(QUOTA.to_string());
+    assert_eq!(running(2, "quota-backend-bytes"), Some(QUOTA.to_string()));
 }
 
 /// The new member's unit fails just after its start.
