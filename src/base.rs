@@ -4,6 +4,7 @@ pub mod amount;
 pub(crate) mod awaited;
 pub(crate) mod exit_code;
 pub mod finding;
+#[expect(missing_docs, reason = "most variants are the words that they print")]
 pub(crate) mod help;
 pub mod json;
 pub(crate) mod p521;

@@ -51,6 +51,7 @@ pub use crate::backend::{
     Backend, Clock, Etcd, EtcdCall, HostOperations, JournalLine, Keys, Lease, OnCopy, WriteError,
 };
 pub use crate::base::exit_code::Exit;
+pub use crate::base::help::*;
 pub use crate::etcd::lock::LockAttempt;
 pub use crate::evidence::intent::LAST_APPLY_KEY;
 pub use crate::gather::look::look;

@@ -343,7 +343,7 @@ pub(crate) fn label(severity: Severity) -> &'static str {
 
 /// The lines below a finding's message: its location, details and help.
 fn explanation(finding: &Finding) -> Vec<Text> {
-    let help = finding.help.iter().map(|way| format!("help: {}", way.as_str()).into());
+    let help = finding.help.iter().map(|way| format!("help: {}", way.text().as_str()).into());
     evidence(finding).chain(help).collect()
 }
 

@@ -34,7 +34,8 @@ pub struct Finding {
     pub details: Vec<Text>,
     /// Hints on how to fix the problem.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub help: Vec<Text>,
+    #[schemars(with = "Vec<Text>")]
+    pub help: Vec<Hint>,
     /// The file locations that the finding refers to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub at: Vec<Location>,
@@ -120,8 +121,8 @@ impl Finding {
 
     /// Adds a hint on how to fix the problem.
     #[must_use]
-    pub fn help(mut self, line: impl Into<Text>) -> Self {
-        self.help.push(line.into());
+    pub fn help(mut self, hint: impl Into<Hint>) -> Self {
+        self.help.push(hint.into());
         self
     }
 
@@ -161,8 +162,10 @@ impl Finding {
         Self { severity: Severity::Error, ..self }
     }
 
-    pub(crate) fn hints(&self) -> impl Iterator<Item = Hint> {
-        self.help.iter().map(Text::hint)
+    /// Returns the message, the details and the text of each hint.
+    pub fn lines(&self) -> impl Iterator<Item = Text> {
+        let evidence = [&self.message].into_iter().chain(&self.details).cloned();
+        evidence.chain(self.help.iter().map(Hint::text))
     }
 
     /// Removes a stock hint, and returns whether the finding had it.
@@ -173,7 +176,7 @@ impl Finding {
     /// Adds other findings as details, and copies their hints. Hints that differ only in a command are added once.
     pub(crate) fn with_causes(mut self, causes: impl IntoIterator<Item = Self>) -> Self {
         let (mut told, mut advised) = (BTreeSet::new(), BTreeSet::new());
-        let gist = |help: &Text| HintMarkup::from(help).without_commands();
+        let gist = |help: &Hint| HintMarkup::from(help).without_commands();
         for Self { message, details, help, .. } in causes {
             self.details.extend(
                 [message].into_iter().chain(details).filter(|line| told.insert(line.clone())),
@@ -238,7 +241,7 @@ impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.code, self.message.as_str())?;
         self.details.iter().try_for_each(|line| write!(f, "\n  {}", line.as_str()))?;
-        self.help.iter().try_for_each(|line| write!(f, "\n  help: {}", line.as_str()))
+        self.help.iter().try_for_each(|line| write!(f, "\n  help: {}", line.text().as_str()))
     }
 }
 

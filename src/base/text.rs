@@ -4,59 +4,19 @@
 //! addresses and commands go in backticks. Passwords in URLs are redacted.
 
 use std::borrow::Cow;
-use std::cmp::Ordering;
-use std::fmt::{self, Display};
-use std::hash::{Hash, Hasher};
-use std::sync::Arc;
+use std::fmt::Display;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::base::help::hint::Hint;
-
 /// Text that is safe to display: control characters are escaped, and passwords in URLs are redacted.
-#[derive(Clone, Default, Eq, Deserialize, JsonSchema)]
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(from = "String")]
 #[schemars(with = "String")]
-pub struct Text(Box<str>, Option<Arc<Hint>>);
-
-// Only the strings are compared, because a text that is read back from JSON has lost its hint.
-impl PartialEq for Text {
-    fn eq(&self, other: &Self) -> bool {
-        self.0 == other.0
-    }
-}
-
-impl Ord for Text {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.0.cmp(&other.0)
-    }
-}
-
-impl PartialOrd for Text {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Hash for Text {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.0.hash(state);
-    }
-}
-
-impl fmt::Debug for Text {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Text").field(&self.0).finish()
-    }
-}
-
-impl Serialize for Text {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_newtype_struct("Text", &self.0)
-    }
-}
+pub struct Text(Box<str>);
 
 /// A callback that receives each line that a script or a program prints.
 pub(crate) type Say<'a> = dyn FnMut(Text) + Send + 'a;
@@ -75,17 +35,11 @@ impl<T: Display> From<T> for Text {
         // Escape first. Escaping joins words, and a text that is read back must not be redacted further.
         let words = escaped(words.to_string());
         if !words.contains('@') {
-            return Self(words.into(), None);
+            return Self(words.into());
         }
 
         let parts = words.split_inclusive(|c: char| c.is_whitespace() || c == '`');
-        Self(parts.map(without_userinfo).collect(), None)
-    }
-}
-
-impl From<Hint> for Text {
-    fn from(hint: Hint) -> Self {
-        Self(Self::from(hint.render()).0, Some(hint.into()))
+        Self(parts.map(without_userinfo).collect())
     }
 }
 
@@ -130,11 +84,6 @@ impl Text {
     /// Returns the stored string, including the backticks around its code spans.
     pub fn as_str(&self) -> &str {
         &self.0
-    }
-
-    /// Returns the hint that this text was rendered from, or else a manual hint with this text.
-    pub(crate) fn hint(&self) -> Hint {
-        self.1.as_deref().cloned().unwrap_or_else(|| Hint::new(self.as_str()))
     }
 
     /// Splits the text into words, so that texts can be compared by the names in them.

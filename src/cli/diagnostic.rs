@@ -20,6 +20,7 @@ use miette::{
 use textwrap::{WordSeparator, WordSplitter};
 
 use crate::base::finding::{Code, Finding, Location, Severity};
+use crate::base::help::Hint;
 use crate::base::text::{Text, acts, without_userinfo};
 use crate::evidence::secret_values::is_secret;
 use crate::report::label;
@@ -58,7 +59,8 @@ pub(super) fn draw(finding: &Finding, width: usize) -> String {
 }
 
 /// Makes the spaces between backticks non-breaking, so that a command in a hint stays on one line and can be copied.
-fn unbroken(help: &Text) -> String {
+fn unbroken(help: &Hint) -> String {
+    let help = help.text();
     let parts = help.as_str().split('`').zip([false, true].into_iter().cycle());
     let parts = parts.map(|(part, is_code)| part.replace(' ', if is_code { FIXED } else { " " }));
     parts.collect::<Vec<_>>().join("`")

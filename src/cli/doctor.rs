@@ -360,6 +360,6 @@ fn progress(work: String, Size(all): Size) -> impl FnMut(u64) {
 }
 
 fn in_one_line(finding: &Finding) -> Text {
-    let parts = [&finding.message].into_iter().chain(&finding.details).chain(&finding.help);
-    parts.map(Text::as_str).collect::<Vec<_>>().join("; ").into()
+    let lines: Vec<_> = finding.lines().collect();
+    lines.iter().map(Text::as_str).collect::<Vec<_>>().join("; ").into()
 }

@@ -93,7 +93,7 @@ impl CliInvocation {
     pub(super) fn fit(&self, findings: &mut [Finding]) {
         for Finding { severity, help, .. } in findings {
             for text in help {
-                let hint = text.hint().fitted(|flags| self.accepts(&flags.to_string()));
+                let hint = text.clone().fitted(|flags| self.accepts(&flags.to_string()));
                 let is_unplanned =
                     hint.check == HintCheckStatus::Pending && *severity > Severity::Warning;
                 *text = if is_unplanned { hint.unchecked() } else { hint }.into();

@@ -56,8 +56,7 @@ impl UnfinishedApply {
 
             // A full disk still needs its repair.
             let needs_repair = !is_side_effect(incident.cause);
-            let is_repair =
-                |help: &Text| !matches!(help.hint().step, HintStep::Run(_) | HintStep::Edit);
+            let is_repair = |help: &Hint| !matches!(help.step, HintStep::Run(_) | HintStep::Edit);
             incident.finding.help.retain(|help| needs_repair && is_repair(help));
             incident.finding.details.clone_from(&incident.evidence);
             incident.remedy =
@@ -94,19 +93,21 @@ impl UnfinishedApply {
     /// Tells the operator to get the file of the unfinished apply before any edit or command in `finding` that would
     /// lead to the members of a different file.
     pub(crate) fn require_its_file(&self, finding: &mut Finding) {
-        let uses_members = |help: &Text| match help.hint().step {
+        let uses_members = |help: &Hint| match &help.step {
             HintStep::Run(command) => command.applies_members(),
-            step => step == HintStep::Edit,
+            step => *step == HintStep::Edit,
         };
         let Some(index) = finding.help.iter().position(uses_members) else { return };
         let first =
             Hint::new("get the version of the file that the unfinished apply used").edits_file();
-        if !self.work.file_lacks_change() || finding.hints().any(|hint| hint.words == first.words) {
+        if !self.work.file_lacks_change()
+            || finding.help.iter().any(|hint| hint.words == first.words)
+        {
             return;
         }
 
-        let replaced = finding.help.remove(index).hint();
-        finding.help.splice(index..index, replaced.preceded_by(first).map(Text::from));
+        let replaced = finding.help.remove(index).clone();
+        finding.help.splice(index..index, replaced.preceded_by(first));
     }
 
     /// Whether the member that an incident calls by this name is brought back, or removed, by the unfinished apply.
@@ -257,8 +258,8 @@ const fn is_side_effect(cause: FailureCause) -> bool {
 /// Marks a hint as planned if the planner has already accepted its command for one of the `others`.
 fn mark_planned(finding: &mut Finding, others: &[Finding]) {
     for help in &mut finding.help {
-        let hint = help.hint();
-        let mut known = others.iter().flat_map(Finding::hints);
+        let hint = help.clone();
+        let mut known = others.iter().flat_map(|it| &it.help);
         if known.any(|other| other.check == HintCheckStatus::Planned && other.step == hint.step) {
             *help = hint.planned().into();
         }

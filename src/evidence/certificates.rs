@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::amount::{date, seconds};
 use crate::base::finding::{Code, Finding};
-use crate::base::help::StockHint;
+use crate::base::help::{Hint, StockHint};
 use crate::base::json::is_default;
 use crate::base::text::Text;
 use crate::base::url::Url;
@@ -297,7 +297,7 @@ fn warning(group: &[&CertificateInUse], live: &Observation, now: i64) -> Option<
 
     let (what, help) = match first.kind {
         CertificateRole::Server | CertificateRole::Peer => {
-            let help = Text::from(StockHint::RenewInPlace);
+            let help = Hint::from(StockHint::RenewInPlace);
             (format!("the {} certificate of {}", first.kind, members.join(", ")), help)
         }
         CertificateRole::Client => {

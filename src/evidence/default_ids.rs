@@ -5,7 +5,6 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
-use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::observation::LiveMember;
@@ -70,7 +69,7 @@ pub(crate) fn describe(keys: Option<u64>) -> String {
 }
 
 /// Refuses to put a member where an unconfigured etcd has its data. `remedy` comes from [`rename_hints`].
-pub(crate) fn obstruction(host: &str, keys: Option<u64>, remedy: Vec<Text>) -> Finding {
+pub(crate) fn obstruction(host: &str, keys: Option<u64>, remedy: Vec<Hint>) -> Finding {
     let message = format!("`{host}` has the data of {}", describe(keys));
     Finding { help: remedy, ..Code::UnconfiguredEtcdData.refusal(message) }.detail(
         "installing the package starts such an etcd; all of them have the same member and cluster id",
@@ -78,7 +77,7 @@ pub(crate) fn obstruction(host: &str, keys: Option<u64>, remedy: Vec<Text>) -> F
 }
 
 /// Returns the commands that stop an unconfigured etcd and rename its data.
-pub(crate) fn rename_hints(host: &str, facts: &HostFacts) -> Vec<Text> {
+pub(crate) fn rename_hints(host: &str, facts: &HostFacts) -> Vec<Hint> {
     let mut stop = match facts.supervisor.starter() {
         Some(starter) => starter.how_to_disable(),
         None => Hint::new("stop etcd").on_host(),

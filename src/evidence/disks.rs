@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
+use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::cluster::member::Name;
@@ -48,7 +49,7 @@ pub(crate) struct HostStates {
     pub settings: BTreeMap<Name, HostSettings>,
     /// The commands that clear a host for a different member, for each host whose data has the ids of an unconfigured
     /// etcd.
-    pub rename_hints: BTreeMap<Name, Vec<Text>>,
+    pub rename_hints: BTreeMap<Name, Vec<Hint>>,
     /// The version of the binary that the unit of each stopped or crashing member would start.
     pub installed: BTreeMap<Name, Version>,
     /// The API server on the host of each member.

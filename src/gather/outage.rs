@@ -116,7 +116,7 @@ pub(super) fn with_first_hint(made: PlanResult, hint: Hint) -> PlanResult {
 fn findings_with_first_hint(mut why: Vec<Finding>, hint: Hint) -> Vec<Finding> {
     if let Some(first) = why.first_mut() {
         // The new hint replaces the guess that a start may help.
-        first.help.retain(|help| !help.hint().runs(HintSubcommand::Plan));
+        first.help.retain(|help| !help.runs(HintSubcommand::Plan));
         first.help.insert(0, hint.into());
     }
     why

@@ -123,7 +123,7 @@ impl HintChecker<'_> {
         let shown = findings.to_vec();
         for finding in findings.iter_mut().filter(|finding| is_chosen(finding)) {
             for help in mem::take(&mut finding.help) {
-                RemedyWriter::new(self, &shown).add(finding, help.hint());
+                RemedyWriter::new(self, &shown).add(finding, help.clone());
             }
         }
     }

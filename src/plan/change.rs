@@ -149,7 +149,7 @@ fn without_futile_growth(draft: &PlanDraft, mut refusals: Vec<Finding>) -> Vec<F
     let corrects = draft.changes.iter().any(|change| change.kind == ChangeKind::Readdress);
     if corrects && draft.topology.voters().count() >= 3 {
         for refusal in &mut refusals {
-            refusal.help.retain(|help| help.as_str() != GROW_FIRST);
+            refusal.help.retain(|help| *help != GROW_FIRST.into());
         }
     }
     refusals

@@ -4,6 +4,7 @@ mod inventory;
 mod template;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::config::SettingName;
@@ -85,7 +86,7 @@ pub(super) fn new_version(plan: &PlanDocument) -> Option<Version> {
 ///
 /// That update must wait until after the apply, or kubespray would add a new host as a voter that cannot start. But
 /// a `prepare` hook needs the new host in the inventory.
-pub(super) fn group_hint(plan: &PlanDocument) -> Option<Text> {
+pub(super) fn group_hint(plan: &PlanDocument) -> Option<Hint> {
     let (live, wanted) = (&plan.base.members, &plan.topology.members);
     let has_same_hosts = live.len() == wanted.len()
         && live

@@ -24,7 +24,7 @@ mod unprepared;
 use std::fmt::Display;
 
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::text::Text;
+use crate::base::help::Hint;
 use crate::cluster::observation::LiveMember;
 use crate::config::SettingValues;
 use crate::evidence::hosts::{HostFacts, HostReadiness, SettingChange};
@@ -193,7 +193,7 @@ pub(crate) fn obstacles(start: &StartContext<'_>) -> Vec<StartObstacle> {
 
     // `doctor` also reads the hosts of a file that has that driver.
     if start.topology.driver.kind == DriverKind::Exec {
-        let exec = Text::from(container::EXEC_HELP);
+        let exec = Hint::from(container::EXEC_HELP);
         for obstacle in &mut found {
             obstacle.finding.help.retain(|help| *help != exec);
         }

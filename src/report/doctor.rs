@@ -175,7 +175,7 @@ impl DoctorReport {
         self.warnings.extend(unknown);
 
         for finding in self.findings.iter_mut().chain(&mut self.warnings) {
-            finding.help.retain(|help| !help.hint().runs(HintSubcommand::Doctor));
+            finding.help.retain(|help| !help.runs(HintSubcommand::Doctor));
         }
         let all = self.findings.iter_mut().chain(&mut self.warnings);
         evidence.sites().adapt_help(all.chain(self.unanswered.iter_mut().flatten()));
@@ -214,8 +214,12 @@ impl DoctorReport {
     /// own `adopt`, and two of them do not fit in [`OUTAGE_LINES`].
     pub(crate) fn abridge_last_resorts(&mut self) {
         for finding in &mut self.findings {
-            let first =
-                finding.hints().enumerate().find(|(_, it)| it.order == HintOrder::LastResort);
+            let first = finding
+                .help
+                .iter()
+                .cloned()
+                .enumerate()
+                .find(|(_, it)| it.order == HintOrder::LastResort);
             if let Some((index, Hint { order, title, .. })) = first {
                 finding.help.truncate(index);
                 finding.help.push(Hint { order, title, ..Hint::new("see `-v`") }.into());
@@ -432,7 +436,12 @@ mod tests {
             finding.help.extend([other.into(), Hint::new("remove it").next().into()]);
             let mut report = DoctorReport { findings: vec![finding], ..DoctorReport::default() };
             report.abridge_last_resorts();
-            report.findings[0].help.iter().map(Text::as_str).collect::<Vec<_>>().join("; ")
+            report.findings[0]
+                .help
+                .iter()
+                .map(|it| it.text().as_str().to_owned())
+                .collect::<Vec<_>>()
+                .join("; ")
         };
         assert_eq!(
             abridged(Hint::new("edit the file").last_resort("if it is retired")),

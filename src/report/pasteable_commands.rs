@@ -9,7 +9,7 @@ use std::ops::Range;
 use crate::base::finding::Finding;
 use crate::base::help::markup::{HintMarkup, HintProgram, MarkupSpan};
 use crate::base::help::{Hint, HintStep};
-use crate::base::text::{Text, acts};
+use crate::base::text::acts;
 use crate::report::Report;
 use crate::report::plan::FILE;
 
@@ -36,7 +36,7 @@ pub(crate) fn complete(findings: &mut [Finding], file: &str, connection: &[Strin
 }
 
 /// Lets `fill` edit the arguments of each command that needs a cluster.
-fn fill_in(help: &mut Text, fill: impl Fn(&mut Vec<String>, Range<usize>)) {
+fn fill_in(help: &mut Hint, fill: impl Fn(&mut Vec<String>, Range<usize>)) {
     let mut parts = HintMarkup::from(&*help);
     for part in &mut parts.0 {
         if let MarkupSpan::Command { program: HintProgram::Etcdplan, arguments } = part
@@ -58,21 +58,20 @@ pub(crate) fn complete_without_file(
     access: &str,
 ) {
     for finding in findings {
-        let needs_file = |help: &Text| HintMarkup::from(help).0.iter().any(needs_file);
+        let needs_file = |help: &Hint| HintMarkup::from(help).0.iter().any(needs_file);
         let (mut file, has_command) = (None, finding.help.iter().any(needs_file));
         for mut help in mem::take(&mut finding.help) {
-            let hint = help.hint();
-            if hint.order.is_alternative() {
+            if help.order.is_alternative() {
                 file = None;
             }
             if file.is_none()
-                && (needs_file(&help) || (has_command && hint.step == HintStep::Edit))
+                && (needs_file(&help) || (has_command && help.step == HintStep::Edit))
                 && let Some(name) = files.next()
             {
                 let adopt = format!("write a topology file: `etcdplan adopt {access} -o {name}`");
-                let [first, second] = hint.preceded_by(Hint::new(adopt));
-                finding.help.push(first.into());
-                (help, file) = (second.into(), Some(name));
+                let [first, second] = help.preceded_by(Hint::new(adopt));
+                finding.help.push(first);
+                (help, file) = (second, Some(name));
             }
 
             fill_in(&mut help, |arguments, place| {
@@ -128,7 +127,7 @@ mod tests {
     fn completed(help: &str, file: &str) -> String {
         let mut findings = [Finding::error("E0001", "").help(help)];
         complete(&mut findings, file, &["--user".into(), "ada".into()]);
-        findings[0].help[0].as_str().to_owned()
+        findings[0].help[0].text().as_str().to_owned()
     }
 
     #[test]
@@ -137,7 +136,7 @@ mod tests {
         let mut findings = [Finding::error("E0402", "").help(words)];
         complete_without_file(&mut findings, [].into_iter(), "--endpoints a --hosts");
         let expected = "`etcdplan doctor --endpoints a --hosts`, or `etcdplan recover -f FILE`";
-        assert_eq!(findings[0].help[0].as_str(), expected);
+        assert_eq!(findings[0].help[0].text().as_str(), expected);
     }
 
     #[test]
@@ -150,7 +149,7 @@ mod tests {
             Hint::new("let it join").run(HintSubcommand::Apply).next(),
             Hint { order: HintOrder::Alternative, title: Some("to keep its data".into()), ..start },
         ];
-        findings[0].help = helps.map(Into::into).into();
+        findings[0].help = helps.into();
         complete_without_file(&mut findings, ["1", "2"].map(str::to_owned).into_iter(), "-H");
         let expected = [
             "stop it",

@@ -50,14 +50,14 @@ fn renaming<'f>(first: &'f Finding, other: &'f Finding) -> Option<NameSubstituti
     let (old, new) = pairs.find(|(old, new)| old != new)?;
 
     // The operator must follow each refusal's hints, so none of their commands may be left out.
-    let has_own_help = first.help.iter().flat_map(Text::words).any(|word| word == old);
+    let has_own_help = first.help.iter().any(|help| help.text().words().any(|word| word == old));
     if has_own_help && first.severity != Severity::Warning {
         return None;
     }
 
     let member =
         if first.severity == Severity::Warning { member_after_host(first, other) } else { None };
-    let is_renamed = |(first, other): (&Text, &Text)| {
+    let is_renamed = |(first, other): (Text, Text)| {
         let pairs = first.words().zip(other.words());
         first.words().count() == other.words().count()
             && pairs.into_iter().all(|(one, two)| {
@@ -65,7 +65,7 @@ fn renaming<'f>(first: &'f Finding, other: &'f Finding) -> Option<NameSubstituti
             })
     };
 
-    (is_name(new, &other.message) && lines(first).zip(lines(other)).all(is_renamed))
+    (is_name(new, &other.message) && first.lines().zip(other.lines()).all(is_renamed))
         .then_some(NameSubstitution { old, new })
 }
 
@@ -84,10 +84,6 @@ fn is_name(word: &str, message: &Text) -> bool {
     let is_named =
         message.words().next() == Some(word) || message.code_spans().any(|span| span == word);
     is_named && (word.contains(char::is_alphabetic) || word.parse::<IpAddr>().is_ok())
-}
-
-fn lines(finding: &Finding) -> impl Iterator<Item = &Text> {
-    [&finding.message].into_iter().chain(&finding.details).chain(&finding.help)
 }
 
 #[cfg(test)]

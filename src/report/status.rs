@@ -213,7 +213,7 @@ impl ClusterStatus {
                 if is_decided || apply.work.file_lacks_change() {
                     finding.details.clone_from(&guess.details);
                 }
-                finding.help.retain(|help| !is_decided || help.hint().runs(HintSubcommand::Doctor));
+                finding.help.retain(|help| !is_decided || help.runs(HintSubcommand::Doctor));
             }
         }
 

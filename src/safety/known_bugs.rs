@@ -276,7 +276,7 @@ mod tests {
     fn only_a_version_that_loses_writes_needs_action() {
         let found = |version| {
             of_version(version, 3, None)
-                .map(|found| (found.severity, found.help[0].as_str().to_owned()))
+                .map(|found| (found.severity, found.help[0].text().as_str().to_owned()))
         };
         let upgrade = |to| {
             format!(

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::base::finding::code::is_warning;
 use crate::base::finding::{Code, Finding, Location};
+use crate::base::help::Hint;
 use crate::base::text::Text;
 
 /// The name and text of a topology file, which findings point into.
@@ -41,7 +42,7 @@ impl SourceText {
     ) -> Finding {
         let told = if is_warning(code.as_str()) { Code::warning } else { Code::error };
         let mut finding = told(code, message.into());
-        finding.help.extend(Some(help).filter(|help| !help.is_empty()).map(Text::from));
+        finding.help.extend(Some(help).filter(|help| !help.is_empty()).map(Hint::from));
         finding.at.extend(at.into_iter().map(|at| self.location(at)));
         finding
     }

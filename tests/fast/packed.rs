@@ -121,7 +121,8 @@ fn other_formats_are_named_with_the_command_that_unpacks_them() {
     let path = folder.path().join("last night");
     fs::write(&path, tar(&[("backup.db", &database()), ("other.db", &database())])).unwrap();
     let told = read_backup(&path).unwrap_err();
-    let command = told.help[0].as_str().split('`').nth(1).unwrap();
+    let hint = told.help[0].text();
+    let command = hint.as_str().split('`').nth(1).unwrap();
     support::assert_succeeds(Command::new("sh").args(["-c", command]).current_dir(&folder));
     read_backup(&folder.path().join("backup.db")).unwrap();
 }

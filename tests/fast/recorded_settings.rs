@@ -292,7 +292,10 @@ fn a_doubtful_original_gives_way_to_an_explicit_or_empty_value() {
         let mut inputs = reverted(name, given, original);
         let plan = inputs.document();
         let finding = plan.findings.iter().find(|it| it.code == code).unwrap();
-        assert!(finding.help.last().unwrap().as_str().contains("explicit value"), "{finding:?}");
+        assert!(
+            finding.help.last().unwrap().text().as_str().contains("explicit value"),
+            "{finding:?}"
+        );
 
         for value in [given, ""] {
             for entry in &mut inputs.topology.members {

@@ -34,7 +34,7 @@ fn bad_files() {
 fn tell(finding: &Finding) -> String {
     let places = finding.at.iter().map(|at| format!(" {}:{}", at.line, at.column));
     let places: String = places.collect();
-    let lines = finding.details.iter().chain(&finding.help);
+    let lines = finding.lines().skip(1);
     let lines = lines.map(|line| format!("    {}\n", line.as_str()));
     let message = finding.message.as_str();
     format!("  {}{places}: {message}\n{}", finding.code, lines.collect::<String>())

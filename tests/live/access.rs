@@ -50,7 +50,7 @@ async fn attempts(servers: &Servers, settings: Settings) -> [String; 4] {
     let update = MemberCall::UpdatePeerUrls { peer_urls: Urls::observed(&[servers.peer_url(1)]) };
     let call = match cluster.call(&live, &"m1".into(), &update, name).await {
         Ok(()) => String::new(),
-        Err(refused) => refused.help[0].as_str().to_owned(),
+        Err(refused) => refused.help[0].text().as_str().to_owned(),
     };
     let folder = tempfile::tempdir().unwrap();
     let backup = cluster.backup(&live, &folder.path().join("backup.db")).await;

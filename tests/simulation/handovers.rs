@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use etcdplan::finding::Finding;
-use etcdplan::text::Text;
 
 use crate::generator::HANDOVERS;
 use crate::guards::last_output;
@@ -183,7 +182,7 @@ fn a_colleague_with_the_old_file_is_told_the_old_version() {
     let site = CLUSTER.replace("process", "exec");
     let way_back = |lines: &str| {
         let finding = lived(&format!("{site}\n{upgrade}\n{lines}")).unfinished_apply().unwrap();
-        finding.help.last().unwrap().as_str().to_owned()
+        finding.help.last().unwrap().text().as_str().to_owned()
     };
 
     let reinstall = "reinstall etcd 3.6";
@@ -197,7 +196,7 @@ fn a_colleague_with_the_old_file_is_told_the_old_version() {
     for (installed, is_asked) in [(6, false), (7, true)] {
         reverted.world.install_everywhere(installed);
         let finding = reverted.unfinished_apply().unwrap();
-        let hint = finding.help.last().unwrap().as_str();
+        let hint = finding.help.last().unwrap().text().as_str().to_owned();
         assert!(
             hint.contains(reinstall) == is_asked && !hint.contains("`cluster.version`"),
             "{hint}"
@@ -233,15 +232,19 @@ fn no_other_remedy_contradicts_an_unfinished_change_of_members() {
 
                 let findings = life.all_remedies();
                 let is_consistent = |finding: &Finding| {
-                    let hints =
-                        finding.help.iter().map(Text::as_str).collect::<Vec<_>>().join("\n");
+                    let hints = finding
+                        .help
+                        .iter()
+                        .map(|it| it.text().as_str().to_owned())
+                        .collect::<Vec<_>>()
+                        .join("\n");
                     let has_right_file = file == new || hints.contains("version of the file");
                     !hints.contains("`members`")
                         && !hints.contains("allowEvenVoters")
                         && (has_right_file || !hints.contains("`etcdplan "))
                 };
                 let mut hints = findings.iter().flat_map(|finding| &finding.help);
-                let has_command = hints.any(|help| help.as_str().contains("`etcdplan "));
+                let has_command = hints.any(|help| help.text().as_str().contains("`etcdplan "));
                 if !has_command || !findings.iter().all(is_consistent) {
                     let told: String = findings.iter().map(ToString::to_string).collect();
                     wrong.push(format!("{story}\n{told}"));

@@ -15,7 +15,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use etcdplan::finding::Finding;
-use etcdplan::internal::Exit;
+use etcdplan::internal::{Exit, Hint};
+use etcdplan::text::Text;
 
 use crate::laws::Law;
 use crate::operator::{Life, Output};
@@ -164,7 +165,8 @@ impl Life {
             return Ok(self.first_advice(&output.at_the_end, &rest.command, goal)?.or(Some(rest)));
         }
         let first_help = output.findings.first().and_then(|finding| finding.help.first());
-        if first_help.is_some_and(|help| help.as_str().contains("continue the unfinished restore"))
+        if first_help
+            .is_some_and(|help| help.text().as_str().contains("continue the unfinished restore"))
         {
             let command = self.unfinished_apply().and_then(|it| self.continuing_command(&it));
             return Ok(command.map(|command| Advice::new(&self.file, command)));
@@ -186,7 +188,8 @@ impl Life {
         goal: &File,
     ) -> Result<Option<Advice>, Unreadable> {
         for finding in findings {
-            for help in finding.help.iter().flat_map(|help| reading::clauses(help.as_str())) {
+            let texts = texts(finding);
+            for help in texts.iter().flat_map(|help| reading::clauses(help.as_str())) {
                 if let Some(advice) =
                     (Reader { life: self, finding, help, command, goal }).read()?
                 {
@@ -269,6 +272,10 @@ pub fn continuation(command: &Command, output: &Output) -> Command {
         Command::Recover(_) => Command::ApplySaved(0),
         other => other.clone(),
     }
+}
+
+fn texts(finding: &Finding) -> Vec<Text> {
+    finding.help.iter().map(Hint::text).collect()
 }
 
 fn without_until(command: Command) -> Command {

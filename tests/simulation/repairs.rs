@@ -53,7 +53,7 @@ fn reverts(life: &Life, good: &File) -> impl Iterator<Item = Life> {
 
         let (_, output) = life.last.clone().unwrap();
         if output.exit != Some(Exit::Done) {
-            let hint = output.findings[0].help.first().map(|hint| hint.as_str().to_owned());
+            let hint = output.findings[0].help.first().map(|hint| hint.text().as_str().to_owned());
             let is_start = hint.is_some_and(|it| it.ends_with("apply -f FILE --restart all`"));
             assert!(is_start && !output.has_acted, "{}", told(&life));
             life.follow_first_help(None);

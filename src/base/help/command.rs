@@ -4,7 +4,7 @@ use std::fmt;
 
 /// A whole command, or flags to add to the command that has just failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HintCommand {
+pub struct HintCommand {
     pub verb: Option<HintSubcommand>,
     pub flags: Vec<HintFlag>,
 }
@@ -12,7 +12,7 @@ pub(crate) struct HintCommand {
 /// An etcdplan subcommand that a hint can suggest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
 #[strum(serialize_all = "lowercase")]
-pub(crate) enum HintSubcommand {
+pub enum HintSubcommand {
     Plan,
     Apply,
     Recover,
@@ -22,7 +22,7 @@ pub(crate) enum HintSubcommand {
 
 /// An etcdplan flag that a hint can suggest.
 #[derive(Clone, Debug, PartialEq, Eq, strum::Display)]
-pub(crate) enum HintFlag {
+pub enum HintFlag {
     #[strum(to_string = "--restart {0}")]
     Restart(HintMembers),
     #[strum(to_string = "--reboot {0}")]
@@ -60,7 +60,7 @@ pub(crate) enum HintFlag {
 
 /// The members that a suggested flag names.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum HintMembers {
+pub enum HintMembers {
     All,
     Named(Vec<String>),
     /// A placeholder such as `NAME`, which the operator replaces with member names.

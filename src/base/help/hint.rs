@@ -1,10 +1,19 @@
 //! A hint, which is one step of a remedy, and how it is rendered as English.
 
+use std::fmt::Display;
+use std::hash::{Hash, Hasher};
+
+use serde::{Deserialize, Serialize};
+
 use super::command::{HintCommand, HintSubcommand};
+use crate::base::text::Text;
 
 /// One step of a remedy. It is rendered as `ORDER TITLE: CONDITIONS, WORDS: STEP`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Hint {
+///
+/// Only its text is stored, so a hint that is read back is plain words. Two hints with the same text are equal.
+#[derive(Clone, Debug, Default, Eq, Deserialize)]
+#[serde(from = "String")]
+pub struct Hint {
     pub order: HintOrder,
     /// The goal of the remedy that begins with this step.
     pub title: Option<String>,
@@ -18,7 +27,7 @@ pub(crate) struct Hint {
 
 /// Whether the planner has checked the command that a hint suggests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum HintCheckStatus {
+pub enum HintCheckStatus {
     #[default]
     Pending,
     Planned,
@@ -28,7 +37,7 @@ pub(crate) enum HintCheckStatus {
 
 /// How a hint relates to the one before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum HintOrder {
+pub enum HintOrder {
     #[default]
     Independent,
     Next,
@@ -45,7 +54,7 @@ impl HintOrder {
 
 /// The action that a hint asks for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) enum HintStep {
+pub enum HintStep {
     /// Follow the hint's text manually.
     #[default]
     Manual,
@@ -68,7 +77,7 @@ pub(crate) enum HintStep {
 
 /// The information that a hint tells the operator to look up on a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum InspectionSubject {
+pub enum InspectionSubject {
     Log { pattern: &'static str },
     CpuLimits,
 }
@@ -202,7 +211,8 @@ impl Hint {
         self.command().is_some_and(|command| command.verb == Some(verb))
     }
 
-    pub(crate) fn render(&self) -> String {
+    /// Renders the hint as it is printed and stored.
+    pub fn text(&self) -> Text {
         let order = match self.order {
             HintOrder::Independent => "",
             HintOrder::Next => "then ",
@@ -221,7 +231,8 @@ impl Hint {
                 let host = host.as_deref().unwrap_or("that host");
                 let command = command.as_ref().map(|command| format!(": `{command}`"));
                 let comma = if self.words.is_none() && !clauses.is_empty() { "," } else { "" };
-                format!("{clauses}{comma} on {host}{}", command.unwrap_or_default())
+                let sentence = format!("{clauses}{comma} on {host}{}", command.unwrap_or_default());
+                sentence.trim_start().to_owned()
             }
             HintStep::Inspect { subject, manifest } => {
                 format!("{clauses}: {}", subject.commands(manifest.as_deref()))
@@ -229,7 +240,7 @@ impl Hint {
         };
 
         let title = self.title.as_ref().map(|title| format!("{title}: ")).unwrap_or_default();
-        format!("{order}{title}{}", sentence.trim_start())
+        format!("{order}{title}{sentence}").into()
     }
 
     fn edit_of_settings(&self) -> Option<String> {
@@ -239,6 +250,36 @@ impl Hint {
         });
         let lines: Vec<_> = lines.collect();
         (!lines.is_empty()).then(|| format!("write {} into `host.env`", lines.join(" and ")))
+    }
+}
+
+impl<T: Display> From<T> for Hint {
+    fn from(words: T) -> Self {
+        Self::new(words.to_string())
+    }
+}
+
+impl From<Text> for Hint {
+    fn from(words: Text) -> Self {
+        Self::new(words.as_str())
+    }
+}
+
+impl Serialize for Hint {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.text().serialize(serializer)
+    }
+}
+
+impl PartialEq for Hint {
+    fn eq(&self, other: &Self) -> bool {
+        self.text() == other.text()
+    }
+}
+
+impl Hash for Hint {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.text().hash(state);
     }
 }
 
@@ -266,9 +307,9 @@ mod tests {
     #[test]
     fn a_hint_asks_only_for_the_settings_that_the_file_lacks() {
         let hint = || Hint::default().set("A", "1").set("B", "1h");
-        assert_eq!(hint().render(), "write `A: \"1\"` and `B: 1h` into `host.env`");
+        assert_eq!(hint().text().as_str(), "write `A: \"1\"` and `B: 1h` into `host.env`");
         let lacking = hint().without_settings(|name, _| name == "A");
-        assert_eq!(lacking.render(), "write `B: 1h` into `host.env`");
-        assert!(!hint().without_settings(|_, _| true).render().contains("host.env"));
+        assert_eq!(lacking.text().as_str(), "write `B: 1h` into `host.env`");
+        assert!(!hint().without_settings(|_, _| true).text().as_str().contains("host.env"));
     }
 }

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use crate::base::text::Text;
+use super::Hint;
 
 /// A stored hint, split into prose and code spans.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,8 +47,9 @@ impl HintMarkup {
     }
 }
 
-impl From<&Text> for HintMarkup {
-    fn from(stored: &Text) -> Self {
+impl From<&Hint> for HintMarkup {
+    fn from(hint: &Hint) -> Self {
+        let stored = hint.text();
         let (mut parts, mut rest) = (Vec::new(), stored.as_str());
         while let Some((prose, after)) = rest.split_once('`')
             && let Some((code, after)) = after.split_once('`')
@@ -111,7 +112,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn a_help_keeps_its_text(words in "(`|`|--|-|=| |a|etcdplan |host\\.){0,12}") {
-            assert_eq!(HintMarkup::from(&Text::from(&words)).to_string(), words);
+            assert_eq!(HintMarkup::from(&Hint::from(&words)).to_string(), words);
         }
     }
 }

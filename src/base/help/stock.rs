@@ -5,7 +5,6 @@ use std::fmt::Display;
 use strum::{EnumIter, IntoEnumIterator as _};
 
 use super::{Hint, HintFlag, HintSubcommand};
-use crate::base::text::Text;
 
 /// The hint for a panic, and for a failure whose cause etcdplan has not found.
 pub(crate) const HOW_TO_REPORT: &str = "to report this, run the same command with `ETCDPLAN_LOG=debug`, and send all \
@@ -40,35 +39,35 @@ pub(crate) enum StockHint {
 
 impl StockHint {
     /// Returns the stock hint whose text is `help`, if there is one.
-    pub(crate) fn stored_as(help: &Text) -> Option<Self> {
-        Self::iter().find(|remedy| Text::from(*remedy) == *help)
+    pub(crate) fn stored_as(help: &Hint) -> Option<Self> {
+        Self::iter().find(|remedy| Hint::from(*remedy) == *help)
     }
 }
 
-impl From<StockHint> for Text {
+impl From<StockHint> for Hint {
     fn from(remedy: StockHint) -> Self {
-        Self::from(match remedy {
-            StockHint::CheckHostIsUp => Hint::new(
+        match remedy {
+            StockHint::CheckHostIsUp => Self::new(
                 "check that the host is up and that no firewall blocks ssh; if the host is only slow, raise `ConnectTimeout`",
             ),
-            StockHint::FreeSpace => Hint::new("free space").run(HintSubcommand::Apply.with([HintFlag::FreeSpace])),
-            StockHint::Recover => Hint::when("if a majority is lost for good").run(HintSubcommand::Recover),
-            StockHint::LookElsewhere => Hint::new(
+            StockHint::FreeSpace => Self::new("free space").run(HintSubcommand::Apply.with([HintFlag::FreeSpace])),
+            StockHint::Recover => Self::when("if a majority is lost for good").run(HintSubcommand::Recover),
+            StockHint::LookElsewhere => Self::new(
                 "if only this machine cannot reach the members: run the command elsewhere, or pass `--endpoints`",
             ).changes_flags(),
-            StockHint::NameKeyPair => Hint::new("name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`"),
-            StockHint::NameTrustedCertificate => Hint::new(
+            StockHint::NameKeyPair => Self::new("name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`"),
+            StockHint::NameTrustedCertificate => Self::new(
                 "use a client certificate signed by a CA in the server's --trusted-ca-file: `--cert` and `--key`",
             ),
-            StockHint::RenewInPlace => Hint::new("renew the certificate at the same path: etcd reloads it at each TLS handshake"),
-            StockHint::RenewOnHost => Hint::new("renew the certificate; if it is new, check the clock of the host"),
-            StockHint::RenewOnMember => Hint::new("renew it on that member; if it should be valid, check this machine's clock"),
-            StockHint::RenewOwn => Hint::new("renew it"),
-            StockHint::SkipLock => Hint::skip_lock("--lock none"),
-            StockHint::VerifyHostKey => Hint::new(
+            StockHint::RenewInPlace => Self::new("renew the certificate at the same path: etcd reloads it at each TLS handshake"),
+            StockHint::RenewOnHost => Self::new("renew the certificate; if it is new, check the clock of the host"),
+            StockHint::RenewOnMember => Self::new("renew it on that member; if it should be valid, check this machine's clock"),
+            StockHint::RenewOwn => Self::new("renew it"),
+            StockHint::SkipLock => Self::skip_lock("--lock none"),
+            StockHint::VerifyHostKey => Self::new(
                 "verify the new key: on the host's console, compare it with `cat /etc/ssh/*.pub | ssh-keygen -lf -`",
             ),
-        })
+        }
     }
 }
 

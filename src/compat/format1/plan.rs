@@ -9,6 +9,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding, Location, Severity};
+use crate::base::help::Hint;
 use crate::base::json;
 use crate::base::text::Text;
 use crate::base::url::Urls;
@@ -193,7 +194,7 @@ struct Format1Finding {
     message: Text,
     details: Vec<Text>,
     #[serde(default)]
-    ways_out: Vec<Text>,
+    ways_out: Vec<Hint>,
     #[serde(default)]
     steps: Vec<StepId>,
     line: Option<usize>,

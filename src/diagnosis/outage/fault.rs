@@ -1,7 +1,7 @@
 //! The reason why a member does not serve, and its wording.
 
 use crate::base::finding::Finding;
-use crate::base::help::StockHint;
+use crate::base::help::{Hint, StockHint};
 use crate::base::text::{Text, listed};
 use crate::cluster::member::Name;
 use crate::plan::start_obstacles::{FailureCause, StartObstacle};
@@ -24,7 +24,7 @@ pub(crate) struct MemberFault {
     /// The lines of evidence, most important first.
     pub evidence: Vec<Text>,
     /// The manual repairs that the operator must make first, in order.
-    pub repairs: Vec<Text>,
+    pub repairs: Vec<Hint>,
 }
 
 impl MemberFault {
@@ -69,7 +69,7 @@ impl MemberFault {
     }
 
     /// Appends a repair, unless it is already listed.
-    pub(super) fn repaired_by(mut self, repair: impl Into<Text>) -> Self {
+    pub(super) fn repaired_by(mut self, repair: impl Into<Hint>) -> Self {
         let repair = repair.into();
         self.repairs.extend((!self.repairs.contains(&repair)).then_some(repair));
         self

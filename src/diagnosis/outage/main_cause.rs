@@ -263,7 +263,7 @@ impl MemberOnHost<'_> {
                 && *path != self.facts.data.path
         });
         fault.repairs.extend(found.map(|(path, _)| {
-            Text::from(format!(
+            Hint::from(format!(
                 "unless `{path}` is an old copy of its data, set `ETCD_DATA_DIR` back to that path"
             ))
         }));
@@ -452,7 +452,7 @@ impl MemberOnHost<'_> {
             _ => Some("correct that on the host, unless somebody already has"),
         };
 
-        let repairs = repair.map(Text::from).into_iter().collect();
+        let repairs = repair.map(Hint::from).into_iter().collect();
         MemberFault {
             is_from_facts: state.has_ended() || cause == FailureCause::Names,
             repairs,

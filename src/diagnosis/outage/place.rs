@@ -1,6 +1,7 @@
 //! A host under diagnosis, with the member that runs there or should run there.
 
 use super::RemedyPlanInput;
+use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::cluster::member::{Health, Name, first_member};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -101,7 +102,7 @@ impl<'a> DiagnosedHost<'a> {
 
     /// Returns a hint to delete `force-new-cluster` if the host's settings have it. Any later start would drop the
     /// other members.
-    pub(super) fn end_of_force(&self) -> Option<Text> {
+    pub(super) fn end_of_force(&self) -> Option<Hint> {
         let (file, host) = (self.probed?.0.forced_in.as_ref()?, &self.site.host);
         Some(format!("delete `force-new-cluster` from `{file}` on `{host}`").into())
     }

@@ -181,7 +181,8 @@ impl ProjectedCluster {
         // Only the operator knows a zone, or which of two addresses is wrong.
         let mut errors = errors_in(&self.file).into_iter();
         if let Some(error) = errors.find(|it| before.iter().all(|old| old.code != it.code)) {
-            let fix = error.help.first().unwrap_or(&error.message).as_str();
+            let fix = error.help.first().map_or_else(|| error.message.clone(), Hint::text);
+            let fix = fix.as_str();
             return Hint::new(format!("add {name} at `{urls}` to `members`, and {fix}"))
                 .edits_file();
         }

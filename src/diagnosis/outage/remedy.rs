@@ -139,7 +139,7 @@ impl<'a> RemedyPlanner<'a> {
             listed(kept)
         ));
         let help = &mut last.finding.help;
-        let steps = help.iter().take_while(|it| !it.hint().order.is_alternative()).count();
+        let steps = help.iter().take_while(|it| !it.order.is_alternative()).count();
         help.insert(steps, hint.next().into());
     }
 

@@ -83,7 +83,7 @@ impl<'a> OutageContext<'a> {
             if let Some(first) = help.first_mut() {
                 let names = listed(side.names());
                 let title = Some(format!("to keep the data of {names}{loss}"));
-                *first = Hint { order, title, ..first.hint() }.into();
+                *first = Hint { order, title, ..first.clone() }.into();
             }
 
             finding.details.extend(details);

@@ -3,7 +3,6 @@
 use super::remedy::RemedyPlanner;
 use super::{DiagnosedHost, HostFaults, Incident, IncidentRemedy, MemberFault, OutageContext};
 use crate::base::help::{Hint, HintOrder, HintStep};
-use crate::base::text::Text;
 use crate::evidence::intent::Intent;
 use crate::plan::unfinished::members::MemberListChange;
 
@@ -69,8 +68,7 @@ impl Incident {
     /// Keeps the manual repairs, and replaces the edits and commands that follow them with a reference to the
     /// unfinished apply.
     pub(crate) fn leave_to_unfinished_apply(&mut self) {
-        let is_repair = |help: &Text| {
-            let hint = help.hint();
+        let is_repair = |hint: &Hint| {
             hint.order == HintOrder::Independent
                 && !matches!(hint.step, HintStep::Run(_) | HintStep::Edit)
         };
@@ -78,7 +76,7 @@ impl Incident {
         help.truncate(help.iter().take_while(|help| is_repair(help)).count());
 
         let rest = Hint::follow_unfinished_apply();
-        help.retain(|help| help.hint() != rest);
+        help.retain(|help| *help != rest);
         help.push(if help.is_empty() { rest } else { rest.next() }.into());
         self.finding.details.clone_from(&self.evidence);
     }

@@ -104,7 +104,7 @@ pub(super) fn no_members(answers: &ClusterAnswers) -> Vec<Finding> {
         );
     }
 
-    finding.help.sort();
+    finding.help.sort_by_key(Hint::text);
     finding.help.dedup();
     // A member that answers rules out a recovery, unless it has itself reported that it has no leader.
     let lacks_leader = finding.withdraw(StockHint::Recover);

@@ -556,11 +556,11 @@ fn a_recovery_is_offered_last_and_only_if_nothing_answers() {
         gone(&mut answers, 3, presence, &[]);
         let help = observation(&answers).unwrap_err().remove(0).help;
         assert_eq!(
-            help.iter().any(|it| it.as_str().contains("--endpoints")),
+            help.iter().any(|it| it.text().as_str().contains("--endpoints")),
             presence != EndpointPresence::Stalled,
             "{help:?}"
         );
-        help.iter().rev().position(|help| help.as_str().contains("recover"))
+        help.iter().rev().position(|help| help.text().as_str().contains("recover"))
     };
     let presences =
         [EndpointPresence::Refused, EndpointPresence::Answers, EndpointPresence::Stalled];

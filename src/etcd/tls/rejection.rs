@@ -5,8 +5,7 @@ use rustls::{AlertDescription as Alert, CertificateError as Reason};
 use super::Tls;
 use crate::base::amount::{date, now, seconds};
 use crate::base::finding::{Code, Finding};
-use crate::base::help::StockHint;
-use crate::base::text::Text;
+use crate::base::help::{Hint, StockHint};
 use crate::base::url::Url;
 
 impl Tls {
@@ -86,7 +85,7 @@ fn untrusted(endpoint: &Url, reason: &Reason) -> Finding {
         _ => None,
     };
 
-    let renew = Text::from(StockHint::RenewOnMember);
+    let renew = Hint::from(StockHint::RenewOnMember).text();
     let (problem, help) = match (reason, cause) {
         (Reason::UnknownIssuer, _) => ("is signed by an unknown authority", NAME_THE_CA),
         (Reason::BadSignature, _) => ("has a signature that does not match the key", NAME_THE_CA),

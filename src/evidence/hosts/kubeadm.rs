@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 
 use crate::base::finding::Finding;
-use crate::base::help::{HintStep, StockHint};
-use crate::base::text::Text;
+use crate::base::help::{Hint, HintStep, StockHint};
 use crate::evidence::hosts::api_server::restart_pods;
 use crate::evidence::hosts::{HostFacts, MemberSites, Supervisor};
 
@@ -57,7 +56,7 @@ impl MemberSites {
             }
         }
 
-        let is_renewal = |help: &Text| match StockHint::stored_as(help) {
+        let is_renewal = |help: &Hint| match StockHint::stored_as(help) {
             Some(StockHint::RenewInPlace | StockHint::RenewOnHost | StockHint::RenewOnMember) => {
                 !due.is_empty()
             }
@@ -84,7 +83,7 @@ impl MemberSites {
 ///
 /// `kubeadm certs renew` takes one name. If the API server's certificate expires together with etcd's, then so do the
 /// others that kubeadm issued on that day, and `kubectl` needs those too.
-fn renewal(hosts: &str, due: &BTreeSet<&str>, manifest: &str) -> Vec<Text> {
+fn renewal(hosts: &str, due: &BTreeSet<&str>, manifest: &str) -> Vec<Hint> {
     let is_all = due.contains(API_CLIENT) && due.len() > 1;
     let names = if is_all { vec!["all"] } else { due.iter().copied().collect() };
     let command = match names[..] {
@@ -109,29 +108,29 @@ fn renewal(hosts: &str, due: &BTreeSet<&str>, manifest: &str) -> Vec<Text> {
         });
     }
 
-    steps.into_iter().map(Text::from).collect()
+    steps.into_iter().map(Hint::from).collect()
 }
 
 /// Rewrites a hint for inspecting etcd so that its command works for a static pod. Other hints are unchanged.
-fn for_static_pod(help: &Text, manifest: &str) -> Text {
-    let mut hint = help.hint();
+fn for_static_pod(help: &Hint, manifest: &str) -> Hint {
+    let mut hint = help.clone();
     if let HintStep::Inspect { manifest: pod, .. } = &mut hint.step {
         *pod = Some(manifest.to_owned());
     }
-    hint.into()
+    hint
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::help::{Hint, InspectionSubject};
+    use crate::base::help::InspectionSubject;
 
     #[test]
     fn a_static_pod_has_no_journal() {
         let hint = Hint::new("see").inspect(InspectionSubject::Log { pattern: "a|b" });
-        let help = for_static_pod(&hint.into(), "/m/etcd.yaml");
+        let help = for_static_pod(&hint, "/m/etcd.yaml");
         assert_eq!(
-            help.as_str(),
+            help.text().as_str(),
             "see: `sudo sh -c \"grep -hE 'a|b' /var/log/pods/*/etcd/*.log\"`"
         );
     }

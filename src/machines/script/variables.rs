@@ -69,7 +69,12 @@ pub(super) fn all(job: &Job, host: &ScriptInputs) -> ScriptVariables {
         ("BOOT", host.boot.clone().map(|boot| boot.0).unwrap_or_default()),
         ("IS_DISABLED", yes_or_no(host.is_disabled)),
         ("STARTER", starter.map(EtcdStarter::name).unwrap_or_default()),
-        ("REMEDY", starter.map(|starter| starter.how_to_disable().render()).unwrap_or_default()),
+        (
+            "REMEDY",
+            starter
+                .map(|starter| starter.how_to_disable().text().as_str().to_owned())
+                .unwrap_or_default(),
+        ),
     ];
 
     all.extend(host.is_guess.then(|| ("is_guess", yes_or_no(true))));

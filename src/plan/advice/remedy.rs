@@ -10,7 +10,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::{
     Hint, HintCheckStatus, HintCommand, HintFlag, HintMembers, HintOrder, HintStep, HintSubcommand,
 };
-use crate::base::text::{Text, listed};
+use crate::base::text::listed;
 use crate::plan::diff::ChangeKind;
 use crate::plan::document::PlanDocument;
 
@@ -103,7 +103,7 @@ impl<'a> RemedyWriter<'a> {
         // Manual work comes before any command.
         refused
             .obstacles
-            .sort_by_key(|it| it.hints().next().is_some_and(|first| first.command().is_some()));
+            .sort_by_key(|it| it.help.first().is_some_and(|first| first.command().is_some()));
         let RefusedHint { hint, command, plan, ref obstacles } = refused;
         let pending = &[self.pending, obstacles].concat();
         let nested = RemedyWriter { pending, depth: self.depth + 1, ..self };
@@ -189,8 +189,7 @@ impl<'a> RemedyWriter<'a> {
             let members = &self.checker.recording.live.members;
             members.iter().any(|it| it.endpoint.is_some() && it.to_string() == *name)
         };
-        let offered =
-            obstacles.iter().flat_map(Finding::hints).flat_map(|hint| lost_members(&hint));
+        let offered = obstacles.iter().flat_map(|it| &it.help).flat_map(lost_members);
         let lost: BTreeSet<_> = offered.filter(|name| !answers(name)).collect();
         if lost.is_empty() || command.verb != Some(HintSubcommand::Recover) {
             return None;
@@ -225,12 +224,12 @@ fn remedies_for(obstacle: &Finding) -> Vec<Hint> {
         return vec![Hint::new("add that member to `members` in the file").edits_file()];
     }
     // An alternative gives up on the command.
-    obstacle.hints().take_while(|hint| !hint.order.is_alternative()).collect()
+    obstacle.help.iter().take_while(|hint| !hint.order.is_alternative()).cloned().collect()
 }
 
 /// Whether `finding` already has a hint in the same words.
 fn is_listed(hint: &Hint, finding: &Finding) -> bool {
-    finding.hints().any(|other| {
+    finding.help.iter().any(|other| {
         other.order == hint.order
             && other.conditions == hint.conditions
             && other.words == hint.words
@@ -270,7 +269,7 @@ fn surprises(plan: &PlanDocument, command: &HintCommand, offer: &HintRequest) ->
     of_file.into_iter().chain(grave).collect()
 }
 
-fn add_once(lines: &mut Vec<Text>, line: impl Into<Text>) {
+fn add_once<T: PartialEq>(lines: &mut Vec<T>, line: impl Into<T>) {
     let line = line.into();
     if !lines.contains(&line) {
         lines.push(line);

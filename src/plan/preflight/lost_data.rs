@@ -1,7 +1,6 @@
 //! Corrects the advice for members that are down, once their hosts show that the data is gone.
 
-use crate::base::help::{HintCommand, HintFlag};
-use crate::base::text::Text;
+use crate::base::help::{Hint, HintCommand, HintFlag};
 use crate::evidence::hosts::{DataState, MemberSites};
 use crate::plan::Plan;
 use crate::plan::start_obstacles::ways_to_find_data;
@@ -19,7 +18,7 @@ pub(super) fn withdraw_starts(plan: &mut Plan, sites: &MemberSites) {
         }
 
         let start = HintCommand::from(HintFlag::restart(name));
-        let is_start = |help: &Text| help.hint().command() == Some(&start);
+        let is_start = |help: &Hint| help.command() == Some(&start);
         for finding in &mut plan.findings {
             if let Some(index) = finding.help.iter().position(is_start) {
                 finding.help.splice(index..=index, ways_to_find_data(&site.host, facts));

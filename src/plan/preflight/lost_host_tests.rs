@@ -1,7 +1,6 @@
 //! Hosts that have lost a member's data or installation, and the hints that lead on from there.
 
 use super::fixture::{Bed, codes};
-use crate::base::text::Text;
 use crate::cluster::member::{Health, Name};
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{DataState, Kubelet, ManifestState, Supervisor};
@@ -82,7 +81,7 @@ fn a_reinstalled_host_with_a_new_name_is_told_to_replace_its_member() {
     let plan = make_with_advice(&bed.topology, &bed.recording(), &PlanRequest::default());
     let refusals: Vec<_> = plan.findings.iter().filter(|it| it.code.starts_with('E')).collect();
     let [refusal] = refusals[..] else { panic!("{refusals:?}") };
-    assert!(refusal.help.last().unwrap().as_str().contains("--replace new"), "{refusal}");
+    assert!(refusal.help.last().unwrap().text().as_str().contains("--replace new"), "{refusal}");
 }
 
 #[test]
@@ -132,9 +131,13 @@ fn one_recovery_is_advised_without_all_lost_members() {
     bed.live.members[0].endpoint = bed.live.members[0].client_urls.first().cloned();
 
     let plan = make_with_advice(&bed.topology, &bed.live.clone().into(), &PlanRequest::default());
-    let hints = plan.findings.iter().flat_map(|finding| &finding.help).map(Text::as_str);
+    let hints = plan
+        .findings
+        .iter()
+        .flat_map(|finding| &finding.help)
+        .map(|it| it.text().as_str().to_owned());
     let recoveries: Vec<_> = hints.filter(|hint| hint.contains("--lost")).collect();
-    let [hint] = recoveries[..] else { panic!("{recoveries:?}") };
+    let [hint] = &recoveries[..] else { panic!("{recoveries:?}") };
     assert!(hint.starts_with("if m2 and m3 are gone permanently: `"), "{hint}");
     assert!(hint.contains("--lost m2 --lost m3"), "{hint}");
 }

@@ -2,7 +2,6 @@
 
 use crate::base::finding::{Finding, Severity};
 use crate::base::help::{HintCommand, HintFlag, HintSubcommand};
-use crate::base::text::Text;
 use crate::cluster::action::Origin;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::op::Op;
@@ -33,7 +32,7 @@ impl PreflightChecker<'_> {
         let retirement = Retirement { members: blocked, file: &plan.topology };
         let steps = retirement.steps_before_recovery(retirement.condition());
         let steps = steps.into_iter().chain([Retirement::recovery(command).unchecked()]);
-        last.help.extend(steps.map(Text::from));
+        last.help.extend(steps);
     }
 
     /// Builds the command for this plan's kind of recovery, in which the `retired` members are lost too.

@@ -78,7 +78,7 @@ fn an_unchanged_list_is_refused_and_both_ways_out_work() {
         let record = applied(&bed);
         let refused = bed.refreshed(&record);
         assert_eq!(codes(&refused.findings), "E0352");
-        assert_eq!(refused.findings[0].help[0].as_str().matches("https://").count(), kept);
+        assert_eq!(refused.findings[0].help[0].text().as_str().matches("https://").count(), kept);
 
         bed.topology.members[2].host.listen_client_urls = Urls::from_setting(present);
         let keeps = bed.refreshed(&record);

@@ -95,7 +95,7 @@ pub(crate) fn offer_to_finish(plan: &mut Plan, now: &Recording) {
 
     for finding in &mut plan.findings {
         if finding.is_any_of(&[Code::MemberUnhealthy, Code::HostNotReady])
-            && finding.hints().any(|hint| hint.command() == Some(&replace))
+            && finding.help.iter().any(|hint| hint.command() == Some(&replace))
         {
             let cause = format!("an unfinished apply was moving {name} and its data to `{target}`");
             finding.details.push(cause.into());

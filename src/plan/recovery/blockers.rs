@@ -5,7 +5,6 @@
 
 use crate::base::finding::{Code, Finding, permit};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
-use crate::base::text::Text;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::quorum::Standing;
@@ -154,8 +153,7 @@ fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
         let members = refused().map(|entry| entry.name.clone()).collect();
         let retirement = Retirement { members, file: roster.topology };
         let steps = retirement.steps_before_recovery(retirement.condition());
-        last.help
-            .extend(steps.into_iter().chain([Hint::new("run this again").next()]).map(Text::from));
+        last.help.extend(steps.into_iter().chain([Hint::new("run this again").next()]));
     }
     findings
 }

@@ -57,7 +57,7 @@ impl Retirement<'_> {
         // The remaining members may be in too few zones.
         let known = errors_in(self.file);
         let error = errors_in(&edited).into_iter().find(|error| !error.is_among(&known));
-        edits.extend(error.and_then(|error| Some(error.help.first()?.as_str().to_owned())));
+        edits.extend(error.and_then(|error| Some(error.help.first()?.text().as_str().to_owned())));
         Some(Hint::new(edits.join(", and ")).edits_file())
     }
 

@@ -4,7 +4,6 @@ use std::path::Path;
 
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintFlag, HintMembers};
-use crate::base::text::Text;
 use crate::base::version::unknown;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::LiveMember;
@@ -180,7 +179,7 @@ pub(super) fn belongs_to_member(start: &StartContext<'_>) -> Vec<Finding> {
                 }
                 _ => None,
             };
-            refusal.help.extend(path.map(Text::from));
+            refusal.help.extend(path);
             refusal.help(Hint::replace_if_lost(member)).into()
         }
     }

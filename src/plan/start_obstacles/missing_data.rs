@@ -3,7 +3,6 @@
 
 use crate::base::finding::Finding;
 use crate::base::help::{Hint, HintFlag};
-use crate::base::text::Text;
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
 use crate::config::SettingName;
@@ -48,7 +47,7 @@ pub(super) fn lost(start: &StartContext<'_>) -> Finding {
 }
 
 /// Returns what to rule out before a member's data counts as lost.
-pub(crate) fn ways_to_find_data(host: &str, facts: &HostFacts) -> Vec<Text> {
+pub(crate) fn ways_to_find_data(host: &str, facts: &HostFacts) -> Vec<Hint> {
     let mut hints = vec![format!(
         "check that its disk is mounted, with `lsblk -f` on `{host}`; if a mount brings its data back, run this again"
     )];
@@ -63,5 +62,5 @@ pub(crate) fn ways_to_find_data(host: &str, facts: &HostFacts) -> Vec<Text> {
             "if only its settings are lost, restore `{file}`, which may name another data directory"
         ));
     }
-    hints.into_iter().map(Text::from).collect()
+    hints.into_iter().map(Hint::from).collect()
 }

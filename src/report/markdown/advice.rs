@@ -1,8 +1,8 @@
 //! Advice for the reader of a pull request, who can change files, but cannot pass a flag or run a command.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::StockHint;
 use crate::base::help::markup::{HintMarkup, HintProgram, MarkupSpan};
+use crate::base::help::{Hint, StockHint};
 use crate::base::text::Text;
 use crate::config::SettingName;
 use crate::report::evidence;
@@ -23,7 +23,7 @@ pub(super) fn explanation(finding: &Finding) -> Vec<Text> {
     let help = finding.help.iter().map(|help| {
         // The workflow's own command line is wrong.
         if finding.is(Code::Usage) {
-            return format!("help: {}", help.as_str());
+            return format!("help: {}", help.text().as_str());
         }
 
         let help = for_reviewer(help);
@@ -37,7 +37,7 @@ pub(super) fn explanation(finding: &Finding) -> Vec<Text> {
 }
 
 /// Rewrites a hint to name fields of the file instead of flags, where possible.
-fn for_reviewer(help: &Text) -> HintMarkup {
+fn for_reviewer(help: &Hint) -> HintMarkup {
     let HintMarkup(mut parts) = HintMarkup::from(&match StockHint::stored_as(help) {
         Some(StockHint::LookElsewhere) => {
             "if only this machine cannot reach the members: run the command elsewhere, or set `connect.endpoints`".into()

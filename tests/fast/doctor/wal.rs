@@ -37,7 +37,7 @@ fn the_setting_that_keeps_the_files_is_named() {
     let note = verdict(&large_values()).unwrap();
     assert_eq!(note.severity, Severity::Warning);
     assert_eq!(
-        note.help[0].as_str(),
+        note.help[0].text().as_str(),
         "to let etcd delete the old files, write `ETCD_SNAPSHOT_COUNT: \"100\"` into `host.env`: \
          `etcdplan apply -f FILE --restart all`"
     );
@@ -46,7 +46,7 @@ fn the_setting_that_keeps_the_files_is_named() {
 
     let settings = json!({ "ETCD_MAX_WALS": "0" });
     let told = verdict(&Wal { settings, entries_in_each: 40_000, ..large_values() }).unwrap();
-    assert!(told.help[0].as_str().contains("write `ETCD_MAX_WALS: \"5\"` into"), "{told}");
+    assert!(told.help[0].text().as_str().contains("write `ETCD_MAX_WALS: \"5\"` into"), "{told}");
 }
 
 #[test]

@@ -58,8 +58,8 @@ impl Life {
         let findings = later.all_remedies();
         let mut member_lists = BTreeSet::new();
         for finding in &findings {
-            let first_way =
-                remedies(finding, true).into_iter().take_while(|it| !is_alternative(it));
+            let texts = super::texts(finding);
+            let first_way = remedies(&texts, true).into_iter().take_while(|it| !is_alternative(it));
             for remedy in first_way.filter(|it| !has_condition(it)) {
                 // In "do this; if that holds, do the other", the second clause is an alternative.
                 let remedy: Vec<_> = remedy.iter().map(|help| clauses(help)[0]).collect();
@@ -90,7 +90,7 @@ impl Life {
     ) {
         for finding in findings {
             let others: Vec<_> = screen.iter().filter(|it| *it != finding).collect();
-            for remedy in remedies(finding, *command == Command::Doctor) {
+            for remedy in remedies(&super::texts(finding), *command == Command::Doctor) {
                 if remedy.last().is_some_and(|last| names_checked_command(last))
                     && let Some(steps) = self.read_remedy(finding, &remedy, command)
                 {
@@ -146,9 +146,9 @@ impl Life {
 
 /// Splits the hints of a finding into remedies. A remedy is a hint, and those that follow it with "then", up to its
 /// first command. If the finding `is_diagnosis`, work by hand also belongs to the remedy after it.
-fn remedies(finding: &Finding, is_diagnosis: bool) -> Vec<Vec<&str>> {
+fn remedies(texts: &[Text], is_diagnosis: bool) -> Vec<Vec<&str>> {
     let mut all: Vec<Vec<&str>> = Vec::new();
-    let helps: Vec<_> = finding.help.iter().map(Text::as_str).collect();
+    let helps: Vec<_> = texts.iter().map(Text::as_str).collect();
     for help in helps {
         match all.last_mut() {
             Some(remedy)

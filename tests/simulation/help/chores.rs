@@ -122,7 +122,9 @@ impl Reader<'_> {
         }
         // The next help is the second half of this one.
         let renames = |help: &Text| help.as_str().starts_with("then rename the data");
-        if self.says(&["if nobody needs that data, on"]) && self.finding.help.iter().any(renames) {
+        if self.says(&["if nobody needs that data, on"])
+            && super::texts(self.finding).iter().any(renames)
+        {
             all.extend(self.on_each_host(Chore::MoveDataAway));
         }
         Ok(all)

@@ -67,7 +67,8 @@ impl Life {
     fn follow_remedies(&mut self, problems: &[Finding]) -> Result<(), String> {
         let mut done = Vec::new();
         for finding in problems {
-            let helps = finding.help.iter().map(Text::as_str);
+            let texts = super::texts(finding);
+            let helps = texts.iter().map(Text::as_str);
             let mut applies = true;
             for help in helps.take_while(|help| !help.starts_with("or, ")) {
                 if help.starts_with("then ") && !applies {

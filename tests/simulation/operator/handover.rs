@@ -1,7 +1,7 @@
 //! Everyone sees the same unfinished work, and a colleague finishes it with the command that `status --hosts` prints.
 
 use etcdplan::finding::{Finding, Severity};
-use etcdplan::internal::{Etcd as _, LocalRun, UnfinishedApply, UnfinishedWork, look};
+use etcdplan::internal::{Etcd as _, Hint, LocalRun, UnfinishedApply, UnfinishedWork, look};
 
 use crate::laws::Law;
 use crate::operator::Life;
@@ -103,7 +103,8 @@ impl Life {
 
 /// The first command of a remedy, unless it needs a different file or a backup that the operator must choose.
 fn first_command(finding: &Finding) -> Option<Command> {
-    let help = finding.help.iter().find(|help| !help.as_str().contains("BACKUP"))?.as_str();
+    let help = finding.help.iter().map(Hint::text).find(|it| !it.as_str().contains("BACKUP"))?;
+    let help = help.as_str();
     let command = help.split_once("`etcdplan ")?.1.split_once('`')?.0;
     let words =
         command.split(' ').filter(|word| !["-f", "FILE"].contains(word) && !word.contains(".db"));

@@ -38,13 +38,8 @@ pub struct Output {
 
 impl Output {
     pub fn mentions(&self, words: &str) -> bool {
-        let texts = self.findings.iter().flat_map(|finding| {
-            [&finding.message].into_iter().chain(&finding.details).chain(&finding.help)
-        });
-        texts
-            .map(Text::as_str)
-            .chain(self.lines.iter().map(String::as_str))
-            .any(|line| line.contains(words))
+        self.findings.iter().flat_map(Finding::lines).any(|line| line.as_str().contains(words))
+            || self.lines.iter().any(|line| line.contains(words))
     }
 
     /// Whether a finding or a line names a member together with this word.

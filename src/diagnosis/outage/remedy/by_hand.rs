@@ -2,26 +2,25 @@
 
 use super::HostFaultSlice;
 use crate::base::help::Hint;
-use crate::base::text::Text;
 use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
 use crate::evidence::hosts::EtcdStarter;
 use crate::plan::start_obstacles::{FailureCause, ways_to_find_data};
 
 /// Returns the hints for the manual work that the faults need, without duplicates. Each command names its host.
-pub(super) fn by_hand(faults: &HostFaultSlice<'_>) -> Vec<Text> {
+pub(super) fn by_hand(faults: &HostFaultSlice<'_>) -> Vec<Hint> {
     let mut helps = Vec::new();
     for (place, fault) in faults {
         let own = [look_first(place, fault), keep_down(place, fault), fault.repairs.clone()];
         for help in own.into_iter().flatten().chain(place.end_of_force()) {
-            let help = help.hint().at(format!("`{}`", place.site.host));
-            helps.extend(Some(Text::from(help)).filter(|help| !helps.contains(help)));
+            let help = help.at(format!("`{}`", place.site.host));
+            helps.extend(Some(Hint::from(help)).filter(|help| !helps.contains(help)));
         }
     }
     helps
 }
 
 /// Returns the hints that may still bring a member's data to light. They precede any step that gives the data up.
-fn look_first(place: &DiagnosedHost<'_>, fault: &MemberFault) -> Vec<Text> {
+fn look_first(place: &DiagnosedHost<'_>, fault: &MemberFault) -> Vec<Hint> {
     let facts = match place.site.facts() {
         Ok(facts) => facts,
         Err(why)
@@ -45,7 +44,7 @@ fn look_first(place: &DiagnosedHost<'_>, fault: &MemberFault) -> Vec<Text> {
 }
 
 /// Returns the hints to stop etcd on a host with foreign data, and to rename that data if necessary.
-fn keep_down(place: &DiagnosedHost<'_>, fault: &MemberFault) -> Vec<Text> {
+fn keep_down(place: &DiagnosedHost<'_>, fault: &MemberFault) -> Vec<Hint> {
     if !fault.has_foreign_data() {
         return Vec::new();
     }
@@ -54,7 +53,7 @@ fn keep_down(place: &DiagnosedHost<'_>, fault: &MemberFault) -> Vec<Text> {
     let host = &place.site.host;
     let stop = match facts.supervisor.starter() {
         Some(starter @ EtcdStarter::Manifest(_)) => {
-            Hint::new(format!("on `{host}`: {}", starter.how_to_disable().render()))
+            Hint::new(format!("on `{host}`: {}", starter.how_to_disable().text().as_str()))
         }
         Some(starter) => starter.how_to_disable(),
         None if last.state.has_ended() => Hint::new("keep etcd stopped").on_host(),

@@ -7,7 +7,7 @@ use super::by_hand::by_hand;
 use super::{HostFaultSlice, QuorumRemedy, RemedyPlanner, can_come_back, changes};
 use crate::base::finding::Finding;
 use crate::base::help::{Hint, HintCommand, HintFlag, HintMembers, HintSubcommand};
-use crate::base::text::{Text, listed};
+use crate::base::text::listed;
 use crate::base::url::Scheme;
 use crate::diagnosis::outage::projected_cluster::ProjectedCluster;
 use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
@@ -30,7 +30,7 @@ impl RemedyPlanner<'_> {
         let mut later = self.with_quorum(!can_come_back(place, first));
 
         let is_edited =
-            finding.hints().any(|hint| self.edits.iter().any(|edit| edit.words == hint.words));
+            finding.help.iter().any(|hint| self.edits.iter().any(|edit| edit.words == hint.words));
         if !is_edited {
             for edit in &self.edits {
                 then(finding, &later, edit.clone());
@@ -154,7 +154,7 @@ impl RemedyPlanner<'_> {
 
     /// Returns a hint to power on each unreachable host whose entry is not yet a member. The next `apply` would try to
     /// add it.
-    fn hosts_of_joins(&self) -> impl Iterator<Item = Text> {
+    fn hosts_of_joins(&self) -> impl Iterator<Item = Hint> {
         let places = self
             .outage
             .places
@@ -229,7 +229,7 @@ impl RemedyPlanner<'_> {
         let starts = |command: &HintCommand| {
             command.flags.iter().any(|it| matches!(it, HintFlag::Restart(_)))
         };
-        if finding.hints().any(|hint| hint.command().is_some_and(starts)) {
+        if finding.help.iter().any(|hint| hint.command().is_some_and(starts)) {
             return;
         }
 
@@ -250,7 +250,7 @@ impl RemedyPlanner<'_> {
     }
 
     fn add_recovery(&self, finding: &mut Finding, first: &MemberFault) {
-        if finding.hints().any(|hint| hint.runs(HintSubcommand::Recover)) {
+        if finding.help.iter().any(|hint| hint.runs(HintSubcommand::Recover)) {
             return;
         }
 
@@ -335,7 +335,7 @@ impl RemedyPlanner<'_> {
                     )
                     .next(),
             ]
-            .map(Text::from),
+            .map(Hint::from),
         );
     }
 
@@ -362,7 +362,7 @@ impl RemedyPlanner<'_> {
         self.add_change(&mut steps, &mut later, group, &step);
 
         if let Some(first) = steps.help.first_mut() {
-            let mut hint = first.hint();
+            let mut hint = first.clone();
             hint.conditions.splice(0..0, lead.conditions);
             *first = Hint { order: lead.order, title: lead.title, ..hint }.into();
         }

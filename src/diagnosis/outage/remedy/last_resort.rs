@@ -4,7 +4,7 @@ use super::commands::apply;
 use super::{HostFaultSlice, QuorumRemedy, RemedyPlanner, can_come_back};
 use crate::base::finding::Finding;
 use crate::base::help::{Hint, HintCommand, HintFlag, HintSubcommand};
-use crate::base::text::{Text, listed};
+use crate::base::text::listed;
 use crate::cluster::member::MemberId;
 use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
 use crate::plan::recovery::retirement::Retirement;
@@ -80,9 +80,7 @@ impl<'a> RemedyPlanner<'a> {
             condition = format!("{condition}, and you have lost {} too", listed(unread));
         }
 
-        finding
-            .help
-            .extend(retirement.steps_before_recovery(condition).into_iter().map(Text::from));
+        finding.help.extend(retirement.steps_before_recovery(condition).into_iter());
         later.offer(finding, Retirement::recovery(command));
     }
 
@@ -124,7 +122,7 @@ impl<'a> RemedyPlanner<'a> {
 
         let mut steps = retirement.edit().into_iter().chain([removal]);
         let first = steps.next().map(|first| first.last_resort(retirement.condition()));
-        finding.help.extend(first.into_iter().chain(steps.map(Hint::next)).map(Text::from));
+        finding.help.extend(first.into_iter().chain(steps.map(Hint::next)));
     }
 
     fn retirement(&self, faults: &HostFaultSlice<'_>) -> Retirement<'a> {

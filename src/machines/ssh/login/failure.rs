@@ -2,8 +2,7 @@
 
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding};
-use crate::base::help::StockHint;
-use crate::base::text::Text;
+use crate::base::help::{Hint, StockHint};
 use crate::machines::ssh::login::SshDestination;
 use crate::machines::ssh::shell::{SSH_FAILED, ShellFailure};
 
@@ -11,7 +10,7 @@ use crate::machines::ssh::shell::{SSH_FAILED, ShellFailure};
 struct KnownLoginFailure {
     signs: &'static [&'static str],
     problem: &'static str,
-    help: fn(login: &str) -> Text,
+    help: fn(login: &str) -> Hint,
 }
 
 /// The known failures of ssh. The first match wins.
