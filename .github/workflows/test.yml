@@ -52,8 +52,7 @@ jobs:
       - name: Build with the `rust-version` of Cargo.toml
         run: |
           rustup toolchain install 1.88 --profile minimal
-          PROTOC=$(tools/toolchain)
-          PROTOC=$PROTOC cargo +1.88 build --locked
+          cargo +1.88 build --locked
 
   macos:
     runs-on: macos-15
@@ -63,6 +62,4 @@ jobs:
         with:
           persist-credentials: false
       - name: Check that etcdplan compiles
-        run: |
-          PROTOC=$(tools/toolchain)
-          PROTOC=$PROTOC cargo check --locked --target aarch64-apple-darwin
+        run: cargo check --locked --target aarch64-apple-darwin

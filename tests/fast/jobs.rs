@@ -76,7 +76,7 @@ fn passes(job: &str) -> bool {
     for folder in ["tests/servers", "tools", "bin"] {
         fs::create_dir_all(at(folder)).unwrap();
     }
-    for program in ["tests/servers/get", "tools/toolchain", "tools/install", "bin/cargo"] {
+    for program in ["tests/servers/get", "tools/install", "bin/cargo"] {
         symlink("/bin/true", at(program)).unwrap();
     }
     for script in ["tests/run", "tests/choose-jobs"] {
