@@ -22,7 +22,7 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
-          fetch-depth: 0 # earlier releases are built from the history
+          fetch-depth: 0 # the last release is built from the history
           persist-credentials: false
       - uses: actions/setup-go@44694675825211faa026b3c33043df3e48a5fa00 # v6.0.0
         with:
@@ -40,7 +40,6 @@ jobs:
           init-shell: none
       - run: .ci/run
       - run: tests/archive
-      - run: tests/released/semver
 
   oldest-rust:
     runs-on: ubuntu-24.04

@@ -269,6 +269,3 @@ pub(super) enum SchemaName {
     // The output of `apply --format json`.
     Result,
 }
-
-#[cfg(test)]
-mod released_tests;

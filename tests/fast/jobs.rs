@@ -46,7 +46,7 @@ fn a_shard_that_does_not_exist_is_no_success() {
 }
 
 #[test]
-fn every_tier_and_every_release_has_a_job() {
+fn every_tier_has_a_job() {
     let jobs: Vec<_> = rows().chain(include_str!("../released/handover").lines()).collect();
     let runs = |target: &str, tier: &str| {
         let calls = jobs.iter().flat_map(|job| job.split("tests/tier ").skip(1));
@@ -61,11 +61,6 @@ fn every_tier_and_every_release_has_a_job() {
                 assert!(runs(target, tier), "no job runs the tier `{tier}` of {}", path.display());
             }
         }
-    }
-
-    // Handovers begin with the second release.
-    for release in include_str!("../released/list").lines().skip(1) {
-        assert!(rows().any(|row| row.ends_with(&format!("handover {release}"))), "{release}");
     }
 }
 

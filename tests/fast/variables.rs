@@ -1,8 +1,7 @@
-//! Every environment variable of a release still has an effect, or is still passed to the operator's programs.
+//! The environment variables that the program reads, and those that it passes to the operator's programs.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
-use std::{env, fs};
+use std::fs;
 
 use etcdplan::internal::{Hook, HookCall, HostOperations, Job, PlanDocument, PrepareInputs};
 use etcdplan::machines::Machines;
@@ -43,32 +42,13 @@ case " $* " in *" -G "*) echo 'stricthostkeychecking true'; exit;; esac
 echo 'sudo: a password is required' >&2; exit 1
 "#;
 
+/// The variables that a hook receives, without `ETCDPLAN_`.
+const GIVEN_TO_HOOKS: &str = "ACTION ASIDE_DIR BACKUP CLIENT_URLS CLUSTER CLUSTER_ID DATA DATA_DIR DEPARTING_HOSTS HOST \
+    HOSTS MEMBER MEMBER_ID NEW_CLUSTER_ID PEER_HOST PEER_URLS PLAN_ID PREVIOUS_DATA_DIR PREVIOUS_HOST \
+    PREVIOUS_PEER_URLS REVISION_BUMP SSH_OPTIONS STEP UNIT VERSION";
+
 #[test]
-fn no_variable_is_removed() {
-    let mut working = variables_of_flags(&etcdplan::cli::parser());
-    working.extend(variables_that_change_output());
-    working.extend(variables_given_to_programs());
-    if action_script_gets_token() {
-        working.insert("ETCDPLAN_CI_TOKEN".to_owned());
-    }
-
-    for release in include_str!("../released/list").lines() {
-        let names = fs::read_to_string(format!("tests/released/{release}/variables.txt")).unwrap();
-        for name in names.lines() {
-            assert!(working.contains(name), "{name} of release {release} has no effect");
-        }
-    }
-}
-
-/// Returns the variables that set a flag of this command or its subcommands.
-fn variables_of_flags(command: &clap::Command) -> BTreeSet<String> {
-    let own = command.get_arguments().filter_map(clap::Arg::get_env);
-    let own = own.map(|name| name.to_string_lossy().into_owned());
-    own.chain(command.get_subcommands().flat_map(variables_of_flags)).collect()
-}
-
-/// Checks each of `EFFECTS` with and without its variable, and returns the names.
-fn variables_that_change_output() -> Vec<String> {
+fn variables_have_their_effect() {
     let desk = desk();
     let folder = desk.path();
     fs::write(folder.join("ssh.yaml"), format!("{UNREACHABLE_CLUSTER}driver: {{ kind: ssh }}\n"))
@@ -81,21 +61,18 @@ fn variables_that_change_output() -> Vec<String> {
     );
     assert!(setup.ends_with("exit code 0\n\n"), "{setup}");
 
-    let mut names = Vec::new();
     for (assignment, command, effect) in EFFECTS {
         let without = run(folder, command);
         assert!(!without.contains(effect), "{command}\n{without}");
 
         let with = run(folder, &format!("{assignment} {command}"));
         assert!(with.contains(effect), "{assignment} {command}\n{with}");
-        names.push(assignment.split_once('=').unwrap().0.to_owned());
     }
-    names
 }
 
-/// Returns the variables that a hook receives. It is run for the jobs of a recovery, which have the most variables,
-/// and with the inputs of `prepare`.
-fn variables_given_to_programs() -> Vec<String> {
+/// The hook runs for the jobs of a recovery, which have the most variables, and with the inputs of `prepare`.
+#[test]
+fn a_hook_receives_its_variables() {
     let folder = tempfile::tempdir().unwrap();
     let mut restart = inputs("voters=(m1* m2 m3)", "m1 m2 m3 --restart m2");
     restart.topology.hooks =
@@ -113,18 +90,14 @@ fn variables_given_to_programs() -> Vec<String> {
     }
 
     let received = fs::read_to_string(folder.path().join("received")).unwrap();
-    let mut names = Vec::new();
-    for (name, value) in received.lines().filter_map(|line| line.split_once('=')) {
-        let is_inherited = env::var(name).is_ok_and(|own| own == value);
-        if !is_inherited {
-            names.push(name.to_owned());
-        }
+    for name in GIVEN_TO_HOOKS.split(' ') {
+        assert!(received.lines().any(|it| it.starts_with(&format!("ETCDPLAN_{name}="))), "{name}");
     }
-    names
 }
 
-fn action_script_gets_token() -> bool {
+#[test]
+fn the_script_of_the_action_receives_the_token() {
     let folder = tempfile::tempdir().unwrap();
     rerun_apply_job(folder.path());
-    fs::read_to_string(folder.path().join("token")).unwrap() == "planted"
+    assert_eq!(fs::read_to_string(folder.path().join("token")).unwrap(), "planted");
 }

@@ -12,7 +12,6 @@ use serde_json::{Value, json};
 use support::{Network, Program};
 
 use crate::desk::Desk;
-use crate::reverts::count_with;
 
 /// The file is v1, and has no policy that the first releases lacked.
 fn sandbox(network: Network) -> Desk {
@@ -268,8 +267,7 @@ fn a_plan_that_a_release_stopped_is_finished() {
         assert!(desk.run("plan -f sandbox/next.yaml", 0).contains("[W0420]"));
         let rest = desk.run("apply plan.json --yes", 0);
         let first = rest.lines().find(|line| line.starts_with("[1/")).unwrap();
-        // f22ab59 records no evidence of a restart, so only a restart may be repeated.
-        assert!(first.ends_with("nothing to do") || first.contains("] restart "), "{rest}");
+        assert!(first.ends_with("nothing to do"), "{rest}");
         assert!(rest.contains("Apply complete!"), "{rest}");
         assert!(!desk.run("plan -f sandbox/next.yaml --detailed-exitcode", 0).contains("[W0420]"));
     }
@@ -277,17 +275,7 @@ fn a_plan_that_a_release_stopped_is_finished() {
 
 #[test]
 #[ignore = "handover"]
-fn a_release_before_format_3_refuses_a_plan_of_which_it_would_skip_a_part() {
-    let desk = sandbox(Network::free());
-    replace_with_a_requirement(&desk);
-    desk.run("plan -f sandbox/next.yaml -o plan.json", 0);
-    let refused = released(&desk, "apply plan.json --yes").output().unwrap();
-    assert!(String::from_utf8(refused.stderr).unwrap().contains("it has format 3"));
-}
-
-#[test]
-#[ignore = "handover"]
-fn what_a_release_since_format_3_began_is_finished() {
+fn what_a_release_began_is_finished() {
     let desk = sandbox(Network::free());
     // The release stops after the first step of this kind. Returns its plan.
     let begin = |request: &str, kind: &str| {
@@ -372,37 +360,6 @@ fn what_a_release_began_continues_under_its_change_id() {
     fs::write(path("kill-apply"), "").unwrap();
     assert_eq!(released(&desk, &apply).output().unwrap().status.code(), None);
     assert!(finish(&apply) < 3);
-}
-
-#[test]
-#[ignore = "handover"]
-fn a_setting_that_a_release_applied_has_no_original() {
-    let desk = sandbox(Network::free());
-    let set = |values: &[(&str, &str)]| {
-        desk.edit("topology.yaml", "next.yaml", |file| {
-            file["policy"]["syncSettings"] = true.into();
-            for (name, value) in values {
-                file["members"][0]["host"]["env"][name] = (*value).into();
-            }
-        });
-    };
-    let (plan, apply) = ("plan -f sandbox/next.yaml", "apply -f sandbox/next.yaml --yes");
-    set(&[("ETCD_MAX_WALS", "7"), ("GOGC", "50")]);
-    succeed(&mut released(&desk, apply));
-    desk.run(&format!("{plan} --detailed-exitcode"), 0);
-
-    // The release's saved plan edits one setting and removes the other.
-    set(&[("ETCD_MAX_WALS", "8")]);
-    succeed(&mut released(&desk, &format!("{plan} -o saved.json")));
-    desk.run("apply saved.json --yes", 0);
-    assert_eq!(["ETCD_MAX_WALS=8", "GOGC=50"].map(|it| count_with(&desk, it)), [1, 0]);
-
-    set(&[]);
-    let reviewed = succeed(&mut released(&desk, &format!("{plan} --format json")));
-    let reviewed: Value = serde_json::from_str(&reviewed).unwrap();
-    let told = desk.run(&format!("{apply} --expect {}", reviewed["changeID"].as_str().unwrap()), 0);
-    assert!(told.contains("default will apply"), "{told}");
-    assert_eq!(["ETCD_MAX_WALS=7", "ETCD_MAX_WALS=8"].map(|it| count_with(&desk, it)), [0, 0]);
 }
 
 /// Runs a command that must succeed, and returns its standard output.

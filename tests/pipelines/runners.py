@@ -17,7 +17,8 @@ CHECKOUT = "actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1"
 run_ids = itertools.count(1001)
 
 
-def released_action(commit: str) -> Path:
+def released_action() -> Path:
+    commit = (SOURCE / "tests/released/list").read_text().split()[-1]
     folder = WORK / f"action-{commit}"
     folder.mkdir(exist_ok=True)
     run(

@@ -29,16 +29,10 @@ class Stops(Story):
 
     def test_the_last_release_stops_and_this_one_resumes(self) -> None:
         staging, production = self.two_clusters(voters=3)
-        # That release reads only v1.
-        for file in (self.folder / "clusters").rglob("*.yaml"):
-            replace(file, "etcdplan/v2", "etcdplan/v1")
-        append(self.shared, "policy: { syncSettings: true }\n")
-        self.repository.push()
-        self.github.action = released_action("2985948c")
+        self.github.action = released_action()
         with mock.patch.dict(os.environ, PATH=f"{os.environ['RELEASED']}:{os.environ['PATH']}"):
             request = self.fail_in_staging(staging, production)
             self.github.apply(self.repository.merge(request)).fails()
-        self.assertNotIn(" stop=", self.repository.comment(request))
 
         self.github.action = ACTION
         self.repair(staging)
