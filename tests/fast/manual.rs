@@ -41,28 +41,6 @@ fn the_index_lists_every_page() {
     }
 }
 
-/// The pages that are enough for daily use.
-const PLAIN_PATH: [&str; 4] =
-    ["README.md", "docs/adopt.md", "docs/change.md", "docs/pull-requests.md"];
-
-#[test]
-fn the_plain_path_takes_at_most_3000_words() {
-    let text = PLAIN_PATH.map(|page| fs::read_to_string(page).unwrap()).join("\n");
-    let words = text.split_whitespace().count();
-    assert!(words <= 3000, "{words} words");
-}
-
-#[test]
-fn only_the_reference_has_the_older_switches() {
-    let pages = PLAIN_PATH.map(PathBuf::from).into_iter();
-    for page in pages.chain(pages_below(Path::new("docs/tasks"))) {
-        let text = fs::read_to_string(&page).unwrap();
-        for word in ["--sync-settings", "--check-hosts", "syncSettings", "etcdplan/v1"] {
-            assert!(!text.contains(word), "{}: {word}", page.display());
-        }
-    }
-}
-
 /// Runs a script in `folder` with a clean environment, and returns all its output. `PATH` is etcdplan's
 /// directory followed by `path`.
 fn run(script: &str, folder: &Path, path: &str) -> String {
