@@ -23,8 +23,6 @@ inputs:
     description: The URL or path of a release archive to install
   sha256:
     description: The SHA-256 digest of `archive`
-  file:
-    description: One topology file, instead of `files`. Without `command`, every pull request gets a comment for this file
 outputs:
   exit-code:
     description: The exit code, with the same meaning as etcdplan's exit codes
@@ -56,8 +54,8 @@ runs:
       # When a job is cancelled, only the first process of the step gets the signal. `exec` makes the script that process.
       run: exec "$GITHUB_ACTION_PATH/action/run" "$COMMAND"
       env:
-        COMMAND: ${{ inputs.command || (inputs.file && !inputs.files && 'comment') || 'plan' }}
-        ETCDPLAN_CI_FILES: ${{ inputs.files || inputs.file }}
+        COMMAND: ${{ inputs.command || 'plan' }}
+        ETCDPLAN_CI_FILES: ${{ inputs.files }}
         ETCDPLAN_CI_FLAGS: ${{ inputs.flags }}
         ETCDPLAN_CI_APPLY_FLAGS: ${{ inputs.apply-flags }}
         ETCDPLAN_CI_EXPECT: ${{ inputs.expect }}

@@ -99,15 +99,6 @@ forge_write_comment() {
   esac
 }
 
-# The action with only the input `file`: one comment for that file in every pull request.
-comment_on_one_file() {
-  etcdplan plan "--file=${paths[0]}" "$by_record" "${flags[@]}" --format markdown --write "json=$work/plans.json" \
-    >"$work/summary.md" || job_exit=$?
-  [ "$signals" != 0 ] || repeat post_for_one_file
-}
-
-post_for_one_file() { GH_TOKEN=$ETCDPLAN_CI_TOKEN "$scripts/comment-on-file" <"$work/summary.md"; }
-
 # In a job with a container, the checkout belongs to another user.
 git() { command git -c "safe.directory=$GITHUB_WORKSPACE" "$@"; }
 

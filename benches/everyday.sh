@@ -66,8 +66,8 @@ check_and_log_out() {
   for host in 1 2 3 4; do [ ! -e "master-$host" ] || login "$host" -O exit; done
 }
 
-plan_with_etcdplan() { "$ETCDPLAN" plan -f bed.yaml --sync-settings --detailed-exitcode; }
-setting_with_etcdplan() { "$ETCDPLAN" apply -f bed.yaml --sync-settings --yes; }
+plan_with_etcdplan() { "$ETCDPLAN" plan -f bed.yaml --detailed-exitcode; }
+setting_with_etcdplan() { "$ETCDPLAN" apply -f bed.yaml --yes; }
 replace_with_etcdplan() { "$ETCDPLAN" apply -f bed.yaml --yes; }
 
 plan_manually() {

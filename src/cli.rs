@@ -27,7 +27,6 @@ mod plan;
 mod planning;
 mod progress;
 mod recover;
-mod relay;
 mod sandbox;
 mod show;
 mod status;
@@ -55,8 +54,6 @@ use invocation::CliInvocation;
 /// Runs the program.
 pub fn main() -> ExitCode {
     bug_report::explain_panics();
-    // Installed completion scripts of the first release ask the program on every TAB.
-    clap_complete::CompleteEnv::with_factory(Cli::command).var("ETCDPLAN_COMPLETE").complete();
 
     let typed: Vec<_> = env::args_os().collect();
     let mut words = typed.clone();
@@ -137,7 +134,6 @@ fn run(command: &CliCommand, console: Console) -> Result<Exit, Vec<Finding>> {
         CliCommand::Inspect(args) => recover::inspect_disk(args, console),
         CliCommand::Salvage(args) => recover::salvage_disk(args, console),
         CliCommand::Ci(command) => ci::run(command, console),
-        CliCommand::Relay { old, new } => relay::run(old, new, console),
         CliCommand::Sandbox(args) => sandbox::run(args, console),
         CliCommand::Explain { codes, format } => explain::run(codes, *format, console),
         CliCommand::Schema { name } => console.print(schema(*name)),

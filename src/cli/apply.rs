@@ -163,11 +163,7 @@ impl ClusterApply<'_> {
 
         let patience = args.step_timeout.unwrap_or(wanted.topology.policy.step_timeout).0;
         let patience = args.timeout.map_or(patience, |timeout| patience.min(timeout.0));
-        let flags = EvidenceFlags {
-            checks_hosts: args.hosts.check_hosts,
-            is_for_apply: true,
-            skips_hashes: args.no_verify,
-        };
+        let flags = EvidenceFlags { is_for_apply: true, skips_hashes: args.no_verify };
 
         let plan =
             plan_file(wanted, request, flags, patience, (cluster, machines), console).await?;

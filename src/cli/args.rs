@@ -158,16 +158,6 @@ pub(super) enum CliCommand {
         /// Directory to write all pages to. If omitted, the main page is printed
         dir: Option<PathBuf>,
     },
-    /// Forward connections from a member's old address to its new one, until Ctrl-C
-    #[command(hide = true)]
-    Relay {
-        /// HOST:PORT to listen at
-        #[arg(value_parser = host_and_port)]
-        old: String,
-        /// HOST:PORT to connect to
-        #[arg(value_parser = host_and_port)]
-        new: String,
-    },
 }
 
 /// The jobs of the action, which is the only caller.
@@ -181,13 +171,6 @@ pub(super) enum CiCommand {
     Manual(ApplyArgs),
     /// Check that the clusters have an order, before the drift job plans them
     Order(PlanArgs),
-}
-
-fn host_and_port(text: &str) -> Result<String, &'static str> {
-    match text.rsplit_once(':') {
-        Some((host, port)) if !host.contains('/') && port.parse::<u16>().is_ok() => Ok(text.into()),
-        _ => Err("write it as `10.0.4.11:2380`"),
-    }
 }
 
 impl CliCommand {
@@ -262,8 +245,6 @@ pub(super) enum TextOrJson {
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(super) enum SchemaName {
     Topology,
-    // The JSON output for several files has one plan per line, so it has the same schema.
-    #[value(alias = "fleet")]
     Plan,
     Observation,
     // The output of `apply --format json`.

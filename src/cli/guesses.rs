@@ -37,8 +37,8 @@ pub(super) fn instead_of(error: &clap::Error, words: &[OsString]) -> Option<Find
         |guess: &str| is_unknown(guess) || (guess.len() > 2 && !guess.starts_with("--"));
     let flag = words.iter().filter_map(|word| flag(word)).find(|(guess, _)| is_rejected(guess));
 
-    let listed = command.or(flag).map(|row| answer(row, &words));
-    listed.or_else(|| host_flags::answer(error, &words)).or_else(|| file_flag::answer(&words))
+    let listed = || command.or(flag).map(|row| answer(row, &words));
+    host_flags::answer(error, &words).or_else(listed).or_else(|| file_flag::answer(&words))
 }
 
 /// Rejects `-out` and `-output`. The parser would accept terraform's `-out=tfplan` as `-o ut=tfplan`.

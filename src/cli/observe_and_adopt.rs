@@ -6,7 +6,8 @@ use std::io::{ErrorKind, Write as _};
 use std::path::Path;
 
 use crate::backend::keys::last_apply;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
+use crate::base::help::{Hint, HintFlag};
 use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::cli::console::Console;
@@ -17,7 +18,6 @@ use crate::evidence::hosts::MemberSites;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsRecord;
 use crate::gather::look::look;
-use crate::gather::planning::needs_ssh;
 use crate::gather::{self, TopologyWithHosts};
 use crate::machines::DiscoveredRoute;
 use crate::report::adopt::{self, ReachedHosts};
@@ -43,7 +43,7 @@ pub(super) fn observe(args: &args::ObserveArgs, console: Console) -> Result<Exit
             && let Some(machines) = &machines
         {
             let facts = gather::host_facts(machines, &live).await;
-            live.evidence.hosts = Some(facts.ok_or_else(|| needs_ssh("--hosts"))?);
+            live.evidence.hosts = Some(facts.ok_or_else(hosts_need_ssh)?);
         }
         Ok(live)
     })?;
@@ -205,4 +205,15 @@ async fn hosts_to_adopt(
     let hosts = source.facts(live).await?;
     let failures: Vec<_> = hosts.0.iter().filter_map(|site| site.facts().err()).cloned().collect();
     if failures.len() == hosts.0.len() { Err(failures) } else { Ok(hosts) }
+}
+
+/// The refusal of `observe --hosts` for a driver that cannot read the hosts.
+fn hosts_need_ssh() -> Finding {
+    Code::SshDriverRequired
+        .refusal("`--hosts` needs the `ssh` driver")
+        .help("write `driver: { kind: ssh }` into the file")
+        .help(
+            Hint::when("to give every member the file's settings with this driver")
+                .run(HintFlag::RESTART_ALL),
+        )
 }

@@ -54,7 +54,7 @@ pub(super) fn request(
         trust: requests.trust.clone(),
         downgrade: requests.downgrade,
         bootstrap: requests.bootstrap,
-        corrects_drift: flags.refresh || flags.sync_settings,
+        corrects_drift: flags.refresh && wanted.topology.driver.capabilities().probes_hosts,
     };
 
     let task = if requests.destroy {
@@ -66,11 +66,7 @@ pub(super) fn request(
     };
 
     let refreshes = flags.refresh || (wanted.extra_policy.refreshes && !flags.no_refresh);
-    let drift = if flags.sync_settings && matches!(task, PlanTask::Change(_)) {
-        DriftMode::Sync { otherwise_refreshes: refreshes }
-    } else {
-        DriftMode::refresh_if(refreshes)
-    };
+    let drift = DriftMode::refresh_if(refreshes);
     PlanRequest { task, allow_outage: requests.allow_outage, drift }
 }
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::backend::{Etcd, HostOperations};
-use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag};
+use crate::base::finding::Finding;
+use crate::base::help::Hint;
 use crate::base::json;
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::MemberSites;
@@ -31,11 +31,7 @@ pub async fn plan_live(
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
 ) -> Result<PlanDocument, Vec<Finding>> {
-    if request.drift.reads_hosts() && !file.driver.capabilities().probes_hosts {
-        let flag = if request.drift.is_sync() { "--sync-settings" } else { "--refresh" };
-        return Err(needs_ssh(flag).into());
-    }
-    if flags.reads_hosts(request) {
+    if request.drift.reads_hosts() {
         hosts.log_in_ahead().await;
     }
 
@@ -201,17 +197,6 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
         outage::hint_for_unread_disks(&self.gathered.recording, self.file, request)
             .filter(|_| !self.flags.is_for_apply)
     }
-}
-
-/// The refusal of a flag that needs the facts of the hosts.
-pub(crate) fn needs_ssh(flag: &str) -> Finding {
-    Code::SshDriverRequired
-        .refusal(format!("`{flag}` needs the `ssh` driver"))
-        .help("write `driver: { kind: ssh }` into the file")
-        .help(
-            Hint::when("to give every member the file's settings with this driver")
-                .run(HintFlag::RESTART_ALL),
-        )
 }
 
 /// Before upkeep is planned, waits up to `limit` for a running defragmentation to finish.

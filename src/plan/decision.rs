@@ -24,8 +24,6 @@ use crate::topology::TopologyFile;
 /// The flags that control how much evidence is gathered.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct EvidenceFlags {
-    /// Whether `--check-hosts` asks to read and check the hosts.
-    pub checks_hosts: bool,
     /// Whether the plan is about to be applied, in which case the hosts of its steps are checked.
     pub is_for_apply: bool,
     /// Whether `--no-verify` turns off the comparison of hashes.
@@ -227,20 +225,14 @@ impl<'a> Decision<'a> {
         if self.gathered.fetched.contains(&(&evidence).into()) { Ok(()) } else { Err(evidence) }
     }
 
-    const fn reads_hosts(self) -> bool {
-        self.flags.reads_hosts(self.request)
-    }
-
-    /// Whether `--check-hosts` asks for more than the driver can do.
-    fn lacks_probes(self) -> bool {
-        self.flags.checks_hosts && !self.file.driver.capabilities().probes_hosts
-    }
-}
-
-impl EvidenceFlags {
     /// Whether all hosts are read before the first plan is made.
-    pub(crate) const fn reads_hosts(self, request: &PlanRequest) -> bool {
-        self.checks_hosts || request.drift.reads_hosts()
+    const fn reads_hosts(self) -> bool {
+        self.request.drift.reads_hosts()
+    }
+
+    /// Whether `--refresh` asks for more than the driver can do.
+    fn lacks_probes(self) -> bool {
+        self.reads_hosts() && !self.file.driver.capabilities().probes_hosts
     }
 }
 

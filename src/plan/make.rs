@@ -14,8 +14,7 @@ use crate::plan::repairs;
 use crate::plan::request::PlanRequest;
 use crate::topology::TopologyFile;
 
-/// A plan that may answer a request: the whole one, or a narrower one. Only a refresh may leave drift out, and
-/// `--sync-settings` never does.
+/// A plan that may answer a request: the whole one, or a narrower one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Candidate {
     /// Corrects drift only on the members that an unfinished apply of this file restarts.

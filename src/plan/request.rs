@@ -22,15 +22,9 @@ pub enum DriftMode {
     /// Drift causes no restart. It is reported only if the hosts are read for another reason.
     #[default]
     Report,
-    /// The hosts are read, and drift is corrected where possible: `policy.refresh`, or `--refresh`.
+    /// The hosts are read as far as the driver allows, and drift is corrected where possible: `policy.refresh`, or
+    /// `--refresh`.
     Refresh,
-    /// The hosts are read and drift is corrected, and the plan is refused if a running member's settings cannot be
-    /// compared: `--sync-settings`.
-    Sync {
-        /// Whether the mode would be `Refresh` without `--sync-settings`. Suggested commands are planned without that
-        /// flag.
-        otherwise_refreshes: bool,
-    },
 }
 
 /// The kind of plan that is requested.
@@ -93,12 +87,7 @@ impl DriftMode {
     }
 
     pub(crate) const fn reads_hosts(self) -> bool {
-        !matches!(self, Self::Report)
-    }
-
-    /// Whether `--sync-settings` was given.
-    pub(crate) const fn is_sync(self) -> bool {
-        matches!(self, Self::Sync { .. })
+        matches!(self, Self::Refresh)
     }
 }
 
@@ -117,11 +106,7 @@ impl PlanRequest {
 
     /// Returns the request of a separate command for the same file. Only `--refresh` or `--no-refresh` carries over.
     pub(crate) const fn for_other_task(&self, task: PlanTask) -> Self {
-        let drift = match self.drift {
-            DriftMode::Sync { otherwise_refreshes } => DriftMode::refresh_if(otherwise_refreshes),
-            drift => drift,
-        };
-        Self { task, allow_outage: false, drift }
+        Self { task, allow_outage: false, drift: self.drift }
     }
 
     /// The flags of a change of members, if that is the task.

@@ -5,9 +5,6 @@ use std::fmt::Write as _;
 
 use clap::{Arg, Command};
 
-/// The flags that the page lists, and `--help` does not.
-pub(crate) const REFERENCE_ONLY: [&str; 2] = ["--check-hosts", "--sync-settings"];
-
 /// The groups of flags that are the same in every command that has them. Each is listed once, at the end.
 const SHARED: [&str; 2] = ["Operations", "Connection"];
 
@@ -85,13 +82,10 @@ fn row(argument: &Arg) -> String {
 }
 
 #[test]
-fn shared_flags_are_listed_once_and_those_that_the_help_omits_too() {
+fn shared_flags_are_listed_once() {
     let mut page = String::new();
     describe(&etcdplan::cli::parser(), "etcdplan", &mut page);
     for flag in ["`--cacert FILE`", "`--restart NAME`"] {
         assert_eq!(page.matches(flag).count(), 1, "{flag}");
-    }
-    for flag in REFERENCE_ONLY {
-        assert!(page.contains(&format!("| `{flag}` |")), "{flag}");
     }
 }

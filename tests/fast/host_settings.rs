@@ -45,11 +45,11 @@ fn a_plan_that_leaves_the_file_out_warns_of_its_quota() {
 }
 
 #[test]
-fn settings_are_synced_only_where_the_hosts_were_seen() {
-    let told = run(&desk(ASKED), "etcdplan plan -f prod.yaml --sync-settings; echo $?");
-    assert!(told.contains("E0519") && told.ends_with("3\n"), "{told}");
+fn a_refresh_needs_a_recording_of_the_hosts_only_if_the_driver_can_make_one() {
+    let told = run(&desk(ASKED), "etcdplan plan -f prod.yaml --refresh --live live.json; echo $?");
+    assert!(told.contains("3 to change") && told.ends_with("\n0\n"), "{told}");
     let desk = desk("driver: { kind: ssh }\n");
-    let told = run(&desk, "etcdplan plan -f prod.yaml --sync-settings --live live.json; echo $?");
+    let told = run(&desk, "etcdplan plan -f prod.yaml --refresh --live live.json; echo $?");
     assert!(told.contains("observe -f prod.yaml --hosts") && told.ends_with("64\n"), "{told}");
 }
 

@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
-use crate::flag_reference::{REFERENCE_ONLY, describe};
+use crate::flag_reference::describe;
 
 /// The path and text of every page.
 fn pages() -> Vec<(PathBuf, String)> {
@@ -140,8 +140,7 @@ fn the_long_help_has_every_flag_of_a_command_in_the_manual() {
                 let help = helps.entry(command.clone());
                 let help = help
                     .or_insert_with(|| run(&format!("etcdplan {command} --help"), desk.path(), ""));
-                let is_shown = help.contains(flag) || REFERENCE_ONLY.contains(flag);
-                assert!(is_shown, "{}: {command} {flag}", page.display());
+                assert!(help.contains(flag), "{}: {command} {flag}", page.display());
             }
         }
     }

@@ -1,7 +1,7 @@
 //! The environment variables that the program reads, and those that it passes to the operator's programs.
 
-use std::time::Duration;
 use std::fs;
+use std::time::Duration;
 
 use etcdplan::internal::{Hook, HookCall, HostOperations, Job, PlanDocument, PrepareInputs};
 use etcdplan::machines::Machines;
@@ -19,7 +19,7 @@ const APPLY_ON_TERMINAL: &str = "script -qec 'etcdplan apply plan.json' /dev/nul
 const RECOVER_OVER_SSH: &str = "PATH=$PWD:$PATH etcdplan recover -f ssh.yaml";
 
 /// The variables that belong to no flag: an assignment, a command, and a text that it prints only with the assignment.
-const EFFECTS: [(&str, &str, &str); 14] = [
+const EFFECTS: [(&str, &str, &str); 13] = [
     ("CI=true", APPLY_ON_TERMINAL, "cannot ask for confirmation"),
     ("ETCDCTL_CACERT=missing.crt", STATUS, "cannot use `missing.crt`"),
     ("ETCDCTL_CERT=client.crt", STATUS, "the client key is missing"),
@@ -27,7 +27,6 @@ const EFFECTS: [(&str, &str, &str); 14] = [
     ("ETCDCTL_KEY=client.key", STATUS, "the client certificate is missing"),
     ("ETCDCTL_PASSWORD=planted", LOGIN, "no member of the cluster answers"),
     ("ETCDCTL_USER=alice", STATUS, "no password for user `alice`"),
-    ("ETCDPLAN_COMPLETE=fish", "etcdplan", "complete --"),
     ("ETCDPLAN_FILE=ssh.yaml", "etcdplan validate", "ssh.yaml: valid"),
     ("ETCDPLAN_LOG=loud", "etcdplan show", "invalid value `loud`"),
     ("ETCDPLAN_PASSWORD=planted", LOGIN, "no member of the cluster answers"),

@@ -24,7 +24,7 @@ async fn a_cluster_from_its_first_day() {
 
         // An apply with nothing to do keeps the note about an unfinished apply.
         let is_told = || desk.run("status -f sandbox/topology.yaml", 0).contains("not finished");
-        let part = desk.run("apply -f sandbox/topology.yaml --restart all --yes --until s2", 0);
+        let part = desk.run("apply -f sandbox/topology.yaml --restart all --yes --until 2", 0);
         assert!(!part.contains("nothing to do"), "the leadership move is still ahead: {part}");
         assert!(is_told());
         desk.run("apply -f sandbox/topology.yaml --yes", 0);
@@ -36,13 +36,13 @@ async fn a_cluster_from_its_first_day() {
         desk.replace("next.yaml", "infra3");
         let plan = desk.run("plan -f sandbox/next.yaml -o plan.json --detailed-exitcode", 2);
         assert!(plan.contains("\nPlan: 1 to add, 0 to change, 1 to destroy.\n"), "{plan}");
-        let half = desk.run("apply plan.json --yes --until s2", 0);
+        let half = desk.run("apply plan.json --yes --until 2", 0);
         assert!(half.contains("Stopped after 2 of "), "{half}");
         assert!(half.contains("To continue: etcdplan apply plan.json --yes\n"), "{half}");
         // The advice does not depend on the saved plan, which a colleague lacks.
         let status = desk.run("status -f sandbox/next.yaml", 0);
         assert!(status.contains("`etcdplan apply -f sandbox/next.yaml`"), "{status}");
-        let again = desk.run("apply plan.json --yes --until s2", 0);
+        let again = desk.run("apply plan.json --yes --until 2", 0);
         assert!(again.contains("Nothing was changed."), "{again}");
         let whole = desk.run("apply plan.json --yes", 0);
         assert!(whole.contains("Apply complete! 1 added, 0 changed, 1 destroyed.\n"), "{whole}");
@@ -130,7 +130,7 @@ async fn an_adopted_file_finds_its_certificates_from_another_folder() {
     fs::create_dir(desk.folder.path().join("clusters")).unwrap();
     let flags = "--cacert ca.crt --cert client.crt --key client.key -o clusters/test.yaml";
     desk.run(&format!("adopt --endpoints {} {flags}", servers.client_url(1)), 0);
-    let plan = desk.run("plan -f clusters/test.yaml --check-hosts", 0);
+    let plan = desk.run("plan -f clusters/test.yaml --refresh", 0);
     assert!(plan.contains("[W0510]") && plan.contains("No changes."), "{plan}");
 }
 

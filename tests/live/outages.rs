@@ -205,7 +205,7 @@ fn a_stale_member_that_is_forced_does_not_win() {
         let mut save = Command::new(sandbox.desk.etcd.with_file_name("etcdctl"));
         save.args(["--endpoints", &url, "snapshot", "save"]).arg(sandbox.path(2, "saved.db"));
         let (saved, causes) = (save.output(), sandbox.causes());
-        let plan = sandbox.desk.command(&format!("plan {FILE} --check-hosts")).output();
+        let plan = sandbox.desk.command(&format!("plan {FILE} --refresh")).output();
         forced.kill().unwrap();
         forced.wait().unwrap();
         assert!(saved.unwrap().status.success());

@@ -50,7 +50,7 @@ fn frozen_plans_are_applied() {
         // These plans find etcd on PATH.
         let path = format!("{}:/usr/bin:/bin", desk.etcd.parent().unwrap().display());
         let apply = |line| succeed(desk.command(line).env("PATH", &path));
-        apply("apply replace.json --yes --until s2");
+        apply("apply replace.json --yes --until 2");
         assert!(apply("apply replace.json --yes").contains("Apply complete! 1 added"));
         desk.replace("next.yaml", "infra3");
         // That plan has given the new member settings which this v1 file lacks.
@@ -229,7 +229,7 @@ fn a_learner_that_does_not_join_is_removed() {
     let elsewhere =
         &format!("name: infra3, host: {{ listenPeerURLs: [http://{}:2390] }},", desk.address(3));
     fs::write(&file, good.replace("name: infra3,", elsewhere)).unwrap();
-    desk.run("apply -f sandbox/next.yaml --yes --until s1", 0);
+    desk.run("apply -f sandbox/next.yaml --yes --until 1", 0);
     is_removed("apply -f sandbox/next.yaml --yes --step-timeout 5s");
     assert!(desk.run(&format!("inspect {data}"), 0).contains("\"stopped\""));
 
@@ -263,7 +263,7 @@ fn a_plan_that_a_release_stopped_is_finished() {
     desk.replace("next.yaml", "infra3");
     for request in ["", " --restart all"] {
         succeed(&mut old(&format!("plan -f sandbox/next.yaml -o plan.json{request}")));
-        succeed(&mut old("apply plan.json --yes --until s2"));
+        succeed(&mut old("apply plan.json --yes --until 2"));
         assert!(desk.run("plan -f sandbox/next.yaml", 0).contains("[W0420]"));
         let rest = desk.run("apply plan.json --yes", 0);
         let first = rest.lines().find(|line| line.starts_with("[1/")).unwrap();

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _};
-use std::mem::discriminant;
 use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 
@@ -69,13 +68,13 @@ async fn every_ending_has_a_result() {
     assert_eq!(unchanged["cluster"]["takesWrites"], false);
     let refused = apply("-f sandbox/topology.yaml", "refused", 3);
 
-    // The fields of the last release keep their types.
+    // Which of the results have a warning may differ, so their fields are taken together.
     let released: Value =
         serde_json::from_str(include_str!("../released/a0fd078b/results/secret.json")).unwrap();
-    for (name, value) in released.as_object().unwrap() {
-        let today = applied.get(name).filter(|_| !value.is_null());
-        assert!(today.is_none_or(|it| discriminant(it) == discriminant(value)), "{name}");
-    }
+    assert_eq!(applied["formatVersion"], released["formatVersion"]);
+    let results = [failed, stale, stopped, applied, unchanged, refused];
+    let today: BTreeSet<_> = results.iter().flat_map(|result| fields(result, "")).collect();
+    assert_eq!(&fields(&released, "") - &today, BTreeSet::new());
 }
 
 #[test]

@@ -61,6 +61,27 @@ fn a_revert_brings_back_the_member_and_its_own_value() {
 }
 
 #[test]
+fn a_refresh_checks_what_the_process_driver_can_and_restarts_nothing() {
+    let desk = Desk::with_sandbox(&Program::all().pop().unwrap());
+    desk.edit("topology.yaml", "next.yaml", |_| {});
+    let before = pids(&desk.folder.path().join("sandbox/members"));
+    for command in ["plan -f sandbox/next.yaml --detailed-exitcode", APPLY] {
+        let told = desk.run(&format!("{command} --refresh"), 0);
+        assert!(told.contains("[W0510]") && told.contains("No changes."), "{told}");
+    }
+    assert_eq!(pids(&desk.folder.path().join("sandbox/members")), before);
+
+    // Only the check of the hosts notices that the new member's etcd is missing.
+    desk.replace("next.yaml", "infra3");
+    desk.edit("next.yaml", "next.yaml", |file| {
+        file["driver"]["process"]["etcd"] = "./missing".into();
+    });
+    desk.run("plan -f sandbox/next.yaml", 0);
+    let output = desk.command("plan -f sandbox/next.yaml --refresh").output().unwrap();
+    assert!(!output.status.success(), "{output:?}");
+}
+
+#[test]
 #[ignore = "upgrades"]
 fn an_upgrade_is_undone_by_its_old_binary_or_a_downgrade() {
     let [old, new] = ["3.6.", "3.7."].map(Program::release);

@@ -282,7 +282,7 @@ async fn a_wrong_address_costs_one_member_at_most() {
     fs::write(&file, right.lines().map(listens).collect::<String>()).unwrap();
     // The short timeout is only for the restart, which cannot succeed.
     stage.run("plan -f test.yaml -o plan.json", 0);
-    stage.run("apply plan.json --yes --until s1", 0);
+    stage.run("apply plan.json --yes --until 1", 0);
     let told = stage.run("apply plan.json --yes --step-timeout 8s", 5);
     assert!(told.contains("its peers cannot connect to it at `http://"), "{told}");
     let told = stage.run("status -f test.yaml", 3);

@@ -142,7 +142,7 @@ fn is_too_early(edits: &[&str], cause: &str) {
         set_keys(block);
     }
     operator::edit(|topology| drop(topology.as_mapping_mut().unwrap().remove("unused")));
-    plan("--sync-settings --allow-outage", 3).mentions(&["E0522", cause]);
+    plan("--refresh --allow-outage", 3).mentions(&["E0522", cause]);
     operator::edit(|topology| *topology = before);
 }
 

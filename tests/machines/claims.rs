@@ -35,16 +35,16 @@ fn a_slow_wrapper_must_pass_the_settings_on() {
     }
     operator::edit(|topology| topology["host"]["settings"] = "check".into());
     operator::set_variable("ETCD_SNAPSHOT_COUNT", "5000");
-    apply("--sync-settings", 5).mentions(&["E0518", "ETCD_SNAPSHOT_COUNT"]);
+    apply("--restart all", 5).mentions(&["E0518", "ETCD_SNAPSHOT_COUNT"]);
     (1..=3).for_each(await_health);
     (1..=3).for_each(|host| wrap(host, "echo 'the vault is sealed'; sleep 3600"));
-    apply("--sync-settings --step-timeout 5s", 5).mentions(&["E0527", "sealed"]);
+    apply("--restart all --step-timeout 5s", 5).mentions(&["E0527", "sealed"]);
     for host in 1..=3 {
         wrap(host, "sleep 2; export ETCD_SNAPSHOT_COUNT=5000");
         bed::run(host, "pgrep -x etcd || systemctl restart etcd");
     }
     (1..=3).for_each(await_health);
-    apply("--sync-settings", 0);
+    apply("--restart all", 0);
     assert_no_changes();
     (1..=3)
         .for_each(|host| drop(bed::run(host, &format!("rm {DROP_IN}; systemctl daemon-reload"))));
@@ -68,7 +68,7 @@ fn a_destroyed_cluster_stays_down() {
         let file = format!("/etc/systemd/system/{unit}");
         write(2, &file, &text);
         bed::run(2, &format!("systemctl enable {unit}"));
-        plan("--destroy --allow-outage --check-hosts", 3).mentions(&["E0514", unit]);
+        plan("--destroy --allow-outage --refresh", 3).mentions(&["E0514", unit]);
         bed::run(2, &format!("systemctl disable {unit}; rm {file}; systemctl daemon-reload"));
     }
     let link = "/lib/systemd/system/multi-user.target.wants/etcd.service";

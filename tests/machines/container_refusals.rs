@@ -49,7 +49,7 @@ fn recreate(layout: &Layout, text: &str) {
 fn is_refused(layout: &Layout, word: &str) {
     let state = || (voters(1), status(3).id, [1, 2, 3].map(process), layout.settings(3));
     let before = state();
-    plan("--check-hosts --restart h3", 3).mentions(&[word]);
+    plan("--refresh --restart h3", 3).mentions(&[word]);
     for flag in ["--restart h3", "--replace h3"] {
         apply(flag, 3).mentions(&[word]);
     }

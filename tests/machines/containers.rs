@@ -219,7 +219,7 @@ pub(crate) fn surroundings(layout: &Layout) {
     run(2, &format!("docker cp /etc/hostname $({id}):/notes"));
     apply("--restart h2", 0);
     assert!(run(2, id) == container && process(2) != pid);
-    operator::plan("--replace h2 --check-hosts", 0).mentions(&["W0581", "/notes"]);
+    operator::plan("--replace h2 --refresh", 0).mentions(&["W0581", "/notes"]);
 
     println!("== a user who cannot read the key");
     run(2, &format!("sed -i.old '0,/restart: always/s//&\\n    user: \"1001\"/' {}", layout.file));

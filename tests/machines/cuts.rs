@@ -41,7 +41,7 @@ pub(crate) fn of_an_edit(layout: &Layout) {
             operator::edit_member(3, |member| {
                 member["host"]["env"]["ETCD_QUOTA_BACKEND_BYTES"] = wanted.to_string().into();
             });
-            let cuts = apply_with_cuts(layout, "--sync-settings", &[3], cut);
+            let cuts = apply_with_cuts(layout, "--refresh", &[3], cut);
             assert_eq!((quota(3), &layout.settings(3)), (wanted, &new));
             assert_one_process(3);
             for Interrupted { file, .. } in &cuts {

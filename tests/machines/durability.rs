@@ -36,7 +36,7 @@ pub(crate) fn story(layout: &Layout) {
 fn broken_disks_are_refused(layout: &Layout) {
     println!("== broken disks");
     let refused = |flags: &str, words| {
-        operator::plan(&format!("{flags} --check-hosts"), 3).mentions(&[words]);
+        operator::plan(&format!("{flags} --refresh"), 3).mentions(&[words]);
     };
     run(3, "mount --bind -o ro /etc/default /etc/default");
     refused("--replace h3", "read-only");
@@ -53,7 +53,7 @@ fn broken_disks_are_refused(layout: &Layout) {
         refused("--reboot h3", words);
     }
     run(3, "sed -i s/,noauto// /etc/fstab");
-    operator::plan("--reboot h3 --check-hosts", 0);
+    operator::plan("--reboot h3 --refresh", 0);
     run(3, "rm /etc/fstab");
 }
 

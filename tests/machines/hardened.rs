@@ -62,7 +62,7 @@ fn a_member_moves(layout: &Layout) {
     let id = status(2).id;
     moves::send(2, 5);
     operator::edit_member(2, |member| member["host"]["dataDir"] = "/data/etcd".into());
-    plan("--check-hosts", 3).mentions(&["may not write to /data/etcd", "StateDirectory"]);
+    plan("--refresh", 3).mentions(&["may not write to /data/etcd", "StateDirectory"]);
     moves::send(2, 5);
     apply("", 0).mentions(&["the data of h2 may end up in the I/O log of sudo"]);
     assert_eq!(status(5).id, id);
@@ -71,7 +71,7 @@ fn a_member_moves(layout: &Layout) {
 
 fn a_setting_changes() {
     operator::set_variable("ETCD_QUOTA_BACKEND_BYTES", &RAISED_QUOTA.to_string());
-    apply("--sync-settings", 0);
+    apply("--refresh", 0);
     assert_eq!(HOSTS.map(quota), [RAISED_QUOTA; 3]);
 }
 
@@ -79,7 +79,7 @@ fn a_setting_changes() {
 fn a_stopped_member_starts() {
     bed::run(3, "systemctl stop etcd; mv /etc/etcd/server.key /root");
     bed::wait_for("the others to miss it", || plan("", 0).all.contains("h3 is dead").then_some(()));
-    plan("--restart h3 --check-hosts", 3)
+    plan("--restart h3 --refresh", 3)
         .mentions(&["/etc/etcd/server.key is missing", "readable by root"]);
     bed::run(3, "mv /root/server.key /etc/etcd");
     apply("--restart h3", 0);

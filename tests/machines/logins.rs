@@ -135,7 +135,7 @@ fn a_wrong_password_is_tried_once() {
 fn the_terminal_asks_once() {
     fs::copy(desk().join(TOPOLOGY), desk().join("same.yaml")).unwrap();
     let line =
-        format!("{} plan --check-hosts -f {TOPOLOGY} -f same.yaml", operator::program().display());
+        format!("{} plan --refresh -f {TOPOLOGY} -f same.yaml", operator::program().display());
     let mut script = Command::new("script");
     script.args(["-qec", &line, "/dev/null"]).current_dir(desk()).env_remove("CI");
     let mut script = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
@@ -202,7 +202,7 @@ fn an_io_log_is_found_only_where_there_is_one() {
     moves::send(2, 4);
     write(2, "/etc/sudoers.d/ops", "Defaults use_pty\nops ALL=(ALL) NOPASSWD: ALL\n");
     write(4, "/etc/sudoers.d/ops", "Defaults log_input\nops ALL=(ALL) ALL\n");
-    let output = operator::plan("--check-hosts", 3);
+    let output = operator::plan("--refresh", 3);
     output.mentions(&["10.77.0.14: sudo would write the data of h2 to its I/O log"]);
     assert_eq!(output.all.matches("to its I/O log").count(), 1);
 
@@ -211,5 +211,5 @@ fn an_io_log_is_found_only_where_there_is_one() {
         "/etc/sudoers.d/ops",
         "Defaults log_input\nDefaults:ops !log_input\nops ALL=(ALL) ALL\n",
     );
-    operator::plan("--check-hosts", 0);
+    operator::plan("--refresh", 0);
 }

@@ -78,7 +78,7 @@ pub(crate) fn of_the_only_voter(layout: &Layout) {
         "[Service]\nExecStopPost=/bin/sleep 20\n",
     );
     bed::run(4, "systemctl daemon-reload");
-    plan("--allow-outage --check-hosts -o move.json", 0);
+    plan("--allow-outage --refresh -o move.json", 0);
     for until in ["--until 2", "--until 3", ""] {
         etcdplan(&format!("apply move.json --yes {until}"), 0);
     }

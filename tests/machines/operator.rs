@@ -107,7 +107,7 @@ pub(crate) fn apply(more: &str, code: i32) -> Output {
 
 /// The cluster and the settings on its hosts are as the file says.
 pub(crate) fn assert_no_changes() {
-    plan("--sync-settings --detailed-exitcode", 0).mentions(&["No changes."]);
+    plan("--refresh --detailed-exitcode", 0).mentions(&["No changes."]);
 }
 
 /// The hosts that a saved plan restarts, in order.

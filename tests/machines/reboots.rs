@@ -96,7 +96,7 @@ fn its_own_host_is_refused() {
         bed::run_with_input(1, &format!("install -D -m 700 /dev/fd/0 {}", path.display()), &path);
     }
     let on_h1 = |names: &str| {
-        let command = format!("../etcdplan plan -f {TOPOLOGY} --check-hosts --reboot {names}");
+        let command = format!("../etcdplan plan -f {TOPOLOGY} --refresh --reboot {names}");
         bed::run(1, &format!("cd {}; {command} 2>&1; echo exit $?", desk().display()))
     };
     let (all, others) = (on_h1("all"), on_h1("h2,h3"));
@@ -107,7 +107,7 @@ fn a_jump_host_is_named() {
     let path = folder().join("ssh/config");
     let usual = fs::read_to_string(&path).unwrap();
     fs::write(&path, format!("Host {}\nProxyJump {}\n{usual}", address(3), address(2))).unwrap();
-    plan("--reboot all --check-hosts", 0).mentions(&["10.77.0.12 is the jump host for 10.77.0.13"]);
+    plan("--reboot all --refresh", 0).mentions(&["10.77.0.12 is the jump host for 10.77.0.13"]);
     fs::write(&path, usual).unwrap();
 }
 

@@ -38,20 +38,20 @@ pub(crate) fn run(layout: &Layout) {
 fn a_certificate_is_missing(layout: &Layout, host: usize) {
     let certificate = if host == SPARE { layout.certificate(host) } else { layout.authority() };
     bed::run(host, &format!("mv {certificate} /root/certificate"));
-    is_refused(layout, host, "", &[&certificate]);
+    is_refused(layout, host, &[&certificate]);
     bed::run(host, &format!("mv /root/certificate {certificate}"));
 }
 
 fn a_certificate_is_unreadable(layout: &Layout, host: usize) {
     let file = if host == SPARE { layout.key(host) } else { layout.authority() };
     bed::run(host, &format!("chown root {file}; chmod 600 {file}"));
-    is_refused(layout, host, "", &[&file, "read"]);
+    is_refused(layout, host, &[&file, "read"]);
     bed::run(host, &format!("chown {} {file}", layout.user));
 }
 
 fn the_kubelet_is_down(layout: &Layout, host: usize) {
     bed::run(host, "systemctl stop kubelet");
-    is_refused(layout, host, "", &["kubelet"]);
+    is_refused(layout, host, &["kubelet"]);
     bed::run(host, "systemctl start kubelet");
 }
 
@@ -60,14 +60,14 @@ fn a_wrapper_starts_etcd(layout: &Layout, host: usize) {
     write(host, "/opt/start-store", "#!/bin/sh\nexec etcd $(cat /opt/flags)\n");
     write(host, drop_in, "[Service]\nExecStart=\nExecStart=/opt/start-store\n");
     bed::run(host, "chmod +x /opt/start-store; systemctl daemon-reload");
-    is_refused(layout, host, "", &["/opt/start-store", "settings: check", "exec"]);
+    is_refused(layout, host, &["/opt/start-store", "settings: check", "exec"]);
     bed::run(host, &format!("rm {drop_in}; systemctl daemon-reload"));
 }
 
 fn the_unit_is_masked(layout: &Layout, host: usize) {
     let unit = "/etc/systemd/system/etcd.service";
     bed::run(host, &format!("mv {unit} /root/unit; systemctl mask etcd"));
-    is_refused(layout, host, "", &["etcd.service", "masked"]);
+    is_refused(layout, host, &["etcd.service", "masked"]);
     bed::run(host, &format!("mv /root/unit {unit}; systemctl daemon-reload"));
 }
 
@@ -76,7 +76,7 @@ fn discovery_is_left_over(layout: &Layout, host: usize) {
     let file = layout.file;
     bed::run(host, &format!("cp -p {file} /root/settings || true"));
     layout.edit(host, |text| layout.syntax.add(text, "discovery-srv", "bed.invalid"));
-    is_refused(layout, host, "", &[file, "discovery"]);
+    is_refused(layout, host, &[file, "discovery"]);
     bed::run(host, &format!("mv /root/settings {file} || rm {file}; systemctl daemon-reload"));
 }
 
@@ -86,11 +86,11 @@ fn settings_are_only_checked(layout: &Layout, host: usize) {
     operator::edit(|topology| topology["host"]["settings"] = "check".into());
     let spell = |flag| layout.syntax.spell(flag);
     if host == SPARE {
-        is_refused(layout, host, "", &[layout.file, &spell("initial-cluster-state"), "existing"]);
+        is_refused(layout, host, &[layout.file, &spell("initial-cluster-state"), "existing"]);
     } else {
         operator::set_variable("ETCD_QUOTA_BACKEND_BYTES", &quota);
         let words = [layout.file, &spell("quota-backend-bytes"), &quota];
-        is_refused(layout, host, "--sync-settings", &words);
+        is_refused(layout, host, &words);
     }
     operator::edit(|topology| *topology = before);
 }
@@ -107,18 +107,18 @@ fn a_login_script_does_no_harm(layout: &Layout) {
     assert_no_changes();
 }
 
-/// Both `plan --check-hosts` and `apply` refuse to restart the member, or to replace it by the spare host.
-fn is_refused(layout: &Layout, host: usize, more: &str, words: &[&str]) {
+/// Both `plan` and `apply` refuse to restart the member, or to replace it by the spare host.
+fn is_refused(layout: &Layout, host: usize, words: &[&str]) {
     let state = || (voters(1), [MEMBER, SPARE].map(|it| (processes(it), layout.settings(it))));
     let (before, topology) = (state(), operator::topology());
-    let more = if host == SPARE {
+    let flags = if host == SPARE {
         operator::replace(MEMBER, SPARE);
-        more.to_owned()
+        String::new()
     } else {
-        format!("--restart h{MEMBER} {more}")
+        format!("--restart h{MEMBER}")
     };
-    plan(&format!("--check-hosts {more}"), 3).mentions(words);
-    apply(&more, 3).mentions(words);
+    plan(&flags, 3).mentions(words);
+    apply(&flags, 3).mentions(words);
     assert_eq!(state(), before);
     operator::edit(|edited| *edited = topology);
 }

@@ -38,7 +38,7 @@ fn a_secret_needs_an_environment_file(layout: &Layout) {
 }
 
 fn a_secret_reaches_only_the_hosts() {
-    let mut outputs = vec![plan("--sync-settings -v -o secret.json", 0), plan("--check-hosts", 0)];
+    let mut outputs = vec![plan("-v -o secret.json", 0), plan("", 0)];
     outputs[0].mentions(&["BACKUP_PASSWORD", "holds a secret"]);
     for format in ["json", "markdown", "html", "dot", "github", "gitlab"] {
         outputs.push(etcdplan(&format!("show secret.json --format {format}"), 0));
@@ -46,9 +46,9 @@ fn a_secret_reaches_only_the_hosts() {
     operator::export("ETCDPLAN_LOG", "debug");
     outputs.push(etcdplan("apply secret.json --yes -v", 0));
     // Now the secret is also in what the hosts answer.
-    outputs.push(etcdplan(&format!("observe -f {TOPOLOGY} --check-hosts"), 0));
+    outputs.push(etcdplan(&format!("observe -f {TOPOLOGY} --hosts"), 0));
     outputs.push(etcdplan(&format!("status -f {TOPOLOGY} --hosts"), 0));
-    outputs.push(plan("--sync-settings --restart all -v -o restart.json", 0));
+    outputs.push(plan("--refresh --restart all -v -o restart.json", 0));
     operator::export("ETCDPLAN_LOG", "");
     outputs
         .last()
@@ -86,7 +86,7 @@ fn the_log_lacks_a_key_that_is_read_from_a_host() {
     assert!(!key.lines().any(|line| line.len() > 20 && output.all.contains(line)));
 }
 
-/// With `policy.refresh: false`, the plan needs no ssh once `--sync-settings` has found the settings on the hosts.
+/// With `policy.refresh: false`, the plan needs no ssh once `--refresh` has found the settings on the hosts.
 fn a_dropped_setting_is_removed() {
     let read = |name: &str| -> serde_json::Value {
         serde_yaml::from_slice(&fs::read(desk().join(name)).unwrap()).unwrap()
@@ -104,12 +104,12 @@ fn a_dropped_setting_is_removed() {
     etcdplan("plan -f synced.yaml --detailed-exitcode", 0);
 
     etcdctl(1, &["del", "etcdplan/last-apply"]).unwrap();
-    etcdplan("apply -f synced.yaml --sync-settings --yes", 0).mentions(&["No changes."]);
+    etcdplan("apply -f synced.yaml --refresh --yes", 0).mentions(&["No changes."]);
     etcdplan("plan -f synced.yaml --detailed-exitcode", 0);
 
     file["host"]["env"].as_object_mut().unwrap().remove("BACKUP_PASSWORD").unwrap();
     fs::write(desk().join("synced.yaml"), file.to_string()).unwrap();
-    etcdplan("plan -f synced.yaml --check-hosts -o synced.json", 0)
+    etcdplan("plan -f synced.yaml --refresh -o synced.json", 0)
         .mentions(&["BACKUP_PASSWORD", "(secret)"]);
     let apply = format!(
         "apply -f synced.yaml --yes --expect {}",
@@ -127,7 +127,7 @@ fn a_dropped_setting_is_removed() {
 fn an_edit_on_a_host_makes_a_plan_stale(layout: &Layout) {
     let other = QUOTA + 1;
     operator::set_variable("ETCD_QUOTA_BACKEND_BYTES", &RAISED_QUOTA.to_string());
-    plan("--sync-settings -o quota.json", 0);
+    plan("--refresh -o quota.json", 0);
     let last = *operator::restarts("quota.json").last().unwrap();
     layout.edit(last, |text| text.replace(&QUOTA.to_string(), &other.to_string()));
     if layout.syntax == Syntax::Manifest {

@@ -66,7 +66,7 @@ fn a_host_is_not_ready() {
     run(4, &format!("{alone} {begun}"));
     edit("h3", "h4", true);
     let file = topology().display().to_string();
-    let (comment, _) = etcdplan(&["plan", "-f", &file, "--check-hosts", "--format", "markdown"], 3);
+    let (comment, _) = etcdplan(&["plan", "-f", &file, "--refresh", "--format", "markdown"], 3);
     assert!(comment.contains("has the data of an unconfigured etcd"), "{comment}");
     let refused = apply(3);
     assert!(refused.contains("has the data of an unconfigured etcd"), "{refused}");
@@ -115,7 +115,7 @@ fn force_new_cluster_is_refused() {
         run(3, &format!("echo '{text}' >>{to}"));
         let (plan, _) = etcdplan(&["apply", "-f", &file, "--restart", "h3", "--yes"], 3);
         assert!(plan.contains("E0515") && plan.contains(named), "{plan}");
-        let (said, told) = etcdplan(&["plan", "-f", &file, "--restart", "h1", "--check-hosts"], 0);
+        let (said, told) = etcdplan(&["plan", "-f", &file, "--restart", "h1", "--refresh"], 0);
         assert!((said + &told).contains("W0513"));
         run(3, &format!("rm -f {drop_in}; cp /root/settings {variables}"));
     }

@@ -165,7 +165,7 @@ fn hosts_have_aliases_for_their_keys() {
         file["members"].as_sequence_mut().unwrap().pop();
         file["policy"]["allowEvenVoters"] = true.into();
     });
-    let plan = operator::plan("--check-hosts", 0);
+    let plan = operator::plan("--refresh", 0);
     assert!(
         !plan.all.contains("W0510") && !plan.all.contains("W0570") && !plan.all.contains("W0512")
     );

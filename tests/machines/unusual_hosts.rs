@@ -36,14 +36,14 @@ fn with_stand_in(host: usize, program: &str, script: &str, then: impl FnOnce()) 
 fn an_absurd_clock_is_no_verdict() {
     for answer in ["time 1797500000123456789", "time soon"] {
         with_stand_in(3, "date", &format!("echo {answer}; exit"), || {
-            plan("--restart h3 --check-hosts", 0).mentions(&["the dates of the certificates"]);
+            plan("--restart h3 --refresh", 0).mentions(&["the dates of the certificates"]);
         });
     }
 }
 
 fn a_silent_systemd_is_no_verdict() {
     with_stand_in(3, "systemctl", "exit 1", || {
-        plan("--restart h3 --check-hosts", 1).mentions(&["systemctl does not answer"]);
+        plan("--restart h3 --refresh", 1).mentions(&["systemctl does not answer"]);
     });
 }
 
@@ -54,7 +54,7 @@ fn a_unit_that_requires_etcd_is_named() {
         write(2, &format!("/etc/systemd/system/{unit}.service"), &text);
     }
     bed::run(2, "systemctl start exporter");
-    plan("--restart h2 --check-hosts", 0)
+    plan("--restart h2 --refresh", 0)
         .mentions(&["patroni.service, exporter.service will stop or restart with etcd.service"]);
 }
 

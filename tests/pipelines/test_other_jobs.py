@@ -4,9 +4,8 @@ import hashlib
 import json
 import re
 
-import gitea
 from cluster import as_root
-from machine import SOURCE, WORK, append, replace, run
+from machine import SOURCE, WORK, replace, run
 from story import Story, printed_ids
 
 
@@ -72,20 +71,3 @@ class OtherJobs(Story):
         self.github.drift().passes("from the archive: plan")
         archive.write_bytes(archive.read_bytes() + b"\0")
         self.assertNotIn("from the archive", self.github.drift().fails("Nothing was installed"))
-
-    def test_only_the_input_file(self) -> None:
-        workflow = self.workflows / "plan.yml"
-        workflow.write_text(
-            re.sub(r"(?s)command: .*files: clusters", "file: clusters/prod/eu.yaml", workflow.read_text())
-        )
-        cluster = self.cluster()
-        for account in gitea.BOT, gitea.OWNER:
-            self.github.account = account
-            self.repository.switch_to_main()
-            append(self.folder / "README.md", "More.\n")
-            request = self.reviewed(account)
-            self.assertIn("No changes.", self.repository.comments(request, account)[0])
-            cluster.add_learner()
-            self.github.plan(self.repository.update(request)).passes()
-            (comment,) = self.repository.comments(request, account)
-            self.assertIn("1 to add", comment)

@@ -250,7 +250,6 @@ codes! {
         "E0489" NotReadyForRestore,
         "E0490" CannotRecoverInPlace,
         "E0491" WalReplayFailed,
-        "E0492" RelayCannotListen,
         "E0493" BackupNeedsUnpacking,
         "E0494" CannotStreamBackup,
         "E0495" ForeignBackupNotAllowed,

@@ -351,8 +351,7 @@ impl SurveyedCluster {
         let cluster = &connection.cluster(Some(wanted), console).await?;
         let machines = &mut wanted.machines(console)?;
 
-        let flags =
-            EvidenceFlags { checks_hosts: hosts.check_hosts, is_for_apply, skips_hashes: false };
+        let flags = EvidenceFlags { is_for_apply, skips_hashes: false };
         let request = &request(wanted, requests, hosts);
         let patience = wanted.topology.policy.step_timeout.0;
         let plan =

@@ -25,7 +25,7 @@ Exit codes: 0 done, 1 error, 3 refused, 4 stale or unexpected plan, 5 stopped be
 pub(in crate::cli) struct ApplyArgs {
     /// Saved plan to apply, as written by `plan -o`
     #[arg(group = "what", conflicts_with_all = ["restart", "replace", "trust", "allow_outage"])]
-    #[arg(conflicts_with_all = ["check_hosts", "sync_settings", "bootstrap", "defragment", "free_space"])]
+    #[arg(conflicts_with_all = ["bootstrap", "defragment", "free_space"])]
     #[arg(conflicts_with_all = ["if_free", "downgrade", "destroy", "reboot", "refresh"])]
     pub plan: Option<PathBuf>,
     /// Topology files or directories to plan and apply.
@@ -106,10 +106,9 @@ pub(in crate::cli) enum LockMode {
     None,
 }
 
-/// Parses a step number, written as in the report (`3`) or as in the first release (`s3`).
+/// Parses a step number, which starts at 1.
 fn step_number(text: &str) -> Result<usize, String> {
-    let number = text.strip_prefix('s').unwrap_or(text).parse();
-    number.ok().filter(|number| *number > 0).ok_or("expected a number like 3".to_owned())
+    text.parse().ok().filter(|number| *number > 0).ok_or("expected a number like 3".to_owned())
 }
 
 /// Parses change ids that are separated by commas or whitespace.

@@ -10,6 +10,7 @@ pub(in crate::cli) struct HostFlags {
     /// Read the hosts, and correct settings that have drifted.
     ///
     /// Members whose settings differ from the file are restarted. This is the default with the `ssh` driver.
+    /// Other drivers cannot read settings, and only check the hosts as `apply` would.
     #[arg(long, overrides_with_all = ["refresh", "no_refresh"])]
     pub refresh: bool,
     /// Compare with the last applied settings, not the hosts.
@@ -17,13 +18,6 @@ pub(in crate::cli) struct HostFlags {
     /// An edit of the file still restarts members, and `apply` still checks the hosts that it changes.
     #[arg(long, overrides_with_all = ["refresh", "no_refresh"])]
     pub no_refresh: bool,
-    // The help shows only the switch above. These two are not `hide`, so that the reference and `man` list them.
-    /// Also check each host and compare its etcd settings with the topology file
-    #[arg(long, hide_short_help = true, hide_long_help = true)]
-    pub check_hosts: bool,
-    /// Push the topology file's settings to out-of-sync members and restart them
-    #[arg(long, hide_short_help = true, hide_long_help = true)]
-    pub sync_settings: bool,
 }
 
 #[derive(Debug, Args)]

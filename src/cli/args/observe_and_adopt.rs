@@ -21,7 +21,7 @@ pub(in crate::cli) struct ClusterArgs {
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ObserveArgs {
     /// Also record each host's state and etcd settings. Secrets are omitted
-    #[arg(long, alias = "check-hosts", requires = "file", help_heading = "Hosts")]
+    #[arg(long, requires = "file", help_heading = "Hosts")]
     pub hosts: bool,
     /// Also compare hashes of the members' data, as `plan --replace` does
     #[arg(long)]

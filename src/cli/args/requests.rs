@@ -6,8 +6,8 @@ use crate::evidence::databases::LeastFree;
 use crate::plan::request::UpkeepRequest;
 
 /// The flags that conflict with `--defragment`, `--free-space` and `--reboot`, whose plans change no member.
-const NOT_WITH_UPKEEP: [&str; 7] =
-    ["restart", "replace", "trust", "bootstrap", "sync_settings", "downgrade", "destroy"];
+const NOT_WITH_UPKEEP: [&str; 6] =
+    ["restart", "replace", "trust", "bootstrap", "downgrade", "destroy"];
 
 /// The operations that flags request in addition to the file, and the overrides of the planner's refusals.
 #[derive(Clone, Debug, Default, Args)]
@@ -50,7 +50,7 @@ pub(in crate::cli) struct ChangeRequestFlags {
     #[arg(long, conflicts_with = "bootstrap", help_heading = "Overrides")]
     pub downgrade: bool,
     /// Stop and disable every member. No data is deleted
-    #[arg(long, conflicts_with_all = ["restart", "replace", "trust", "bootstrap", "sync_settings", "downgrade"])]
+    #[arg(long, conflicts_with_all = ["restart", "replace", "trust", "bootstrap", "downgrade"])]
     pub destroy: bool,
 }
 

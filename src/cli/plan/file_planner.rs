@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::base::finding::{Code, Finding};
 use crate::base::text::listed;
 use crate::cli::Exit;
-use crate::cli::args::{self, HostFlags, PlanOutputFormat};
+use crate::cli::args::{self, PlanOutputFormat};
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
 use crate::cli::fleet::{self, FileNames, FleetFile};
@@ -57,8 +57,7 @@ impl<'a> FilePlanner<'a> {
         }
 
         let cluster = args.connection.cluster(Some(wanted), console).await?;
-        let flags =
-            EvidenceFlags { checks_hosts: args.hosts.check_hosts, ..EvidenceFlags::default() };
+        let flags = EvidenceFlags::default();
         let patience = wanted.topology.policy.step_timeout.0;
         let machines = &mut wanted.machines(console)?;
         plan_file(wanted, &request, flags, patience, (&cluster, machines), console).await
@@ -78,8 +77,8 @@ impl<'a> FilePlanner<'a> {
         };
         let live = file::observation(&recording)?;
 
-        let HostFlags { refresh, check_hosts, sync_settings, .. } = self.args.hosts;
-        if (refresh || check_hosts || sync_settings) && live.evidence.hosts.is_none() {
+        let probes_hosts = wanted.topology.driver.capabilities().probes_hosts;
+        if self.args.hosts.refresh && probes_hosts && live.evidence.hosts.is_none() {
             let message = format!("`{}` contains no recording of the hosts", recording.display());
             return Err(Code::Usage
                 .error(message)
@@ -148,9 +147,7 @@ impl<'a> FilePlanner<'a> {
     fn left_to_apply(self, plan: &PlanDocument) -> Vec<&'static str> {
         let (Ok(wanted), None) = (self.file.wanted(), &self.args.live) else { return Vec::new() };
         let request = request(wanted, &self.args.requests, self.args.hosts);
-        let is_checked = self.args.hosts.check_hosts
-            || request.drift.reads_hosts()
-            || plan.purpose() == PlanPurpose::Bootstrap;
+        let is_checked = request.drift.reads_hosts() || plan.purpose() == PlanPurpose::Bootstrap;
         let logs_in = self.args.connection.has_user() || wanted.topology.connect.user.is_some();
 
         let checks = [
@@ -186,8 +183,6 @@ impl<'a> FilePlanner<'a> {
             "destroy",
             "refresh",
             "no_refresh",
-            "check_hosts",
-            "sync_settings",
         ];
         console.invocation.command_line(&["apply", &path.to_string_lossy()], &planning_flags)
     }

@@ -65,10 +65,7 @@ impl HintRequest {
                 asked.replace.extend(names);
             }
             HintFlag::Downgrade => change(task)?.downgrade = true,
-            HintFlag::Refresh => match &mut self.request.drift {
-                DriftMode::Sync { otherwise_refreshes } => *otherwise_refreshes = true,
-                drift => *drift = DriftMode::Refresh,
-            },
+            HintFlag::Refresh => self.request.drift = DriftMode::Refresh,
             // These plans need hashes, empty hosts or a backup, and that evidence is not available for a hint.
             HintFlag::Trust
             | HintFlag::Bootstrap

@@ -95,9 +95,7 @@ pub(in crate::plan) fn drifted(
     on_hosts: &HostComparison,
     begun: Option<&BegunRestarts>,
 ) -> Result<BTreeSet<Name>, Vec<Finding>> {
-    if !on_hosts.mode.is_sync()
-        && let Some(begun) = begun
-    {
+    if let Some(begun) = begun {
         if on_hosts.mode == DriftMode::Refresh && planner.recording.evidence.unread_keys.is_some() {
             return Ok(begun.members.clone());
         }

@@ -2,8 +2,7 @@
 //!
 //! Drift never blocks a repair.
 //!
-//! Drift that cannot be corrected causes a refusal only if the plan has nothing else to do. With `DriftMode::Sync`, a
-//! running member whose settings cannot be read refuses any plan.
+//! Drift that cannot be corrected causes a refusal only if the plan has nothing else to do.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,8 +42,8 @@ pub(crate) struct HostComparison {
 struct UnresolvedDrift {
     /// The finding to report if the plan has nothing else to do.
     refusal: Finding,
-    /// The finding to report if the plan has other work. If `None`, that plan is refused too.
-    warning: Option<Finding>,
+    /// The finding to report if the plan has other work.
+    warning: Finding,
     member: MemberId,
 }
 
@@ -76,9 +75,8 @@ impl HostComparison {
             mode => mode,
         };
 
-        let (mut sync, intent) =
-            (Self { mode, ..Self::default() }, recording.evidence.intent.as_ref());
-        let begun = intent.map(Intent::restarts).unwrap_or_default();
+        let mut sync = Self { mode, ..Self::default() };
+        let begun = recording.evidence.intent.as_ref().map(Intent::restarts).unwrap_or_default();
         let mut members = Vec::new();
         for site in recording.evidence.hosts.iter().flat_map(|hosts| &hosts.0) {
             let entry = site.entry.as_ref().and_then(|name| topology.member(name));
@@ -105,31 +103,14 @@ impl HostComparison {
             (sync.restarts, sync.unresolved) = Default::default();
         }
 
-        // Repeating the command continues the same change, even for members whose settings are already written. Once
-        // someone has done a part of it manually, only the hosts show what is left.
-        let is_repeated = intent.is_some_and(|intent| {
-            let mut matching = sync.matching.iter().filter_map(|id| recording.live.member(*id));
-            intent.is_for(topology)
-                && !matching.any(|member| {
-                    intent.not_started.contains(&member.id)
-                        && intent.was_restarted_otherwise(member)
-                })
-        });
-        if mode.is_sync() && is_repeated {
-            for name in begun {
-                sync.restarts.entry(name).or_default();
-            }
-        }
-
         sync
     }
 
-    /// Returns a copy that restarts only `members` for drift. Returns `None` if that changes nothing, or this is not a
-    /// refresh.
+    /// Returns a copy that restarts only `members` for drift. Returns `None` if that changes nothing.
     pub(crate) fn only(&self, members: &BTreeSet<Name>) -> Option<Self> {
         let mut less = self.clone();
         less.restarts.retain(|name, _| members.contains(name));
-        (self.mode == DriftMode::Refresh && less.restarts != self.restarts).then_some(less)
+        (less.restarts != self.restarts).then_some(less)
     }
 
     /// Returns the refusals and warnings for the unresolved differences.
@@ -141,10 +122,12 @@ impl HostComparison {
         is_empty: bool,
         is_handled: impl Fn(MemberId) -> bool,
     ) -> Vec<Finding> {
-        let finding = |UnresolvedDrift { refusal, warning, member }: &UnresolvedDrift| match warning
-        {
-            Some(warning) if !is_empty => (!is_handled(*member)).then(|| warning.clone()),
-            _ => Some(refusal.clone()),
+        let finding = |UnresolvedDrift { refusal, warning, member }: &UnresolvedDrift| {
+            if is_empty {
+                Some(refusal.clone())
+            } else {
+                (!is_handled(*member)).then(|| warning.clone())
+            }
         };
         self.unresolved.iter().filter_map(finding).collect()
     }
@@ -168,14 +151,11 @@ impl HostComparison {
                         .help(WITHOUT_HOSTS);
                 return self.unresolved.push(UnresolvedDrift {
                     refusal,
-                    warning: Some(unchecked(why)),
+                    warning: unchecked(why),
                     member,
                 });
             }
-            (Err(why), DriftMode::Sync { .. }) if live.health.may_run() => {
-                return self.refuse(member, why.clone());
-            }
-            (Err(_), _) => return,
+            (Err(_), DriftMode::Report) => return,
         };
 
         if let Some(relocation) = &facts.relocation {
@@ -206,21 +186,10 @@ impl HostComparison {
             let unread = Code::UnsupportedConfigFormat
                 .refusal(format!("the settings of {name} were not compared"))
                 .details(why);
-            match self.mode {
-                DriftMode::Sync { .. } => self.refuse(
-                    member,
-                    unread.help(
-                        Hint::new("change the settings manually, then restart the members")
-                            .run(HintFlag::RESTART_ALL),
-                    ),
-                ),
-                DriftMode::Refresh | DriftMode::Report => {
-                    self.leave(member, unread.help(WITHOUT_HOSTS));
-                }
-            }
+            self.leave(member, unread.help(WITHOUT_HOSTS));
         } else if drift.from_file.is_empty() {
             self.matching.extend(facts.running().map(|_| member));
-        } else if self.mode == DriftMode::Refresh && !may_write(topology, facts) && !is_written {
+        } else if !may_write(topology, facts) && !is_written {
             let help =
                 Hint::new("change them with the tool that owns them, then restart the member")
                     .run(HintFlag::restart(name));
@@ -228,8 +197,7 @@ impl HostComparison {
                 member,
                 differs.detail("etcdplan may not write the settings on that host").help(help),
             );
-        } else if self.mode == DriftMode::Refresh
-            && live.health.may_run()
+        } else if live.health.may_run()
             && let Some(down) = stays_down
         {
             let differs = differs.detail(format!(
@@ -242,11 +210,6 @@ impl HostComparison {
         }
     }
 
-    /// Records a problem that refuses any plan.
-    fn refuse(&mut self, member: MemberId, refusal: Finding) {
-        self.unresolved.push(UnresolvedDrift { refusal, warning: None, member });
-    }
-
     /// Records a problem that refuses an otherwise empty plan, and is only a warning in any other.
     fn leave(&mut self, member: MemberId, refusal: Finding) {
         let warning = Finding {
@@ -254,7 +217,7 @@ impl HostComparison {
             code: Code::SettingsDifferFromFile.as_str().into(),
             ..refusal.clone()
         };
-        self.unresolved.push(UnresolvedDrift { refusal, warning: Some(warning), member });
+        self.unresolved.push(UnresolvedDrift { refusal, warning, member });
     }
 }
 

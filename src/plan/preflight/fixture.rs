@@ -52,8 +52,13 @@ impl Bed {
     }
 
     pub(super) fn new(wanted: &str) -> Self {
+        Self::of(wanted, "voters=(m1* m2 m3)")
+    }
+
+    /// Has a host for each live member, and one more.
+    pub(super) fn of(wanted: &str, live: &str) -> Self {
         let mut topology: TopologyFile = wanted.parse().unwrap();
-        let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+        let mut live: Observation = live.parse().unwrap();
         topology.driver.kind = DriverKind::Ssh;
         let secure = |urls: &mut Urls| {
             *urls = urls.iter().map(|url| url.with_scheme(Scheme::Https)).collect();
@@ -70,7 +75,7 @@ impl Bed {
             secure(&mut member.client_urls);
             member.version = "3.5.30".parse().ok();
         }
-        let sites = (1..=4).map(|number| {
+        let sites = (1..=live.members.len() + 1).map(|number| {
             let (name, member) = (format!("m{number}"), live.members.get(number - 1));
             let owner =
                 member.map(|member| WalOwner { member: member.id, cluster: live.cluster_id });

@@ -3,6 +3,7 @@
 use super::fixture::{Bed, codes};
 use super::review;
 use crate::config::SettingName;
+use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::settings_record::SettingsBase;
 use crate::plan::host_settings::sync::HostComparison;
 use crate::plan::request::{ChangeRequest, DriftMode};
@@ -93,16 +94,15 @@ fn a_pod_gets_time_to_catch_up_and_its_new_version_by_tag() {
 }
 
 #[test]
-fn sync_restarts_each_member_that_differs_now_or_at_its_next_start() {
+fn a_refresh_restarts_each_member_that_differs_now_or_at_its_next_start() {
     let mut bed = Bed::new("m1 m2 m3");
-    let drift = DriftMode::Sync { otherwise_refreshes: false };
     let restarts = |bed: &Bed| {
         let sync = HostComparison::new(
             &bed.topology,
             &bed.recording(),
             &SettingsBase::default(),
             &ChangeRequest::default(),
-            drift,
+            DriftMode::Refresh,
         );
         sync.restarts.keys().map(ToString::to_string).collect::<Vec<_>>()
     };
@@ -186,4 +186,36 @@ fn an_edit_of_the_settings_for_joining_is_not_pending() {
     };
     assert_eq!(codes_after_edit("ETCD_MAX_WALS"), "W0516");
     assert_eq!(codes_after_edit("ETCD_INITIAL_CLUSTER_TOKEN"), "");
+}
+
+#[test]
+fn a_named_restart_corrects_a_member_while_another_is_down_unless_that_costs_the_quorum() {
+    let with_drift = |wanted: &str, live: &str| {
+        let mut bed = Bed::of(wanted, live);
+        bed.ask_for("GOGC", "50");
+        bed.store(2, "GOGC", "100");
+        bed
+    };
+    let record = GivenSettings::default();
+
+    let mut bed = with_drift("m1 m2 m3 m4 m5", "voters=(m1* m2 m3 m4 m5!)");
+    let refused = bed.refreshed(&record);
+    assert!(!refused.applyable && refused.findings.iter().any(|it| it.code == "E0524"));
+
+    bed.requests.restart.insert("m2".into());
+    let plan = bed.refreshed(&record);
+    assert!(plan.applyable, "{:?}", plan.findings);
+    let steps: Vec<_> = plan.steps.iter().map(|step| step.action.doing()).collect();
+    assert_eq!(steps, ["restarting m2"]);
+    let written = serde_json::to_string(&plan.settings()).unwrap();
+    assert!(written.contains("GOGC") && written.contains("50"), "{written}");
+
+    let mut bed = with_drift("m1 m2 m3", "voters=(m1* m2 m3!)");
+    bed.requests.restart.insert("m2".into());
+    let refused = bed.refreshed(&record);
+    assert!(
+        !refused.applyable && refused.findings.iter().any(|it| it.code == "E0310"),
+        "{:?}",
+        refused.findings
+    );
 }

@@ -12,10 +12,10 @@ pub(super) fn a_recording_gives_the_plan_of_the_hosts() {
     let file = variant("host: { env: { GOGC: '50', S3_PASSWORD: hunter2 } }");
     let [recording, saved] =
         ["live.json", "plan.json"].map(|it| folder().join(it).display().to_string());
-    let (live, _) = etcdplan(&["observe", "-f", &file, "--check-hosts"], 0);
+    let (live, _) = etcdplan(&["observe", "-f", &file, "--hosts"], 0);
     assert!(!live.contains("hunter2"));
     fs::write(&recording, live).unwrap();
-    let plan = ["plan", "-f", &file, "--sync-settings", "--format", "json", "-o", &saved];
+    let plan = ["plan", "-f", &file, "--refresh", "--format", "json", "-o", &saved];
     let (online, _) = etcdplan(&plan, 0);
     let (offline, _) = etcdplan(&[&plan[..], &["--live", &recording]].concat(), 0);
     assert_eq!(etcdplan(&["show", &saved, "--format", "json"], 0).0, offline);
@@ -55,14 +55,14 @@ pub(super) fn a_restart_without_its_settings_is_no_success() {
         .unwrap();
     let drop_in = "/etc/systemd/system/etcd.service.d/wrapper.conf";
     run(3, &format!("printf '[Service]\\nExecStart=\\nExecStart=/bin/sh /opt/run\\n' >{drop_in}"));
-    let sync = ["apply", "-f", &file, "--sync-settings", "--yes"];
+    let restart = ["apply", "-f", &file, "--refresh", "--restart", "h3", "--yes"];
     run(3, "echo 'exec etcd --force-new-cluster' >/opt/run");
-    assert!(etcdplan(&sync, 3).0.contains("force-new-cluster is set in `/opt/run`"));
+    assert!(etcdplan(&restart, 3).0.contains("force-new-cluster is set in `/opt/run`"));
     run(3, "echo 'exec etcd' >/opt/run");
-    assert!(etcdplan(&sync, 5).1.contains("E0518"));
+    assert!(etcdplan(&restart, 5).1.contains("E0518"));
     run(3, "echo 'GOGC=50 exec etcd' >/opt/run");
-    etcdplan(&sync, 0);
-    assert!(etcdplan(&sync, 0).0.contains("No changes."));
+    etcdplan(&restart, 0);
+    assert!(etcdplan(&["apply", "-f", &file, "--refresh", "--yes"], 0).0.contains("No changes."));
     // A process that kept `GOGC` would be drift in the next story.
     run(3, &format!("rm {drop_in}; systemctl daemon-reload; systemctl restart etcd"));
 }
@@ -71,7 +71,7 @@ pub(super) fn a_restart_without_its_settings_is_no_success() {
 pub(super) fn a_setting_that_stops_etcd_is_corrected() {
     let sync = |setting: &str, status| {
         let file = variant(&format!("host: {{ env: {{ {setting} }} }}"));
-        let (said, told) = etcdplan(&["apply", "-f", &file, "--sync-settings", "--yes"], status);
+        let (said, told) = etcdplan(&["apply", "-f", &file, "--refresh", "--yes"], status);
         said + &told
     };
     assert!(sync("ETCD_SNAPSHOT_COUNT: many", 3).contains("E0528"));
