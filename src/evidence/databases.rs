@@ -123,16 +123,6 @@ impl Database {
     pub(crate) fn is_compacted(self) -> bool {
         self.compacted >= Some(self.revision)
     }
-
-    /// Estimates the space in use after a compaction, assuming that each revision wrote one value of average size.
-    ///
-    /// This can be wrong by orders of magnitude, so it only fills the released field `expectedSize`.
-    pub(crate) fn in_use_after_compaction(self) -> Size {
-        let Some((keys, compacted)) = self.keys.zip(self.compacted) else { return self.in_use };
-        let values = self.revision.saturating_sub(compacted).max(keys).max(1);
-        let kept = u128::from(self.in_use.0) * u128::from(keys.max(1)) / u128::from(values);
-        kept.try_into().map_or(self.in_use, Size)
-    }
 }
 
 impl LiveMember {

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name, Role};
@@ -166,7 +165,7 @@ impl UpkeepPlanner<'_> {
         members.dedup();
 
         let defragment = |member: &LiveMember| {
-            let expected_size = self.expected_size(member);
+            let expected_size = self.databases.get(member).map(|database| database.in_use);
             Op::Defragment { expected_size }.on(&self.plan.name(member))
         };
         Ok(members.into_iter().map(defragment).collect())
@@ -250,12 +249,6 @@ impl UpkeepPlanner<'_> {
 
     fn leader_database(&self) -> Option<Database> {
         self.databases.get(self.plan.base.member(self.plan.base.leader?)?)
-    }
-
-    fn expected_size(&self, member: &LiveMember) -> Option<Size> {
-        let database = self.databases.get(member)?;
-        let compacts = *self.request == UpkeepRequest::FreeSpace;
-        Some(if compacts { database.in_use_after_compaction() } else { database.in_use })
     }
 
     fn warnings(&self) -> Vec<Finding> {
