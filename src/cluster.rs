@@ -12,3 +12,4 @@ pub(crate) mod op;
 pub(crate) mod overload;
 pub mod quorum;
 pub mod survey;
+pub(crate) mod unhealthy_reason;

@@ -65,6 +65,7 @@ pub use crate::topology::hooks::{Hook, Hooks as HookPrograms};
 
 // The items that the simulation needs to answer as real clusters and hosts do.
 pub use crate::cluster::op::{AlarmKind, StepKind};
+pub use crate::cluster::unhealthy_reason::UnhealthyReason;
 pub use crate::evidence::certificates::Certificates;
 pub use crate::evidence::comparison::{Agreement, Verification};
 pub use crate::evidence::databases::Database;

@@ -405,6 +405,6 @@ pub fn evidence(member: &LiveMember) -> Option<Text> {
     let lag = member.lag.filter(|lag| is_learner && *lag > 0);
     let lag = lag.map(|lag| format!("{lag} entries behind the leader").into());
     // The reason takes precedence over the lag: a learner that its peers cannot reach never catches up.
-    let reason = member.reason.clone().or(lag)?;
+    let reason = member.reason_text().or(lag)?;
     Some(format!("`{member}`: {}", reason.as_str()).into())
 }

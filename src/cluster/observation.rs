@@ -21,6 +21,7 @@ use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::cluster::op::AlarmKind;
 use crate::cluster::quorum::Standing;
+use crate::cluster::unhealthy_reason::UnhealthyReason;
 
 /// The prefix of the `--initial-cluster-token` that a bootstrap uses.
 pub(crate) const BOOTSTRAP_TOKEN: &str = "etcdplan-";
@@ -115,7 +116,8 @@ pub struct LiveMember {
     pub connected: bool,
     /// A human-readable reason why the member is not healthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason: Option<Text>,
+    #[schemars(with = "Option<Text>")]
+    pub reason: Option<UnhealthyReason>,
     /// The member's etcd version, if known.
     pub version: Option<Version>,
     /// The URL at which the member answered.
@@ -413,6 +415,11 @@ impl From<AlarmKind> for Disturbance {
 }
 
 impl LiveMember {
+    /// The explanation of why the member is not healthy.
+    pub(crate) fn reason_text(&self) -> Option<Text> {
+        self.reason.as_ref().map(|reason| reason.text().clone())
+    }
+
     /// Whether a peer that started on a copy of this member's data has overwritten this member's name and client URLs.
     /// Only a restart of this member publishes the correct ones again.
     pub(crate) fn is_impersonated(&self, members: &[Self]) -> bool {

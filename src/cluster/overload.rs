@@ -1,20 +1,18 @@
 //! Voters that have a leader, and are too slow to serve a read.
 //!
-//! The released [`Health`] has no value for them, so they count as `Leaderless`, and their reason tells them apart.
+//! Their health is `Leaderless`, because they serve no reads either. Their reason tells them apart.
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintSubcommand};
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
-
-/// The prefix of `LiveMember::reason` that marks a voter as too slow.
-pub(crate) const HAS_LEADER: &str = "it has a leader";
+use crate::cluster::unhealthy_reason::UnhealthyReason;
 
 impl LiveMember {
     pub(crate) fn is_too_slow(&self) -> bool {
         self.health == Health::Leaderless
-            && self.reason.as_ref().is_some_and(|reason| reason.as_str().starts_with(HAS_LEADER))
+            && self.reason.as_ref().is_some_and(UnhealthyReason::is_too_slow)
     }
 }
 

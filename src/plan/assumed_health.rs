@@ -8,6 +8,7 @@ use crate::cluster::member::{Health, MemberId, Name, Role};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::quorum::Standing;
+use crate::cluster::unhealthy_reason::UnhealthyReason;
 use crate::evidence::hosts::{DataState, WalOwner};
 use crate::evidence::links::{BrokenLink, stand_in};
 use crate::evidence::recording::Recording;
@@ -60,7 +61,7 @@ pub(super) fn dead_if_crashing(live: &mut Observation, crashing: &BTreeSet<Membe
 
     for member in live.members.iter_mut().filter(|member| crashing.contains(&member.id)) {
         (member.health, member.connected) = (Health::Dead, false);
-        member.reason = Some("it keeps crashing".into());
+        member.reason = Some(UnhealthyReason::new("it keeps crashing"));
     }
 
     let running = live.voters().filter(|voter| voter.health.may_run()).count();

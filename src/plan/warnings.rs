@@ -178,7 +178,7 @@ fn a_member_is_down(
 
     let message = format!("{member} is {}, and {so}", live.health);
     let mut finding = Code::MemberUnhealthy.warning(message);
-    finding.details.extend(live.reason.clone());
+    finding.details.extend(live.reason_text());
     if is_kept && !live.health.may_run() {
         finding = finding.help(Hint::new("start it").run(HintFlag::restart(member)));
     }

@@ -32,7 +32,7 @@ pub(super) fn members(plan: &PlanDocument) -> Section {
         };
         let shown = if plan.is_former(live) { name.to_string() } else { live.to_string() };
         let cells = [code(&shown).into(), code(&live.peer_urls).into(), state_in(plan, live)];
-        let reasons = live.reason.iter().cloned().collect();
+        let reasons = live.reason_text().into_iter().collect();
         (shown, Row { reasons, ..Row::new(sign, cells) })
     });
 

@@ -1,5 +1,6 @@
 //! What is said of voters that have a leader, and are too slow to serve a read.
 
+use etcdplan::internal::UnhealthyReason;
 use etcdplan::internal::report_of_plan;
 use etcdplan::member::Health;
 use etcdplan::observation::Observation;
@@ -12,7 +13,8 @@ use crate::plans::inputs;
 /// Makes the leaderless members slow. Stored recordings have "it has a leader", so do not reword it.
 fn slow_down(live: &mut Observation, backlog: u64) {
     for member in live.members.iter_mut().filter(|member| member.health == Health::Leaderless) {
-        (member.reason, member.lag) = (Some("it has a leader, and is slow".into()), Some(backlog));
+        (member.reason, member.lag) =
+            (Some(UnhealthyReason::too_slow("and is slow")), Some(backlog));
     }
 }
 

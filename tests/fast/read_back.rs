@@ -3,6 +3,7 @@
 use etcdplan::amount::Size;
 use etcdplan::internal::PlanDocument;
 use etcdplan::internal::Recording;
+use etcdplan::internal::UnhealthyReason;
 use etcdplan::json;
 use etcdplan::member::ClusterId;
 use etcdplan::observation::Observation;
@@ -39,7 +40,7 @@ proptest! {
         live.format_version = json::FORMAT_VERSION.to_owned();
         live.strangers.insert(Url::observed(&format!("http://{words}")), ClusterId(stranger));
         live.members[0].name = Some(words.as_str().into());
-        live.members[0].reason = Some(words.into());
+        live.members[0].reason = Some(UnhealthyReason::new(words));
         live.members[0].quota = Some(Size(number));
         let plan = build(&wanted.parse().unwrap(), &live, &PlanOptions::default());
         prop_assert_eq!(Observation::from_json(&json::write(&live)), Ok(live));

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use etcdplan::finding::{Finding, Location};
+use etcdplan::internal::UnhealthyReason;
 use etcdplan::member::ClusterId;
 use etcdplan::observation::{Disturbance, Observation};
 use etcdplan::plan::{Plan, PlanOptions, Source, build};
@@ -103,7 +104,7 @@ fn live(notation: &str) -> Observation {
     let mut live: Observation = notation.parse().unwrap();
     live.observed_at = "2026-11-24T11:55:47Z".to_owned();
     for member in live.members.iter_mut().filter(|member| !member.health.may_run()) {
-        member.reason = Some("`http://10.0.0.3:2379`: connection refused".into());
+        member.reason = Some(UnhealthyReason::new("`http://10.0.0.3:2379`: connection refused"));
     }
     live
 }
@@ -196,7 +197,7 @@ fn named(name: &str, notation: &str) -> Plan {
     let mut live = live(notation);
     live.members[0].name = Some(format!("{name}1").into());
     live.members[1].name = Some(format!("{name}2").into());
-    live.members[2].reason = Some(name.into());
+    live.members[2].reason = Some(UnhealthyReason::new(name));
     build(&topology, &live, &from(name))
 }
 

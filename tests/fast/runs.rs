@@ -8,6 +8,7 @@ use std::time::Duration;
 use etcdplan::apply::known::Known;
 use etcdplan::apply::{Look, Next, Run, RunOptions, apply};
 use etcdplan::finding::Finding;
+use etcdplan::internal::UnhealthyReason;
 use etcdplan::member::{Health, MemberId};
 use etcdplan::model::{ClusterModel, evidence, is_same_process};
 use etcdplan::observation::{LiveMember, Observation};
@@ -199,7 +200,10 @@ fn whoever_was_held_up_looks_again() {
 fn what_keeps_a_learner_from_catching_up_is_told() {
     let live: Observation = "voters=(m1*) learners=(m2~)".parse().unwrap();
     let behind = LiveMember { lag: Some(7), ..live.members[1].clone() };
-    let cut_off = LiveMember { reason: Some("no peer connects to it".into()), ..behind.clone() };
+    let cut_off = LiveMember {
+        reason: Some(UnhealthyReason::new("no peer connects to it")),
+        ..behind.clone()
+    };
     let told = [behind, cut_off].map(|learner| evidence(&learner).unwrap());
     assert_eq!(told[0].as_str(), "`m2`: 7 entries behind the leader");
     assert_eq!(told[1].as_str(), "`m2`: no peer connects to it");

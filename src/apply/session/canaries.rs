@@ -227,7 +227,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         if self.auxiliary.watch_timer.spent.saturating_sub(healthy_for) > self.limits.step_timeout {
             let failure = Code::UnstableAfterChange
                 .error(format!("{member} did not stay healthy after its start"))
-                .details(member.reason.clone())
+                .details(member.reason_text())
                 .detail(format!(
                     "waited for {}",
                     TimeSpan::rounded(self.auxiliary.watch_timer.spent)

@@ -11,6 +11,7 @@ use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::cluster::observation::{self, LiveMember, Observation};
 use crate::cluster::quorum::Standing;
+use crate::cluster::unhealthy_reason::UnhealthyReason;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -175,7 +176,9 @@ impl Format1Member {
         let status = self.status();
         let reason = match &self.condition {
             Format1MemberCondition::Barred { reason }
-            | Format1MemberCondition::Silent { reason } => Some(reason.clone()),
+            | Format1MemberCondition::Silent { reason } => {
+                Some(UnhealthyReason::new(reason.clone()))
+            }
             Format1MemberCondition::Unstarted | Format1MemberCondition::Running(_) => None,
         };
 

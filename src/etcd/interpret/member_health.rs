@@ -7,12 +7,11 @@ use etcd_client::proto::PbMember;
 
 use super::{ClusterView, names};
 use crate::base::amount::TimeSpan;
-use crate::base::text::Text;
 use crate::base::url::Url;
 use crate::cluster::learner_in_sync::etcd_would_promote;
 use crate::cluster::member::{Health, MemberId};
-use crate::cluster::overload::HAS_LEADER;
 use crate::cluster::quorum::Standing;
+use crate::cluster::unhealthy_reason::UnhealthyReason;
 use crate::etcd::endpoint_error::{EndpointError, EndpointPresence};
 use crate::etcd::metrics::Metrics;
 use crate::etcd::peer_traffic::{SILENCE, TrafficFlow};
@@ -156,7 +155,7 @@ impl ClusterView<'_> {
     }
 
     /// Explains to the operator why a member is not healthy. `None` if it is healthy, or is a learner that only lags.
-    pub(super) fn reason(&self, listed: &PbMember, health: Health) -> Option<Text> {
+    pub(super) fn reason(&self, listed: &PbMember, health: Health) -> Option<UnhealthyReason> {
         let endpoint_errors = || {
             let messages = self.endpoint_errors(listed).map(|error| error.finding.message.as_str());
             let messages = messages.collect::<Vec<_>>().join("; ");
@@ -174,7 +173,7 @@ impl ClusterView<'_> {
                 self.why_apart(listed)
             }
             Health::Leaderless if self.is_apart_from_leader(listed) => self.why_apart(listed),
-            Health::Leaderless if self.has_leader(listed) => self.why_no_read(listed),
+            Health::Leaderless if self.has_leader(listed) => return Some(self.why_no_read(listed)),
             Health::Leaderless if self.leader.is_some() => {
                 let guess = "it may be cut off by the network, or its disk may be hung";
                 format!("it has lost contact with the leader: {guess}{}", self.disk_stall(listed))
@@ -207,7 +206,7 @@ impl ClusterView<'_> {
             | Health::Stopped
             | Health::Wiped => return None,
         };
-        Some(reason.into())
+        Some(UnhealthyReason::new(reason))
     }
 
     fn why_apart(&self, member: &PbMember) -> String {
@@ -247,14 +246,14 @@ impl ClusterView<'_> {
         status.map_or(0, |status| status.raft_index.saturating_sub(status.raft_applied_index))
     }
 
-    fn why_no_read(&self, listed: &PbMember) -> String {
+    fn why_no_read(&self, listed: &PbMember) -> UnhealthyReason {
         let why = match self.backlog(MemberId(listed.id)) {
             0 => "but served no read in time: a disk, a CPU or the network may be slow".to_owned(),
             count => format!(
                 "and a backlog of {count} entries: it is overloaded, its disk is slow, or it is defragmenting"
             ),
         };
-        format!("{HAS_LEADER}, {why}{}", self.disk_stall(listed))
+        UnhealthyReason::too_slow(&(why + &self.disk_stall(listed)))
     }
 
     fn disk_stall(&self, listed: &PbMember) -> String {

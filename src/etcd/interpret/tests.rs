@@ -251,7 +251,7 @@ fn a_member_with_a_backlog_has_a_leader() {
 fn a_broken_link_is_named() {
     let reason = |answers: &ClusterAnswers, id| {
         let seen = observation(answers).unwrap();
-        seen.member(MemberId(id)).unwrap().reason.clone().unwrap().as_str().to_owned()
+        seen.member(MemberId(id)).unwrap().reason_text().unwrap().as_str().to_owned()
     };
     let mut answers = healthy();
     one(&mut answers, 2).metrics = connected_to(&[1]);

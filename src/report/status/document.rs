@@ -50,7 +50,7 @@ struct MemberStatus<'s> {
     role: Role,
     leader: bool,
     health: CoarseHealth,
-    reasons: &'s [Text],
+    reasons: Vec<Text>,
     version: Option<Version>,
     db_size_bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -102,7 +102,7 @@ impl ClusterStatus {
             role: member.role,
             leader: live.leads(member),
             health: member.into(),
-            reasons: member.reason.as_slice(),
+            reasons: member.reason_text().into_iter().collect(),
             version: member.version,
             db_size_bytes: member.db_size.map(|size| size.0),
             db_size_in_use_bytes: self.databases.get(member).map(|database| database.in_use.0),

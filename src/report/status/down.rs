@@ -15,7 +15,7 @@ pub(super) const fn is_down(member: &LiveMember) -> bool {
 /// Builds the generic finding for a member that does not serve, without evidence from its host.
 pub(super) fn down(live: &Observation, member: &LiveMember) -> Finding {
     let mut finding = Code::MemberUnhealthy.warning(format!("{member} is {}", condition(member)));
-    finding.details.extend(member.reason.clone());
+    finding.details.extend(member.reason_text());
 
     // Suggest a plan, since apply checks the data first: after a recovery it may belong to another cluster.
     let plan = |flag| HintSubcommand::Plan.with([flag]);
