@@ -96,6 +96,8 @@ pub struct Report {
 /// A table with a title.
 #[derive(Clone, Debug)]
 pub struct Section {
+    /// What the section holds.
+    pub kind: SectionKind,
     /// The table's heading.
     pub title: &'static str,
     /// The lowest level of detail at which the table is shown.
@@ -106,9 +108,18 @@ pub struct Section {
     pub rows: Vec<Row>,
 }
 
-/// The title of the section that holds paragraphs instead of a table. The released [`Section`] cannot get a field for
-/// that.
-const NOTES: &str = "Notes";
+/// What a section holds, where a format treats it differently from other tables.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SectionKind {
+    /// Any other table or diff.
+    Table,
+    /// The table of a plan's members.
+    Members,
+    /// The diff of the settings.
+    Settings,
+    /// Paragraphs, one in each row.
+    Notes,
+}
 
 /// The level of detail of a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -189,7 +200,13 @@ impl Section {
     ) -> Self {
         let texts = texts.iter().copied().map(Column::Text);
         let columns = texts.chain(numbers.iter().copied().map(Column::Number)).collect();
-        Self { title, depth: Depth::Normal, columns, rows: rows.into_iter().collect() }
+        Self {
+            kind: SectionKind::Table,
+            title,
+            depth: Depth::Normal,
+            columns,
+            rows: rows.into_iter().collect(),
+        }
     }
 
     /// Builds a one-column section from the lines of a diff. Returns `None` if there are none.
@@ -200,13 +217,13 @@ impl Section {
     /// Builds a section that is shown as plain paragraphs. Returns `None` if there are none.
     fn notes(paragraphs: impl IntoIterator<Item = Text>) -> Option<Self> {
         let rows = paragraphs.into_iter().map(|paragraph| Row::new(Sign::Same, [paragraph]));
-        Self::table(NOTES, &[""], &[], rows).unless_empty()
+        Self { kind: SectionKind::Notes, ..Self::table("Notes", &[""], &[], rows) }.unless_empty()
     }
 
     /// Returns the paragraphs of a section of [notes](Self::notes), or `None` for a table or a diff.
     fn paragraphs(&self) -> Option<impl Iterator<Item = &Text>> {
         let cells = self.rows.iter().flat_map(|row| &row.cells);
-        (self.title == NOTES).then(|| cells.map(|cell| &cell.text))
+        (self.kind == SectionKind::Notes).then(|| cells.map(|cell| &cell.text))
     }
 
     fn unless_empty(self) -> Option<Self> {

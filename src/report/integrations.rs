@@ -12,8 +12,8 @@ use crate::report::aligned::bare;
 use crate::report::plan::{CLUSTER, FILE, REFUSED, STATE};
 use crate::report::view::graph;
 use crate::report::{
-    Depth, GraphStep, PlanOrFailure, PlanView, Report, ReportAudience, Section, explanation,
-    of_file, settings,
+    Depth, GraphStep, PlanOrFailure, PlanView, Report, ReportAudience, Section, SectionKind,
+    explanation, of_file,
 };
 
 /// The steps as a graph, with the reasons for their order: `etcdplan plan … --format dot | dot -Tsvg`.
@@ -130,14 +130,15 @@ pub fn github(report: &Report) -> String {
     let (title, headline) = (property(&bare(&report.subject)), value(&result(report)));
     let notice = format!("::notice file={file},title={title}::{headline}\n");
 
-    let diffs =
-        report.sections.iter().filter(|section| section.title == settings::TITLE).map(|section| {
+    let diffs = report.sections.iter().filter(|section| section.kind == SectionKind::Settings).map(
+        |section| {
             let rows = section.rows.iter().flat_map(|row| {
                 row.cells.iter().map(|cell| format!("{} {}", row.sign.symbol(), bare(&cell.text)))
             });
             let diff = value(&rows.collect::<Vec<_>>().join("\n"));
             format!("::notice file={file},title={}::{diff}\n", section.title)
-        });
+        },
+    );
 
     let mut notes = Vec::new();
     for (section, remarks) in report.sections.iter().map(Section::split_remarks) {

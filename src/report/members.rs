@@ -14,9 +14,7 @@ use crate::plan::diff::ChangeKind;
 use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::summary::AffectedMembers;
-use crate::report::{Cell, Depth, Row, Section, Sign, code};
-
-pub(super) const TITLE: &str = "Members";
+use crate::report::{Cell, Depth, Row, Section, SectionKind, Sign, code};
 
 /// Builds the table of existing and joining members, marking those that the plan adds, changes or removes.
 pub(super) fn members(plan: &PlanDocument) -> Section {
@@ -53,7 +51,11 @@ pub(super) fn members(plan: &PlanDocument) -> Section {
     let depth =
         if plan.steps.is_empty() && plan.applyable { Depth::Verbose } else { Depth::Normal };
     let rows = rows.into_iter().map(|(_, row)| row);
-    Section { depth, ..Section::table(TITLE, &["member", "peer URL", "state"], &[], rows) }
+    Section {
+        kind: SectionKind::Members,
+        depth,
+        ..Section::table("Members", &["member", "peer URL", "state"], &[], rows)
+    }
 }
 
 /// Returns the cell with a member's state in a plan. Lost and former members are labeled as such, because a recovery's

@@ -11,10 +11,8 @@ use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Step;
 use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
-use crate::report::{ReportAudience, Row, Section, Sign, code, recorded_settings};
+use crate::report::{ReportAudience, Row, Section, SectionKind, Sign, code, recorded_settings};
 use crate::topology::{DriverKind, SettingsPolicy};
-
-pub(super) const TITLE: &str = "Settings";
 
 pub(super) fn section(plan: &PlanDocument) -> Option<Section> {
     let all = plan.settings().unwrap_or_default();
@@ -63,7 +61,7 @@ pub(super) fn section(plan: &PlanDocument) -> Option<Section> {
     }
 
     rows.extend(private_files(plan));
-    Section::diff(TITLE, rows)
+    Some(Section { kind: SectionKind::Settings, ..Section::diff("Settings", rows)? })
 }
 
 /// Returns a row for each file that becomes private because it holds a secret.

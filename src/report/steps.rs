@@ -11,7 +11,9 @@ use crate::plan::preparation::Preparation;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Performer, Plan, Step};
 use crate::report::effects::SideEffectWriter;
-use crate::report::{Column, Depth, ReportAudience, Row, Section, Sign, code, footnotes, notes};
+use crate::report::{
+    Column, Depth, ReportAudience, Row, Section, SectionKind, Sign, code, footnotes, notes,
+};
 
 /// Builds the table of steps, and the notes below it. A remark in the table is always about the step above it.
 pub(super) fn steps(
@@ -46,7 +48,8 @@ pub(super) fn steps(
     }
 
     let columns = vec![Column::Number(""), Column::Text("step")];
-    let table = Section { title: "Steps", depth: Depth::Normal, columns, rows };
+    let table =
+        Section { kind: SectionKind::Table, title: "Steps", depth: Depth::Normal, columns, rows };
     let notes = notes::below_steps(plan, reader, depth);
     let notes = notes.into_iter().chain(footnotes::sentences(&effects.footnotes));
     [Some(table), Section::notes(notes)]

@@ -12,8 +12,8 @@ use crate::compat::format1::plan::{
 };
 use crate::plan::{Dependency, Performer};
 use crate::report::{
-    Column, Depth, Format1View, GraphStep, PlanView, Report, Row, Section, Sign, code, headline,
-    outlook,
+    Column, Depth, Format1View, GraphStep, PlanView, Report, Row, Section, SectionKind, Sign, code,
+    headline, outlook,
 };
 
 impl From<&Format1Plan> for PlanView {
@@ -252,5 +252,11 @@ fn section(
     columns: impl Into<Vec<Column>>,
     rows: impl IntoIterator<Item = Row>,
 ) -> Section {
-    Section { title, depth: Depth::Normal, columns: columns.into(), rows: Vec::from_iter(rows) }
+    Section {
+        kind: SectionKind::Table,
+        title,
+        depth: Depth::Normal,
+        columns: columns.into(),
+        rows: Vec::from_iter(rows),
+    }
 }

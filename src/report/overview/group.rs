@@ -6,7 +6,7 @@ use crate::base::finding::Finding;
 use crate::report::overview::pattern::ReportPattern;
 use crate::report::overview::{OverviewCluster, PlanningOutcome};
 use crate::report::plan::{CLUSTER, FILE};
-use crate::report::{Column, Depth, Report, Row, Section, Sign, code};
+use crate::report::{Column, Depth, Report, Row, Section, SectionKind, Sign, code};
 
 pub(crate) struct ClusterGroup {
     /// The group's number, starting at 1, by which the table refers to its report.
@@ -122,6 +122,7 @@ fn own_names(clusters: &[OverviewCluster], gaps: &BTreeSet<usize>) -> Option<Sec
     });
 
     (!gaps.is_empty()).then(|| Section {
+        kind: SectionKind::Table,
         title: "Each cluster's own names, in place of those in the first line",
         // Which member is destroyed, or which value is written, must not be folded away.
         depth: if first.are_in_diff(report) { Depth::Normal } else { Depth::Verbose },

@@ -17,7 +17,7 @@ use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::cluster::op::Op;
 use crate::plan::document::PlanDocument;
-use crate::report::{Report, Row, Section, Sign, explanation, label, members};
+use crate::report::{Report, Row, Section, SectionKind, Sign, explanation, label};
 
 /// The names that are specific to one cluster. In equal plans, names at the same index play the same role.
 pub(super) struct ClusterSpecificNames {
@@ -123,7 +123,7 @@ impl ClusterSpecificNames {
     /// Returns a section's pattern, with its blocks of rows sorted. Each member has a block, and their order depends on
     /// the members' names. Steps are numbered, so sorting does not lose their order.
     fn section(&self, section: &Section) -> ReportPattern {
-        let lists_members = section.title == members::TITLE;
+        let lists_members = section.kind == SectionKind::Members;
         let mut blocks = vec![self.line(section.title)];
         let (section, remarks) = section.split_remarks();
         for (row, remarks) in section.rows.iter().zip(remarks) {

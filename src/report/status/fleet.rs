@@ -7,8 +7,8 @@ use crate::etcd::MemberAlarm;
 use crate::report::aligned::aligned;
 use crate::report::text::paint;
 use crate::report::{
-    Cell, ClusterStatus, Column, Depth, OUTPUT_VERSION, Row, Section, Sign, can_lose, code,
-    counted, diagnostics,
+    Cell, ClusterStatus, Column, Depth, OUTPUT_VERSION, Row, Section, SectionKind, Sign, can_lose,
+    code, counted, diagnostics,
 };
 use crate::safety::unfinished_apply;
 
@@ -31,7 +31,13 @@ impl FleetClusterStatus {
         columns.extend(["voters", "can lose", "etcd"].map(Column::Number));
         columns.push(Column::Text("state"));
         let rows = all.iter().map(Self::row).collect();
-        let section = Section { title: "Clusters", depth: Depth::Normal, columns, rows };
+        let section = Section {
+            kind: SectionKind::Table,
+            title: "Clusters",
+            depth: Depth::Normal,
+            columns,
+            rows,
+        };
 
         let lines = aligned(&section, usize::MAX, paint).concat().join("\n");
         let healthy = all.iter().filter(|file| file.problems().is_empty()).count();
