@@ -43,6 +43,10 @@ impl Signer for WrongKey {
 
 #[tokio::test]
 async fn a_named_certificate_is_nothing_without_its_key() {
+    if !support::has_tool("openssl") {
+        return;
+    }
+
     let folder = tempfile::tempdir().unwrap();
     let pki = Pki::new(folder.path());
     for (curve, scheme, version) in [

@@ -30,7 +30,7 @@ pub use openssl::{Order, Pki};
 pub use program::Program;
 pub use relay::{Fault, Relay, Request};
 pub use servers::{PASSWORD, Servers};
-pub use skips::{has_shellcheck, report_skipped};
+pub use skips::{has_tool, report_skipped};
 
 const FIRST_WITH_ONLY_NEW_SHAPES: &str = "60abddbd";
 

@@ -16,11 +16,12 @@ pub fn report_skipped(test: &str, need: &str) {
     report(&format!("skipped: {test}, which needs {need}"));
 }
 
-/// Whether shellcheck is installed. If it is not, reports that `test` is skipped.
-pub fn has_shellcheck(test: &str) -> bool {
-    let is_installed = Command::new("shellcheck").arg("--version").output().is_ok();
+/// Whether a tool is installed. If it is not, reports that the calling test is skipped.
+#[track_caller]
+pub fn has_tool(name: &str) -> bool {
+    let is_installed = Command::new(name).arg("--version").output().is_ok();
     if !is_installed {
-        report_skipped(test, "shellcheck");
+        report_skipped(&caller(), name);
     }
     is_installed
 }

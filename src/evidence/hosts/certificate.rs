@@ -233,6 +233,10 @@ mod tests {
 
     #[test]
     fn the_key_makes_the_issuer_and_not_its_id() {
+        if !support::has_tool("openssl") {
+            return;
+        }
+
         let folder = tempfile::tempdir().unwrap();
         let pki = Pki::new(folder.path());
         let curve = |name| format!("ec -pkeyopt ec_paramgen_curve:{name}");
@@ -261,6 +265,10 @@ mod tests {
 
     #[test]
     fn an_address_needs_a_name_of_type_ip() {
+        if !support::has_tool("openssl") {
+            return;
+        }
+
         let folder = tempfile::tempdir().unwrap();
         let pem = Pki::new(folder.path()).run(
             "openssl req -config /dev/null -nodes -x509 -newkey ed25519 -keyout own.key -subj /CN=m \

@@ -229,6 +229,10 @@ mod tests {
 
     #[test]
     fn a_server_that_has_the_key_of_the_ca_does_not_give_it() {
+        if !support::has_tool("openssl") {
+            return;
+        }
+
         let folder = tempfile::tempdir().unwrap();
         let pki = Pki::new(folder.path());
         let request = "openssl req -config /dev/null -nodes";

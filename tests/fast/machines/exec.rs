@@ -104,7 +104,7 @@ fn what_a_program_says_is_passed_on() {
     assert_eq!(done, Ok(()));
     assert_eq!(said, ["m3: bad \u{fffd}\\u{1b}[2J", "m3: more"]);
     let pid = fs::read_to_string(folder.path("pid")).unwrap();
-    Command::new("kill").arg(pid.trim()).output().unwrap();
+    Command::new("sh").args(["-c", &format!("kill {pid}")]).output().unwrap();
 }
 
 #[test]

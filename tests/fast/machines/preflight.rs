@@ -185,6 +185,10 @@ fn a_renumbered_host_need_not_answer_at_its_old_address() {
 /// This holds even with `LogLevel QUIET`, or when ssh cannot start.
 #[test]
 fn ssh_always_says_why_it_fails() {
+    if !support::has_tool("ssh") {
+        return;
+    }
+
     let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
     write("config", "LogLevel QUIET\n");
@@ -210,6 +214,10 @@ members:
 /// Nothing listens on the jump host's port, which says nothing about the member's host.
 #[test]
 fn a_jump_host_that_fails_is_named() {
+    if !support::has_tool("ssh") {
+        return;
+    }
+
     let folder = crate::machines::Folder::new("{ kind: ssh, ssh: { configFile: config } }");
     std::fs::write(folder.path("config"), "Host 10.0.0.3\n  ProxyJump 127.0.0.1:1\n").unwrap();
     let (_, findings) = crate::machines::block_on(folder.machines().disks(&folder.topology));
@@ -220,6 +228,10 @@ fn a_jump_host_that_fails_is_named() {
 /// As when the topology file has moved to another folder.
 #[test]
 fn a_missing_ssh_configuration_is_named() {
+    if !support::has_tool("ssh") {
+        return;
+    }
+
     let folder = crate::machines::Folder::new("{ kind: ssh, ssh: { configFile: absent } }");
     let (_, findings) = crate::machines::block_on(folder.machines().disks(&folder.topology));
     let told = findings[0].to_string();
@@ -229,6 +241,10 @@ fn a_missing_ssh_configuration_is_named() {
 /// The new member's host name does not resolve.
 #[test]
 fn a_host_that_cannot_be_reached_is_refused_with_evidence_and_help() {
+    if !support::has_tool("ssh") {
+        return;
+    }
+
     let mut plan = plan();
     plan.topology.members.iter_mut().for_each(|it| it.host.address = "nowhere.invalid".to_owned());
     let dir = tempfile::tempdir().unwrap();

@@ -62,7 +62,7 @@ fn a_person_can_read_it() {
 
 #[test]
 fn scripts_pass_shellcheck() {
-    if !support::has_shellcheck("the lint of the manual scripts") {
+    if !support::has_tool("shellcheck") {
         return;
     }
 

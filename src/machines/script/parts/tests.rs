@@ -73,7 +73,7 @@ fn no_script_over_ssh_reads_settings() {
 
 #[test]
 fn scripts_over_ssh_pass_shellcheck() {
-    if !support::has_shellcheck("the lint of the ssh scripts") {
+    if !support::has_tool("shellcheck") {
         return;
     }
 

@@ -39,6 +39,10 @@ mod tests {
 
     #[test]
     fn a_certificate_matches_only_its_own_key() {
+        if !support::has_tool("openssl") || !support::has_tool("ssh-keygen") {
+            return;
+        }
+
         let folder = tempfile::tempdir().unwrap();
         let pki = Pki::new(folder.path());
         let ask = |question: &str| {
