@@ -60,6 +60,9 @@ pub struct Limits {
     /// Whether steps may cause an outage: `--allow-outage`. Also true in a plan that recovers, rolls back or destroys
     /// the cluster.
     pub allow_outage: bool,
+    /// Whether restarts may cause an outage: `policy.allowOutage`. A saved plan has this in its `requires` section.
+    #[serde(skip)]
+    pub allow_restart_outage: bool,
 }
 
 /// Takes the limits from a topology file's `policy` section.
@@ -69,7 +72,7 @@ impl From<&Policy> for Limits {
             MinCanLose::Floor(floor) => Some(floor.into()),
             MinCanLose::Auto => None,
         };
-        Self { min_can_lose, allow_outage: false }
+        Self { min_can_lose, ..Self::default() }
     }
 }
 

@@ -102,7 +102,7 @@ impl PlanDocument {
 
         let mut file = TopologyFile::from(self.topology.clone());
         file.hooks = self.hooks().clone();
-        file.extra_policy.allows_restart_outage = self.requires.restart_outage;
+        file.extra_policy.allows_restart_outage = self.limits.allow_restart_outage;
         file.extra_policy.allows_weaker_tls = self.requires.weaker_tls;
 
         let request =

@@ -38,7 +38,7 @@ pub(super) fn propose(
     }
 
     draft.plan.topology.policy.min_can_lose = MinCanLose::Auto;
-    draft.plan.limits = Limits { allow_outage: true, min_can_lose: None };
+    draft.plan.limits = Limits { allow_outage: true, ..Limits::default() };
 
     let base = draft.base.clone();
     let listed =

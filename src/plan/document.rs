@@ -170,6 +170,7 @@ impl PlanDocument {
         requires: Requirements,
         hosts: Option<HostSection>,
     ) -> Self {
+        plan.limits.allow_restart_outage = requires.restart_outage;
         if requires.reboot.is_some() {
             plan.steps.iter_mut().for_each(|step| step.action.turn_into_reboot());
         }
@@ -268,7 +269,7 @@ impl PlanDocument {
 
     /// Whether `--allow-outage` or `policy.allowOutage` lets a step suspend the quorum.
     pub fn allows_outage(&self) -> bool {
-        self.limits.allow_outage || self.requires.restart_outage
+        self.limits.allow_outage || self.limits.allow_restart_outage
     }
 
     /// Returns the peer traffic that `recover` saw at the survivors. If it is unchanged, `apply` need not wait again to

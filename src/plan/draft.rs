@@ -109,13 +109,9 @@ impl PlanDraft {
         Ok(())
     }
 
-    /// Returns the evidence for the safety rules that the plan itself contains: the trusted data and the outage policy.
+    /// Returns the evidence for the safety rules that the plan itself contains: the trusted data.
     pub(super) fn planned_evidence(&self) -> NamedEvidence {
-        NamedEvidence {
-            trust: self.planned_trust(),
-            allows_restart_outage: self.requires.restart_outage,
-            ..NamedEvidence::default()
-        }
+        NamedEvidence { trust: self.planned_trust(), ..NamedEvidence::default() }
     }
 
     /// Drops all steps, and puts the refusals before the other findings.
@@ -147,6 +143,7 @@ impl PlanDraft {
         let is_new_maintenance = |op: Op<'_>| {
             op.channel() == StepChannel::Maintenance && !matches!(op, Op::Backup { .. })
         };
+        self.plan.limits.allow_restart_outage &= restart_outage::is_needed(&self);
         let listing = self.topology.members.iter().filter(|it| !it.host.listed_defaults.is_empty());
         self.requires = Requirements {
             listed_defaults: listing
@@ -159,7 +156,7 @@ impl PlanDraft {
             roll_back: self.purpose() == PlanPurpose::RollBack,
             withheld_values: secret_values::first_withheld(&self.topology).is_some(),
             secret_digests: self.topology.secret_digests(),
-            restart_outage: self.requires.restart_outage && restart_outage::is_needed(&self),
+            restart_outage: self.limits.allow_restart_outage,
             ..self.requires.clone()
         };
         self.restarts_stalled_learners = self.topology.driver.capabilities().sees_snapshots

@@ -33,7 +33,6 @@ impl PlanDocument {
             disk_with_v2_keys: recording.evidence.disk_with_v2_keys.clone(),
             databases: Some(recording.evidence.databases.clone()),
             next_quotas: self.next_quotas(&live, &recording.evidence),
-            allows_restart_outage: self.requires.restart_outage,
             wanted_version: self.topology.cluster.version,
             probes_hosts: self.topology.driver.capabilities().probes_hosts,
             live,

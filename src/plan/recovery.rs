@@ -68,7 +68,7 @@ pub(super) fn propose(
     draft.plan.topology.cluster.id = None;
     draft.plan.topology.members.iter_mut().for_each(|member| member.id = None);
     // The quorum is already lost, or the operator has agreed to end it.
-    draft.plan.limits = Limits { allow_outage: true, ..Limits::default() };
+    draft.plan.limits = Limits { allow_outage: true, min_can_lose: None, ..draft.limits };
 
     permit(unconfigured_data::refusals(topology, remains))?;
 

@@ -66,7 +66,7 @@ impl Planner<'_> {
         let may_stop_writes = restart_outage::is_allowed(self);
         let draft_of = |planner: Planner<'_>, begun: Option<&BegunRestarts>| {
             let mut draft = PlanDraft::for_situation(planner);
-            draft.requires.restart_outage = may_stop_writes;
+            draft.plan.limits.allow_restart_outage = may_stop_writes;
             if let Err(refusals) = planner.find_steps(&mut draft, scope, begun) {
                 draft.refuse(refusals);
             }

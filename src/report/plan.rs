@@ -130,7 +130,7 @@ fn headline_with_loss(plan: &PlanDocument) -> Text {
         return format!("{} You lose the writes that the restored data lacks.", counts.as_str())
             .into();
     }
-    if plan.applyable && plan.requires().restart_outage {
+    if plan.applyable && plan.limits.allow_restart_outage {
         return format!("{} {STOPS_WRITES}", counts.as_str()).into();
     }
 

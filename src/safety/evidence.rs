@@ -41,8 +41,6 @@ pub(crate) struct NamedEvidence {
     pub untried_installs: BTreeSet<Name>,
     /// The etcd version that the topology file asks for in `cluster.version`.
     pub wanted_version: Option<Version>,
-    /// Whether `policy.allowOutage` applies. The released `Limits` has no field for it.
-    pub allows_restart_outage: bool,
     /// Whether the driver reads the certificate files on the hosts before the first step.
     pub probes_hosts: bool,
 }

@@ -79,7 +79,7 @@ pub(super) fn outage_is_allowed(case: &RuleContext<'_>) -> Option<Finding> {
     when(is_outage(case))?;
 
     let is_restart = matches!(case.op, Op::Restart { .. });
-    if case.limits.allow_outage || (is_restart && case.evidence.allows_restart_outage) {
+    if case.limits.allow_outage || (is_restart && case.limits.allow_restart_outage) {
         let by = if case.limits.allow_outage { "--allow-outage" } else { "policy.allowOutage" };
         let message = format!("the cluster accepts no writes while {} is down", case.member);
         return Some(Code::WritesWillStop.warning(message).detail(format!("allowed by `{by}`")));

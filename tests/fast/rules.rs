@@ -27,7 +27,7 @@ fn judge(on: &str, step: &str) -> String {
     let mut cluster = cluster(on);
     cluster.version = version.parse().ok();
     let min_can_lose = flag.strip_prefix("min-can-lose ").map(|floor| floor.parse().unwrap());
-    let limits = Limits { min_can_lose, allow_outage: flag == "allow-outage" };
+    let limits = Limits { min_can_lose, allow_outage: flag == "allow-outage", ..Limits::default() };
     let findings = assess(&cluster, &action(step), &limits).into_iter().map(|finding| {
         // `~` marks a transient finding: a run waits for it to clear.
         let passes = if finding.severity == Severity::NotYet { "~" } else { "" };
