@@ -71,55 +71,115 @@ fn invalid_id(text: &str) -> String {
     }
 }
 
-/// Declares a 64-bit id that is written as 16 hex digits everywhere, as etcd prints it.
-macro_rules! hex_id {
-    ($(#[$doc:meta])* $name:ident) => {
-        $(#[$doc])*
-        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
-        #[serde(try_from = "String", into = "String")]
-        #[schemars(with = "String")]
-        pub struct $name(pub u64);
-
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(f, "{:016x}", self.0)
-            }
-        }
-
-        impl FromStr for $name {
-            type Err = String;
-
-            fn from_str(text: &str) -> Result<Self, String> {
-                let is_hex = text.len() <= 16 && text.bytes().all(|b| b.is_ascii_hexdigit());
-                let id = u64::from_str_radix(text, 16).ok().filter(|id| is_hex && *id != 0);
-                id.map(Self).ok_or_else(|| invalid_id(text))
-            }
-        }
-
-        written_as_text!($name);
-    };
+/// Parses an id of up to 16 hex digits. etcd never assigns zero.
+fn parse_id(text: &str) -> Result<u64, String> {
+    let is_hex = text.len() <= 16 && text.bytes().all(|b| b.is_ascii_hexdigit());
+    let id = u64::from_str_radix(text, 16).ok().filter(|id| is_hex && *id != 0);
+    id.ok_or_else(|| invalid_id(text))
 }
 
-hex_id! {
-    /// The id that etcd gives to a member when it is added; it never changes.
-    MemberId
+/// The id that etcd gives to a member when it is added; it never changes.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    JsonSchema,
+)]
+#[serde(try_from = "String", into = "String")]
+#[schemars(with = "String")]
+pub struct MemberId(pub u64);
+
+impl fmt::Display for MemberId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
 }
 
-hex_id! {
-    /// The id of a cluster, which all its members share. A restored cluster gets a new one, unless it is recovered in
-    /// place.
-    ClusterId
+impl FromStr for MemberId {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        parse_id(text).map(Self)
+    }
 }
 
-/// Two placeholder values for a missing cluster id, needed because released types and stored documents have no `Option`
-/// for it. Only these functions know the values.
+written_as_text!(MemberId);
+
+/// The id of a cluster, which all its members share. A restored cluster gets a new one, unless it is recovered in
+/// place.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    JsonSchema,
+)]
+#[serde(try_from = "String", into = "String")]
+#[schemars(with = "String")]
+pub enum ClusterId {
+    /// The process or database does not report its cluster.
+    #[default]
+    Unknown,
+    /// The lost cluster of a recovery, if no disk records its id. Unlike an unknown id, a saved step can name it.
+    Unrecorded,
+    /// An id that etcd has assigned. Other crates get one from [`ClusterId::new`].
+    #[non_exhaustive]
+    Assigned(u64),
+}
+
+impl fmt::Display for ClusterId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.number())
+    }
+}
+
+impl FromStr for ClusterId {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        parse_id(text).map(Self::new)
+    }
+}
+
+written_as_text!(ClusterId);
+
 impl ClusterId {
-    /// The placeholder for a lost cluster whose id no disk records. It is 1 because a saved step cannot hold zero.
-    const UNRECORDED: Self = Self(1);
+    /// Reads the number from etcd's messages and files, or from a stored document.
+    pub const fn new(number: u64) -> Self {
+        match number {
+            0 => Self::Unknown,
+            1 => Self::Unrecorded,
+            _ => Self::Assigned(number),
+        }
+    }
 
-    /// Returns the id, or `None` if it is the placeholder for an unknown id.
+    /// The number that [`ClusterId::new`] reads.
+    pub const fn number(self) -> u64 {
+        match self {
+            Self::Unknown => 0,
+            Self::Unrecorded => 1,
+            Self::Assigned(number) => number,
+        }
+    }
+
+    /// Returns the id, or `None` if it is unknown.
     pub(crate) fn known(self) -> Option<Self> {
-        (self != Self::unknown()).then_some(self)
+        (self != Self::Unknown).then_some(self)
     }
 
     /// Whether the id is known to differ from `other`.
@@ -127,22 +187,12 @@ impl ClusterId {
         self.known().is_some_and(|id| id != other)
     }
 
-    /// The placeholder id for a process or database that does not report its cluster. etcd never assigns this id.
-    pub(crate) const fn unknown() -> Self {
-        Self(0)
-    }
-
-    /// Returns the id that a recovery's steps use for the lost cluster: the `recorded` id, or else a placeholder.
-    pub(crate) fn of_lost_cluster(recorded: Option<Self>) -> Self {
-        recorded.unwrap_or(Self::UNRECORDED)
-    }
-
     /// Returns a made-up id that marks the model of this cluster as recovered with `--force-new-cluster`.
     ///
     /// etcd keeps the real id, and the members come back with the same names and URLs, so the model could not otherwise
     /// tell the end of that recovery from its start.
     pub(crate) const fn after_force_new_cluster(self) -> Self {
-        Self(!self.0)
+        Self::new(!self.number())
     }
 }
 
@@ -243,7 +293,7 @@ pub fn first_member(peer_urls: &Urls, token: &str) -> (MemberId, ClusterId) {
     let mut urls = peer_urls.to_strings();
     urls.sort();
     let member = digest(format!("{}{token}", urls.concat()).as_bytes());
-    (MemberId(member), ClusterId(digest(&member.to_be_bytes())))
+    (MemberId(member), ClusterId::new(digest(&member.to_be_bytes())))
 }
 
 fn digest(bytes: &[u8]) -> u64 {

@@ -68,7 +68,7 @@ pub struct Observation {
 fn read_strangers<'de, D: Deserializer<'de>>(
     from: D,
 ) -> Result<BTreeMap<Url, ClusterId>, D::Error> {
-    let unknown = ClusterId::unknown();
+    let unknown = ClusterId::Unknown;
     let mut strangers = BTreeMap::new();
     for (url, id) in BTreeMap::<Url, String>::deserialize(from)? {
         let id = if id == unknown.to_string() { Ok(unknown) } else { id.parse() };

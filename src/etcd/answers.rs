@@ -51,7 +51,7 @@ pub(super) struct MemberAnswer {
 
 impl MemberAnswer {
     pub(super) const fn cluster(&self) -> ClusterId {
-        ClusterId(self.from.cluster_id)
+        ClusterId::new(self.from.cluster_id)
     }
 
     /// Whether the member reports that it has a leader. If we lack permission for `Status`, a follower's metrics only

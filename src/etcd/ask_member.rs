@@ -100,7 +100,7 @@ impl Cluster {
         let is_lost = past.member(MemberId(from.member_id)).is_some();
         if is_lost {
             // A member that denies us access reveals its member id, but not its cluster id.
-            answer.from.cluster_id = from.cluster_id.max(past.cluster_id.0);
+            answer.from.cluster_id = from.cluster_id.max(past.cluster_id.number());
             answer.members = past.members.iter().map(listed).collect();
         }
 

@@ -185,7 +185,7 @@ impl<'a> ClusterView<'a> {
         let strangers = self.answers.clients.iter().filter_map(|(url, answer)| match answer {
             Ok(answer) if !is_expected(url, &answer.from) => Some((url, answer.cluster())),
             Err(error) if error.presence == EndpointPresence::Answers && !is_advertised(url) => {
-                Some((url, ClusterId::unknown()))
+                Some((url, ClusterId::Unknown))
             }
             _ => None,
         });

@@ -303,7 +303,7 @@ async fn find_holder(cluster: &Cluster) -> Result<Option<LockHolder>, Error> {
 }
 
 const fn cluster_id(header: &ResponseHeader) -> ClusterId {
-    ClusterId(header.cluster_id())
+    ClusterId::new(header.cluster_id())
 }
 
 /// Identifies this run, so that other operators can find it: `alice on bastion (process 4711)`.

@@ -103,7 +103,7 @@ impl Cluster {
             let list = async |mut client: Client| client.member_list().await;
             let Ok(list) = self.ask(endpoint, timeouts::ANSWER, list).await else { return };
             let from = list.0.header.unwrap_or_default();
-            if cluster.is_some_and(|id| id.0 != from.cluster_id) {
+            if cluster.is_some_and(|id| id.number() != from.cluster_id) {
                 return;
             }
 

@@ -12,8 +12,10 @@ use crate::cluster::survey::ListedMember;
 use crate::evidence::hosts::{DataDirectory, HostFacts, WalOwner};
 use crate::topology::MemberSpec;
 
-pub(crate) const DEFAULT_IDS: WalOwner =
-    WalOwner { member: MemberId(0x8e9e_05c5_2164_694d), cluster: ClusterId(0xcdf8_1819_4e3a_8c32) };
+pub(crate) const DEFAULT_IDS: WalOwner = WalOwner {
+    member: MemberId(0x8e9e_05c5_2164_694d),
+    cluster: ClusterId::new(0xcdf8_1819_4e3a_8c32),
+};
 
 /// The hint for clearing an unconfigured etcd from a host, if the driver does not know its unit and paths.
 pub(crate) const CLEAR_THE_HOST: &str =

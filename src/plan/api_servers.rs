@@ -158,7 +158,7 @@ mod tests {
             require_starts(&mut draft, &seen);
             draft.requires.start_api_servers.contains_key("m1")
         };
-        assert!(starts(live.cluster_id, true) && starts(ClusterId(0xbad), false));
-        assert!(!starts(ClusterId(0xbad), true));
+        assert!(starts(live.cluster_id, true) && starts(ClusterId::new(0xbad), false));
+        assert!(!starts(ClusterId::new(0xbad), true));
     }
 }

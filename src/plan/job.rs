@@ -387,7 +387,7 @@ impl Job {
         }
 
         let mut bytes = Vec::new();
-        for (field, id) in [(1, member), (2, cluster.map(|cluster| cluster.0))] {
+        for (field, id) in [(1, member), (2, cluster.map(ClusterId::number))] {
             if let Some(id) = id {
                 bytes.push(field << 3);
                 encode_varint(id, &mut bytes);

@@ -298,7 +298,7 @@ impl FromStr for Log {
 }
 
 /// The cluster id of every cluster and disk that is parsed from this notation.
-pub const OLD: ClusterId = ClusterId(0x01d);
+pub const OLD: ClusterId = ClusterId::new(0x01d);
 
 fn id(name: &Name) -> MemberId {
     MemberId(number(name).parse().unwrap_or_default())

@@ -200,7 +200,7 @@ impl Wal {
         match kind {
             METADATA => {
                 let member = MemberId(number(data, metadata::NODE_ID));
-                let cluster = ClusterId(number(data, metadata::CLUSTER_ID));
+                let cluster = ClusterId::new(number(data, metadata::CLUSTER_ID));
                 self.owner = Some((member, cluster));
             }
             ENTRY => self.append(data),

@@ -52,7 +52,7 @@ fn repository<'a>(domain: &str, sites: impl IntoIterator<Item = Site<'a>>) -> Te
         let mut live: Observation = site.live.parse().unwrap();
         live.format_version = FORMAT_VERSION.into();
         live.observed_at = "2026-11-24T11:55:47Z".into();
-        live.cluster_id = ClusterId(0xa000 + number);
+        live.cluster_id = ClusterId::new(0xa000 + number);
         live.last_apply = site.is_unfinished.then(|| LastApply {
             plan_id: "0bee".into(),
             by: "ci".into(),

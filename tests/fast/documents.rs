@@ -187,7 +187,7 @@ const THREE: &str = "voters=(m1* m2 m3)";
 
 #[test]
 fn a_file_for_another_cluster() {
-    let told = refused(THREE, "m1 m2", |wanted, _| wanted.cluster.id = Some(ClusterId(7)));
+    let told = refused(THREE, "m1 m2", |wanted, _| wanted.cluster.id = Some(ClusterId::new(7)));
     let expected = "E0201: this is not the cluster in the file
   in the file: 0000000000000007
   live: 000000000000001d

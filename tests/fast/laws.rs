@@ -205,7 +205,7 @@ impl Disaster {
             }
             let disk = Disk {
                 member: MemberId(if is_database { 0 } else { server as u64 + 1 }),
-                cluster: if is_database { ClusterId(0) } else { OLD },
+                cluster: if is_database { ClusterId::Unknown } else { OLD },
                 state: match fate {
                     Fate::Runs => DiskState::Runs,
                     Fate::PutAside => DiskState::PutAside,

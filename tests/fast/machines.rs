@@ -25,7 +25,7 @@ use prost::encoding::encode_varint;
 use tempfile::TempDir;
 
 const MEMBER: MemberId = MemberId(0xf0c8_da61_33fe_5fc5);
-const CLUSTER: ClusterId = ClusterId(0x3e93_251f_fad6_3a97);
+const CLUSTER: ClusterId = ClusterId::new(0x3e93_251f_fad6_3a97);
 
 /// A folder with a topology file, whose member `m3` runs at 10.0.0.3.
 struct Folder {
@@ -83,7 +83,7 @@ fn job(topology: &Topology, task: HostTask) -> Job {
     let live =
         LiveMember { id: MEMBER, name, peer_urls: peer_urls.clone(), ..LiveMember::default() };
     let recovery = match task {
-        HostTask::PutAside { cluster, .. } => Some((cluster, ClusterId(1))),
+        HostTask::PutAside { cluster, .. } => Some((cluster, ClusterId::new(1))),
         _ => None,
     };
     Job {
@@ -108,7 +108,7 @@ fn log(member: MemberId, has_entries: bool) -> Vec<u8> {
     let mut ids = vec![8];
     encode_varint(member.0, &mut ids);
     ids.push(16);
-    encode_varint(CLUSTER.0, &mut ids);
+    encode_varint(CLUSTER.number(), &mut ids);
     let record = |kind: u8, data: &[u8]| {
         let mut record = vec![8, kind, 16, 1, 26, u8::try_from(data.len()).unwrap()];
         record.extend(data);

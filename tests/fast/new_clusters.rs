@@ -180,7 +180,7 @@ fn the_cluster_of_another_recovery_is_left_alone() {
     let mut disks = left.parse::<Survey>().unwrap().disks;
     let plan = roll_back(left, &[], true);
     assert_eq!(check_disks(&plan, disks.clone()), Ok(()));
-    disks.get_mut("m2").unwrap().as_mut().unwrap().cluster = ClusterId(7);
+    disks.get_mut("m2").unwrap().as_mut().unwrap().cluster = ClusterId::new(7);
     assert!(
         check_disks(&plan, disks).unwrap_err().to_string().contains("do not change that cluster")
     );
@@ -199,7 +199,7 @@ fn a_bootstrap_starts_one_member_and_the_others_join() {
 #[test]
 fn a_file_that_names_a_cluster_creates_none() {
     let mut file: Topology = "m1 m2 m3".parse().unwrap();
-    file.cluster.id = Some(ClusterId(7));
+    file.cluster.id = Some(ClusterId::new(7));
     let plan = bootstrapped(&file);
     assert!(!plan.applyable && plan.steps.is_empty());
     assert_eq!(plan.findings[0].code, "E0540");

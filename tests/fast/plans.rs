@@ -230,14 +230,14 @@ fn another_cluster_runs_at_the_place_of_a_new_member() {
     let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
     let [taken, own] = ["http://10.0.0.4:2379", "http://10.0.0.1:2379"].map(Url::observed);
     let another = "a member of another cluster: 0000000000000bad";
-    live.strangers = [(taken.clone(), ClusterId(0xbad))].into();
+    live.strangers = [(taken.clone(), ClusterId::new(0xbad))].into();
     for who in [another, "a process that refuses our connection"] {
         let told = build_simply(&"m1 m2 m4".parse().unwrap(), &live).unwrap_err()[0].to_string();
         let expected = format!("E0403: the address of m4 is taken\n  `{taken}` leads to {who}\n");
         assert!(told.starts_with(&expected), "{told}");
         assert!(build_simply(&"m1 m2 m5".parse().unwrap(), &live).is_ok());
         // At a member's own address, the unidentified process may be that member.
-        live.strangers = [&taken, &own].map(|url| (url.clone(), ClusterId(0))).into();
+        live.strangers = [&taken, &own].map(|url| (url.clone(), ClusterId::Unknown)).into();
     }
 }
 
@@ -250,7 +250,7 @@ fn no_changes_does_not_hide_another_cluster() {
         plan.findings.into_iter().map(|finding| finding.code).collect::<Vec<_>>()
     };
     assert_eq!(codes(&live), [""; 0]);
-    live.strangers = [(Url::observed("http://10.0.0.9:2379"), ClusterId(0xbad))].into();
+    live.strangers = [(Url::observed("http://10.0.0.9:2379"), ClusterId::new(0xbad))].into();
     assert_eq!(codes(&live), ["W0345"]);
 }
 

@@ -38,7 +38,7 @@ proptest! {
     ) {
         let mut live: Observation = live.parse().unwrap();
         live.format_version = json::FORMAT_VERSION.to_owned();
-        live.strangers.insert(Url::observed(&format!("http://{words}")), ClusterId(stranger));
+        live.strangers.insert(Url::observed(&format!("http://{words}")), ClusterId::new(stranger));
         live.members[0].name = Some(words.as_str().into());
         live.members[0].reason = Some(UnhealthyReason::new(words));
         live.members[0].quota = Some(Size(number));

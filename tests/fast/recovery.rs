@@ -185,12 +185,12 @@ fn data_that_does_not_belong_here_is_told() {
     );
     let foreign = told(&file, &|survey| {
         let mut disk = survey.disks["m1"].clone().unwrap();
-        disk.cluster = ClusterId(7);
+        disk.cluster = ClusterId::new(7);
         survey.disks.insert("m1".into(), Some(disk));
     });
     assert!(foreign.contains("\n  cluster 0000000000000007: the data of `m1`\n"), "{foreign}");
     let mut pinned = file.clone();
-    pinned.cluster.id = Some(ClusterId(7));
+    pinned.cluster.id = Some(ClusterId::new(7));
     let wrong_file = told(&pinned, &|_| {});
     assert!(wrong_file.contains("\n  cluster 0000000000000007: `cluster.id` in the file\n"));
 }
@@ -217,7 +217,7 @@ fn a_process_that_nobody_could_ask_is_not_given_up() {
 #[test]
 fn a_second_recovery_overlooks_the_data_of_the_first() {
     let mut survey: Survey = "voters=(m1-@15 m2--@20 m3--@20)".parse().unwrap();
-    survey.disks.get_mut("m1").unwrap().as_mut().unwrap().cluster = ClusterId(7);
+    survey.disks.get_mut("m1").unwrap().as_mut().unwrap().cluster = ClusterId::new(7);
     survey.lost = ["m2", "m3"].map(Into::into).into();
     let plan = recover(&"m1 m2 m3".parse().unwrap(), &survey, &Source::default());
     assert_eq!(plan.steps[1].action.to_string(), "restore m1");

@@ -65,7 +65,7 @@ fn reports() {
     tell("status", &normal(&status(&listed, "prod-eu")));
     let mut afar = live("voters=(m1* m2% m3%)");
     let elsewhere = [3, 8, 9].map(|host| Url::observed(&format!("http://10.0.0.{host}:2379")));
-    afar.strangers = elsewhere.into_iter().zip([OLD, OLD, ClusterId(0xbad)]).collect();
+    afar.strangers = elsewhere.into_iter().zip([OLD, OLD, ClusterId::new(0xbad)]).collect();
     let service = Url::observed("https://prod-eu.example.com:2379");
     afar.members[2].client_urls =
         afar.members[2].client_urls.iter().chain([&service]).cloned().collect();

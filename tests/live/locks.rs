@@ -106,7 +106,7 @@ async fn a_lock_stays_fresh_over_a_slow_link() {
 /// The fallback for when the lock cannot be written to etcd.
 #[test]
 fn one_run_on_this_machine() {
-    let id = ClusterId(0x10cc);
+    let id = ClusterId::new(0x10cc);
     let first = lock_machine(id).unwrap();
     assert_eq!(lock_machine(id).unwrap_err().code, "E0440");
     drop(first);

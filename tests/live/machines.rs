@@ -120,7 +120,8 @@ async fn a_cluster_is_restored_by_hand() {
         let (at, peer_urls) = (entry.place(), entry.peer_urls.clone());
         // Derive the ids as etcd does.
         let new_member = MemberId(digest(format!("{peer}{token}").as_bytes()));
-        let (lost, cluster) = (live.cluster_id, ClusterId(digest(&new_member.0.to_be_bytes())));
+        let (lost, cluster) =
+            (live.cluster_id, ClusterId::new(digest(&new_member.0.to_be_bytes())));
 
         fs::write(dir.join("member/supervisor-disabled"), "").unwrap();
         let aside = HostTask::PutAside { at: at.clone(), cluster: lost };

@@ -246,7 +246,7 @@ impl World {
         });
         let history = if file.quota_bytes() > Some(DEFAULT_QUOTA) { DEFAULT_QUOTA } else { 0 };
         let mut replica =
-            Replica { history, ..Replica::new(ClusterId(0xc1), listed.collect(), file.minor) };
+            Replica { history, ..Replica::new(ClusterId::new(0xc1), listed.collect(), file.minor) };
         if has_record {
             replica.record_settings_of(file);
         }

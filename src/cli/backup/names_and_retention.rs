@@ -176,10 +176,13 @@ mod tests {
     #[test]
     fn only_backups_with_the_same_name_id_and_form_are_deleted() {
         let named = ["eu", "eu-2", "eu/2", "eu 2", "eu_2", "etcd", "生产", "测试"];
-        let mut all = Vec::from(named.map(|name| BackupNames::new(name, ClusterId(1))));
-        all.push(BackupNames::new("eu", ClusterId(2)));
+        let mut all = Vec::from(named.map(|name| BackupNames::new(name, ClusterId::new(1))));
+        all.push(BackupNames::new("eu", ClusterId::new(2)));
         for endpoint in ["http://a:2379", "http://b:2379"] {
-            all.push(BackupNames::nameless(&Urls::observed(&[endpoint.to_owned()]), ClusterId(1)));
+            all.push(BackupNames::nameless(
+                &Urls::observed(&[endpoint.to_owned()]),
+                ClusterId::new(1),
+            ));
         }
         let both_forms = |names: &BackupNames, time| [names.short(time), names.long(5, time)];
         let files: Vec<_> = all.iter().flat_map(|names| both_forms(names, OLD)).collect();
@@ -210,7 +213,7 @@ mod tests {
             "eu-0000000000000001-0123456789abcdef.db",
         ];
         let files: Vec<_> = unproven.iter().chain(&unrelated).map(ToString::to_string).collect();
-        let names = BackupNames::new("eu", ClusterId(1));
+        let names = BackupNames::new("eu", ClusterId::new(1));
         let [deleted, listed] = prune(&names, &names.short(NEW), &files);
         assert_eq!(deleted, [""; 0]);
         assert_eq!(listed, unproven);

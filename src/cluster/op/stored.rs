@@ -430,7 +430,7 @@ mod tests {
     #[test]
     fn every_kind_is_stored_without_loss() {
         let (at, peer_urls, name) = (&DataLocation::default(), &Urls::default(), &"m1".into());
-        let (cluster, id, from) = (ClusterId(1), MemberId(2), &Origin::Log);
+        let (cluster, id, from) = (ClusterId::new(1), MemberId(2), &Origin::Log);
         for (op, kind) in [
             (Op::AddLearner { peer_urls }, "addLearner"),
             (Op::Promote, "promote"),

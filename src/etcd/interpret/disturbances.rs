@@ -133,7 +133,7 @@ impl ClusterView<'_> {
 
     /// The answers that contain a member list of this cluster, with their URLs.
     fn lists(&self, observation: &Observation) -> impl Iterator<Item = (&Url, &MemberAnswer)> {
-        let cluster = observation.cluster_id.0;
+        let cluster = observation.cluster_id.number();
         answered(self.answers).filter(move |(_, answer)| {
             answer.from.cluster_id == cluster && !answer.members.is_empty()
         })

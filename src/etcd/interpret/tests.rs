@@ -433,7 +433,7 @@ fn two_clusters_with_one_id() {
 #[test]
 fn who_answers_where_another_member_is_expected() {
     let mut answers = healthy();
-    answers.cluster = Some(ClusterId(7));
+    answers.cluster = Some(ClusterId::new(7));
     let out =
         EndpointError { presence: EndpointPresence::Answers, finding: Finding::error("E0407", "") };
     answers.clients.insert(url(4), Err(out));
@@ -441,7 +441,7 @@ fn who_answers_where_another_member_is_expected() {
     one(&mut answers, 1).from.cluster_id = 8;
     (one(&mut answers, 2).from.member_id, one(&mut answers, 3).from.member_id) = (3, 2);
     let strangers =
-        [(1, 8), (2, 7), (3, 7), (4, 0)].map(|(id, cluster)| (url(id), ClusterId(cluster)));
+        [(1, 8), (2, 7), (3, 7), (4, 0)].map(|(id, cluster)| (url(id), ClusterId::new(cluster)));
     assert_eq!(observation(&answers).unwrap().strangers, strangers.into());
 }
 
@@ -455,7 +455,7 @@ fn a_process_that_was_removed_has_no_say() {
     (removed.reads, removed.status.leader, removed.from.raft_term) = (false, 3, 9);
     removed.status.errors = vec!["alarm:NOSPACE".to_owned()];
     assert_eq!(summary(&answers), "voters=(m1* m2)");
-    assert_eq!(observation(&answers).unwrap().strangers, [(url(3), ClusterId(7))].into());
+    assert_eq!(observation(&answers).unwrap().strangers, [(url(3), ClusterId::new(7))].into());
 }
 
 /// A service in front of all members currently routes to m1.

@@ -79,7 +79,8 @@ fn the_hook_is_for_a_host_that_lacks_etcd_its_user_its_unit_or_a_certificate() {
 fn the_hook_excuses_nothing_else() {
     let faults: [fn(&mut Bed); 6] = [
         |bed| {
-            let owner = bed.host(1).data.owner.map(|own| WalOwner { cluster: ClusterId(9), ..own });
+            let owner =
+                bed.host(1).data.owner.map(|own| WalOwner { cluster: ClusterId::new(9), ..own });
             (bed.host(4).data.owner, bed.host(4).data.state) = (owner, DataState::Whole);
         },
         |bed| bed.host(4).readiness.free_kib = Some(0),

@@ -23,7 +23,7 @@ fn only_the_idle_data_of_a_removed_member_is_renamed() {
       step 2 renames it to `/data/m4/member.removed-000000000000dead`
     ");
     let listed = Bed::replacement().live.members[0].id;
-    for bed in [with_data_of(listed, None), with_data_of(REMOVED, Some(ClusterId(0xbad)))] {
+    for bed in [with_data_of(listed, None), with_data_of(REMOVED, Some(ClusterId::new(0xbad)))] {
         bed.assert_finds("has the data of another member");
     }
     let mut bed = with_data_of(REMOVED, None);

@@ -39,7 +39,7 @@ const OF_ANY_START: [Fault; 24] = [
     },
     |bed, at| {
         bed.host(at).data.owner =
-            bed.host(1).data.owner.map(|own| WalOwner { cluster: ClusterId(9), ..own });
+            bed.host(1).data.owner.map(|own| WalOwner { cluster: ClusterId::new(9), ..own });
     },
     |bed, at| bed.host(at).data.state = DataState::WithoutDatabase,
     |bed, at| {

@@ -48,7 +48,7 @@ pub(super) fn propose(
     };
     // A `putAside` step names the lost cluster. After a total loss, no disk records its id.
     if plan.base.cluster_id.known().is_none() && roster.members.iter().any(may_return) {
-        plan.base.cluster_id = ClusterId::of_lost_cluster(roster.topology.cluster.id);
+        plan.base.cluster_id = roster.topology.cluster.id.unwrap_or(ClusterId::Unrecorded);
     }
     let returning = roster.members.iter().filter(|entry| may_return(entry));
     let ids = returning.filter_map(|entry| Some(entry.listed.as_ref()?.id));
@@ -242,7 +242,7 @@ mod tests {
         seen.evidence.remains = RecoveryEvidence { survey, hosts, ..RecoveryEvidence::default() };
         let request =
             PlanRequest { task: PlanTask::Recover { in_place: false }, ..PlanRequest::default() };
-        for id in [None, Some(ClusterId(7))] {
+        for id in [None, Some(ClusterId::new(7))] {
             let mut topology: Topology = "m1 m2 m3".parse().unwrap();
             topology.cluster.id = id;
             let plan = make(&topology.into(), &seen, &request);

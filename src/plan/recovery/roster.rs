@@ -161,7 +161,7 @@ impl<'a> Roster<'a> {
 /// is attributed to the member at its location.
 pub(super) fn identified(topology: &Topology, mut survey: Survey) -> Survey {
     let recorded = survey.disks().filter_map(|disk| disk.cluster.known());
-    let cluster = ClusterId::of_lost_cluster(recorded.max().or(topology.cluster.id));
+    let cluster = recorded.max().or(topology.cluster.id).unwrap_or(ClusterId::Unrecorded);
     let listed = list(&survey).members;
 
     for spec in &topology.members {

@@ -58,7 +58,7 @@ fn a_restore_learns_what_was_and_what_will_be() {
         from: backup,
         raise_revisions: 1000,
     };
-    let recovery = Some((ClusterId(0xcdf8), CLUSTER));
+    let recovery = Some((ClusterId::new(0xcdf8), CLUSTER));
     let restore = Job { recovery, ..job(&folder.topology, restore) };
     let told = variables(&folder, &restore);
     let added = ["_CLUSTER_ID", "ASIDE", "BACKUP", "REVISION", "TOKEN"];
@@ -186,7 +186,8 @@ fn the_program_check_looks_before_each_start() {
     // The restore program used its own token, so the ids do not match the plan.
     folder.program("check", &format!("echo '{}'", disk(MEMBER, "")));
     let mut restored = start(&folder);
-    (restored.cluster, restored.recovery) = (Some(ClusterId(7)), Some((CLUSTER, ClusterId(7))));
+    (restored.cluster, restored.recovery) =
+        (Some(ClusterId::new(7)), Some((CLUSTER, ClusterId::new(7))));
     let refusal = folder.perform(&restored).0.unwrap_err().to_string();
     assert!(refusal.contains(&format!("of cluster {CLUSTER}")), "{refusal}");
     assert!(refusal.contains("ETCD_INITIAL_CLUSTER_TOKEN"), "{refusal}");

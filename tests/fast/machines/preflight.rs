@@ -52,7 +52,7 @@ fn plan() -> Plan {
         health: Health::Healthy,
         ..LiveMember::default()
     };
-    let (cluster_id, leader, members) = (ClusterId(1), Some(m1.id), vec![m1]);
+    let (cluster_id, leader, members) = (ClusterId::new(1), Some(m1.id), vec![m1]);
     let live = Observation { cluster_id, leader, members, ..Observation::default() };
     plan::build(&topology, &live, &PlanOptions::default())
 }

@@ -168,7 +168,7 @@ fn the_data_of_another_member_is_left_alone() {
         refused(&folder, &job, "has the data of another member; expected the data of m3");
     }
     fill(&place, &log(MEMBER, true));
-    let another_cluster = Job { cluster: Some(ClusterId(u64::MAX)), ..on(&folder, "wipe") };
+    let another_cluster = Job { cluster: Some(ClusterId::new(u64::MAX)), ..on(&folder, "wipe") };
     refused(&folder, &another_cluster, "has the data of another member");
     assert!(place.join("member/snap/db").exists());
 }
@@ -178,7 +178,7 @@ fn the_data_of_another_member_is_left_alone() {
 fn a_restored_member_starts_only_on_restored_data() {
     let folder = folder();
     fill(&data(&folder, "10.0.0.3"), &log(MemberId(7), true));
-    let recovery = Some((ClusterId(7), CLUSTER));
+    let recovery = Some((ClusterId::new(7), CLUSTER));
     let start = Job { recovery, ..on(&folder, "start") };
     refused(&folder, &start, "run etcdplan apply again, and run each script that it shows");
 }
@@ -338,7 +338,7 @@ fn the_data_of_a_lost_cluster_is_put_aside_once() {
     }
     // Data that appears there afterwards belongs to the new cluster.
     fill(&place, &log(MemberId(7), true));
-    let new = HostTask::PutAside { at: at("10.0.0.3"), cluster: ClusterId(u64::MAX) };
+    let new = HostTask::PutAside { at: at("10.0.0.3"), cluster: ClusterId::new(u64::MAX) };
     done(&folder, &job(&folder.topology, new));
     assert!(place.join("member").exists());
 }

@@ -105,7 +105,8 @@ impl Host {
             peer_urls: Urls::observed(&["http://localhost:2380"]),
             ..ListedMember::default()
         };
-        let replica = Replica::new(ClusterId(0xcdf8_1819_4e3a_8c32), vec![only], self.installed);
+        let replica =
+            Replica::new(ClusterId::new(0xcdf8_1819_4e3a_8c32), vec![only], self.installed);
         Some(Data::new(id, Rc::new(replica)))
     }
 }

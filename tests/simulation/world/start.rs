@@ -112,7 +112,7 @@ impl World {
             (Some(founding), _) => founding.cluster,
             (None, [only]) => first_member(&only.peer_urls, token).1,
             (None, all) => {
-                ClusterId(all.iter().fold(0xc2, |id, member| id.rotate_left(8) ^ member.id.0))
+                ClusterId::new(all.iter().fold(0xc2, |id, member| id.rotate_left(8) ^ member.id.0))
             }
         };
         // etcdplan gives each of its clusters a token.

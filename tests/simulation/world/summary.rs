@@ -26,7 +26,8 @@ impl fmt::Display for Host {
         for (what, data) in [("data", &self.data), ("renamed data", &self.aside)] {
             let Some(data) = data else { continue };
             let (member, replica) = (data.member.0, &data.replica);
-            let (cluster, version, writes) = (replica.cluster.0, replica.version, replica.writes);
+            let (cluster, version, writes) =
+                (replica.cluster.number(), replica.version, replica.writes);
             write!(f, ", {what} of {member:x} in {cluster:x} (3.{version}, {writes} writes)")?;
         }
         self.last_words.iter().try_for_each(|words| write!(f, ", failed: {words}"))

@@ -17,7 +17,7 @@ fn over_ssh() -> Vec<(Job, ScriptInputs)> {
         HostTask::Restart { at: at(), version: None },
         HostTask::Stop { at: at() },
         HostTask::Wipe { at: at() },
-        HostTask::PutAside { at: at(), cluster: ClusterId(1) },
+        HostTask::PutAside { at: at(), cluster: ClusterId::new(1) },
     ];
     let pod = Kubelet {
         runs: true,
