@@ -9,6 +9,7 @@ use crate::apply::session::deadline::Deadline;
 use crate::backend::keys::last_apply;
 use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::{Code, Finding, permit};
+use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
@@ -267,7 +268,7 @@ async fn check_is_alone(plan: &PlanDocument, cluster: &impl Etcd) -> Result<(), 
             details: other.details,
             ..Code::DestroyTargetUnverified.refusal("another cluster answers too")
         }
-        .help("if the endpoints lead to another cluster, correct them"));
+        .help(Hint::correct_endpoints()));
     }
     Ok(())
 }

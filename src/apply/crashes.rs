@@ -10,7 +10,7 @@ use crate::apply::run::USUAL_ELECTION;
 use crate::apply::session::aftermath::Aftermath;
 use crate::backend::{Backend, Clock as _, Etcd as _, HostOperations as _};
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::base::help::{HintFlag, HintSubcommand, HintTask};
 use crate::base::text::Text;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -214,11 +214,12 @@ pub(super) fn with_remedies(
         || live.voters().count() < 3
         || (!is_down && plan.has_step(Op::changes_members))
     {
-        return failure.help("undo the change, or fix the cause and restart etcd on that host, then apply the file again");
+        return failure.help(HintTask::FixCause.say("undo the change, or fix the cause and restart etcd on that host, then apply the file again").asks(HintTask::StartIfDown).asks(HintTask::Apply));
     }
 
     let mut failure = failure.help(
-        Hint::new("undo the change or fix the cause, then restart the member")
+        HintTask::FixCause
+            .say("undo the change or fix the cause, then restart the member")
             .run(HintSubcommand::Apply.with([HintFlag::restart(member)])),
     );
     plan.check_advice(live, std::slice::from_mut(&mut failure));

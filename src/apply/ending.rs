@@ -10,7 +10,7 @@ use crate::backend::keys::last_apply;
 use crate::backend::{Backend, Etcd, HostOperations as _, Lease as _};
 use crate::base::exit_code::Exit;
 use crate::base::finding::{Code, Finding};
-use crate::base::help::Hint;
+use crate::base::help::{Hint, HintTask};
 use crate::base::text::Text;
 use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::{AlarmKind, Op};
@@ -318,8 +318,11 @@ impl ClusterAfterApply {
                 && plan.wanted(change).is_some_and(|entry| entry.client_urls != now.client_urls)
             {
                 let message = format!("{now} has the client URLs `{}` now", now.client_urls);
-                self.findings
-                    .push(Code::SettingsDifferFromFile.warning(message).help("plan again"));
+                self.findings.push(
+                    Code::SettingsDifferFromFile
+                        .warning(message)
+                        .help(HintTask::Repeat.say("plan again")),
+                );
                 self.shortfall = Some(Shortfall::OtherClientUrls);
             }
         }
@@ -338,11 +341,9 @@ impl ClusterAfterApply {
         for member in &live.members {
             let Some(runs) = member.version.filter(|runs| *runs != wanted) else { continue };
             let message = format!("{member} runs etcd {runs}, and the file has {wanted}");
-            self.findings.push(
-                Code::RunningVersionDiffers
-                    .warning(message)
-                    .help("apply the file again, which restarts it with that version"),
-            );
+            self.findings.push(Code::RunningVersionDiffers.warning(message).help(
+                HintTask::Apply.say("apply the file again, which restarts it with that version"),
+            ));
             if runs.without_patch() != wanted.without_patch() {
                 self.shortfall = Some(Shortfall::OtherVersion);
             }

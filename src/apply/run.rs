@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use crate::apply::{Look, Next, RunOptions};
 use crate::base::finding::{Code, Finding, Severity};
+use crate::base::help::HintTask;
 use crate::cluster::action::Action;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Disturbance;
@@ -398,7 +399,11 @@ impl<'p> Run<'p> {
 
         let until = self.options.until.filter(|until| *until <= self.done())?;
         let message = format!("stopped after step {until}, as requested");
-        Some(Code::StoppedAsAsked.error(message).help("run it again without --until to continue"))
+        Some(
+            Code::StoppedAsAsked
+                .error(message)
+                .help(HintTask::Repeat.say("run it again without --until to continue")),
+        )
     }
 
     /// Whether enough observations support an action. A promotion needs two that find the learner in sync, because etcd
@@ -420,7 +425,9 @@ impl<'p> Run<'p> {
 
 /// The error of a run that Ctrl-C has ended.
 pub(super) fn interrupted() -> Finding {
-    Code::InterruptedBySignal.error("interrupted").help("run it again to continue")
+    Code::InterruptedBySignal
+        .error("interrupted")
+        .help(HintTask::Repeat.say("run it again to continue"))
 }
 
 /// Whether an action that was accepted is sent again if its effect does not show. Raft may drop a change that etcd

@@ -6,8 +6,11 @@
 mod command;
 mod hint;
 pub(crate) mod markup;
+mod meaning;
 mod stock;
 
 pub use command::{HintCommand, HintFlag, HintMembers, HintSubcommand};
 pub use hint::{Hint, HintCheckStatus, HintOrder, HintStep, InspectionSubject};
-pub(crate) use stock::{CONTINUE_THE_MOVE, GROW_FIRST, HOW_TO_REPORT, NEW_HOST, StockHint};
+pub use meaning::{HintPremise, HintTask};
+pub(crate) use stock::HOW_TO_REPORT;
+pub use stock::StockHint;

@@ -96,7 +96,7 @@ impl CliInvocation {
                 let hint = text.clone().fitted(|flags| self.accepts(&flags.to_string()));
                 let is_unplanned =
                     hint.check == HintCheckStatus::Pending && *severity > Severity::Warning;
-                *text = if is_unplanned { hint.unchecked() } else { hint }.into();
+                *text = if is_unplanned { hint.unchecked() } else { hint };
             }
         }
     }

@@ -10,6 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha1::{Digest as _, Sha1};
 
+use crate::base::help::{Hint, HintPremise, HintTask};
 use crate::base::text::written_as_text;
 use crate::base::url::Urls;
 
@@ -166,6 +167,16 @@ impl ClusterId {
             1 => Self::Unrecorded,
             _ => Self::Assigned(number),
         }
+    }
+
+    /// Completes a hint with the step that writes this id into the file.
+    pub(crate) fn written_by(self, hint: Hint) -> Hint {
+        let words = format!("set `cluster.id` in the file to `{self}`");
+        hint.say(words).asks(HintTask::SetClusterId(Some(self.number()))).edits_file()
+    }
+
+    pub(crate) fn hint_after_recovery(self) -> Hint {
+        self.written_by(HintPremise::Confirmed.when("if a recovery has replaced the cluster"))
     }
 
     /// The number that [`ClusterId::new`] reads.

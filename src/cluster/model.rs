@@ -14,7 +14,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintCommand, HintFlag, HintMembers, HintSubcommand, StockHint};
+use crate::base::help::{
+    Hint, HintCommand, HintFlag, HintMembers, HintPremise, HintSubcommand, HintTask, StockHint,
+};
 use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::base::version::Version;
@@ -310,8 +312,12 @@ impl ClusterModel {
         let finding = if !most(Health::may_run) {
             Code::QuorumLost
                 .not_yet("the cluster has no quorum")
-                .help("start the members that are down: a majority brings the cluster back")
-                .help(Hint::when("if their data is lost permanently").run(HintSubcommand::Recover))
+                .help(Hint::start_a_majority())
+                .help(
+                    HintPremise::DataOfMajorityIsLost
+                        .when("if their data is lost permanently")
+                        .run(HintSubcommand::Recover),
+                )
         } else if most(could_work) {
             // `--restart all` would be refused if the host of a member that is down does not answer.
             let is_one_down = self.voters().any(|(_, voter)| !voter.health.may_run());
@@ -335,7 +341,7 @@ impl ClusterModel {
         } else {
             let message = "quorum may be lost: too few voters answer, and no leader was seen";
             look_elsewhere(Code::QuorumUnreachable.not_yet(message))
-                .help("start the members that are down: a majority brings the cluster back")
+                .help(Hint::start_a_majority())
                 .help(StockHint::Recover)
         };
 
@@ -388,9 +394,9 @@ pub fn kept_apart() -> Finding {
 fn needs_restart(restarts: impl IntoIterator<Item = HintFlag>) -> Finding {
     let restart = HintCommand { verb: None, flags: restarts.into_iter().collect() };
     Code::VotersPartitioned.not_yet("enough voters are running, but they cannot all reach each other")
-        .help("make every member reachable at its peer URL: check `listenPeerURLs`, firewalls and certificates")
-        .help(Hint::when("if the fix needs a restart, and at least one member answers").say("use a file that changes nothing else").run(restart.with(HintFlag::AllowOutage)))
-        .help("if no member answers: restart etcd manually on each host")
+        .help(HintTask::CorrectSetup.say("make every member reachable at its peer URL: check `listenPeerURLs`, firewalls and certificates"))
+        .help(HintPremise::Confirmed.when("if the fix needs a restart, and at least one member answers").asks(HintTask::UndoEdits).say("use a file that changes nothing else").run(restart.with(HintFlag::AllowOutage)))
+        .help(HintPremise::NoLeader.say("if no member answers: restart etcd manually on each host").asks(HintTask::RestartAll))
 }
 
 /// Adds the hint for a member that may be alive but cannot be reached from here.

@@ -13,7 +13,9 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag, HintMembers, HintSubcommand, StockHint};
+use crate::base::help::{
+    Hint, HintFlag, HintMembers, HintPremise, HintSubcommand, HintTask, StockHint,
+};
 use crate::base::json;
 use crate::base::text::Text;
 use crate::base::url::{Url, Urls, is_localhost};
@@ -375,7 +377,7 @@ impl Disturbance {
             Self::NoSpace => Code::NoSpaceAlarm.refusal("the cluster is out of space")
                 .detail("the NOSPACE alarm is active: etcd accepts no writes")
                 .help(StockHint::FreeSpace)
-                .help(Hint::when("to change members before you free space").run(HintFlag::AllowOutage)),
+                .help(HintPremise::Goal.when("to change members before you free space").run(HintFlag::AllowOutage)),
             Self::Corrupt => Code::CorruptAlarm.refusal("members hold different data")
                 .detail("the CORRUPT alarm is active")
                 .help(Hint::new("replace the member that the alarm names").run(HintFlag::Replace(HintMembers::NAME)))
@@ -388,9 +390,9 @@ impl Disturbance {
                 ),
             Self::Downgrade => Code::DowngradeBlocksChange.refusal("a downgrade of etcd is enabled")
                 .detail("a new member would have to be exactly one minor version lower")
-                .help("first set `cluster.version` to the older version to finish the downgrade, or to the newer version to cancel it, and apply only that change"),
+                .help(HintTask::FinishDowngrade.say("first set `cluster.version` to the older version to finish the downgrade, or to the newer version to cancel it, and apply only that change").asks(HintTask::ListMembers).asks(HintTask::Apply)),
             Self::Election => Code::NoAgreedLeader.not_yet("an election is in progress")
-                .help("try again: an election takes 2 s, or longer with a larger `--election-timeout`")
+                .help(HintTask::Repeat.say("try again: an election takes 2 s, or longer with a larger `--election-timeout`"))
                 .help("if the election does not end, check the members' network, clocks and certificates"),
             Self::ListsDiffer => Code::MemberListsDisagree.not_yet("members disagree on the member list")
                 .help("wait until they agree")

@@ -10,6 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintTask;
 use crate::base::json;
 use crate::base::url::Urls;
 use crate::cluster::member::{ClusterId, MemberId, Name, Role};
@@ -257,7 +258,10 @@ pub(crate) fn same_beginning(
     Err(Code::ConflictingDiskData
         .refusal(message)
         .details(clusters.values().map(|disks| disks.join(", ")))
-        .help("stop the members of the unwanted cluster, and move their data away"))
+        .help(
+            HintTask::MoveForeignData
+                .say("stop the members of the unwanted cluster, and move their data away"),
+        ))
 }
 
 impl From<&ListedMember> for LiveMember {

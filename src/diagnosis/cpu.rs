@@ -308,7 +308,7 @@ fn high_use(examination: &Examination) -> Option<Finding> {
         .details(slow.clone())
         .detail(format!("limit: {BUSY} % of the cores that etcd may use (etcdplan's own)"));
     if !slow.is_empty() {
-        finding.help.push(log_hint().into());
+        finding.help.push(log_hint());
     }
     Some(finding.help("reduce that load, or give etcd more cores"))
 }

@@ -1,7 +1,7 @@
 //! Reports unfinished work beside the diagnosis. `plan/unfinished.rs` decides what is left, and what to run.
 
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::{Hint, HintCheckStatus, HintStep};
+use crate::base::help::{Hint, HintCheckStatus, HintStep, HintTask};
 use crate::base::text::{Text, listed};
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
@@ -151,7 +151,9 @@ impl UnfinishedApply {
         if self.runs_here() {
             finding.help.push("wait for it to end, or press Ctrl-C where it runs".into());
         } else if self.is_running() {
-            finding.help.push("wait until the lock is free, and run this again".into());
+            finding
+                .help
+                .push(HintTask::Repeat.say("wait until the lock is free, and run this again"));
         } else if let Some(trouble) = self.work.unrelated_trouble() {
             return findings.push(
                 finding.detail(format!("{trouble}: fix that first, then check the status again")),
@@ -261,7 +263,7 @@ fn mark_planned(finding: &mut Finding, others: &[Finding]) {
         let hint = help.clone();
         let mut known = others.iter().flat_map(|it| &it.help);
         if known.any(|other| other.check == HintCheckStatus::Planned && other.step == hint.step) {
-            *help = hint.planned().into();
+            *help = hint.planned();
         }
     }
 }

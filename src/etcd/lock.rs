@@ -20,7 +20,7 @@ use super::login::is_auth_error;
 use super::{Cluster, error_message, timeouts};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::StockHint;
+use crate::base::help::{HintPremise, HintTask, StockHint};
 use crate::cluster::member::ClusterId;
 
 /// The lock's key. The etcd user that applies a plan needs read and write permission on it.
@@ -227,7 +227,7 @@ impl Cluster {
 pub(crate) fn lost_lock() -> Finding {
     Code::LockLost.error(LOCK_IS_LOST)
         .detail("another apply may have changed the cluster meanwhile, so this run records nothing more")
-        .help("if this change is still wanted, run the same command again")
+        .help(HintPremise::Confirmed.say("if this change is still wanted, run the same command again").asks(HintTask::Repeat))
 }
 
 /// Fails if `age`, the time since the lock was last renewed, exceeds `most`: another run may hold the lock by now.

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, StockHint};
+use crate::base::help::{Hint, HintFlag, HintTask, StockHint};
 use crate::base::json;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
@@ -188,7 +188,7 @@ pub(crate) fn nearly_full(live: &Observation) -> Option<Finding> {
 pub(crate) fn with_more_room(finding: Finding, Size(size): Size) -> Finding {
     let quota = size.saturating_add(size / 2).checked_next_power_of_two().unwrap_or(u64::MAX);
     finding
-        .help(format!("write `ETCD_QUOTA_BACKEND_BYTES: \"{quota}\"` into `host.env`, apply that with `--restart all`, then run `--free-space` again"))
+        .help(HintTask::SetQuota(quota).say(format!("write `ETCD_QUOTA_BACKEND_BYTES: \"{quota}\"` into `host.env`, apply that with `--restart all`, then run `--free-space` again")).asks(HintTask::Run(HintFlag::RESTART_ALL.into())))
         .help(Hint::new("or delete keys or revoke leases, which etcd still allows, then run `--free-space` again").changes_flags())
 }
 

@@ -4,7 +4,7 @@
 //! it is configured later. Matching default ids therefore prove nothing, and data with these ids may still be in real use.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::Hint;
+use crate::base::help::{Hint, HintPremise, HintTask};
 use crate::base::url::Urls;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::observation::LiveMember;
@@ -17,9 +17,15 @@ pub(crate) const DEFAULT_IDS: WalOwner = WalOwner {
     cluster: ClusterId::new(0xcdf8_1819_4e3a_8c32),
 };
 
-/// The hint for clearing an unconfigured etcd from a host, if the driver does not know its unit and paths.
-pub(crate) const CLEAR_THE_HOST: &str =
-    "if nobody needs that data: stop its etcd, and move the data out of the data directory";
+/// Returns the hint for clearing an unconfigured etcd from a host, if the driver does not know its unit and paths.
+pub(crate) fn clear_the_host() -> Hint {
+    let words =
+        "if nobody needs that data: stop its etcd, and move the data out of the data directory";
+    HintPremise::Confirmed
+        .say(words)
+        .asks(HintTask::StopForeignEtcd)
+        .asks(HintTask::MoveForeignData)
+}
 
 /// Whether a member list is still that of an unconfigured etcd: one member, with the default id and peer URL.
 pub(crate) fn is_unconfigured(members: &[ListedMember]) -> bool {
@@ -85,7 +91,8 @@ pub(crate) fn rename_hints(host: &str, facts: &HostFacts) -> Vec<Hint> {
         None => Hint::new("stop etcd").on_host(),
     };
     stop.conditions.push("if nobody needs that data".to_owned());
+    stop.premises.push(HintPremise::Confirmed);
 
     let rename = facts.data.rename_hint("unconfigured").next();
-    [stop, rename].map(|hint| hint.at(format!("`{host}`")).into()).into()
+    [stop, rename].map(|hint| hint.at(format!("`{host}`"))).into()
 }

@@ -9,6 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::{HintPremise, HintTask};
 use crate::base::version::Version;
 use crate::cluster::member::MemberId;
 use crate::cluster::model::is_same_start;
@@ -81,7 +82,7 @@ impl InstallRecords {
             Code::InstalledVersionUnknown.warning(message)
                 .detail(format!("the `install` hook was called for etcd {version} on its host, and {member} has not started with that since"))
                 .details(is_older.then(|| format!("etcd {version} cannot start there once a downgrade to it is cancelled")))
-                .help("to install `cluster.version` there and restart that member, apply a file that has this hook")
+                .help(HintPremise::Goal.say("to install `cluster.version` there and restart that member, apply a file that has this hook").asks(HintTask::Apply))
                 .into()
         };
 

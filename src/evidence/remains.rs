@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintTask;
 use crate::base::version::Version;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Disturbance;
@@ -113,12 +114,13 @@ impl BackupFacts {
             return Ok(());
         }
 
-        let wrote = format!("{}.{}", wrote.major, wrote.minor);
+        let Version { major, minor, .. } = wrote;
+        let wrote = format!("{major}.{minor}");
         Err(Code::BackupVersionTooNew
             .refusal(format!("etcd {etcd} does not start on a backup of etcd {wrote}"))
-            .help(format!(
+            .help(HintTask::SetVersion(minor).say(format!(
                 "restore it with etcd {wrote}, or take a backup from before the upgrade"
-            )))
+            ))))
     }
 }
 

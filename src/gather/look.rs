@@ -8,6 +8,7 @@ use futures_util::future::{join, join_all};
 
 use crate::backend::Etcd;
 use crate::base::finding::{Code, Finding, Severity};
+use crate::base::help::{HintPremise, HintTask};
 use crate::base::url::Urls;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
@@ -147,9 +148,9 @@ pub(crate) async fn explain_silence(
                 "etcd is running: {hidden} of {} peer ports are open",
                 file.members.len()
             ))
-            .help("if the file has new `clientURLs`, name a current client URL: `--endpoints`")
-            .help("if the file omits members that are down, write them into the file: etcd may be waiting for a quorum")
-            .help("otherwise check `--listen-client-urls`, and the firewalls for the client port");
+            .help(HintPremise::OtherEndpoints.say("if the file has new `clientURLs`, name a current client URL: `--endpoints`").asks(HintTask::PassEndpoints))
+            .help(HintPremise::FileOmitsMembers.say("if the file omits members that are down, write them into the file: etcd may be waiting for a quorum").asks(HintTask::ListMembers))
+            .help(HintTask::CorrectSetup.say("otherwise check `--listen-client-urls`, and the firewalls for the client port"));
     }
     why
 }

@@ -1,7 +1,9 @@
 //! Hints for a `plan` or `apply` that finds an outage: they name the command that ends it.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag, HintMembers, HintSubcommand, StockHint};
+use crate::base::help::{
+    Hint, HintFlag, HintMembers, HintPremise, HintSubcommand, HintTask, StockHint,
+};
 use crate::evidence::recording::Recording;
 use crate::gather::look::is_no_answer;
 use crate::plan::caveats::Caveat;
@@ -54,7 +56,8 @@ pub(super) fn hint_for_start(plan: &PlanDocument) -> Option<Hint> {
 
 /// Adds the hint to start all members, in case they are only stopped.
 pub(super) fn suggest_start(silence: Vec<Finding>) -> Vec<Finding> {
-    let help = Hint::when("if its members are only stopped")
+    let help = HintPremise::OnlyStopped
+        .when("if its members are only stopped")
         .say("start them first")
         .run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL]));
     before_recovery(silence, &help)
@@ -72,9 +75,12 @@ pub(super) fn without_data(
         return findings_with_first_hint([silence, checks].concat(), hint);
     }
 
-    let help =
-        "if the members are on other hosts, write them into the file until the cluster is back";
-    [before_recovery(silence, &Hint::new(help)), checks].concat()
+    let help = HintPremise::DiskIsLeft
+        .say(
+            "if the members are on other hosts, write them into the file until the cluster is back",
+        )
+        .asks(HintTask::ListMembers);
+    [before_recovery(silence, &help), checks].concat()
 }
 
 /// Returns a hint to use `apply` if `plan --restart` could not read a disk over ssh. Reading a disk needs etcdplan on
@@ -117,7 +123,7 @@ fn findings_with_first_hint(mut why: Vec<Finding>, hint: Hint) -> Vec<Finding> {
     if let Some(first) = why.first_mut() {
         // The new hint replaces the guess that a start may help.
         first.help.retain(|help| !help.runs(HintSubcommand::Plan));
-        first.help.insert(0, hint.into());
+        first.help.insert(0, hint);
     }
     why
 }
@@ -127,7 +133,7 @@ fn findings_with_first_hint(mut why: Vec<Finding>, hint: Hint) -> Vec<Finding> {
 fn before_recovery(mut silence: Vec<Finding>, hint: &Hint) -> Vec<Finding> {
     for finding in &mut silence {
         if finding.withdraw(StockHint::Recover) {
-            finding.help.extend([hint.clone().unchecked().into(), StockHint::Recover.into()]);
+            finding.help.extend([hint.clone().unchecked(), StockHint::Recover.into()]);
         }
     }
     silence

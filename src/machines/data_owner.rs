@@ -2,7 +2,7 @@
 
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag};
+use crate::base::help::{Hint, HintFlag, HintPremise, HintTask};
 use crate::cluster::member::{ClusterId, MemberId, Name};
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState};
@@ -82,7 +82,7 @@ pub async fn check_owner(
             return Err(unread
                 .detail("the data was left in place, because the `check` program does not show which member owns it")
                 .help(
-                    "if the data belongs to this member, move it away manually, and run the same command again",
+                    HintPremise::HostIsLeft.say("if the data belongs to this member, move it away manually, and run the same command again").asks(HintTask::MoveForeignData),
                 ));
         }
         // A stop can be undone, so it does not wait for a host that cannot be inspected.
@@ -102,8 +102,13 @@ pub async fn check_owner(
             "the data belongs to member {member} of cluster {cluster}, but {live} has the id {}",
             live.id
         ))
-        .help("correct `host.address` and `host.dataDir` in the file")
-        .help("if that data belongs to a removed member, stop its etcd and move it away"))
+        .help(HintTask::CorrectSetup.say("correct `host.address` and `host.dataDir` in the file"))
+        .help(
+            HintPremise::Confirmed
+                .say("if that data belongs to a removed member, stop its etcd and move it away")
+                .asks(HintTask::StopForeignEtcd)
+                .asks(HintTask::MoveForeignData),
+        ))
 }
 
 /// Refuses to start an existing member without its data, because it would have forgotten its votes.
@@ -140,7 +145,8 @@ pub async fn check_before_start(
         Some(_) => return Ok(()),
     };
 
-    let moved = Hint::when("if an abandoned move left its data on another host")
+    let moved = HintPremise::DataIsElsewhere
+        .when("if an abandoned move left its data on another host")
         .say("replace it too")
         .run(HintFlag::replace(&job.member));
     let refusal = Code::MemberDataMissing.refusal(format!("`{}` {problem}", job.member)).help(help);
@@ -187,5 +193,5 @@ pub(super) fn check_room_for_restore(
     Err(Code::NotReadyForRestore
         .refusal(format!("`{host}`: {free} are free in `{path}`, and the restore needs {needed}"))
         .detail("the old data is kept, and the restore makes two copies")
-        .help("free up space for etcd's data, or mount a larger disk"))
+        .help(Hint::free_disk_space()))
 }

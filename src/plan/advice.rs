@@ -88,7 +88,7 @@ impl PlanDocument {
                 first.help.clear();
                 first.details.truncate(1);
             }
-            first.help.insert(0, hint.into());
+            first.help.insert(0, hint);
         }
         draft.seal()
     }

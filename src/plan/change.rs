@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::mem;
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::GROW_FIRST;
+use crate::base::help::Hint;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
@@ -149,7 +149,7 @@ fn without_futile_growth(draft: &PlanDraft, mut refusals: Vec<Finding>) -> Vec<F
     let corrects = draft.changes.iter().any(|change| change.kind == ChangeKind::Readdress);
     if corrects && draft.topology.voters().count() >= 3 {
         for refusal in &mut refusals {
-            refusal.help.retain(|help| *help != GROW_FIRST.into());
+            refusal.help.retain(|help| *help != Hint::grow_first());
         }
     }
     refusals

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::base::help::{Hint, HintFlag, HintPremise, HintSubcommand, HintTask};
 use crate::base::url::Url;
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
@@ -105,7 +105,14 @@ pub(super) fn ports_in_use(
         };
         let finding = Code::NewMemberUrlTaken
             .warning("a process already listens at the address where a member will start")
-            .help("if it is the process of a removed member: stop it, and move its data away");
+            .help(
+                HintPremise::Confirmed
+                    .say(
+                        "if it is the process of a removed member: stop it, and move its data away",
+                    )
+                    .asks(HintTask::StopForeignEtcd)
+                    .asks(HintTask::MoveForeignData),
+            );
         (finding, listening.iter().filter(|url| starts_there(url) && !stops_there(url)).collect())
     };
 
@@ -153,7 +160,7 @@ pub(crate) fn offer_bootstrap(mut why: Vec<Finding>, topology: &Topology) -> Vec
         let help = Hint::when("if this is a new cluster")
             .say("create it")
             .run(HintSubcommand::Apply.with([HintFlag::Bootstrap]));
-        silence.help.push(help.unchecked().into());
+        silence.help.push(help.unchecked());
     }
     why
 }
@@ -184,14 +191,21 @@ pub(super) fn unrelated_cluster(draft: &PlanDraft) -> Finding {
             .refusal("the cluster that answers has none of the file's members")
             .details(draft.base.members.iter().map(located))
             .detail("its id proves nothing: every etcd that first ran unconfigured has that id")
-            .help("if the endpoints lead to another cluster, correct them");
+            .help(Hint::correct_endpoints());
     }
 
     Code::FileMatchesNoMember
         .refusal("the cluster that answers has none of the file's peer URLs")
         .details(draft.base.members.iter().map(located))
-        .help(format!("if it is the right one, set `cluster.id` to `{}`", draft.base.cluster_id))
-        .help("if the endpoints lead to another cluster, correct them")
+        .help(
+            HintPremise::Confirmed
+                .say(format!(
+                    "if it is the right one, set `cluster.id` to `{}`",
+                    draft.base.cluster_id
+                ))
+                .asks(HintTask::SetClusterId(Some(draft.base.cluster_id.number()))),
+        )
+        .help(Hint::correct_endpoints())
 }
 
 /// Refuses to continue a bootstrap if the cluster has a member that is not in the file. A bootstrap creates no such
@@ -217,7 +231,7 @@ fn refuse_bootstrap(
     let finding = Code::ClusterAlreadyExists
         .refusal("a cluster already answers, and it was not created from this file")
         .details(reasons)
-        .help("if the endpoints lead to another cluster, correct them");
+        .help(Hint::correct_endpoints());
 
     // Without the flag, a file that is meant for a new cluster would rename this one, or take it over.
     if let Some(name) = draft.other_name(recorded_name) {
@@ -229,7 +243,11 @@ fn refuse_bootstrap(
     if !draft.keeps_a_member(&BTreeSet::new()) || is_lookalike(&draft.topology, &draft.base) {
         return Err(finding);
     }
-    Err(finding.help("to change this cluster: leave out `--bootstrap`"))
+    Err(finding.help(
+        HintPremise::Goal
+            .say("to change this cluster: leave out `--bootstrap`")
+            .asks(HintTask::Apply),
+    ))
 }
 
 /// Fails if the file has a cluster id or a member id. A host whose disk is not mounted looks empty, so a file that
@@ -246,6 +264,6 @@ pub(super) fn is_not_pinned(topology: &Topology) -> Result<(), Finding> {
     Err(Code::BootstrapFileHasIds
         .refusal("the file names an existing cluster, but that cluster does not answer")
         .details(ids)
-        .help(Hint::when("to bring that cluster back").run(HintSubcommand::Recover))
-        .help("if the cluster is gone and nobody needs its data: delete these ids from the file"))
+        .help(HintPremise::ClusterIsLeft.when("to bring that cluster back").run(HintSubcommand::Recover))
+        .help(HintPremise::ClusterIsGone.say("if the cluster is gone and nobody needs its data: delete these ids from the file").asks(HintTask::DeleteIds)))
 }

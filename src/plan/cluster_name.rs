@@ -12,6 +12,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::{Hint, HintPremise, HintTask};
 use crate::base::text::Text;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -21,8 +22,6 @@ use crate::evidence::unread_keys::UnreadKeys;
 use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 use crate::safety::troubles;
-
-const CORRECT_ENDPOINTS: &str = "if the endpoints lead to another cluster, correct them";
 
 /// The name in the cluster's record, if it has one, or why that record could not be read.
 pub(crate) type RecordedName<'a> = Result<Option<&'a str>, &'a UnreadKeys>;
@@ -62,15 +61,15 @@ impl PlanDocument {
                 .warning("this plan keeps no member, and no recorded name shows that the file is for this cluster")
                 .details(members)
                 .detail(format!("the name cannot be recorded now: {}", why.as_str()))
-                .help("if this file is a copy, correct its endpoints and `cluster.id`");
+                .help(HintPremise::Mistake.say("if this file is a copy, correct its endpoints and `cluster.id`"));
             return Ok(Some(warning));
         }
 
         Err(Code::NameNotRecorded
             .refusal("this plan keeps no member, and the cluster has not recorded its name yet")
             .details(members)
-            .help("if this file is a copy, correct its endpoints and `cluster.id`")
-            .help("if these are the members to change, first apply the file as it was before your edit, which records the name"))
+            .help(HintPremise::Mistake.say("if this file is a copy, correct its endpoints and `cluster.id`"))
+            .help(HintPremise::Confirmed.say("if these are the members to change, first apply the file as it was before your edit, which records the name").asks(HintTask::RecordName).asks(HintTask::Apply)))
     }
 
     /// Whether the file has a peer URL of a member of `live` that no step removes.
@@ -111,7 +110,7 @@ impl PlanDocument {
             .refusal(format!("the cluster that answers is `{recorded}`, not `{wanted}`"))
             .detail(reason)
             .details(self.base.members.iter().map(located))
-            .help(CORRECT_ENDPOINTS)
+            .help(Hint::correct_endpoints())
             .help(format!(
                 "to rename `{recorded}`, apply the rename by itself: change only `cluster.name` in its current file"
             )))
@@ -122,7 +121,7 @@ impl PlanDocument {
         let recorded = self.other_name(recorded).filter(|_| self.sets_name())?;
         let wanted = &self.topology.cluster.name;
         let message = format!("`apply` renames the cluster from `{recorded}` to `{wanted}`");
-        Some(Code::ClusterIsRenamed.warning(message).help(CORRECT_ENDPOINTS))
+        Some(Code::ClusterIsRenamed.warning(message).help(Hint::correct_endpoints()))
     }
 
     /// Puts the file's name into a record. A plan that does not set the name only adds a first one, from a file that
@@ -150,7 +149,7 @@ impl PlanDocument {
         Code::ClusterNameMismatch
             .refusal(format!("the cluster that answers is `{recorded}`, not `{wanted}`"))
             .detail("a cluster is renamed only by an apply that has no steps")
-            .help(CORRECT_ENDPOINTS)
+            .help(Hint::correct_endpoints())
             .help(format!(
                 "if this file is for `{recorded}`, set `cluster.name` back to that, and rename the cluster after this change"
             ))

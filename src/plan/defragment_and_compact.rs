@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintPremise;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{Disturbance, LiveMember};
@@ -61,9 +62,11 @@ fn changes_left_out(plan: &Plan) -> Option<Finding> {
         Err(refusals) => refusals.iter().map(|why| why.message.as_str().to_owned()).collect(),
     };
 
-    let finding = Code::FileChangesSkipped
-        .warning("the file has changes that this plan does not make")
-        .help("afterwards, apply the file without `--defragment` and `--free-space`");
+    let finding =
+        Code::FileChangesSkipped.warning("the file has changes that this plan does not make").help(
+            HintPremise::Later
+                .say("afterwards, apply the file without `--defragment` and `--free-space`"),
+        );
     (!left_out.is_empty()).then(|| finding.details(left_out))
 }
 

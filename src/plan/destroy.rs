@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::finding::{Code, Finding, permit};
-use crate::base::help::{Hint, HintFlag};
+use crate::base::help::{Hint, HintFlag, HintTask};
 use crate::base::url::Urls;
 use crate::cluster::member::{ClusterId, Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -105,7 +105,10 @@ fn check_members_match(topology: &Topology, live: &Observation) -> Result<(), Fi
             unlisted
                 .map(|entry| format!("{} at `{}` is not a member", entry.name, entry.peer_urls)),
         )
-        .help("write exactly the members that the cluster has into the file");
+        .help(
+            HintTask::ListMembers
+                .say("write exactly the members that the cluster has into the file"),
+        );
     if finding.details.is_empty() { Ok(()) } else { Err(finding) }
 }
 

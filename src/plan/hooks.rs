@@ -10,6 +10,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::Code;
+use crate::base::help::HintPremise;
 use crate::base::version::Version;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::model::ClusterModel;
@@ -72,7 +73,7 @@ pub(super) fn require(draft: &mut PlanDraft, hooks: &Hooks, evidence: &Evidence)
             "this plan runs no hooks, because they may need the cluster"
         };
         draft.add([Code::RecoverySkipsHooks.warning(message)
-            .help("if an earlier apply has left a member out of service, run `afterStart` for it manually afterwards")]);
+            .help(HintPremise::Later.say("if an earlier apply has left a member out of service, run `afterStart` for it manually afterwards"))]);
     }
     if draft.is_recovery() || draft.purpose() == PlanPurpose::Destroy {
         return;

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::base::help::{HintFlag, HintPremise, HintSubcommand, HintTask};
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::recording::Recording;
@@ -42,15 +42,21 @@ pub(crate) fn find(file: &TopologyFile, now: &Recording, request: &PlanRequest) 
         return None;
     }
 
-    let when = if now.live.down().next().is_some() { "once every member is back, " } else { "" };
     // A repeated `--replace` would replace the new member.
     let without = if names_members { ", without the flags that name members" } else { "" };
     let error = Code::ChangesLeft.error("the cluster does not match the file yet").details(lines);
     if needs_outage(file, &now.live, &with_other_settings) {
         let command = HintSubcommand::Apply.with([HintFlag::AllowOutage]);
-        return Some(error.help(Hint::new("accept the outage of a restart").run(command)));
+        return Some(
+            error.help(HintPremise::Confirmed.say("accept the outage of a restart").run(command)),
+        );
     }
-    Some(error.help(format!("{when}apply the file again{without}")))
+    let again = format!("apply the file again{without}");
+    Some(error.help(if now.live.down().next().is_some() {
+        HintPremise::Later.say(format!("once every member is back, {again}"))
+    } else {
+        HintTask::Apply.say(again)
+    }))
 }
 
 /// Whether the cluster is meant to have no voter to spare, so that a plain apply would refuse these `restarts`.

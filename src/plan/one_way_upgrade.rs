@@ -1,6 +1,7 @@
 //! Requires a backup before an upgrade that `--downgrade` cannot undo, unless the file declines it.
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::{HintPremise, HintTask};
 use crate::base::version::Version;
 use crate::cluster::observation::LiveMember;
 use crate::evidence::recording::Recording;
@@ -33,9 +34,12 @@ pub(super) fn refusal(
         return None;
     }
 
-    let refusal = needs_backup(from, to)
-        .help("to save a backup before the first step, set `policy.backupDir` to a directory")
-        .help("if you have your own backup, set `policy.backup: none`");
+    let refusal =
+        needs_backup(from, to)
+            .help(HintPremise::OtherGoal.say(
+                "to save a backup before the first step, set `policy.backupDir` to a directory",
+            ))
+            .help("if you have your own backup, set `policy.backup: none`");
     if recording.live.down().next().is_none() {
         return Some(refusal);
     }
@@ -69,9 +73,9 @@ fn in_outage(plan: &PlanDocument, file: &TopologyFile, recording: &Recording) ->
     let instead = if file.policy.backup_dir.is_some() { " instead of `backupDir`" } else { "" };
     let refusal = needs_backup(from, to)
         .detail("no backup can be taken without a quorum")
-        .help(format!(
+        .help(HintTask::Install(from.minor).say(format!(
             "until the cluster is back, install etcd {old}, and set `cluster.version` to a release of {old}"
-        ))
+        )).asks(HintTask::SetVersion(from.minor)))
         .help(format!("or, if you have your own backup, set `policy.backup: none`{instead}"));
     Some(refusal)
 }

@@ -27,7 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::NEW_HOST;
+use crate::base::help::{Hint, HintPremise, HintTask};
 use crate::base::text::Text;
 use crate::cluster::member::{Name, Role};
 use crate::cluster::op::Op;
@@ -236,11 +236,14 @@ fn is_reinstalled(job: &Job, facts: &HostFacts) -> bool {
 
 /// Returns the hint for a new member whose host cannot be read. It suggests removing the member from the file, unless
 /// that would leave no voter.
-fn without_host_of(member: &Name, topology: &Topology) -> String {
+fn without_host_of(member: &Name, topology: &Topology) -> Hint {
     if topology.members.iter().any(|other| other.role == Role::Voter && other.name != *member) {
-        format!("to continue without this member: remove {member} from the file")
+        HintPremise::Goal
+            .say(format!("to continue without this member: remove {member} from the file"))
+            .asks(HintTask::RemoveEntry)
+            .about([member])
     } else {
-        NEW_HOST.to_owned()
+        Hint::new_host()
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
+use crate::base::help::{HintFlag, HintTask};
 use crate::cluster::action::Origin;
 use crate::cluster::member::Name;
 use crate::cluster::observation::{Disturbance, Observation};
@@ -215,13 +216,14 @@ pub(super) fn differ_from_file(plan: &PlanDocument) -> Option<Finding> {
     let lines: Vec<_> = lines.collect();
 
     let flag = if plan.topology.driver.capabilities().probes_hosts {
-        "--refresh"
+        HintFlag::Refresh
     } else {
-        "--restart all"
+        HintFlag::RESTART_ALL
     };
+    let words = format!("restart the members with the file's settings: `{flag}`");
     let finding = Code::QuotaDiffersFromFile
         .warning("the quota differs from the file, and this plan does not change it")
-        .help(format!("restart the members with the file's settings: `{flag}`"));
+        .help(HintTask::Run(flag.into()).say(words));
 
     let is_offered = plan.steps.iter().any(|step| plan.offered_quota(step).is_some());
     let unless = "it changes only if the `reboot` program passes the file's settings on to etcd";

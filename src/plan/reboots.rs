@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding, permit};
-use crate::base::help::{Hint, HintFlag};
+use crate::base::help::{HintFlag, HintPremise, HintTask};
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::Op;
@@ -111,7 +111,7 @@ fn check_changes_nothing_else(
 pub(super) fn other_changes() -> Finding {
     Code::RebootWithOtherChanges
         .refusal("hosts are rebooted only while the cluster matches the file")
-        .help("first apply the file without `--reboot`")
+        .help(HintTask::Apply.say("first apply the file without `--reboot`"))
 }
 
 /// Refuses reboots if this member is not serving, and its host is due for a reboot or has just had one. There is no
@@ -128,9 +128,9 @@ fn member_is_down(plan: &PlanDocument, change: &Change, earlier: &Reboots) -> Op
 /// Adds hints on how to bring back or replace a member that blocks the reboots.
 pub(crate) fn with_repairs(finding: Finding, member: &LiveMember) -> Finding {
     finding
-        .help(format!("bring back {member}, and run the same command again"))
-        .help(Hint::when("if its data is lost").say("replace it, without `--reboot`").run(HintFlag::replace(member)))
-.help("if its host is gone, replace its entry in the file with one for a new host, and leave out `--reboot`")
+        .help(HintTask::BringBack.say(format!("bring back {member}, and run the same command again")).about([member]))
+        .help(HintPremise::DataIsLost.when("if its data is lost").say("replace it, without `--reboot`").run(HintFlag::replace(member)))
+.help(HintPremise::HostIsGone.say("if its host is gone, replace its entry in the file with one for a new host, and leave out `--reboot`").asks(HintTask::ReplaceHost))
 }
 
 /// Blocks a reboot that could not be detected afterwards. Without a probe of the host, only the start time of etcd

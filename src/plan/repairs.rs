@@ -11,7 +11,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::{Hint, HintCommand, HintFlag, HintMembers, HintSubcommand};
+use crate::base::help::{Hint, HintCommand, HintFlag, HintMembers, HintPremise, HintSubcommand};
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
@@ -159,7 +159,7 @@ pub(super) fn postponed(members: &BTreeSet<Name>) -> Option<Finding> {
     let warning = Code::UpdatesOnlyDownMembers
         .warning(message)
         .details(members.iter().map(|name| format!("the settings of {name} differ from the file")))
-        .help("apply the file again once the member is back");
+        .help(HintPremise::Later.say("apply the file again once the member is back"));
     Some(warning)
 }
 
@@ -193,7 +193,7 @@ pub(super) fn add_hint(
 
     let mut findings = draft.plan.findings.iter_mut();
     if let Some(refusal) = findings.find(|finding| finding.severity > Severity::Warning) {
-        refusal.help.push(hint.planned().into());
+        refusal.help.push(hint.planned());
     }
 }
 
@@ -214,7 +214,8 @@ fn hint_for_dead_members(
         let mut kinds = draft.changes.iter().map(|change| change.kind);
         let has_edit = !dead.is_empty()
             || kinds.any(|kind| !matches!(kind, ChangeKind::Keep | ChangeKind::Restart));
-        let help = Hint::when("if a pending edit of the file causes this")
+        let help = HintPremise::Mistake
+            .when("if a pending edit of the file causes this")
             .say("undo it until the member is back, and run the same command again");
         return has_edit.then(|| help.edits_file());
     }

@@ -4,6 +4,7 @@
 //! without any of the checks for an upgrade, and a restart cannot undo that.
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::{Hint, HintTask};
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::model::ClusterModel;
@@ -72,9 +73,9 @@ impl Plan {
         }
 
         let (host, minor) = (self.topology.member(member)?.address(), minor_of(limit));
-        let help = format!(
+        let help = HintTask::Install(limit.minor).say(format!(
             "install etcd {minor} on `{host}`, restart etcd there, and run the same command again"
-        );
+        )).asks(HintTask::Restart).about([host]);
         Some(refusal(&format!("{member} runs etcd {runs}"), runs, limit, help))
     }
 }
@@ -88,7 +89,14 @@ pub(crate) fn check_installed(
 ) -> Option<Finding> {
     limit.is_minor_before(installed).then(|| {
         let problem = format!("`{host}`: {member} would start with etcd {installed}");
-        refusal(&problem, installed, limit, format!("install etcd {} on `{host}`", minor_of(limit)))
+        refusal(
+            &problem,
+            installed,
+            limit,
+            HintTask::Install(limit.minor)
+                .say(format!("install etcd {} on `{host}`", minor_of(limit)))
+                .about([host]),
+        )
     })
 }
 
@@ -101,7 +109,8 @@ pub(super) fn check_outage(topology: &Topology, remains: &RecoveryEvidence) -> O
     let oldest = topology.members.iter().map(|entry| installed.get(&entry.name)).min()??;
     limit.is_minor_before(*oldest).then(|| {
         let problem = format!("all members would start with etcd {}", minor_of(*oldest));
-        let help = format!("install etcd {} on the members' hosts", minor_of(limit));
+        let help = HintTask::Install(limit.minor)
+            .say(format!("install etcd {} on the members' hosts", minor_of(limit)));
         refusal(&problem, *oldest, limit, help)
     })
 }
@@ -124,7 +133,7 @@ pub(super) fn oldest_version(cluster: &Observation) -> Option<Version> {
     running.or(cluster.version.filter(|version| version.minor > 0))
 }
 
-fn refusal(problem: &str, found: Version, limit: Version, help: String) -> Finding {
+fn refusal(problem: &str, found: Version, limit: Version, help: Hint) -> Finding {
     let refusal = Code::UnaskedUpgrade
         .refusal(format!("{problem}, but the cluster has {}", minor_of(limit)))
         .detail("once all members run that version, the cluster is upgraded without any checks")

@@ -179,7 +179,7 @@ impl UnfinishedWork {
         };
 
         match way_back {
-            Ok(hints) => finding.help.extend(hints.into_iter().map(Into::into)),
+            Ok(hints) => finding.help.extend(hints),
             Err(why) => finding.details.push(format!("you cannot back out: {why}").into()),
         }
     }

@@ -1,6 +1,7 @@
 //! Warnings and refusals about a change of etcd's version.
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintTask;
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
@@ -76,9 +77,9 @@ fn joins_without_upgrade(
         let finding = Code::JoinMayMissUpgrade
             .warning(message)
             .detail("etcdplan installs nothing for a new member");
-        Some(finding.help(format!(
+        Some(finding.help(HintTask::Install(to.minor).say(format!(
             "install etcd {to} there first, or apply the file again to upgrade that member"
-        )))
+        )).asks(HintTask::Apply)))
     };
 
     joins.filter_map(|step| warning(&step.action.member)).collect()

@@ -3,7 +3,7 @@
 //! They are all derived from the plan itself, so `apply` shows those that a saved plan lacks.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag};
+use crate::base::help::{Hint, HintFlag, HintPremise};
 use crate::base::url::Url;
 use crate::cluster::member::Health;
 use crate::cluster::observation::Disturbance;
@@ -119,7 +119,12 @@ fn less_fault_tolerance(plan: &Plan) -> Option<Finding> {
         finding =
             finding.detail("losing that voter's disk can lose all data since the last backup");
     }
-    Some(finding.help(format!("if that is not intended, keep {before} voters in the file")))
+    Some(
+        finding.help(
+            HintPremise::Mistake
+                .say(format!("if that is not intended, keep {before} voters in the file")),
+        ),
+    )
 }
 
 /// Warns of known bugs in a version that the plan introduces. The safety rules judge the running versions, and `doctor`
@@ -148,7 +153,7 @@ fn programs_run_unchecked(plan: &Plan) -> Option<Finding> {
 
     let finding = Code::NoCheckProgram
         .warning("etcdplan cannot verify that your programs stop or wipe the correct member")
-        .help("add the `check` program to `driver.exec`");
+        .help(HintPremise::OtherGoal.say("add the `check` program to `driver.exec`"));
     (!driver.has_check() && plan.steps.iter().any(is_unchecked)).then_some(finding)
 }
 
@@ -184,7 +189,9 @@ fn a_member_is_down(
     }
     if is_kept && live.health == Health::Isolated {
         finding = finding.help(
-            Hint::when("if it does not listen at its peer URLs yet").run(HintFlag::restart(member)),
+            HintPremise::OtherPeerUrls
+                .when("if it does not listen at its peer URLs yet")
+                .run(HintFlag::restart(member)),
         );
     }
     if !live.health.may_run() || live.health == Health::Corrupt {
@@ -205,10 +212,10 @@ fn data_is_sent_anew(plan: &Plan, change: &Change) -> Option<Finding> {
 
     Code::LargeDatabaseTransfer
         .warning(format!("the leader sends {size} to the new {}", entry.name))
-        .help(format!(
+        .help(HintPremise::OtherGoal.say(format!(
             "to stop the member and copy its data instead: set `data: copy` for {}",
             entry.name
-        ))
+        )))
         .into()
 }
 

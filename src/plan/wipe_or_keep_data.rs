@@ -5,6 +5,7 @@
 //! renamed, and the plan is refused where that is impossible.
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::{Hint, HintTask};
 use crate::cluster::action::HostTask;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
@@ -54,16 +55,16 @@ impl ObstacleToKeeping {
             .refusal(format!("`{host}`: the unverified data of {member} cannot be kept"))
             .detail(format!("{member} {why}, so it may have writes that the cluster lacks"));
         let move_away = |data: &str, then: &str| {
-            format!(
+            HintTask::Repeat.say(format!(
                 "or stop and disable etcd there, move {data} and any separate WAL to another disk, {then}and run the same command again"
-            )
+            ))
         };
 
         let mut refusal = match self {
             Self::NoProgram => {
                 let refusal = refusal
                     .detail("`driver.exec` has no `putAside` program to rename the data")
-                    .help("add a `putAside` program that renames the data directory to `ETCDPLAN_ASIDE_DIR`");
+                    .help(HintTask::AddPutAside.say("add a `putAside` program that renames the data directory to `ETCDPLAN_ASIDE_DIR`"));
                 // Only the `check` program can show that the data is gone.
                 let has_check = plan.topology.driver.has_check();
                 let then = if has_check { "" } else { "then set `policy.wipeRemoved: true`, " };
@@ -75,7 +76,7 @@ impl ObstacleToKeeping {
                     free_kib / 1024,
                     needed_kib / 1024
                 ))
-                .help("free up space for etcd's data, or mount a larger disk")
+                .help(Hint::free_disk_space())
                 .help(move_away(&format!("`{data_dir}/member`"), "")),
         };
 

@@ -222,7 +222,7 @@ impl DoctorReport {
                 .find(|(_, it)| it.order == HintOrder::LastResort);
             if let Some((index, Hint { order, title, .. })) = first {
                 finding.help.truncate(index);
-                finding.help.push(Hint { order, title, ..Hint::new("see `-v`") }.into());
+                finding.help.push(Hint { order, title, ..Hint::new("see `-v`") });
             }
         }
     }
@@ -433,7 +433,7 @@ mod tests {
     fn only_a_last_resort_is_abridged() {
         let abridged = |other: Hint| {
             let mut finding = Finding::error("W0305", "h2 is down").help("repair it");
-            finding.help.extend([other.into(), Hint::new("remove it").next().into()]);
+            finding.help.extend([other, Hint::new("remove it").next()]);
             let mut report = DoctorReport { findings: vec![finding], ..DoctorReport::default() };
             report.abridge_last_resorts();
             report.findings[0]

@@ -9,7 +9,7 @@ mod hosts;
 mod metrics;
 
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::HintSubcommand;
+use crate::base::help::{HintPremise, HintSubcommand};
 use crate::base::text::Text;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::diagnosis::outage::{HostVerdict, Incident};
@@ -125,7 +125,7 @@ impl ClusterStatus {
         )
         .details(past.iter().map(|then| format!("before it: {}", then.message.as_str())))
         .help(
-            "check etcd's log to see whether a member keeps crashing, and run this command again",
+            HintPremise::Later.say("check etcd's log to see whether a member keeps crashing, and run this command again"),
         );
         self.findings.push(finding);
     }

@@ -1,7 +1,7 @@
 //! Peer URLs must be valid, and reachable by the other members.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag};
+use crate::base::help::{Hint, HintFlag, HintTask};
 use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
 use crate::cluster::member::Role;
@@ -32,9 +32,13 @@ pub(super) fn peer_urls_are_free(case: &RuleContext<'_>) -> Option<Finding> {
             if other.peer_urls.iter().any(|taken| taken.is_at(url)) {
                 return Code::PeerUrlInUse
                     .refusal(format!("the peer URL `{url}` belongs to {owner}"))
-                    .help(format!(
-                        "give {owner} another peer URL first, or take it out of the file"
-                    ))
+                    .help(
+                        HintTask::RemoveEntry
+                            .say(format!(
+                                "give {owner} another peer URL first, or take it out of the file"
+                            ))
+                            .about([owner]),
+                    )
                     .into();
             }
         }

@@ -1,7 +1,7 @@
 //! No member changes during an alarm, an election or a downgrade, except by the steps that end it.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag, HintMembers, StockHint};
+use crate::base::help::{Hint, HintFlag, HintMembers, HintPremise, HintTask, StockHint};
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{Disturbance, LastApply, Observation};
@@ -29,7 +29,7 @@ pub fn unfinished_apply(live: &Observation) -> Option<Finding> {
     let LastApply { plan_id, by, .. } = live.last_apply.as_ref().filter(|last| !last.finished)?;
     let (plan, by) = (plan_id.as_str(), by.as_str());
     Code::UnfinishedApply.warning(format!("an apply has not finished: {by}, plan {plan}"))
-        .help("if that apply is no longer running: run its command again, with the same file and flags")
+        .help(HintPremise::Confirmed.say("if that apply is no longer running: run its command again, with the same file and flags").asks(HintTask::ContinueApply))
         .into()
 }
 

@@ -2,7 +2,7 @@
 
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag, HintMembers};
+use crate::base::help::{HintFlag, HintMembers, HintTask};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{AlarmKind, Op};
@@ -66,16 +66,16 @@ fn still_full(evidence: &NamedEvidence, assumed_quota: Option<Size>) -> Option<F
         .refusal("the database is still full, so the alarm stays")
         .details(full().filter_map(LiveMember::fullness));
     if full().all(|member| member.role == Role::Learner) {
-        let help = "a learner cannot be defragmented, so replace it, with a file that changes nothing else";
+        let help = HintTask::UndoEdits.say("a learner cannot be defragmented, so replace it, with a file that changes nothing else");
         let flags = HintFlag::Replace(HintMembers::named(full())).and(HintFlag::AllowOutage);
-        return Some(finding.help(Hint::new(help).run(flags)));
+        return Some(finding.help(help.run(flags)));
     }
 
     let cut_off: Vec<_> = full().filter(|member| member.health == Health::Isolated).collect();
     if !cut_off.is_empty() {
-        let help = "only a healthy member is defragmented, so restart it, with a file that changes nothing else";
+        let help = HintTask::UndoEdits.say("only a healthy member is defragmented, so restart it, with a file that changes nothing else");
         let flags = HintFlag::Restart(HintMembers::named(&cut_off)).and(HintFlag::AllowOutage);
-        return Some(finding.help(Hint::new(help).run(flags)));
+        return Some(finding.help(help.run(flags)));
     }
 
     // A member that was down has neither compacted nor defragmented, so the others show what it could free.

@@ -1,7 +1,7 @@
 //! The rules that keep a member's data from being used twice, forgotten, or cleared by mistake.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag};
+use crate::base::help::{Hint, HintFlag, HintTask};
 use crate::cluster::member::Health;
 use crate::cluster::model::Member;
 use crate::cluster::op::Op;
@@ -52,7 +52,7 @@ pub(super) fn only_data_of_nobody_is_cleared(case: &RuleContext<'_>) -> Option<F
     when(case.cluster.leftover.contains(case.member) || case.target().is_some())?;
     Code::DataInUse
         .refusal(format!("the data of {} is still in use", case.member))
-        .help("remove the member and stop its process first")
+        .help(HintTask::StopForeignEtcd.say("remove the member and stop its process first"))
         .into()
 }
 

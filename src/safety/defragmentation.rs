@@ -5,7 +5,7 @@
 //! be healthy. Unlike a restart, it ends by itself, so `--allow-outage` lets it suspend the quorum of any cluster.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag};
+use crate::base::help::{Hint, HintFlag, HintPremise};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
@@ -33,7 +33,7 @@ pub(super) fn only_healthy_voters_are_defragmented(case: &RuleContext<'_>) -> Op
     when(member.health != Health::Healthy)?;
     Code::CannotDefragmentMember
         .not_yet(format!("cannot defragment {name}: it is {}", member.health))
-        .help(format!("bring back {name}"))
+        .help(Hint::bring_back(&[name]))
         .into()
 }
 
@@ -49,7 +49,11 @@ pub(super) fn voters_catch_up_first(case: &RuleContext<'_>) -> Option<Finding> {
     let message = format!("{} must wait: {name} may be catching up", case.action.doing());
     Code::DefragmentMustWait
         .not_yet(message)
-        .help(Hint::when("if that voter stays disconnected").run(HintFlag::AllowOutage))
+        .help(
+            HintPremise::Confirmed
+                .when("if that voter stays disconnected")
+                .run(HintFlag::AllowOutage),
+        )
         .into()
 }
 

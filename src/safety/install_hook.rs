@@ -1,7 +1,7 @@
 //! Keeps the `install` hook from taking down a second member after it may have broken one.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag};
+use crate::base::help::{HintFlag, HintPremise, HintTask};
 use crate::cluster::op::Op;
 use crate::safety::{RuleContext, when};
 
@@ -19,10 +19,14 @@ pub(super) fn none_has_failed(case: &RuleContext<'_>) -> Option<Finding> {
         .refusal(format!("{name} has not come back since the `install` hook ran for it"))
         .detail(format!("the same could happen to {}", case.member))
         .help(
-            Hint::new("find the cause in its log, and start it first").run(HintFlag::restart(name)),
+            HintTask::FixCause
+                .say("find the cause in its log, and start it first")
+                .run(HintFlag::restart(name)),
         )
         .help(
-            Hint::when("if it is lost")
+            HintPremise::DataIsLost
+                .when("if it is lost")
+                .asks(HintTask::SetRunningVersion)
                 .say("replace it first, with `cluster.version` set to the running version")
                 .run(HintFlag::replace(name)),
         )

@@ -1,7 +1,7 @@
 //! Members join one at a time, and become voters once they are in sync.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::Hint;
+use crate::base::help::{Hint, HintFlag, HintPremise, HintTask};
 use crate::cluster::member::Health;
 use crate::cluster::model::look_elsewhere;
 use crate::safety::{RuleContext, is_down, when};
@@ -19,7 +19,11 @@ pub(super) fn nothing_changes_beside_an_unstarted_voter(case: &RuleContext<'_>) 
     let (name, _) = others.find(|(_, voter)| voter.health == Health::Unstarted)?;
     Code::VoterNeverStarted
         .not_yet(format!("{name} is listed as a voter and has never started"))
-        .help(format!("start {name}, or take it out of the file"))
+        .help(
+            HintTask::RemoveEntry
+                .say(format!("start {name}, or take it out of the file"))
+                .about([name]),
+        )
         .into()
 }
 
@@ -35,8 +39,12 @@ pub(super) fn nothing_joins_beside_a_dead_voter(case: &RuleContext<'_>) -> Optio
         return Some(look_elsewhere(finding.detail("other members may be connected to it")));
     }
     finding
-        .help(format!("bring back {name}"))
-        .help(format!("remove {name} from the file, so that the plan removes it first"))
+        .help(Hint::bring_back(&[name]))
+        .help(
+            HintTask::RemoveEntry
+                .say(format!("remove {name} from the file, so that the plan removes it first"))
+                .about([name]),
+        )
         .into()
 }
 
@@ -48,9 +56,9 @@ pub(super) fn one_learner_at_a_time(case: &RuleContext<'_>) -> Option<Finding> {
     Code::LearnerLimitReached
         .refusal(format!("cannot add {} while {name} is a learner", case.member))
         .detail("etcd lets one learner join at a time, and a permanent learner counts")
-        .help(format!(
+        .help(HintTask::RemoveEntry.say(format!(
             "make {name} a voter, or remove it from the file until the other members have joined"
-        ))
+        )).about([name]))
         .into()
 }
 
@@ -81,8 +89,8 @@ pub(super) fn learners_catch_up_undisturbed(case: &RuleContext<'_>) -> Option<Fi
     })?;
     Code::WouldInterruptLearner.not_yet(format!("{} must wait: learner {name} is catching up", case.action.doing()),
     )
-    .help(Hint::new(format!(
+    .help(HintPremise::Confirmed.say(format!(
         "if the learner never catches up: remove {name} from the file, and apply with `--allow-outage`"
-    )).changes_flags())
+    )).asks(HintTask::RemoveEntry).asks(HintTask::Run(HintFlag::AllowOutage.into())).about([name]).changes_flags())
     .into()
 }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::{Hint, HintSubcommand};
+use crate::base::help::{Hint, HintPremise, HintSubcommand};
 use crate::base::version::Version;
 use crate::cluster::op::Op;
 use crate::safety::RuleContext;
@@ -201,12 +201,12 @@ pub(crate) fn of_version(
     let all_fixed = advised_release(version);
     let finding = listing(version, format!("etcd {version} has known bugs"))?;
     let upgrade = match pinned.filter(|pinned| *pinned >= all_fixed) {
-        Some(pinned) => format!("upgrade to {pinned}, as the file asks"),
-        None => {
-            format!("upgrade to {all_fixed} or later, by setting `cluster.version` in the file")
-        }
+        Some(pinned) => Hint::new(format!("upgrade to {pinned}, as the file asks")),
+        None => HintPremise::OtherGoal.say(format!(
+            "upgrade to {all_fixed} or later, by setting `cluster.version` in the file"
+        )),
     };
-    let finding = finding.help(Hint::new(upgrade).run(HintSubcommand::Plan));
+    let finding = finding.help(upgrade.run(HintSubcommand::Plan));
 
     let loses_writes = LOSES_WRITES.contains(&version)
         || (voters == 1 && LOSES_WRITES_ALONE.iter().any(|range| range.contains(&version)));
@@ -220,7 +220,8 @@ pub(crate) fn of_target(version: Version) -> Option<Finding> {
     let finding = listing(version, message)?;
 
     let all_fixed = advised_release(version);
-    let help = format!("choose {all_fixed} or later, by setting `cluster.version` in the file");
+    let help = HintPremise::OtherGoal
+        .say(format!("choose {all_fixed} or later, by setting `cluster.version` in the file"));
     Some(finding.help(help))
 }
 

@@ -1,7 +1,7 @@
 //! The rules that keep enough healthy voters at every moment.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{GROW_FIRST, Hint, HintFlag};
+use crate::base::help::{Hint, HintFlag, HintTask};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::model::{ClusterModel, Member, look_elsewhere};
 use crate::cluster::op::Op;
@@ -59,7 +59,11 @@ pub(super) fn last_voter_stays(case: &RuleContext<'_>) -> Option<Finding> {
     when(case.before.voters > 0 && case.after.voters == 0)?;
     Code::WouldRemoveLastVoter
         .refusal(format!("{} is the last voter", case.member))
-        .help("first add another voter, at a different address")
+        .help(
+            HintTask::AddVoter
+                .say("first add another voter, at a different address")
+                .asks(HintTask::Apply),
+        )
         .into()
 }
 
@@ -97,7 +101,11 @@ pub(super) fn outage_is_allowed(case: &RuleContext<'_>) -> Option<Finding> {
             );
         }
         // No member can join during an alarm or a downgrade.
-        if case.cluster.disturbances.is_empty() { refusal.help(GROW_FIRST) } else { refusal }
+        if case.cluster.disturbances.is_empty() {
+            refusal.help(Hint::grow_first())
+        } else {
+            refusal
+        }
     } else {
         Code::OutageNotAllowed
             .not_yet(message)
@@ -105,7 +113,7 @@ pub(super) fn outage_is_allowed(case: &RuleContext<'_>) -> Option<Finding> {
                 "every healthy voter is needed for quorum; not healthy: {}",
                 down.join(", ")
             ))
-            .help(format!("bring back {}", down.join(", ")))
+            .help(Hint::bring_back(&down))
     };
 
     Some(finding.help(Hint::new("accept the outage").run(HintFlag::AllowOutage)))
@@ -135,12 +143,12 @@ pub fn missed_floor(now: &ClusterModel, end: &ClusterModel, limits: &Limits) -> 
     }
 
     let down: Vec<&str> = end.voters().filter(is_down).map(|(name, _)| &**name).collect();
-    let help =
-        if down.is_empty() { "add voters" } else { &format!("bring back {}", down.join(", ")) };
+    let help = if down.is_empty() { Hint::new("add voters") } else { Hint::bring_back(&down) };
+    let words = format!("{}, or lower `policy.minCanLose`", help.text().as_str());
     Code::ViolatesMinCanLose
         .refusal(format!("the cluster would stay below `policy.minCanLose: {floor}`"))
         .detail(format!("at the end: {}", end.standing()))
-        .help(format!("{help}, or lower `policy.minCanLose`"))
+        .help(help.say(words))
         .into()
 }
 
@@ -168,15 +176,16 @@ fn refuse(case: &RuleContext<'_>, code: Code, message: String) -> Finding {
         return finding;
     }
 
-    let down = down.join(", ");
-    let finding = finding.detail(format!("not healthy: {down}"));
+    let names = down.join(", ");
+    let finding = finding.detail(format!("not healthy: {names}"));
     if case.other_voters().any(|(_, voter)| voter.health == Health::Unknown) {
         return look_elsewhere(finding);
     }
 
-    let finding = finding.help(format!("bring back {down}"));
+    let finding = finding.help(Hint::bring_back(&down));
     if case.op == Op::Remove {
-        return finding.help(format!("remove {down} instead: take it out of the file"));
+        let words = format!("remove {names} instead: take it out of the file");
+        return finding.help(HintTask::RemoveEntry.say(words).about(down));
     }
     finding
 }

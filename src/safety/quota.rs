@@ -3,7 +3,7 @@
 
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::base::help::{HintFlag, HintPremise, HintSubcommand, HintTask};
 use crate::evidence::databases::{DEFAULT_QUOTA, NEARLY_FULL, QUOTA};
 use crate::safety::{RuleContext, when};
 
@@ -81,13 +81,17 @@ impl NextQuota {
         finding = finding.detail(evidence);
 
         if let Some(bytes) = enough {
-            finding = finding.help(format!("write `{QUOTA}: \"{bytes}\"` into `host.env`"));
+            finding = finding.help(
+                HintTask::SetQuota(bytes)
+                    .say(format!("write `{QUOTA}: \"{bytes}\"` into `host.env`")),
+            );
         }
         if severity == Severity::Refusal
             && matches!(situation, QuotaSituation::Restart | QuotaSituation::Join)
         {
             finding = finding.help(
-                Hint::when("to shrink the database first")
+                HintPremise::Goal
+                    .when("to shrink the database first")
                     .run(HintSubcommand::Apply.with([HintFlag::FreeSpace])),
             );
         }
@@ -107,7 +111,10 @@ impl NextQuota {
             .warning(format!("the database will be at {percent} % of the new quota"))
             .detail(format!("{member} has {size}, and its quota goes from {present} to {quota}"))
             .detail("at 100 %, the NOSPACE alarm blocks all writes")
-            .help(format!("write `{QUOTA}: \"{}\"` into `host.env`", present.0))
+            .help(
+                HintTask::SetQuota(present.0)
+                    .say(format!("write `{QUOTA}: \"{}\"` into `host.env`", present.0)),
+            )
             .into()
     }
 

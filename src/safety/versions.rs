@@ -1,7 +1,7 @@
 //! Which etcd versions can run in one cluster.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag};
+use crate::base::help::{HintFlag, HintPremise, HintTask};
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
@@ -49,7 +49,13 @@ pub(super) fn restart_fits_the_cluster(case: &RuleContext<'_>) -> Option<Finding
     let next = if to.is_minor_before(cluster) { minor } else { minor + 1 };
     Code::IncompatibleVersion
         .refusal(message)
-        .help(format!("set `cluster.version` to a release of {major}.{next}, and apply that first"))
+        .help(
+            HintTask::SetVersion(next)
+                .say(format!(
+                    "set `cluster.version` to a release of {major}.{next}, and apply that first"
+                ))
+                .asks(HintTask::Apply),
+        )
         .into()
 }
 
@@ -63,7 +69,7 @@ pub(super) fn all_take_part_in_a_downgrade(case: &RuleContext<'_>) -> Option<Fin
 
     Code::NotReadyForDowngrade.not_yet("a downgrade needs every member to be healthy")
         .details(down)
-        .help("first bring back or remove each unhealthy member, with `cluster.version` set to the running version")
+        .help(HintTask::SetRunningVersion.say("first bring back or remove each unhealthy member, with `cluster.version` set to the running version").asks(HintTask::BringBackOrRemove))
         .into()
 }
 
@@ -73,7 +79,7 @@ pub(super) fn learners_fit_the_older_etcd(case: &RuleContext<'_>) -> Option<Find
     let learners = case.cluster.learners().count();
     when(to < Version::new(3, 6, 0) && learners > 1)?;
     Code::NotReadyForDowngrade.refusal(format!("etcd {to} allows one learner, and there are {learners}"))
-        .help("first promote or remove the extra learners, with `cluster.version` set to the running version")
+        .help(HintTask::SetRunningVersion.say("first promote or remove the extra learners, with `cluster.version` set to the running version"))
         .into()
 }
 
@@ -99,7 +105,10 @@ pub fn unreachable_version(name: &Name, live: Version, wanted: Version) -> Optio
     let message = format!("{name} runs etcd {live}, and cannot go to {wanted} in one step");
     Code::SkipsMinorVersion
         .refusal(message)
-        .help(format!("go to {major}.{next} first: one minor version at a time"))
+        .help(
+            HintTask::SetVersion(next)
+                .say(format!("go to {major}.{next} first: one minor version at a time")),
+        )
         .into()
 }
 
@@ -109,14 +118,19 @@ fn refuse_downgrade(name: &Name, live: Version, wanted: Version) -> Finding {
     let finding = Code::DowngradeNotAllowed.refusal(message);
     let finding = if can_downgrade(live, wanted) {
         finding.help(
-            Hint::when("to downgrade, which converts the members' data first")
+            HintPremise::Goal
+                .when("to downgrade, which converts the members' data first")
                 .run(HintFlag::Downgrade),
         )
     } else if wanted >= Version::new(3, 5, 0) {
         let (major, next) = (live.major, live.minor.saturating_sub(1));
-        finding.help(format!("go to {major}.{next} first: one minor version at a time"))
+        finding.help(
+            HintTask::SetVersion(next)
+                .say(format!("go to {major}.{next} first: one minor version at a time")),
+        )
     } else {
         finding.detail("`--downgrade` goes back one minor version at a time, and not below 3.5")
     };
-    finding.help(format!("set `cluster.version` back to {live}"))
+    finding
+        .help(HintTask::SetVersion(live.minor).say(format!("set `cluster.version` back to {live}")))
 }

@@ -10,13 +10,13 @@ mod conditions;
 mod doctor;
 mod edits;
 mod reading;
+mod tasks;
 
 use std::collections::BTreeSet;
 use std::fmt;
 
 use etcdplan::finding::Finding;
-use etcdplan::internal::{Exit, Hint};
-use etcdplan::text::Text;
+use etcdplan::internal::{Exit, HintTask};
 
 use crate::laws::Law;
 use crate::operator::{Life, Output};
@@ -25,6 +25,7 @@ use crate::world::{Host, Power, SECOND};
 
 use chores::Chore;
 use commands::map_flags;
+pub use commands::whole_command;
 use reading::{Reader, Unreadable};
 
 /// A way out with more commands has no end, although each of its situations is new.
@@ -165,9 +166,7 @@ impl Life {
             return Ok(self.first_advice(&output.at_the_end, &rest.command, goal)?.or(Some(rest)));
         }
         let first_help = output.findings.first().and_then(|finding| finding.help.first());
-        if first_help
-            .is_some_and(|help| help.text().as_str().contains("continue the unfinished restore"))
-        {
+        if first_help.is_some_and(|help| help.tasks.contains(&HintTask::ContinueRestore)) {
             let command = self.unfinished_apply().and_then(|it| self.continuing_command(&it));
             return Ok(command.map(|command| Advice::new(&self.file, command)));
         }
@@ -188,10 +187,9 @@ impl Life {
         goal: &File,
     ) -> Result<Option<Advice>, Unreadable> {
         for finding in findings {
-            let texts = texts(finding);
-            for help in texts.iter().flat_map(|help| reading::clauses(help.as_str())) {
+            for hint in &finding.help {
                 if let Some(advice) =
-                    (Reader { life: self, finding, help, command, goal }).read()?
+                    (Reader { life: self, finding, hint, command, goal }).read()?
                 {
                     return Ok(Some(advice));
                 }
@@ -272,10 +270,6 @@ pub fn continuation(command: &Command, output: &Output) -> Command {
         Command::Recover(_) => Command::ApplySaved(0),
         other => other.clone(),
     }
-}
-
-fn texts(finding: &Finding) -> Vec<Text> {
-    finding.help.iter().map(Hint::text).collect()
 }
 
 fn without_until(command: Command) -> Command {

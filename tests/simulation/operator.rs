@@ -409,7 +409,8 @@ impl Life {
                 Law::ThePlanIsTheWholeTruth,
                 "a saved plan does not read as it was made",
             );
-            self.saved.extend(read.map(|read| (Rc::new(read), state.world.now)));
+            // The hints of the plan that was read are plain words, which the operator cannot follow.
+            self.saved.push((Rc::new(plan.clone()), state.world.now));
         });
         Exit::Done
     }

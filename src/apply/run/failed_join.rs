@@ -11,6 +11,7 @@ use crate::apply::run::Run;
 use crate::apply::run::how_long_to_wait::LONGEST_PAUSE;
 use crate::apply::{Look, Next};
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintTask;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::model::ClusterModel;
@@ -145,7 +146,11 @@ impl FailedJoin {
         Code::LearnerJoinFailed
             .error(format!("{} did not join, and was removed again", self.learner))
             .details(self.process(plan))
-            .help("fix the cause, empty the member's data directory, and apply again")
+            .help(
+                HintTask::FixCause
+                    .say("fix the cause, empty the member's data directory, and apply again")
+                    .asks(HintTask::Repeat),
+            )
     }
 
     /// Builds the error for a learner that could not be removed.

@@ -7,6 +7,7 @@ use super::{Run, USUAL_ELECTION};
 use crate::apply::{Look, Next};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding, Severity};
+use crate::base::help::{Hint, HintPremise, HintTask};
 use crate::cluster::member::Health;
 
 /// The shortest pause between two observations. etcd's own background work takes about this long.
@@ -17,7 +18,9 @@ pub(super) const LONGEST_PAUSE: Duration = Duration::from_millis(250);
 
 /// The error of a run that has reached `--timeout`.
 pub(crate) fn out_of_time() -> Finding {
-    Code::OutcomeUnknown.error("the run has reached `--timeout`").help("run it again to continue")
+    Code::OutcomeUnknown
+        .error("the run has reached `--timeout`")
+        .help(HintTask::Repeat.say("run it again to continue"))
 }
 
 impl Run<'_> {
@@ -38,7 +41,7 @@ impl Run<'_> {
                 let waited = TimeSpan::rounded(self.turn.waited);
                 worst.details.push(format!("waited for {waited}").into());
                 let advice = self.advice_after_timeout(look, !worst.help.is_empty());
-                worst.help.extend(advice.map(Into::into));
+                worst.help.extend(advice);
             }
         }
 
@@ -47,7 +50,7 @@ impl Run<'_> {
     }
 
     /// Picks the hint for a step that timed out. Suggests a longer timeout only if something may still be in progress.
-    fn advice_after_timeout(&self, look: &Look, has_help: bool) -> Option<&'static str> {
+    fn advice_after_timeout(&self, look: &Look, has_help: bool) -> Option<Hint> {
         let member = match (self.current(), &look.cluster) {
             (Some(step), Ok(cluster)) => cluster.members.get(&step.action.member),
             _ => None,
@@ -58,27 +61,27 @@ impl Run<'_> {
         let runs = member.and_then(|member| member.version);
         if was_started && planned.zip(runs).is_some_and(|(planned, runs)| planned != runs) {
             return Some(
-                "it runs a different version: install the file's etcd version there, then run it again",
+                HintTask::InstallVersionOfFile.say("it runs a different version: install the file's etcd version there, then run it again"),
             );
         }
 
         match member.map(|member| member.health) {
             Some(Health::Behind) => {
-                Some("it is still catching up: run it again, or raise `--step-timeout`")
+                Some(HintTask::Repeat.say("it is still catching up: run it again, or raise `--step-timeout`"))
             }
             Some(Health::Unstarted) if was_started => Some(
-                "see etcd's log on its machine; only if it is still receiving data, run it again or raise `--step-timeout`",
+                HintTask::FixCause.say("see etcd's log on its machine; only if it is still receiving data, run it again or raise `--step-timeout`"),
             ),
             Some(health) if was_started && !health.may_run() => Some(
-                "no peer reaches it: find the cause in its log, or a firewall on its peer port, then run it again",
+                HintTask::FixCause.say("no peer reaches it: find the cause in its log, or a firewall on its peer port, then run it again").asks(HintTask::Repeat),
             ),
             Some(Health::Leaderless | Health::Unknown) if was_started && !has_help => {
-                Some("its etcd is not serving: find the cause in its log, then run it again")
+                Some(HintTask::FixCause.say("its etcd is not serving: find the cause in its log, then run it again").asks(HintTask::Repeat))
             }
             None if was_started => {
-                Some("its etcd does not answer: find the cause in its log, then run it again")
+                Some(HintTask::FixCause.say("its etcd does not answer: find the cause in its log, then run it again").asks(HintTask::Repeat))
             }
-            Some(_) | None => (!has_help).then_some("if the problem is resolved, run it again"),
+            Some(_) | None => (!has_help).then(|| HintPremise::Confirmed.say("if the problem is resolved, run it again").asks(HintTask::Repeat)),
         }
     }
 

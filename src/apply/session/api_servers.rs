@@ -16,6 +16,7 @@ use crate::apply::session::when_to_lock::LONG_ABSENCE;
 use crate::backend::{Backend, Clock as _, HostOperations as _};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintTask;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::op::Op;
@@ -196,7 +197,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             return Err(Code::CannotControlApiServer
                 .error(message)
                 .details(why)
-                .help("run the same command again"));
+                .help(HintTask::Repeat.say("run the same command again")));
         }
 
         let waited =
@@ -246,7 +247,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             if *self.limits.interrupts.borrow() > 0 {
                 return Err(Code::InterruptedBySignal
                     .error("interrupted")
-                    .help("run it again to continue"));
+                    .help(HintTask::Repeat.say("run it again to continue")));
             }
             if self.limits.deadline.time_left(&*self.etcd) == Some(Duration::ZERO) {
                 return Err(out_of_time());

@@ -21,6 +21,7 @@ use crate::apply::session::reboot::RebootState;
 use crate::apply::session::skipped_restarts::SkipState;
 use crate::apply::session::write_check::WriteCheck;
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintTask;
 use crate::base::version::Version;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId, Role};
@@ -395,7 +396,7 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
             self.progress.last_observation.members.iter().filter(|other| other.id != member.id);
         let other = others.find(|other| self.state.reboots.record.is_requested(other.id))?;
         let message = format!("the reboot for {other} was requested, and may still happen");
-        let help = format!("plan again, and name {other} in `--reboot` too");
+        let help = HintTask::Repeat.say(format!("plan again, and name {other} in `--reboot` too"));
         Some(AuxiliaryTask::Refuse(Code::MemberBlocksReboots.refusal(message).help(help)))
     }
 

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::{HintFlag, HintPremise, HintTask};
 use crate::base::version::Version;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
@@ -42,15 +43,21 @@ impl ConvertedMembers {
 
         let message =
             format!("{member} is down, and may not have converted its data for etcd {older}");
-        let go_on =
-            format!("start {member} on its host with etcd {newer}, and run the same command again");
+        let go_on = HintTask::Install(newer.minor)
+            .say(format!(
+                "start {member} on its host with etcd {newer}, and run the same command again"
+            ))
+            .asks(HintTask::BringBack)
+            .about([&member]);
         let call_off =
             format!("set `cluster.version` to the newer version, and pass `--restart {member}`");
         Some(
-            Code::NotReadyForDowngrade
-                .refusal(message)
-                .help(go_on)
-                .help(format!("to cancel the downgrade: {call_off}")),
+            Code::NotReadyForDowngrade.refusal(message).help(go_on).help(
+                HintPremise::Goal
+                    .say(format!("to cancel the downgrade: {call_off}"))
+                    .asks(HintTask::CancelDowngrade)
+                    .asks(HintTask::Run(HintFlag::restart(&member).into())),
+            ),
         )
     }
 }

@@ -8,7 +8,7 @@ use crate::apply::session::ApplySession;
 use crate::apply::session::dead_ends::DeadEndSearch;
 use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::{Code, Finding};
-use crate::base::help::Hint;
+use crate::base::help::{Hint, HintTask};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::LiveMember;
 use crate::diagnosis::outage::{MemberFault, MemberOnHost};
@@ -171,7 +171,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 && fault.cause != FailureCause::Unknown
                 && !fault.repairs.is_empty()
             {
-                failure.help = vec![Hint::new("run the same command again").next().into()];
+                failure.help = vec![HintTask::Repeat.say("run the same command again").next()];
             }
             explain(failure, fault, &start.job);
         }
@@ -226,7 +226,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let finding = Code::JoinedWrongCluster.error(message)
             .detail(format!("`{url}` has the cluster id {other}, and this cluster {}", observation.cluster_id))
             .detail("the cause is `initial-cluster-state: new`, or old data; note that with `--config-file`, etcd reads no ETCD_ variable")
-            .help("stop it, move its data away, and let it start with `initial-cluster-state: existing`");
+            .help(HintTask::StopForeignEtcd.say("stop it, move its data away, and let it start with `initial-cluster-state: existing`").asks(HintTask::MoveForeignData));
         Some(finding)
     }
 }
@@ -238,9 +238,9 @@ fn exit_error(fault: MemberFault, start: &Job) -> Finding {
     let help = if fault.needs_replacement() && !start.is_new() {
         Hint::replace_if_lost(member)
     } else if !fault.repairs.is_empty() && fault.cause != FailureCause::Unknown {
-        Hint::new("run the same command again").next()
+        HintTask::Repeat.say("run the same command again").next()
     } else {
-        Hint::new("fix that, and run the same command again")
+        HintTask::Repeat.say("fix that, and run the same command again")
     };
 
     explain(&mut exit, fault, start);

@@ -11,6 +11,7 @@ use crate::apply::session::ApplySession;
 use crate::backend::keys::out_of_service;
 use crate::backend::{Backend, Etcd as _, HostOperations as _, JournalLine};
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintTask;
 use crate::base::text::Text;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
@@ -92,7 +93,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         // The run is incomplete while `afterStart` is overdue, even if every step is done.
         if is_complete && let Some(member) = overdue {
             let message = format!("the `afterStart` hook has not run for {member}");
-            return Err(Code::HookFailed.error(message).help("run the same command again"));
+            return Err(Code::HookFailed
+                .error(message)
+                .help(HintTask::Repeat.say("run the same command again")));
         }
         Ok(())
     }

@@ -14,7 +14,7 @@ use crate::apply::session::ApplySession;
 use crate::backend::keys::installs;
 use crate::backend::{Backend, HostOperations as _};
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::base::help::{Hint, HintFlag, HintPremise, HintSubcommand, HintTask};
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
@@ -145,10 +145,11 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             return Err(finding
                 .detail(why)
                 .help(
-                    Hint::when("if the cluster is out of space")
+                    HintPremise::OutOfSpace
+                        .when("if the cluster is out of space")
                         .run(HintSubcommand::Apply.with([HintFlag::FreeSpace])),
                 )
-                .help("run the same command again"));
+                .help(HintTask::Repeat.say("run the same command again")));
         }
 
         self.auxiliary.installs.records.0.insert(host.clone(), install);
@@ -186,7 +187,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             )),
             Err(also) => failure
                 .detail(format!("etcd {newer} could not be put back: {}", also.message.as_str()))
-                .help(format!("install etcd {newer} there")),
+                .help(Hint::install_there(newer)),
         }
     }
 }

@@ -19,6 +19,7 @@ use crate::apply::run_loop::RunEnvironment as _;
 use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd, HostOperations as _, JournalLine};
 use crate::base::finding::{Code, Finding, Severity};
+use crate::base::help::HintTask;
 use crate::base::text::{Text, listed};
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
@@ -212,7 +213,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         Err(Code::HostNotReady
             .error(format!("`{}` is still not prepared for {}", left.host, left.member))
             .details(left.lacks.iter().cloned())
-            .help("correct the hook, or set that up on the host, and run the same command again"))
+            .help(HintTask::Repeat.say(
+                "correct the hook, or set that up on the host, and run the same command again",
+            )))
     }
 
     /// Reloads the client's certificates, and replaces its connections, which outlive a broken certificate.

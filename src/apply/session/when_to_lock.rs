@@ -8,7 +8,7 @@ use crate::apply::session::ApplySession;
 use crate::apply::session::last_apply_record::ApplyRecordStatus;
 use crate::backend::{Backend, Clock as _, Etcd, Lease as _};
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::base::help::{Hint, HintFlag, HintPremise, HintSubcommand, HintTask};
 use crate::cluster::member::Health;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Observation;
@@ -112,17 +112,20 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         };
         if no_lock.is(Code::CannotAcquireLock) && self.etcd.look().await.is_ok_and(lacks_members) {
             let helps = [
-                "start the members that are down: a majority brings the cluster back",
-                "if the problem is resolved, run it again",
+                Hint::start_a_majority(),
+                HintPremise::Confirmed
+                    .say("if the problem is resolved, run it again")
+                    .asks(HintTask::Repeat),
             ];
-            no_lock.help.splice(0..0, helps.map(Into::into));
+            no_lock.help.splice(0..0, helps);
         }
 
         if self.may_be_in_crash_loop(&no_lock).await {
-            let start = Hint::when("if etcd is down or keeps crashing, so that no lock expires")
+            let start = HintPremise::EtcdIsDown
+                .when("if etcd is down or keeps crashing, so that no lock expires")
                 .say("start it with the file's settings")
                 .run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL]));
-            no_lock.help.insert(0, start.unchecked().into());
+            no_lock.help.insert(0, start.unchecked());
         }
         no_lock
     }

@@ -11,6 +11,7 @@ use serde_json::Value;
 use crate::backend::keys::deferred::{self, DeferredWrites};
 use crate::backend::{Etcd, Keys};
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintTask;
 use crate::base::json;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LastApply, Observation};
@@ -217,7 +218,7 @@ async fn read_intent(
         Code::LastApplyUnreadable
             .not_yet("cannot read the record of the unfinished apply")
             .detail(message)
-            .help("run the same command again")
+            .help(HintTask::Repeat.say("run the same command again"))
     })?;
 
     let record = found.and_then(|value| serde_json::from_slice::<IntentPart>(&value).ok());

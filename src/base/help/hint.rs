@@ -6,6 +6,7 @@ use std::hash::{Hash, Hasher};
 use serde::{Deserialize, Serialize};
 
 use super::command::{HintCommand, HintSubcommand};
+use super::meaning::{HintPremise, HintTask};
 use crate::base::text::Text;
 
 /// One step of a remedy. It is rendered as `ORDER TITLE: CONDITIONS, WORDS: STEP`.
@@ -23,6 +24,11 @@ pub struct Hint {
     pub settings: Vec<(&'static str, String)>,
     pub step: HintStep,
     pub check: HintCheckStatus,
+    /// What the title, the conditions and the words presuppose, in that order.
+    pub premises: Vec<HintPremise>,
+    pub tasks: Vec<HintTask>,
+    /// The members and hosts that the words name.
+    pub names: Vec<String>,
 }
 
 /// Whether the planner has checked the command that a hint suggests.
@@ -47,7 +53,7 @@ pub enum HintOrder {
 }
 
 impl HintOrder {
-    pub(crate) const fn is_alternative(self) -> bool {
+    pub const fn is_alternative(self) -> bool {
         matches!(self, Self::Alternative | Self::LastResort)
     }
 }
@@ -106,6 +112,24 @@ impl Hint {
         Self { words: Some(words.into()), ..self }
     }
 
+    #[must_use]
+    pub fn provided(mut self, premise: HintPremise) -> Self {
+        self.premises.push(premise);
+        self
+    }
+
+    #[must_use]
+    pub fn asks(mut self, task: HintTask) -> Self {
+        self.tasks.push(task);
+        self
+    }
+
+    #[must_use]
+    pub fn about(mut self, names: impl IntoIterator<Item = impl Display>) -> Self {
+        self.names.extend(names.into_iter().map(|name| name.to_string()));
+        self
+    }
+
     pub(crate) fn set(mut self, name: &'static str, value: impl Into<String>) -> Self {
         self.settings.push((name, value.into()));
         self
@@ -121,7 +145,8 @@ impl Hint {
         self
     }
 
-    pub(crate) fn run(self, command: impl Into<HintCommand>) -> Self {
+    #[must_use]
+    pub fn run(self, command: impl Into<HintCommand>) -> Self {
         Self { step: HintStep::Run(command.into()), ..self }
     }
 
@@ -183,8 +208,10 @@ impl Hint {
     /// Puts the first condition of the hint that this one clears the way for before its own, unless that repeats it.
     pub(crate) fn under(mut self, outer: &Self) -> Self {
         let is_new = |first: &&String| self.conditions.iter().all(|own| !own.starts_with(*first));
-        let first = outer.conditions.first().filter(is_new).cloned();
-        self.conditions.splice(0..0, first);
+        if let Some(first) = outer.conditions.first().filter(is_new) {
+            self.conditions.insert(0, first.clone());
+            self.premises.splice(0..0, outer.premises.first().cloned());
+        }
         self
     }
 
@@ -203,7 +230,7 @@ impl Hint {
         [Self { order: self.order, title: self.title.take(), ..first }, self.next()]
     }
 
-    pub(crate) const fn command(&self) -> Option<&HintCommand> {
+    pub const fn command(&self) -> Option<&HintCommand> {
         if let HintStep::Run(command) = &self.step { Some(command) } else { None }
     }
 

@@ -4,25 +4,17 @@ use std::fmt::Display;
 
 use strum::{EnumIter, IntoEnumIterator as _};
 
-use super::{Hint, HintFlag, HintSubcommand};
+use super::{Hint, HintFlag, HintPremise, HintSubcommand, HintTask};
+use crate::base::version::Version;
 
 /// The hint for a panic, and for a failure whose cause etcdplan has not found.
 pub(crate) const HOW_TO_REPORT: &str = "to report this, run the same command with `ETCDPLAN_LOG=debug`, and send all \
     of its output to the maintainers of etcdplan";
 
-/// The hint for continuing an interrupted move, which needs both of its hosts.
-pub(crate) const CONTINUE_THE_MOVE: &str = "if a move was interrupted, and no host is lost: run that command again, with its file or its saved plan";
-
-/// The hint for avoiding an outage in a cluster with one or two voters.
-pub(crate) const GROW_FIRST: &str = "grow to three voters first";
-
-pub(crate) const NEW_HOST: &str =
-    "if its host is gone, replace its entry in the file with one for a new host";
-
 /// The stock hints that other code recognizes, in order to drop or reword them. Saved plans hold their text, so the
 /// text must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter)]
-pub(crate) enum StockHint {
+pub enum StockHint {
     CheckHostIsUp,
     FreeSpace,
     Recover,
@@ -51,10 +43,10 @@ impl From<StockHint> for Hint {
                 "check that the host is up and that no firewall blocks ssh; if the host is only slow, raise `ConnectTimeout`",
             ),
             StockHint::FreeSpace => Self::new("free space").run(HintSubcommand::Apply.with([HintFlag::FreeSpace])),
-            StockHint::Recover => Self::when("if a majority is lost for good").run(HintSubcommand::Recover),
-            StockHint::LookElsewhere => Self::new(
+            StockHint::Recover => HintPremise::MajorityIsLost.when("if a majority is lost for good").run(HintSubcommand::Recover),
+            StockHint::LookElsewhere => HintPremise::OtherEndpoints.say(
                 "if only this machine cannot reach the members: run the command elsewhere, or pass `--endpoints`",
-            ).changes_flags(),
+            ).asks(HintTask::PassEndpoints).changes_flags(),
             StockHint::NameKeyPair => Self::new("name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`"),
             StockHint::NameTrustedCertificate => Self::new(
                 "use a client certificate signed by a CA in the server's --trusted-ca-file: `--cert` and `--key`",
@@ -72,22 +64,59 @@ impl From<StockHint> for Hint {
 }
 
 impl Hint {
+    /// Suggests continuing an interrupted move, which needs both of its hosts.
+    pub(crate) fn continue_the_move() -> Self {
+        let words = "if a move was interrupted, and no host is lost: run that command again, with its file or its saved plan";
+        HintPremise::MoveWasInterrupted.say(words).asks(HintTask::ContinueApply)
+    }
+
+    /// Suggests how to avoid an outage in a cluster with one or two voters.
+    pub(crate) fn grow_first() -> Self {
+        HintTask::GrowToThree.say("grow to three voters first").asks(HintTask::Apply)
+    }
+
+    pub(crate) fn new_host() -> Self {
+        let words = "if its host is gone, replace its entry in the file with one for a new host";
+        HintPremise::HostIsGone.say(words).asks(HintTask::ReplaceHost)
+    }
+
+    pub(crate) fn bring_back(members: &[impl Display]) -> Self {
+        let names: Vec<_> = members.iter().map(ToString::to_string).collect();
+        HintTask::BringBack.say(format!("bring back {}", names.join(", "))).about(names)
+    }
+
+    pub(crate) fn start_a_majority() -> Self {
+        HintTask::BringBackAll
+            .say("start the members that are down: a majority brings the cluster back")
+    }
+
+    pub(crate) fn free_disk_space() -> Self {
+        HintTask::FreeDiskSpace.say("free up space for etcd's data, or mount a larger disk")
+    }
+
+    pub(crate) fn correct_endpoints() -> Self {
+        HintPremise::Mistake.say("if the endpoints lead to another cluster, correct them")
+    }
+
+    pub fn install_there(version: Version) -> Self {
+        HintTask::Install(version.minor).say(format!("install etcd {version} there"))
+    }
+
     pub(crate) fn replace_if_lost(member: impl Display) -> Self {
-        Self::when("if its data is lost").say("replace it").run(HintFlag::replace(member))
+        HintPremise::DataIsLost
+            .when("if its data is lost")
+            .say("replace it")
+            .run(HintFlag::replace(member))
     }
 
     /// Asks for the path of data that was not found. `in_file` is the path that the file has now.
     pub(crate) fn name_data_dir(in_file: Option<&str>) -> Self {
         match in_file {
-            Some(path) => Self::when(format!("if `{path}` is the wrong directory"))
+            Some(path) => HintPremise::Mistake
+                .when(format!("if `{path}` is the wrong directory"))
                 .say("correct `host.dataDir`"),
-            None => Self::new("set the path of the member's data: `host.dataDir`"),
+            None => HintTask::SetDataDir.say("set the path of the member's data: `host.dataDir`"),
         }
-    }
-
-    pub(crate) fn new_cluster_id(id: impl Display) -> Self {
-        let edit = format!("set `cluster.id` in the file to `{id}`");
-        Self::when("if a recovery has replaced the cluster").say(edit).edits_file()
     }
 
     /// Suggests applying without the lock, for a cluster that rejects writes. `how` is the flag, or the whole command
@@ -106,10 +135,11 @@ impl Hint {
     /// Refers to the diagnosis of an unfinished restore, which has the commands for both ways on.
     pub(crate) fn ask_about_unfinished_restore() -> Self {
         Self::ask_doctor("to see how to continue the unfinished restore, or back out of it")
+            .asks(HintTask::ContinueRestore)
     }
 
     pub(crate) fn ask_doctor(purpose: &str) -> Self {
-        Self::when(purpose).run(HintSubcommand::Doctor.with([HintFlag::Hosts]))
+        HintPremise::OtherGoal.when(purpose).run(HintSubcommand::Doctor.with([HintFlag::Hosts]))
     }
 }
 

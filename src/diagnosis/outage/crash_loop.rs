@@ -2,7 +2,7 @@
 
 use super::{DiagnosedHost, HostFaults, OutageContext};
 use crate::base::finding::{Code, Finding};
-use crate::base::help::Hint;
+use crate::base::help::HintTask;
 use crate::evidence::hosts::{CrashLoop, Supervisor};
 use crate::plan::start_obstacles::FailureCause;
 
@@ -37,7 +37,12 @@ fn finding(place: &DiagnosedHost<'_>, supervisor: &Supervisor, crash_loop: Crash
         .problem(format!("{} is in a crash loop", place.name))
         .detail(place.at_host(&crash_loop.to_string()))
         .details(crash_loop.last.describe())
-        .help(Hint::new("find the cause in its log").run_on_host(log_command(supervisor)).at(host))
+        .help(
+            HintTask::FixCause
+                .say("find the cause in its log")
+                .run_on_host(log_command(supervisor))
+                .at(host),
+        )
 }
 
 /// The command that prints the log of the last few processes.

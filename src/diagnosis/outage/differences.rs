@@ -30,7 +30,7 @@ impl OutageContext<'_> {
         let unknown = Observation::default();
         let notes = groups.into_iter().map(|(difference, names)| {
             let mut note = difference.warning(&names, self.live.unwrap_or(&unknown));
-            note.help.extend(restart_hint(&difference, &names).map(Into::into));
+            note.help.extend(restart_hint(&difference, &names));
             Finding { help: if may_restart { note.help } else { Vec::new() }, ..note }
         });
         notes.collect()

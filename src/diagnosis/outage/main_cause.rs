@@ -5,7 +5,7 @@ use super::MemberFault;
 use super::last_words::describe_last_exit;
 use super::log_patterns::{cause_in, is_start_without_data};
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, StockHint};
+use crate::base::help::{Hint, HintTask, StockHint};
 use crate::base::text::Text;
 use crate::base::url::{Scheme, Url};
 use crate::cluster::member::{Health, Name};
@@ -445,14 +445,17 @@ impl MemberOnHost<'_> {
             | FailureCause::Removed
             | FailureCause::OtherCluster => None,
             FailureCause::Names => Some(
-                "make the names in the peer URLs resolve on every host, in DNS or in `/etc/hosts`",
+                "make the names in the peer URLs resolve on every host, in DNS or in `/etc/hosts`"
+                    .into(),
             ),
-            FailureCause::Memory => Some("give etcd more memory, or raise its limit"),
-            FailureCause::FullDisk => Some("free up space for etcd's data, or mount a larger disk"),
-            _ => Some("correct that on the host, unless somebody already has"),
+            FailureCause::Memory => Some("give etcd more memory, or raise its limit".into()),
+            FailureCause::FullDisk => Some(Hint::free_disk_space()),
+            _ => Some(
+                HintTask::CorrectSetup.say("correct that on the host, unless somebody already has"),
+            ),
         };
 
-        let repairs = repair.map(Hint::from).into_iter().collect();
+        let repairs = repair.into_iter().collect();
         MemberFault {
             is_from_facts: state.has_ended() || cause == FailureCause::Names,
             repairs,
@@ -474,8 +477,9 @@ impl MemberOnHost<'_> {
         }
 
         let evidence = format!("etcd {installed} is installed, and its peers run {needed}");
-        MemberFault::new(FailureCause::Program, vec![self.at_host(&evidence)])
-            .repaired_by(format!("install etcd {needed} there"))
+        MemberFault::new(FailureCause::Program, vec![self.at_host(&evidence)]).repaired_by(
+            HintTask::Install(needed.minor).say(format!("install etcd {needed} there")),
+        )
     }
 
     pub(super) fn at_host(&self, words: &str) -> Text {

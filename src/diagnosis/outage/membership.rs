@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::{DiagnosedHost, MemberFault, OutageContext};
 use crate::base::finding::{Code, Finding};
-use crate::base::help::Hint;
+use crate::base::help::{Hint, HintTask};
 use crate::base::text::Text;
 use crate::base::url::{Scheme, Url, Urls, is_localhost};
 use crate::cluster::member::{Health, MemberId, Name, Role};
@@ -464,10 +464,12 @@ impl DiagnosedHost<'_> {
         let is_new = !clients.is_empty() && *clients != member.client_urls;
         let clients = if is_new { format!(" the client URL `{clients}`,") } else { String::new() };
         let name = &self.name;
-        Hint::new(format!(
-            "give {name} in `members` the peer URL `{peers}`,{clients} and `data: inPlace`"
-        ))
-        .edits_file()
+        HintTask::StayInPlace
+            .say(format!(
+                "give {name} in `members` the peer URL `{peers}`,{clients} and `data: inPlace`"
+            ))
+            .about([name])
+            .edits_file()
     }
 
     pub(super) fn is_unstarted(&self) -> bool {

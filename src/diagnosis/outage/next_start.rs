@@ -82,7 +82,7 @@ impl OutageContext<'_> {
                 .problem(format!("the disk of {} is nearly full", listed(names)))
                 .details(lines.iter().map(Text::as_str))
                 .detail("etcd exits when it cannot write")
-                .help("free up space for etcd's data, or mount a larger disk");
+                .help(Hint::free_disk_space());
             findings.push(finding);
         }
         findings

@@ -1,7 +1,7 @@
 //! A host under diagnosis, with the member that runs there or should run there.
 
 use super::RemedyPlanInput;
-use crate::base::help::Hint;
+use crate::base::help::{Hint, HintTask};
 use crate::base::text::Text;
 use crate::cluster::member::{Health, Name, first_member};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -104,7 +104,11 @@ impl<'a> DiagnosedHost<'a> {
     /// other members.
     pub(super) fn end_of_force(&self) -> Option<Hint> {
         let (file, host) = (self.probed?.0.forced_in.as_ref()?, &self.site.host);
-        Some(format!("delete `force-new-cluster` from `{file}` on `{host}`").into())
+        Some(
+            HintTask::DeleteForceNewCluster
+                .say(format!("delete `force-new-cluster` from `{file}` on `{host}`"))
+                .about([host]),
+        )
     }
 
     pub(super) fn at_host(&self, words: &str) -> Text {

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::{DiagnosedHost, MemberFault, OutageContext};
 use crate::base::finding::Finding;
-use crate::base::help::{Hint, HintCommand};
+use crate::base::help::{Hint, HintCommand, HintTask};
 use crate::base::json::FORMAT_VERSION;
 use crate::cluster::member::{Health, MemberId, Name, Role};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
@@ -176,6 +176,7 @@ impl ProjectedCluster {
 
         let (before, name, urls) =
             (errors_in(&self.file), entry.name.clone(), entry.peer_urls.clone());
+        let clients = entry.client_urls.clone();
         self.file.members.push(entry);
 
         // Only the operator knows a zone, or which of two addresses is wrong.
@@ -186,7 +187,9 @@ impl ProjectedCluster {
             return Hint::new(format!("add {name} at `{urls}` to `members`, and {fix}"))
                 .edits_file();
         }
-        Hint::new(format!("add this entry to `members`: `- {{ {fields}{role} }}`")).edits_file()
+        HintTask::AddEntry { peers: urls, clients }
+            .say(format!("add this entry to `members`: `- {{ {fields}{role} }}`"))
+            .edits_file()
     }
 
     /// Removes the entry of a host's member from the projected topology, and returns its name.

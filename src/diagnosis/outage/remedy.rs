@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::projected_cluster::ProjectedCluster;
 use super::{DiagnosedHost, MemberFault, OutageContext};
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{HOW_TO_REPORT, Hint, HintFlag};
+use crate::base::help::{HOW_TO_REPORT, Hint, HintFlag, HintPremise, HintTask};
 use crate::base::text::{Text, listed};
 use crate::cluster::member::{Name, Role};
 use crate::cluster::quorum::Standing;
@@ -89,7 +89,7 @@ impl<'a> RemedyPlanner<'a> {
             if self.outage.is_contested && incident.cause == FailureCause::OtherCluster {
                 incident.finding = incident.finding
                     .detail("most hosts have that id, so the cluster that answers may be the one that was restored manually")
-                    .help("set `cluster.id` in the topology file to the id of the correct cluster");
+                    .help(HintTask::SetClusterId(None).say("set `cluster.id` in the topology file to the id of the correct cluster"));
             } else {
                 if incident.cause == FailureCause::Stopped && !self.outage.has_quorum() {
                     self.add_caveats(&mut incident.finding);
@@ -117,7 +117,7 @@ impl<'a> RemedyPlanner<'a> {
                 && self.outage.file.topology.cluster.id.is_some_and(|named| named != id)
                 && let Some(first) = all.first_mut()
             {
-                first.finding.help.insert(0, Hint::new_cluster_id(id).into());
+                first.finding.help.insert(0, id.hint_after_recovery());
             }
         }
         all
@@ -134,13 +134,13 @@ impl<'a> RemedyPlanner<'a> {
             return;
         };
 
-        let hint = Hint::when("once the cluster is back").say(format!(
+        let hint = HintPremise::Later.when("once the cluster is back").say(format!(
             "continue the unfinished apply with its own file, which removes {}",
             listed(kept)
         ));
         let help = &mut last.finding.help;
         let steps = help.iter().take_while(|it| !it.order.is_alternative()).count();
-        help.insert(steps, hint.next().into());
+        help.insert(steps, hint.next());
     }
 
     /// Whether an unfinished apply removes this host's member.

@@ -46,7 +46,7 @@ impl<'a> OutageContext<'a> {
             "etcd trusts the old CA until it restarts, so new connections fail unless both CAs have the same key"
         };
         finding = finding.detail(effect);
-        finding.help.extend(self.restart_hints(&places).into_iter().map(Into::into));
+        finding.help.extend(self.restart_hints(&places));
         let way_back = Hint::alternative("to avoid a restart")
             .say("put the old CA and its certificates back on all hosts");
         Some(ReplacedCa { places, finding: finding.help(way_back) })

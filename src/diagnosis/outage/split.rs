@@ -5,7 +5,7 @@
 use super::remedy::{HostFaultSlice, IncidentRemedy, RemedyPlanner};
 use super::{DiagnosedHost, Incident, MemberFault, OutageContext};
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintOrder};
+use crate::base::help::{Hint, HintOrder, HintPremise};
 use crate::base::text::listed;
 use crate::cluster::member::Name;
 use crate::evidence::hosts::MemberSite;
@@ -81,9 +81,10 @@ impl<'a> OutageContext<'a> {
             let loss =
                 if loses_nothing { "" } else { ", and lose the writes that only others have" };
             if let Some(first) = help.first_mut() {
-                let names = listed(side.names());
-                let title = Some(format!("to keep the data of {names}{loss}"));
-                *first = Hint { order, title, ..first.clone() }.into();
+                let names: Vec<_> = side.names().iter().map(ToString::to_string).collect();
+                let title = Some(format!("to keep the data of {}{loss}", listed(&names)));
+                first.premises.insert(0, HintPremise::KeepsDataOf(names));
+                (first.order, first.title) = (order, title);
             }
 
             finding.details.extend(details);
@@ -156,8 +157,7 @@ impl<'a> OutageContext<'a> {
             && let Some(id) = outage.cluster
             && self.file.topology.cluster.id.is_some_and(|named| named != id)
         {
-            let edit = Hint::new(format!("set `cluster.id` in the file to `{id}`")).edits_file();
-            preparations.push(edit.into());
+            preparations.push(id.written_by(Hint::default()));
         }
 
         preparations.retain(|help| !way.help.contains(help));

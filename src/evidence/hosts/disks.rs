@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::finding::Finding;
-use crate::base::help::Hint;
+use crate::base::help::{Hint, HintTask};
 use crate::base::json::is_default;
 
 /// The file system that a path is on, or would be made on.
@@ -49,7 +49,9 @@ impl ListedMount {
     }
 
     pub(crate) fn hint_to_mount(&self) -> Hint {
-        Hint::new("mount it").run_on_host(format!("sudo mount {}", shell_words::quote(&self.point)))
+        HintTask::Mount
+            .say("mount it")
+            .run_on_host(format!("sudo mount {}", shell_words::quote(&self.point)))
     }
 
     /// Adds this mount to a finding about missing data, as its likely cause and its remedy.
@@ -58,7 +60,7 @@ impl ListedMount {
         finding
             .detail(format!("`{file}` has `{source}` for `{point}`, which is not mounted"))
             .help(self.hint_to_mount().at(format!("`{host}`")))
-            .help(Hint::new("run this again").next())
+            .help(HintTask::Repeat.say("run this again").next())
     }
 }
 

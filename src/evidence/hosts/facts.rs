@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::Hint;
+use crate::base::help::{Hint, HintTask};
 use crate::base::json::is_default;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::op::Op;
@@ -216,7 +216,9 @@ impl DataDirectory {
             let paths = shell_words::join([folder, &format!("{folder}-{suffix}")]);
             format!("sudo mv -T --backup=numbered {paths}")
         });
-        Hint::new("rename the data").run_on_host(renames.collect::<Vec<_>>().join(" && "))
+        HintTask::RenameData
+            .say("rename the data")
+            .run_on_host(renames.collect::<Vec<_>>().join(" && "))
     }
 
     /// Returns the cluster whose data a recovery renamed last. `folders` has the WAL time and the name of each

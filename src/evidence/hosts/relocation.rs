@@ -1,7 +1,7 @@
 //! A member that runs in another directory or unit than its entry names. Only a replacement moves it there.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{GROW_FIRST, Hint, HintFlag};
+use crate::base::help::{Hint, HintFlag};
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{DataState, LocationField, LocationMismatch, Relocation};
 
@@ -25,7 +25,7 @@ impl Relocation {
         let finding = if cluster.standing().voters == 1 {
             finding
                 .detail("only a replacement moves it, and the only voter cannot be replaced")
-                .help(GROW_FIRST)
+                .help(Hint::grow_first())
         } else {
             finding.help(
                 Hint::when("to move it there").say("replace it").run(HintFlag::replace(member)),

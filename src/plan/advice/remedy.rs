@@ -8,7 +8,8 @@ use super::offer::{self, HintRequest};
 use super::{HintChecker, is_refusal};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{
-    Hint, HintCheckStatus, HintCommand, HintFlag, HintMembers, HintOrder, HintStep, HintSubcommand,
+    Hint, HintCheckStatus, HintCommand, HintFlag, HintMembers, HintOrder, HintPremise, HintStep,
+    HintSubcommand, HintTask,
 };
 use crate::base::text::listed;
 use crate::plan::diff::ChangeKind;
@@ -127,7 +128,7 @@ impl<'a> RemedyWriter<'a> {
             // Every obstacle must go, so the remedies of several are steps and not choices.
             let mut is_next_step = finding.help.len() > hints_before;
 
-            for mut remedy in remedies_for(obstacle) {
+            for mut remedy in remedies_for(command, obstacle) {
                 // Any other remedy only clears the way for the command.
                 leads_on |=
                     remedy.step == HintStep::ChangeFlags || remedy.runs(HintSubcommand::Recover);
@@ -167,7 +168,7 @@ impl<'a> RemedyWriter<'a> {
             plan.is_some_and(|plan| self.checker.refusals(&plan).iter().all(|it| self.is_known(it)))
         };
         let is_root = |obstacle: &&Finding| {
-            let remedies = remedies_for(obstacle);
+            let remedies = remedies_for(command, obstacle);
             let unconditional = remedies.iter().filter(|it| it.conditions.is_empty());
             unconditional.filter_map(Hint::command).filter(|it| it.verb.is_none()).any(suffices)
         };
@@ -198,7 +199,11 @@ impl<'a> RemedyWriter<'a> {
         let command = command.with_all(lost.iter().map(HintFlag::lost));
         let all = named_as_lost(&command);
         let verb = if all.len() == 1 { "is" } else { "are" };
-        Some(Hint::when(format!("if {} {verb} gone permanently", listed(&all))).run(command))
+        Some(
+            HintPremise::Gone(all.clone())
+                .when(format!("if {} {verb} gone permanently", listed(&all)))
+                .run(command),
+        )
     }
 }
 
@@ -218,10 +223,14 @@ fn describe(finding: &mut Finding, command: &HintCommand, obstacle: &Finding) {
 }
 
 /// Returns the hints of a refusal that get its command accepted.
-fn remedies_for(obstacle: &Finding) -> Vec<Hint> {
+fn remedies_for(command: &HintCommand, obstacle: &Finding) -> Vec<Hint> {
     // The name belongs to a member, so it is not a misspelling.
     if obstacle.is(Code::UnknownMemberInFlag) {
-        return vec![Hint::new("add that member to `members` in the file").edits_file()];
+        return vec![
+            HintTask::AddEntryFor(command.clone())
+                .say("add that member to `members` in the file")
+                .edits_file(),
+        ];
     }
     // An alternative gives up on the command.
     obstacle.help.iter().take_while(|hint| !hint.order.is_alternative()).cloned().collect()

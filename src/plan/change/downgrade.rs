@@ -7,6 +7,7 @@
 use petgraph::algo::has_path_connecting;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::{HintPremise, HintTask};
 use crate::base::version::Version;
 use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::Op;
@@ -55,7 +56,11 @@ pub(crate) fn members_first(plan: &Plan, mut refusals: Vec<Finding>) -> Vec<Find
     if !plan.base.disturbances.contains_key(&Disturbance::Downgrade) {
         return Code::DowngradeBlocksChange
             .refusal("one plan cannot both downgrade and change the members")
-            .help("first change the members, with `cluster.version` set to the running version")
+            .help(
+                HintTask::SetRunningVersion.say(
+                    "first change the members, with `cluster.version` set to the running version",
+                ),
+            )
             .into();
     }
 
@@ -63,15 +68,15 @@ pub(crate) fn members_first(plan: &Plan, mut refusals: Vec<Finding>) -> Vec<Find
     let mut running = plan.base.members.iter().filter_map(|member| member.version);
     if pinned.is_some_and(|pinned| running.any(|runs| pinned.is_minor_before(runs))) {
         refusal.help = vec![
-            "first finish the downgrade: undo the edit of `members`, and apply only that change"
+            HintTask::ListMembers.say("first finish the downgrade: undo the edit of `members`, and apply only that change").asks(HintTask::Apply)
                 .into(),
         ];
     }
 
     let is_full = plan.base.disturbances.contains_key(&Disturbance::NoSpace);
     if is_full || plan.base.members.iter().any(|member| !member.health.may_run()) {
-        let help = "if a member must be replaced first, cancel the downgrade in the same plan: set `cluster.version` to the newer version";
-        refusal.help.insert(0, help.into());
+        let help = HintPremise::ReplacementIsNeeded.say("if a member must be replaced first, cancel the downgrade in the same plan: set `cluster.version` to the newer version").asks(HintTask::CancelDowngrade);
+        refusal.help.insert(0, help);
     }
     refusals
 }

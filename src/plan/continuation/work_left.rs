@@ -1,6 +1,7 @@
 //! The work of an unfinished apply that a new plan would drop.
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintTask;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::evidence::intent::Intent;
@@ -71,6 +72,6 @@ pub(super) fn work_left(
 
     let finding = Code::PlanOmitsUnfinishedWork
         .warning("the unfinished apply left work that this plan does not do")
-        .help("finish that apply first, with its own file and flags");
+        .help(HintTask::ContinueApply.say("finish that apply first, with its own file and flags"));
     (!left.is_empty()).then(|| finding.details(left))
 }

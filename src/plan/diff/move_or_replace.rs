@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{CONTINUE_THE_MOVE, Hint, HintFlag};
+use crate::base::help::{Hint, HintFlag, HintPremise, HintTask};
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{LiveMember, Machine};
 use crate::evidence::given_settings::settings_of;
@@ -80,8 +80,19 @@ pub(super) fn refuse(
         let message = format!("cannot tell whether `{new}` and `{old}` are the same machine");
         return Code::HostUnderTwoNames
             .refusal(message)
-            .help(format!("if {name} stays on its machine: add `data: inPlace`, or write `{old}`"))
-            .help(Hint::when("if it moves to another machine").run(HintFlag::replace(name)))
+            .help(
+                HintPremise::SameMachine
+                    .say(format!(
+                        "if {name} stays on its machine: add `data: inPlace`, or write `{old}`"
+                    ))
+                    .asks(HintTask::StayInPlace)
+                    .about([name]),
+            )
+            .help(
+                HintPremise::Confirmed
+                    .when("if it moves to another machine")
+                    .run(HintFlag::replace(name)),
+            )
             .into();
     }
 
@@ -90,9 +101,9 @@ pub(super) fn refuse(
         let message = format!("cannot move the data of {name}: it is {}", live.health);
         return Code::CannotMoveDownMember.refusal(message)
         .detail("etcdplan did not see the data on the member's host, and has no record of an interrupted move for this command")
-        .help(CONTINUE_THE_MOVE)
-        .help(format!("start {name} where its data is"))
-        .help(Hint::when("to discard the member's data, and get a new copy from the leader").run(HintFlag::replace(name)))
+        .help(Hint::continue_the_move())
+        .help(HintTask::BringBack.say(format!("start {name} where its data is")).about([name]))
+        .help(HintPremise::Goal.when("to discard the member's data, and get a new copy from the leader").run(HintFlag::replace(name)))
         .into();
     }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintPremise;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::evidence::databases::{QUOTA, quota_setting};
@@ -256,7 +257,7 @@ pub(crate) fn left_out(plan: &PlanDocument) -> Vec<Finding> {
         let warning = Code::SettingsDifferFromFile
             .warning(message)
             .details(changes.iter().map(|setting| format!("`{}` may differ", setting.key)))
-            .help("apply the file again once the member is back");
+            .help(HintPremise::Later.say("apply the file again once the member is back"));
         warnings.push(warning);
     }
     warnings

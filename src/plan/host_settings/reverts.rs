@@ -1,10 +1,10 @@
 //! Reverts of dropped settings: those of a recovery, their check against the hosts, and their warnings.
 //! `resolution.rs` decides each one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::base::help::{Hint, HintFlag, HintSubcommand, HintTask};
 use crate::cluster::member::MemberId;
 use crate::config::SettingName;
 use crate::evidence::closed_listeners::ClosedListeners;
@@ -146,10 +146,12 @@ pub(in crate::plan) fn lost_originals(
     is_repair: bool,
 ) -> Option<Finding> {
     let mut lines = Vec::new();
+    let mut originals = BTreeMap::new();
     for (id, settings) in &plan.settings_base()?.left_alone {
         let Some(member) = plan.base.member(*id) else { continue };
         for (key, _) in settings.iter().filter(|(_, why)| **why == WhyLeftAlone::Lost) {
             let copy = recording.evidence.originals.get(*id, key).filter(|it| !is_placeholder(it));
+            originals.entry(key.clone()).or_insert(copy.map(ToString::to_string));
             let copy =
                 copy.map(|value| format!("; the cluster has recorded `{value}` as its original"));
             lines.push(format!("`{key}` stays on {member}{}", copy.unwrap_or_default()));
@@ -162,7 +164,8 @@ pub(in crate::plan) fn lost_originals(
     } else {
         Code::CannotRevert.refusal(message)
     };
-    let help = "give each one its value in the file, or `\"\"` to remove it";
+    let help = HintTask::SetValues(originals)
+        .say("give each one its value in the file, or `\"\"` to remove it");
     (!lines.is_empty()).then(|| finding.details(lines).help(help))
 }
 
@@ -206,7 +209,11 @@ pub(in crate::plan) fn check_hosts(plan: &PlanDocument, sites: &MemberSites) -> 
 
     let message = "this plan reverts settings that differ between the hosts and the record";
     let refusal = Code::StalePlan.refusal(message).details(differences);
-    Some(if plan.is_recovery() { refusal.help("plan again") } else { refusal.help(refresh_hint()) })
+    Some(if plan.is_recovery() {
+        refusal.help(HintTask::Repeat.say("plan again"))
+    } else {
+        refusal.help(refresh_hint())
+    })
 }
 
 /// Builds the hint to run `apply --refresh`, for when the hosts contradict the recorded originals.

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::{Hint, HintFlag, NEW_HOST};
+use crate::base::help::{Hint, HintFlag, HintTask};
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::SettingName;
@@ -249,5 +249,11 @@ pub(crate) fn begun_restarts(topology: &Topology, recording: &Recording) -> Opti
 
 /// Adds hints for repairing the member that is down. A plan that repairs a member is never refused for drift.
 fn with_repairs(finding: Finding, down: &LiveMember) -> Finding {
-    finding.help(format!("bring back {down}, and run the same command again")).help(NEW_HOST)
+    finding
+        .help(
+            HintTask::BringBack
+                .say(format!("bring back {down}, and run the same command again"))
+                .about([down]),
+        )
+        .help(Hint::new_host())
 }

@@ -12,6 +12,7 @@ use petgraph::graph::{DiGraph, NodeIndex};
 use petgraph::visit::EdgeRef as _;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintTask;
 use crate::base::url::Url;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::LiveMember;
@@ -81,7 +82,7 @@ pub(crate) fn with_first_restarts<'p>(
 
     if is_cyclic_directed(&graph) {
         return Err(Code::MembersSwapAddresses.refusal("members would take over each other's addresses or directories, so no order of steps works")
-            .help("give one of them another host or other ports first, then plan again"));
+            .help(HintTask::Repeat.say("give one of them another host or other ports first, then plan again")));
     }
     Ok(graph)
 }

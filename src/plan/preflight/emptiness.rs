@@ -1,11 +1,11 @@
 //! A bootstrap needs proof that every host is empty. A host that does not answer does not count as empty.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintSubcommand};
+use crate::base::help::{Hint, HintPremise, HintSubcommand};
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::BOOTSTRAP_TOKEN;
 use crate::cluster::survey::DiskState;
-use crate::evidence::default_ids::{CLEAR_THE_HOST, is_unconfigured, obstruction};
+use crate::evidence::default_ids::{clear_the_host, is_unconfigured, obstruction};
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::hosts::{DataState, HostFacts, MemberSites, Supervisor};
 use crate::plan::Plan;
@@ -43,7 +43,7 @@ pub(crate) fn of_hosts(plan: &Plan, hosts: &MemberSites) -> Vec<Finding> {
         match (data.state, data.owner) {
             // A host without a supervisor is refused for that, or is checked again once it is prepared.
             (DataState::Empty, _) if data.is_guess && facts.supervisor != Supervisor::Unknown => {
-                Some(unseen(entry).help("set the path of the member's data: `host.dataDir`"))
+                Some(unseen(entry).help(Hint::name_data_dir(None)))
             }
             (DataState::Empty, _) => None,
             (DataState::WithoutLog, _) if is_unborn(facts) => None,
@@ -71,7 +71,7 @@ pub fn of_disks(plan: &Plan, remains: &DiskInspections) -> Vec<Finding> {
             format!("the host has renamed data of cluster {}", found.disk.cluster),
         )),
         Some(Some(found)) if is_unconfigured(found.disk.current_list()) => {
-            Some(obstruction(entry.address(), found.database.keys, vec![CLEAR_THE_HOST.into()]))
+            Some(obstruction(entry.address(), found.database.keys, vec![clear_the_host()]))
         }
         Some(Some(found)) => of_cluster(plan, entry, found.disk.cluster),
     };
@@ -116,6 +116,10 @@ fn has_data(entry: &MemberSpec, evidence: String) -> Finding {
     Code::BootstrapNeedsEmptyHost
         .refusal(format!("the host of {} is not empty: `{}`", entry.name, entry.address()))
         .detail(evidence)
-        .help(Hint::when("to bring that cluster back").run(HintSubcommand::Recover))
-        .help(CLEAR_THE_HOST)
+        .help(
+            HintPremise::ClusterIsLeft
+                .when("to bring that cluster back")
+                .run(HintSubcommand::Recover),
+        )
+        .help(clear_the_host())
 }

@@ -1,7 +1,7 @@
 //! Checks a move with data. The new host is checked as for a new member that inherits the old host's settings.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::Hint;
+use crate::base::help::{Hint, HintPremise, HintTask};
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
@@ -55,7 +55,12 @@ impl PreflightChecker<'_> {
         if source.machine == target.machine {
             return Err(refusal
                 .detail(format!("both are the machine `{}`", source.machine.name))
-                .help(format!("if {member} stays on its machine: `data: inPlace`")));
+                .help(
+                    HintPremise::SameMachine
+                        .say(format!("if {member} stays on its machine: `data: inPlace`"))
+                        .asks(HintTask::StayInPlace)
+                        .about([member]),
+                ));
         }
 
         let has_data = |facts: &HostFacts| {
@@ -65,7 +70,7 @@ impl PreflightChecker<'_> {
         if !has_data(source) && !has_data(target) {
             return Err(refusal
                 .detail(format!("`{}` on `{from}` does not have its data", source.data.path))
-                .help("mount the member's disk")
+                .help(HintTask::CheckMount.say("mount the member's disk"))
                 .help(Hint::name_data_dir(stop.place().data_dir.as_deref()))
                 .help(Hint::replace_if_lost(member)));
         }
@@ -77,7 +82,7 @@ impl PreflightChecker<'_> {
         {
             return Err(refusal
                 .detail(format!("it has etcd {old}, and would start with {new}"))
-                .help(format!("install etcd {old} there")));
+                .help(Hint::install_there(old)));
         }
 
         Ok(())

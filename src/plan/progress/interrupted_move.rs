@@ -13,7 +13,7 @@
 //! Without any of these, `diff/move_or_replace.rs` refuses to move a member that is down.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{CONTINUE_THE_MOVE, Hint, HintCommand, HintFlag};
+use crate::base::help::{Hint, HintCommand, HintFlag, HintPremise, HintSubcommand, HintTask};
 use crate::cluster::action::Action;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
@@ -23,8 +23,6 @@ use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
 use crate::plan::{Plan, assumed_health};
 use crate::topology::Topology;
-
-const FINISH_THE_MOVE: &str = "finish that move first, with its own file and flags";
 
 /// Whether a member's data must be at its new location: its process has published its URLs from there, or
 /// it has the peer URLs that the plan sets only after the move.
@@ -63,9 +61,9 @@ impl PlanDocument {
 pub(crate) fn offer_to_continue(findings: &mut [Finding], now: &Recording) {
     let mut steps = now.evidence.intent.iter().flat_map(|intent| &intent.steps);
     if steps.any(|step| matches!(step.op(), Op::MoveData { .. })) {
-        let with_loss = "if a host was lost after a move was interrupted: run `etcdplan recover -f FILE` with exactly the members, each on the host that has its data";
+        let with_loss = HintPremise::HostLostInMove.say("if a host was lost after a move was interrupted: run `etcdplan recover -f FILE` with exactly the members, each on the host that has its data").asks(HintTask::ListMembers).asks(HintTask::Run(HintSubcommand::Recover.into()));
         for finding in findings.iter_mut().filter(|it| it.is_any_of(Code::NO_QUORUM)) {
-            finding.help.splice(0..0, [CONTINUE_THE_MOVE.into(), with_loss.into()]);
+            finding.help.splice(0..0, [Hint::continue_the_move(), with_loss.clone()]);
         }
     }
 }
@@ -88,10 +86,10 @@ pub(crate) fn offer_to_finish(plan: &mut Plan, now: &Recording) {
     });
     let replace = HintCommand::from(HintFlag::replace(name));
     let discard = Hint::alternative("to discard the member's data")
+        .provided(HintPremise::Goal)
         .say("get a new copy from the leader")
         .run(replace.clone());
-    let hints: Vec<_> =
-        [Hint::new(FINISH_THE_MOVE)].into_iter().chain(start).chain([discard]).collect();
+    let hints: Vec<_> = [finish_the_move()].into_iter().chain(start).chain([discard]).collect();
 
     for finding in &mut plan.findings {
         if finding.is_any_of(&[Code::MemberUnhealthy, Code::HostNotReady])
@@ -99,7 +97,7 @@ pub(crate) fn offer_to_finish(plan: &mut Plan, now: &Recording) {
         {
             let cause = format!("an unfinished apply was moving {name} and its data to `{target}`");
             finding.details.push(cause.into());
-            finding.help = hints.iter().cloned().map(Into::into).collect();
+            finding.help.clone_from(&hints);
         }
     }
 }
@@ -129,7 +127,7 @@ pub(crate) fn check_is_not_moved_twice(plan: &Plan, now: &Recording) -> Option<F
     });
 
     let message = format!("{} has not arrived on the host of its last move", moves.next()?);
-    Some(Code::CannotMoveDownMember.refusal(message).help(FINISH_THE_MOVE))
+    Some(Code::CannotMoveDownMember.refusal(message).help(finish_the_move()))
 }
 
 /// The members whose hosts a plan may work on, each at the address where its data is. This includes those that an
@@ -188,4 +186,8 @@ pub(crate) fn is_outage_of(plan: &Plan, record: &Recording) -> bool {
     let steps = || plan.steps.iter().map(|step| &step.action);
     record.evidence.intent.as_ref().is_some_and(|intent| intent.steps.iter().eq(steps()))
         && record.live.cluster_id == plan.base.cluster_id
+}
+
+fn finish_the_move() -> Hint {
+    HintTask::ContinueApply.say("finish that move first, with its own file and flags")
 }

@@ -2,7 +2,7 @@
 //! while the old cluster still serves.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintCommand, HintFlag};
+use crate::base::help::{HintCommand, HintFlag, HintPremise};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::survey::ListedMember;
 use crate::evidence::default_ids::{has_default_identity, is_described_by};
@@ -57,13 +57,15 @@ pub(super) fn check_is_own(roster: &Roster<'_>, is_roll_back: bool) -> Result<()
         .details(listed.map(|member| format!("it lists a member at `{}`", member.peer_urls)));
     if has_other_names {
         let flags = from_backup.map(|entry| HintFlag::lost(&entry.name)).collect();
-        let hint = Hint::when("if these were this cluster's members, and are gone");
+        let hint = HintPremise::Gone(Vec::new())
+            .when("if these were this cluster's members, and are gone");
         // These names may have to replace those after `--lost`, and the checker can only add flags.
         finding = finding.help(hint.run(HintCommand { verb: None, flags }).unchecked_with_flags());
     }
 
     Err(finding.help(
-        Hint::when("to replace this cluster's data with the backup anyway")
+        HintPremise::Goal
+            .when("to replace this cluster's data with the backup anyway")
             .run(HintFlag::ForeignBackup),
     ))
 }

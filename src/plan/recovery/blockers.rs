@@ -4,7 +4,7 @@
 //! cluster is back, or nothing is left to recover.
 
 use crate::base::finding::{Code, Finding, permit};
-use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::base::help::{Hint, HintFlag, HintPremise, HintSubcommand, HintTask};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::quorum::Standing;
@@ -76,7 +76,7 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
     Code::MayHaveQuorum
         .not_yet("an election is in progress, so there may be a quorum")
         .detail(evidence.as_str())
-        .help("run this again in a few seconds")
+        .help(HintTask::Repeat.say("run this again in a few seconds"))
         .into()
 }
 
@@ -98,10 +98,12 @@ fn how_to_restore_beside(roster: &Roster<'_>, member: &LiveMember, finding: Find
         return finding.help(Hint::new(format!("to restore a separate cluster: move the old data of {names} away, and pass `--foreign-backup`")).changes_flags());
     }
     if roster.accepts_foreign_backup {
-        return finding.help("if the endpoints lead to another cluster, correct them");
+        return finding.help(Hint::correct_endpoints());
     }
     finding.help(
-        Hint::when("to restore its backup as a separate cluster").run(HintFlag::ForeignBackup),
+        HintPremise::Goal
+            .when("to restore its backup as a separate cluster")
+            .run(HintFlag::ForeignBackup),
     )
 }
 
@@ -129,8 +131,11 @@ fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
 
     let mut findings = each(roster, is_there, |entry| {
         let name = &entry.name;
-        let leave_out =
-            |repair| Hint::new(format!("{repair}leave out `--lost {name}`")).changes_flags();
+        let leave_out = |repair| {
+            HintTask::LeaveOutLost(name.to_string())
+                .say(format!("{repair}leave out `--lost {name}`"))
+                .changes_flags()
+        };
         let finding = |what| Code::MemberNotLost.refusal(format!("`{name}` is not lost: {what}"));
         match entry.health() {
             Health::Unknown => finding("running members are connected to it").help(leave_out("")).help(
@@ -153,7 +158,7 @@ fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
         let members = refused().map(|entry| entry.name.clone()).collect();
         let retirement = Retirement { members, file: roster.topology };
         let steps = retirement.steps_before_recovery(retirement.condition());
-        last.help.extend(steps.into_iter().chain([Hint::new("run this again").next()]));
+        last.help.extend(steps.into_iter().chain([HintTask::Repeat.say("run this again").next()]));
     }
     findings
 }
@@ -168,8 +173,16 @@ fn a_member_is_not_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
         let message = format!("`{name}` is a member, but is not in the file: it may be alive");
         Code::FileDiffersFromDisks
             .refusal(message)
-            .help(format!("write `{name}` into the file until the cluster is back"))
-            .help(Hint::when("if it is gone permanently").run(HintFlag::lost(name)))
+            .help(
+                HintTask::RestoreEntry
+                    .say(format!("write `{name}` into the file until the cluster is back"))
+                    .about([name]),
+            )
+            .help(
+                HintPremise::Gone(Vec::new())
+                    .when("if it is gone permanently")
+                    .run(HintFlag::lost(name)),
+            )
     })
 }
 
@@ -184,8 +197,11 @@ fn a_member_is_only_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
         let message = format!(
             "`{name}` is in the file, but not in the member list of any disk: it may be alive"
         );
-        look_there(Code::FileDiffersFromDisks.refusal(message), name)
-            .help(Hint::when("if it never ran, or is gone permanently").run(HintFlag::lost(name)))
+        look_there(Code::FileDiffersFromDisks.refusal(message), name).help(
+            HintPremise::Gone(Vec::new())
+                .when("if it never ran, or is gone permanently")
+                .run(HintFlag::lost(name)),
+        )
     })
 }
 
@@ -199,7 +215,10 @@ fn a_former_member_runs(roster: &Roster<'_>) -> Vec<Finding> {
     each(roster, runs, |entry| {
         Code::FileDiffersFromDisks
             .refusal(format!("`{}` is running, but is no longer a member", entry.name))
-            .help("stop its process permanently: `systemctl disable --now etcd`")
+            .help(
+                HintTask::StopForeignEtcd
+                    .say("stop its process permanently: `systemctl disable --now etcd`"),
+            )
             .help("if it is a static pod, move its manifest out of the kubelet's directory")
     })
 }
@@ -233,14 +252,17 @@ pub(super) fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
             )
         },
     );
-    let new_id = only.map(|id| Hint::new_cluster_id(id).into());
+    let new_id = only.map(|id| id.hint_after_recovery());
     Finding {
         help: new_id.into_iter().collect(),
         ..Code::ConflictingDiskData.refusal("the data comes from more than one cluster")
     }
     .details(found.iter().map(|(id, what)| format!("cluster {id}: {what}")))
     .details(restored)
-    .help("move data that does not belong here to another place, or correct the file")
+    .help(
+        HintTask::MoveForeignData
+            .say("move data that does not belong here to another place, or correct the file"),
+    )
     .into()
 }
 
@@ -253,7 +275,9 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
         let name = &entry.name;
         let finding = if let Some(address) = entry.elsewhere() {
             let message = format!("`{name}` may be alive at {address}, not where the file says");
-            Code::FileDiffersFromDisks.refusal(message).help("correct its address in the file")
+            Code::FileDiffersFromDisks
+                .refusal(message)
+                .help(HintTask::CorrectAddress.say("correct its address in the file"))
         } else if entry.is_seen() && entry.answers() {
             return Code::MemberMayBeAlive.refusal(format!("`{name}` is running, but its data is elsewhere"))
                 .help(Hint::name_data_dir(entry.spec.and_then(|spec| spec.host.data_dir.as_deref())))
@@ -264,9 +288,9 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
         } else if entry.is_seen() {
             let finding = Code::MemberMayBeAlive
                 .refusal(format!("`{name}` has no data"))
-                .help("check that its disk is mounted where the file says")
+                .help(HintTask::CheckMount.say("check that its disk is mounted where the file says"))
                 .help(
-                    "if a move has left its data on another host: correct its address in the file",
+                    HintPremise::DataIsElsewhere.say("if a move has left its data on another host: correct its address in the file").asks(HintTask::CorrectAddress),
                 );
             let other = |disk: &Disk| format!("the data there belongs to member {}", disk.member);
             finding.details(entry.disk.map(other))
@@ -274,7 +298,11 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
             let message = format!("`{name}` may be alive: its disk was not inspected");
             look_there(Code::MemberMayBeAlive.refusal(message), name)
         };
-        finding.help(Hint::when("if it is gone permanently").run(HintFlag::lost(name)))
+        finding.help(
+            HintPremise::Gone(Vec::new())
+                .when("if it is gone permanently")
+                .run(HintFlag::lost(name)),
+        )
     })
 }
 
@@ -295,13 +323,13 @@ fn a_running_member_is_silent(roster: &Roster<'_>) -> Vec<Finding> {
         let message = format!("`{}` is running, but did not answer the quorum check", entry.name);
         Code::MemberMayBeAlive.refusal(message)
             .detail("enough voters may be running for a quorum")
-            .help(Hint::new("run this command on a machine that can reach the member, or name an address: `--endpoints`").changes_flags())
+            .help(HintTask::PassEndpoints.say("run this command on a machine that can reach the member, or name an address: `--endpoints`").changes_flags())
             .help("if it hangs: stop it, and run this again")
     })
 }
 
 fn look_there(finding: Finding, name: &Name) -> Finding {
-    finding.help(Hint::new(format!(
+    finding.help(HintTask::PowerOn.say(format!(
         "inspect its disk: run `etcdplan inspect DIR > {name}.json` on its host, and add `--disk {name}={name}.json`"
-    )).changes_flags())
+    )).about([name]).changes_flags())
 }

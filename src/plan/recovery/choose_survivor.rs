@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag};
+use crate::base::help::{Hint, HintFlag, HintPremise, HintTask};
 use crate::cluster::action::Origin;
 use crate::cluster::member::{Name, Role};
 use crate::cluster::survey::{Disk, Flaw};
@@ -36,7 +36,11 @@ pub(super) fn choose<'r>(
             .details(
                 logs.map(|entry| format!("`{}` has a log, but no intact database", entry.name)),
             )
-            .help("if the disk of any member is left, bring it to a host in the file")
+            .help(
+                HintPremise::DiskIsLeft
+                    .say("if the disk of any member is left, bring it to a host in the file")
+                    .asks(HintTask::ListMembers),
+            )
             .help(Hint::new("give a backup").run(HintFlag::Backup("FILE".into())))
     };
 

@@ -2,7 +2,7 @@
 //! if that gives up no newer data, or the file names the restored cluster.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::Hint;
+use crate::base::help::{Hint, HintPremise};
 use crate::cluster::action::Origin;
 use crate::cluster::member::{Name, first_member};
 use crate::cluster::survey::DiskState;
@@ -76,10 +76,11 @@ pub(super) fn check_start(
         && topology.cluster.id != Some(restored.cluster)
         && may_lack_old_writes(restore, remains)
     {
-        let edit = format!("set `cluster.id` in the file to `{}`", restored.cluster);
+        let anyway =
+            Hint::alternative("to start the restored data anyway").provided(HintPremise::OtherGoal);
         return Err(explained(Code::WouldStartRestoredData.refusal(message))
             .help(Hint::ask_about_unfinished_restore())
-            .help(Hint::alternative("to start the restored data anyway").say(edit).edits_file()));
+            .help(restored.cluster.written_by(anyway)));
     }
 
     let warning = explained(Code::StartsRestoredData.warning(message));

@@ -3,7 +3,7 @@
 //! etcdplan changes nothing on a host that the file does not name, so the operator stops such a member.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::Hint;
+use crate::base::help::{Hint, HintTask};
 use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
@@ -63,7 +63,9 @@ fn is_on_its_host(name: &Name, RemainingEtcd { host, runs, starter }: &Remaining
     let risk = if *runs { "it" } else { "after a boot, it" };
     let stop = match starter {
         Some(starter) => starter.how_to_disable().at(host),
-        None => Hint::new(format!("stop its process on `{host}`, and keep it from starting again")),
+        None => HintTask::StopForeignEtcd
+            .say(format!("stop its process on `{host}`, and keep it from starting again"))
+            .about([host]),
     };
     Code::MemberNotLost
         .refusal(format!("`{name}` is not lost: its etcd {state} on `{host}`"))
@@ -71,7 +73,7 @@ fn is_on_its_host(name: &Name, RemainingEtcd { host, runs, starter }: &Remaining
         .help(keep_data(name))
         .help(Hint::alternative("to give it up").say("stop it for good"))
         .help(stop.next())
-        .help(Hint::new("run this again").next())
+        .help(HintTask::Repeat.say("run this again").next())
 }
 
 fn answers_its_peers(name: &Name, url: &Url) -> Finding {

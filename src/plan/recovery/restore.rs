@@ -1,7 +1,7 @@
 //! A recovery that makes a new cluster: one member restores the remaining data, and the others join it.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintSubcommand};
+use crate::base::help::{HintPremise, HintSubcommand};
 use crate::cluster::action::Origin;
 use crate::cluster::member::{ClusterId, Name, Role, first_member};
 use crate::cluster::observation::Observation;
@@ -116,7 +116,8 @@ pub(super) fn propose(
     }
     if spec.role == Role::Learner {
         let message = format!("`{}` will vote in the new cluster", seed.name);
-        let help = Hint::when("to make it a learner again, when the cluster is back")
+        let help = HintPremise::Later
+            .when("to make it a learner again, when the cluster is back")
             .run(HintSubcommand::Plan);
         warnings.push(Code::LearnerBecomesVoter.warning(message).help(help));
     }
@@ -161,7 +162,8 @@ fn new_cluster(
         .on(&spec.name);
 
     let message = format!("the new cluster will have a different id: {cluster}");
-    let help = format!("after the recovery, set `cluster.id` in the file to `{cluster}`");
+    let help = HintPremise::Later
+        .say(format!("after the recovery, set `cluster.id` in the file to `{cluster}`"));
     let mut warning =
         Code::ClusterIdWillChange
             .warning(message)
@@ -184,16 +186,16 @@ fn leave_out(topology: &mut Topology, roster: &Roster<'_>, first: &Name) -> Vec<
             return true;
         } else if roster.hosts.unreachable.contains(name) {
             let help =
-                Hint::new("after the recovery, repair each lost host or replace its entry in the file, then").run(HintSubcommand::Plan);
+                HintPremise::Later.say("after the recovery, repair each lost host or replace its entry in the file, then").run(HintSubcommand::Plan);
             warnings.push((name.clone(), because("its host cannot be reached").help(help)));
         } else if roster.hosts.unreadable.contains(name) {
             let warning = because("its host is up, but could not be inspected")
                 .detail("etcdplan does not stop the etcd on that host, which has the old cluster's data")
                 .help("before the recovery, stop and disable that etcd yourself");
-            let help = Hint::new("after the recovery, repair that host, then").run(HintSubcommand::Plan);
+            let help = HintPremise::Later.say("after the recovery, repair that host, then").run(HintSubcommand::Plan);
             warnings.push((name.clone(), warning.help(help)));
         } else if roster.hosts.awaiting_kubeadm.contains(name) {
-            let help = Hint::new("after the recovery, this prints the commands for that").run(HintSubcommand::Apply);
+            let help = HintPremise::Later.say("after the recovery, this prints the commands for that").run(HintSubcommand::Apply);
             warnings.push((name.clone(), because("its host needs `kubeadm join`").help(help)));
         } else if *role == Role::Learner && has_learner {
             let help =

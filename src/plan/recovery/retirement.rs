@@ -3,7 +3,7 @@
 //! A recovery starts every member of the file that has its data, and refuses `--lost` for it. So the member must leave
 //! the file first.
 
-use crate::base::help::{Hint, HintCommand};
+use crate::base::help::{Hint, HintCommand, HintPremise, HintTask};
 use crate::base::text::listed;
 use crate::cluster::member::Name;
 use crate::cluster::quorum::Standing;
@@ -26,7 +26,7 @@ impl Retirement<'_> {
     /// Returns the steps before a recovery without these members, as an alternative to their repair.
     pub(crate) fn steps_before_recovery(&self, condition: String) -> Vec<Hint> {
         let hosts = if self.members.len() == 1 { "its host" } else { "their hosts" };
-        let keep_down = Hint::alternative(condition).say(format!(
+        let keep_down = Hint::alternative(condition).provided(HintPremise::Retired).say(format!(
             "make sure that etcd never starts on {hosts} again, because the old data could form a second cluster"
         ));
         [keep_down].into_iter().chain(self.edit().map(Hint::next)).collect()
@@ -47,7 +47,7 @@ impl Retirement<'_> {
 
         let (before, edited) = (&self.file.policy, self.edited_file());
         let noun = if entries.len() == 1 { "entry" } else { "entries" };
-        let mut edits = vec![format!("take the {noun} of {} out of `members`", listed(entries))];
+        let mut edits = vec![format!("take the {noun} of {} out of `members`", listed(&entries))];
         if edited.policy.allow_even_voters != before.allow_even_voters {
             edits.push("set `policy.allowEvenVoters: true`".to_owned());
         }
@@ -58,7 +58,7 @@ impl Retirement<'_> {
         let known = errors_in(self.file);
         let error = errors_in(&edited).into_iter().find(|error| !error.is_among(&known));
         edits.extend(error.and_then(|error| Some(error.help.first()?.text().as_str().to_owned())));
-        Some(Hint::new(edits.join(", and ")).edits_file())
+        Some(HintTask::RemoveEntry.say(edits.join(", and ")).about(entries).edits_file())
     }
 
     /// Returns the file without these members, and with a policy that accepts the smaller cluster.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding, permit};
-use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::base::help::{Hint, HintFlag, HintPremise, HintSubcommand};
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::cluster::survey::DiskState;
@@ -18,7 +18,7 @@ use crate::plan::start_obstacles::PUT_MANIFEST_BACK;
 use crate::plan::{Step, assumed_health};
 
 fn recovery_hint() -> Hint {
-    Hint::when("to see how else the cluster can come back").run(HintSubcommand::Recover)
+    HintPremise::Goal.when("to see how else the cluster can come back").run(HintSubcommand::Recover)
 }
 
 /// Proposes the starts that restore the quorum. `reverted` names the members whose unfinished change the file undoes.
@@ -107,10 +107,10 @@ pub(super) fn propose(
             }
             Some(format!("{}, and stays down", why_unfit(entry)?))
         });
-    let notice = Code::StartsOnlyStoppedMembers
-        .warning(message)
-        .details(left_alone)
-        .help("for any other change, apply the file again once the cluster is back");
+    let notice = Code::StartsOnlyStoppedMembers.warning(message).details(left_alone).help(
+        HintPremise::Later
+            .say("for any other change, apply the file again once the cluster is back"),
+    );
     proposal.warnings.push(notice);
     Ok(proposal)
 }

@@ -4,7 +4,7 @@ use crate::base::finding::Finding;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::survey::{Disk, DiskState};
 use crate::evidence::default_ids::{
-    CLEAR_THE_HOST, DEFAULT_IDS, is_described_by, is_unconfigured, obstruction,
+    DEFAULT_IDS, clear_the_host, is_described_by, is_unconfigured, obstruction,
 };
 use crate::evidence::remains::RecoveryEvidence;
 use crate::topology::Topology;
@@ -41,7 +41,7 @@ pub(crate) fn refusals(topology: &Topology, remains: &RecoveryEvidence) -> Vec<F
         }
 
         let remedy = remains.hosts.rename_hints.get(&entry.name).cloned();
-        let remedy = remedy.unwrap_or_else(|| vec![CLEAR_THE_HOST.into()]);
+        let remedy = remedy.unwrap_or_else(|| vec![clear_the_host()]);
         let mut refusal = obstruction(entry.address(), keys, remedy);
         if is_survivor && let Some(id) = other_id {
             refusal = refusal.detail(format!(

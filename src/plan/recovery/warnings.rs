@@ -1,7 +1,7 @@
 //! Warnings to read before approving a recovery: what may be lost, and which members are left out.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::base::help::{Hint, HintFlag, HintPremise, HintSubcommand, HintTask};
 use crate::base::text::listed;
 use crate::base::version::Version;
 use crate::cluster::survey::{Backup, DiskState, Flaw};
@@ -102,7 +102,7 @@ pub(super) fn who_is_left_out(
             Code::RecoveryLeavesMemberStopped.warning(format!("`{name}` is not started: {why}"))
         };
         let then = |flag: Option<HintFlag>| {
-            Hint::when("when the cluster is back").run(HintSubcommand::Plan.with(flag))
+            HintPremise::Later.when("when the cluster is back").run(HintSubcommand::Plan.with(flag))
         };
         let replace = then(Some(HintFlag::replace(name)));
         let is_later = Some(disk.log.end()) > farthest;
@@ -122,7 +122,11 @@ pub(super) fn who_is_left_out(
                     .details(is_later.then_some(
                         "it has the longest log, whose last entries the others would drop",
                     ))
-                    .help(format!("to start it too, add `--restart {name}`"))
+                    .help(
+                        HintPremise::Goal
+                            .say(format!("to start it too, add `--restart {name}`"))
+                            .asks(HintTask::Run(HintFlag::restart(name).into())),
+                    )
             }
             None if is_later && roster.survey.is_complete(&disk.log) => because(
                 "its last entries would be dropped, and they may have been committed",
@@ -176,15 +180,18 @@ pub(super) fn who_went_on_alone(roster: &Roster<'_>) -> Vec<Finding> {
 
 /// Warns about former members that an old disk still lists.
 pub(super) fn who_was_a_member(roster: &Roster<'_>) -> Vec<Finding> {
-    let finding = |entry: &RosterEntry<'_>| {
-        let (id, former) = (&entry.name, entry.former.as_ref()?);
-        let message = format!("an old disk lists `{former}`, which is no longer a member");
-        Code::DiskListsFormerMember
-            .warning(message)
-            .detail(format!("its id: {id}, its address: {}", former.peer_urls))
-            .help("make sure that this former member is not running, and cannot start again")
-            .into()
-    };
+    let finding =
+        |entry: &RosterEntry<'_>| {
+            let (id, former) = (&entry.name, entry.former.as_ref()?);
+            let message = format!("an old disk lists `{former}`, which is no longer a member");
+            Code::DiskListsFormerMember
+                .warning(message)
+                .detail(format!("its id: {id}, its address: {}", former.peer_urls))
+                .help(HintTask::Repeat.say(
+                    "make sure that this former member is not running, and cannot start again",
+                ))
+                .into()
+        };
     roster.members.iter().filter_map(finding).collect()
 }
 
@@ -223,8 +230,9 @@ pub(super) fn unfit_version(topology: &Topology, remains: &RecoveryEvidence) -> 
 
     let message =
         format!("etcd {wanted} cannot start on the data, which is that of etcd {major}.{minor}");
-    let help =
-        format!("until the cluster is back, set `cluster.version` to a release of {major}.{minor}");
+    let help = HintTask::SetVersion(minor).say(format!(
+        "until the cluster is back, set `cluster.version` to a release of {major}.{minor}"
+    ));
     Some(code.refusal(message).help(help))
 }
 
@@ -242,6 +250,6 @@ pub(super) fn other_version(topology: &Topology, remains: &RecoveryEvidence) -> 
     let Version { major, minor, .. } = written;
     Code::RecoveryMayUpgrade.warning(format!("the data is that of etcd {major}.{minor}, but the file says {wanted}"))
 .detail(format!("if all members start with {wanted}, the cluster is upgraded without the checks of an upgrade"))
-.help(format!("to upgrade later: before the first step, install etcd {major}.{minor} and write its version into the file"))
+.help(HintPremise::OtherGoal.say(format!("to upgrade later: before the first step, install etcd {major}.{minor} and write its version into the file")))
 .into()
 }

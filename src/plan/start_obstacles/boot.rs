@@ -1,7 +1,7 @@
 //! Checks that a member comes back after a reboot, with the same version and settings.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::Hint;
+use crate::base::help::{Hint, HintTask};
 use crate::base::url::Url;
 use crate::base::version::Version;
 use crate::config::SettingName;
@@ -64,6 +64,7 @@ fn would_not_start(job: &Job, facts: &HostFacts) -> Option<Finding> {
     (!units.is_empty()).then(|| {
         refusal.details(units.iter().map(|unit| format!("`{unit}` does not start at boot"))).help(
             Hint::default()
+                .asks(HintTask::Enable)
                 .run_on_host(format!("sudo systemctl enable {}", shell_words::join(units))),
         )
     })
@@ -72,7 +73,7 @@ fn would_not_start(job: &Job, facts: &HostFacts) -> Option<Finding> {
 pub(crate) fn would_change_version(job: &Job, file: &Topology, next: Version) -> Option<Finding> {
     let planned = job.op().started_version(None).filter(|planned| *planned != next)?;
     let refusal = refusal(job, &format!("would run etcd {next} instead of {planned}"))
-        .help(format!("install etcd {planned} there"));
+        .help(Hint::install_there(planned));
     if file.cluster.version == Some(next) {
         return Some(refusal);
     }
@@ -94,9 +95,9 @@ fn would_change_settings(job: &Job, facts: &HostFacts) -> Option<Finding> {
     });
 
     (!corrections.is_empty()).then(|| {
-        refusal(job, "would not have the settings of the file")
-            .details(lines)
-            .help("make these changes on that host, and run the same command again")
+        refusal(job, "would not have the settings of the file").details(lines).help(
+            HintTask::Repeat.say("make these changes on that host, and run the same command again"),
+        )
     })
 }
 
@@ -124,7 +125,10 @@ fn would_stop_listening(job: &Job, facts: &HostFacts) -> Option<Finding> {
         let lost = needed.find(|old| !next.iter().any(|next| replaces(next, old)))?;
         refusal(job, &format!("would not listen on `{lost}`"))
             .detail(format!("`{key}` needs that URL, and has `{next}`"))
-            .help("make these changes on that host, and run the same command again")
+            .help(
+                HintTask::Repeat
+                    .say("make these changes on that host, and run the same command again"),
+            )
             .into()
     })
 }

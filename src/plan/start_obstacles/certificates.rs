@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::StockHint;
+use crate::base::help::{HintTask, StockHint};
 use crate::base::url::{Url, Urls};
 use crate::config::{SettingName, SystemdCredential};
 use crate::evidence::hosts::{Certificate, CheckedKeyPair, FileState};
@@ -95,7 +95,10 @@ pub(super) fn unreadable_files<'a>(start: &StartContext<'a>) -> Vec<(&'a Setting
                 .refusal(format!("`{path}` {problem}"))
                 .detail(format!("it is the `{key}` of {}", start.job.member));
             let finding = finding
-                .help(format!("put the file at that path, and make it readable by {user}"))
+                .help(
+                    HintTask::SetUpHost
+                        .say(format!("put the file at that path, and make it readable by {user}")),
+                )
                 .help(format!(
                     "if the file is at another path: set `{key}` in the member's `host.env`"
                 ));

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::{Hint, HintFlag, HintMembers};
+use crate::base::help::{Hint, HintFlag, HintMembers, HintPremise, HintTask};
 use crate::base::version::unknown;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::LiveMember;
@@ -110,8 +110,10 @@ pub(super) fn belongs_to_member(start: &StartContext<'_>) -> Vec<Finding> {
                 .refusal(format!(
                     "`{path}` has the data of another member, {other}, which is running"
                 ))
-                .help(format!("correct the `host.address` of {member}"))
-                .help("if the member belongs elsewhere on this host: `host.unit`, `host.dataDir`")
+                .help(HintTask::CorrectSetup.say(format!("correct the `host.address` of {member}")))
+                .help(HintPremise::Mistake.say(
+                    "if the member belongs elsewhere on this host: `host.unit`, `host.dataDir`",
+                ))
                 .into();
         }
 
@@ -120,10 +122,10 @@ pub(super) fn belongs_to_member(start: &StartContext<'_>) -> Vec<Finding> {
         return start
             .refusal(format!("`{path}` has the data of another member, and not that of {member}"))
             .detail(format!("it is member {} of cluster {}", owner.member, owner.cluster))
-            .help("if the member belongs elsewhere on this host: `host.unit`, `host.dataDir`")
-            .help(format!(
+            .help(HintPremise::Mistake.say("if the member belongs elsewhere on this host: `host.unit`, `host.dataDir`"))
+            .help(HintPremise::Confirmed.say(format!(
                 "if nobody needs that data, stop its etcd and rename the directory: `{rename}`"
-            ))
+            )).asks(HintTask::StopForeignEtcd).asks(HintTask::MoveForeignData))
             .into();
     }
 
@@ -174,9 +176,11 @@ pub(super) fn belongs_to_member(start: &StartContext<'_>) -> Vec<Finding> {
             let place = job.place();
             let path = match state {
                 DataState::Empty => Some(Hint::name_data_dir(place.data_dir.as_deref())),
-                DataState::WithoutLog if place.wal_dir.is_none() => {
-                    Some(Hint::when("if its WAL is at another path").say("set `host.walDir`"))
-                }
+                DataState::WithoutLog if place.wal_dir.is_none() => Some(
+                    HintPremise::Mistake
+                        .when("if its WAL is at another path")
+                        .say("set `host.walDir`"),
+                ),
                 _ => None,
             };
             refusal.help.extend(path);

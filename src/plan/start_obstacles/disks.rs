@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::{Hint, HintTask};
 use crate::evidence::hosts::{FileSystem, HostFacts, HostReadiness, ListedMount, MountAtBoot};
 use crate::plan::job::Job;
 use crate::plan::start_obstacles::{StartContext, StartTrigger, boot};
@@ -61,7 +62,7 @@ pub(super) fn has_room(start: &StartContext<'_>) -> Vec<Finding> {
             0 if !is_of_wal => format!("the disk of `{path}` is full"),
             free => format!("{free} MiB are free{purpose}, {} are needed", needed_kib / 1024),
         };
-        start.refusal(problem).help("free up space for etcd's data, or mount a larger disk")
+        start.refusal(problem).help(Hint::free_disk_space())
     };
     shortages.into_iter().map(refusal).collect()
 }
@@ -166,15 +167,17 @@ pub(crate) fn block_stop(job: &Job, facts: &HostFacts) -> Option<Finding> {
 }
 
 /// Returns the evidence and the remedy if the file system is read-only, or root has less than `needed_kib` free on it.
-fn fault(disk: &FileSystem, needed_kib: u64) -> Option<(String, String)> {
+fn fault(disk: &FileSystem, needed_kib: u64) -> Option<(String, Hint)> {
     let point = &disk.mount_point;
     if disk.is_read_only {
-        let help = format!("make `{point}` writable; if it has had errors, repair it first");
+        let help = HintTask::MakeWritable
+            .say(format!("make `{point}` writable; if it has had errors, repair it first"));
         return Some((format!("`{point}` is mounted read-only, or that path is immutable"), help));
     }
 
     let free = disk.free_kib?.saturating_add(disk.reserved_kib);
-    let help = format!("free up space in `{point}`, which may lack blocks or inodes");
+    let help = HintTask::FreeDiskSpace
+        .say(format!("free up space in `{point}`, which may lack blocks or inodes"));
     (free < needed_kib).then(|| {
         (format!("`{point}` is full: {free} KiB are free, and {needed_kib} are needed"), help)
     })
@@ -197,39 +200,41 @@ pub(super) fn survive_a_boot(start: &StartContext<'_>) -> Vec<Finding> {
     };
 
     let at_risk = boots || start.job.arrives();
-    let listed = facts.mounts.iter().filter_map(|mount| {
-        let ListedMount { point, file, source, is_mounted, at_boot } = mount;
-        let (evidence, is_certain) = match (is_mounted, at_boot) {
-            (true, MountAtBoot::Mounts) => return None,
-            (false, MountAtBoot::Mounts | MountAtBoot::Other) => {
-                ("is not mounted, and the next boot hides what is there now", at_risk)
-            }
-            (true, MountAtBoot::Other) => {
-                ("will have a different disk mounted after the next boot", at_risk)
-            }
-            (true, MountAtBoot::Missing) => {
-                ("cannot be mounted again, because the host has no such disk", boots)
-            }
-            (true, MountAtBoot::Manual) => {
-                ("was mounted manually: it has `noauto`, or its unit is not enabled", boots)
-            }
-            (true, MountAtBoot::WrongType) => {
-                ("cannot be mounted again, because its file system has a different type", boots)
-            }
-            (true, MountAtBoot::ReadOnly) => ("is mounted read-only by the next boot", boots),
-            (false, _) => ("is not mounted", false),
-        };
+    let listed =
+        facts.mounts.iter().filter_map(|mount| {
+            let ListedMount { point, file, source, is_mounted, at_boot } = mount;
+            let (evidence, is_certain) = match (is_mounted, at_boot) {
+                (true, MountAtBoot::Mounts) => return None,
+                (false, MountAtBoot::Mounts | MountAtBoot::Other) => {
+                    ("is not mounted, and the next boot hides what is there now", at_risk)
+                }
+                (true, MountAtBoot::Other) => {
+                    ("will have a different disk mounted after the next boot", at_risk)
+                }
+                (true, MountAtBoot::Missing) => {
+                    ("cannot be mounted again, because the host has no such disk", boots)
+                }
+                (true, MountAtBoot::Manual) => {
+                    ("was mounted manually: it has `noauto`, or its unit is not enabled", boots)
+                }
+                (true, MountAtBoot::WrongType) => {
+                    ("cannot be mounted again, because its file system has a different type", boots)
+                }
+                (true, MountAtBoot::ReadOnly) => ("is mounted read-only by the next boot", boots),
+                (false, _) => ("is not mounted", false),
+            };
 
-        let finding = finding(is_certain)
-            .detail(format!("`{file}` has `{source}` for `{point}`"))
-            .detail(format!("`{point}` {evidence}"));
-        Some(if !is_mounted && start.facts.data.owner.is_none() {
-            finding.help(mount.hint_to_mount())
-        } else {
-            finding
-                .help(format!("correct `{file}`, so that a boot mounts the disk that has the data"))
-        })
-    });
+            let finding = finding(is_certain)
+                .detail(format!("`{file}` has `{source}` for `{point}`"))
+                .detail(format!("`{point}` {evidence}"));
+            Some(if !is_mounted && start.facts.data.owner.is_none() {
+                finding.help(mount.hint_to_mount())
+            } else {
+                finding.help(HintTask::Mount.say(format!(
+                    "correct `{file}`, so that a boot mounts the disk that has the data"
+                )))
+            })
+        });
 
     let volatile = facts
         .volatile_mount

@@ -1,6 +1,7 @@
 //! Compares the etcd that is installed on a host with its member's data, and with `cluster.version`.
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::{Hint, HintTask};
 use crate::base::version::Version;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::SettingName;
@@ -28,8 +29,8 @@ pub(crate) fn check_next_version(
     }
 
     if let Some(refusal) = cluster.version.and_then(|data| cannot_open(host, installed, data)) {
-        let help = format!("install etcd {running} there");
-        let refusal = Finding { help: vec![help.into()], ..refusal };
+        let help = Hint::install_there(running);
+        let refusal = Finding { help: vec![help], ..refusal };
         return Some(
             refusal.detail(format!("its member still runs {running}, but cannot restart")),
         );
@@ -47,7 +48,11 @@ pub(crate) fn cannot_open(host: &str, installed: Version, data: Version) -> Opti
     let needed = format!("{}.{}", data.major, data.minor);
     let message =
         format!("`{host}`: etcd {installed} is installed, which cannot open data of etcd {needed}");
-    Some(Code::HostNotReady.refusal(message).help(format!("install etcd {needed} there")))
+    Some(
+        Code::HostNotReady
+            .refusal(message)
+            .help(HintTask::Install(data.minor).say(format!("install etcd {needed} there"))),
+    )
 }
 
 /// Warns if the installed etcd is not the one in the file.
@@ -64,6 +69,6 @@ pub(super) fn differs_from_pin(host: &str, installed: Version, pinned: Version) 
         .warning(message)
         .detail("the member's next start runs the installed version")
         .details(pinned.is_minor_before(installed).then_some(upgrade))
-        .help(format!("install etcd {pinned} there"))
+        .help(Hint::install_there(pinned))
         .into()
 }

@@ -2,7 +2,7 @@
 //! obstacle hides the others.
 
 use crate::base::finding::Finding;
-use crate::base::help::{Hint, HintFlag};
+use crate::base::help::{Hint, HintFlag, HintPremise, HintTask};
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
 use crate::config::SettingName;
@@ -48,9 +48,9 @@ pub(super) fn lost(start: &StartContext<'_>) -> Finding {
 
 /// Returns what to rule out before a member's data counts as lost.
 pub(crate) fn ways_to_find_data(host: &str, facts: &HostFacts) -> Vec<Hint> {
-    let mut hints = vec![format!(
+    let mut hints = vec![HintTask::CheckMount.say(format!(
         "check that its disk is mounted, with `lsblk -f` on `{host}`; if a mount brings its data back, run this again"
-    )];
+    )).about([host])];
 
     // A unit starts without its optional environment file, in the default directory.
     if facts.supervisor.plain_unit().is_some()
@@ -58,9 +58,9 @@ pub(crate) fn ways_to_find_data(host: &str, facts: &HostFacts) -> Vec<Hint> {
         && let Some(stored) = facts.stored.as_ref().filter(|stored| !has_urls(&stored.values()))
     {
         let file = &stored.place_of(&SettingName::ADVERTISE_CLIENT_URLS, None).file;
-        hints.push(format!(
+        hints.push(HintPremise::Mistake.say(format!(
             "if only its settings are lost, restore `{file}`, which may name another data directory"
-        ));
+        )));
     }
-    hints.into_iter().map(Hint::from).collect()
+    hints
 }

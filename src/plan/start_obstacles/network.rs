@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintTask;
 use crate::base::url::{Url, Urls, canonical_host};
 use crate::base::version::Version;
 use crate::cluster::member::Health;
@@ -42,11 +43,11 @@ pub(super) fn can_listen(start: &StartContext<'_>) -> Vec<Finding> {
                 let problem = format!("`{key}` has `{url}`, which is not an address of this host");
                 let mut advertised = start.job.live.iter().flat_map(|live| &live.peer_urls);
                 let help = if start.occasion == StartTrigger::AsPlanned {
-                    name_listeners(start, url)
+                    name_listeners(start, url).into()
                 } else if advertised.any(|it| it.host() == url.host()) {
-                    "give the host its old address back, or write the member's new URLs into the topology file"
+                    "give the host its old address back, or write the member's new URLs into the topology file".into()
                 } else {
-                    "write the host's own address into that setting"
+                    HintTask::WriteOwnAddress.say("write the host's own address into that setting")
                 };
                 findings.push(start.refusal(problem).help(help));
             }

@@ -1,6 +1,7 @@
 //! Whether the etcd binary or image that will start exists, has the right version, and accepts its flags.
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintTask;
 use crate::base::version::Version;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
@@ -268,8 +269,11 @@ fn unplanned_bugs(start: &StartContext<'_>, installed: Version) -> Option<Findin
 }
 
 fn needs_install(start: &StartContext<'_>, problem: &str, version: Version) -> Finding {
-    let refusal =
-        start.refusal(problem).help(format!("install etcd {version} on `{}`", start.host()));
+    let refusal = start.refusal(problem).help(
+        HintTask::Install(version.minor)
+            .say(format!("install etcd {version} on `{}`", start.host()))
+            .about([start.host()]),
+    );
     if start.job.is_new() || start.values.contains_key(&SettingName::IMAGE) {
         return refusal;
     }

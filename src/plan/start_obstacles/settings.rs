@@ -1,6 +1,7 @@
 //! Whether a member's settings can be read and written, and whether etcd starts with them.
 
 use crate::base::finding::{Code, Finding, Severity};
+use crate::base::help::{Hint, HintTask};
 use crate::cluster::observation::LiveMember;
 use crate::config::{HostConfigError, SettingMistake, SettingName, SettingSyntax, SettingValues};
 use crate::evidence::hosts::{HostFacts, RejectedSettings, SettingChange};
@@ -156,14 +157,16 @@ pub(super) fn have_valid_values(start: &StartContext<'_>) -> Vec<Finding> {
             SettingMistake::in_value(key, &own.value, readiness.version)?;
         // `doctor` may quote the refusal of a plan under the problem of another host.
         let remedy = match start.occasion {
-            StartTrigger::AsPlanned => format!("{remedy} (host `{}`)", start.host()),
-            _ => remedy,
+            StartTrigger::AsPlanned => {
+                Hint::new(format!("{remedy} (host `{}`)", start.host())).about([start.host()])
+            }
+            _ => remedy.into(),
         };
         Some(
             start
                 .refusal(problem)
                 .detail(format!("`{}` has `{key}={}`", own.file, own.value))
-                .help(remedy),
+                .help(remedy.asks(HintTask::CorrectSetting)),
         )
     });
     findings.collect()
@@ -198,7 +201,9 @@ pub(super) fn pass_validation(start: &StartContext<'_>) -> Vec<Finding> {
 /// Refuses a stored `force-new-cluster`: with it, etcd drops all other members and continues alone.
 pub(crate) fn forced(host: &str, member: &str, facts: &HostFacts) -> Option<Finding> {
     let message = format!("`{host}`: force-new-cluster is set in `{}`", facts.forced_in.as_ref()?);
-    let help = format!("remove that setting: it would make {member} start as a separate cluster");
+    let help = HintTask::DeleteForceNewCluster
+        .say(format!("remove that setting: it would make {member} start as a separate cluster"))
+        .about([member]);
     Some(Code::ForceNewClusterSet.refusal(message).help(help))
 }
 

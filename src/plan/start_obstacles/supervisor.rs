@@ -1,7 +1,7 @@
 //! Whether the supervisor can start a member, and whether a stopped member stays down.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::Hint;
+use crate::base::help::{Hint, HintTask};
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{
@@ -23,10 +23,15 @@ pub(super) fn exists(start: &StartContext<'_>) -> Vec<Finding> {
         Supervisor::Kubelet(kubelet) => Vec::from_iter(kubelet_is_down(start, kubelet)),
         Supervisor::Engine(_) => Vec::new(),
         Supervisor::Unknown if start.topology.driver.kind == DriverKind::Process => Vec::new(),
-        Supervisor::Unknown => start
-            .refusal("no systemd unit, static pod or container for etcd was found")
-            .help(format!("install etcd as on the other members, or {}", name_the_unit(start)))
-            .into(),
+        Supervisor::Unknown => {
+            start
+                .refusal("no systemd unit, static pod or container for etcd was found")
+                .help(HintTask::SetUpHost.say(format!(
+                    "install etcd as on the other members, or {}",
+                    name_the_unit(start)
+                )))
+                .into()
+        }
     }
 }
 
@@ -286,9 +291,9 @@ impl EtcdStarter {
 
     pub(crate) fn how_to_disable(&self) -> Hint {
         match self {
-            Self::Unit(unit) => {
-                Hint::default().run_on_host(format!("sudo systemctl disable --now {unit}"))
-            }
+            Self::Unit(unit) => Hint::default()
+                .asks(HintTask::Disable)
+                .run_on_host(format!("sudo systemctl disable --now {unit}")),
             Self::Manifest(file) => Hint::new(format!("move `{file}` out of its directory")),
             Self::Container(engine, name) => Hint::default().run_on_host(format!(
                 "sudo {engine} update --restart=no {name} && sudo {engine} stop {name}"

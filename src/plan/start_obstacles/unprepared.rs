@@ -4,6 +4,7 @@
 //! host up in one go. Every other obstacle refuses the plan either way.
 
 use crate::base::finding::{Code, Finding, Severity};
+use crate::base::help::HintTask;
 use crate::base::text::{Text, listed};
 use crate::base::url::Url;
 use crate::base::version::Version;
@@ -227,7 +228,7 @@ impl NewHost<'_> {
         let mut refusal = Code::HostNotReady
             .refusal(format!("`{host}` is not prepared for {member}"))
             .details(lacks.iter().cloned())
-            .help("set all of that up on the host, and do not start etcd")
+            .help(HintTask::SetUpHost.say("set all of that up on the host, and do not start etcd"))
             .help(USE_THE_HOOK);
         if !self.has_supervisor() {
             refusal = refusal.help(format!(

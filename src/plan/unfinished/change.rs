@@ -23,9 +23,9 @@ impl UnfinishedWork {
     pub(super) fn continue_change(&self, finding: &mut Finding) {
         let Some(intent) = self.intent() else {
             finding.details.push("the cluster has no record of its steps".into());
-            return finding.help.push(
-                Hint::when("to see what the file still asks for").run(HintSubcommand::Plan).into(),
-            );
+            return finding
+                .help
+                .push(Hint::when("to see what the file still asks for").run(HintSubcommand::Plan));
         };
 
         let command = self.continuing_command(intent);
@@ -42,7 +42,7 @@ impl UnfinishedWork {
             finding.details.push("it used a different version of the topology file".into());
         }
         let hint = Hint::when(goal).say("get its version of the file first").run(command);
-        finding.help.push(hint.unchecked().into());
+        finding.help.push(hint.unchecked());
     }
 
     /// Adds a hint to `finding` if the planner accepts its command, or else the reason why not. Without a file or a
@@ -55,7 +55,7 @@ impl UnfinishedWork {
                 let hosts = (are_current && self.has_read_targets()).then_some(&self.sites);
                 self.ask_planner(file, live, hosts, |advisor| advisor.offer(finding, hint, &[]));
             }
-            _ => finding.help.push(hint.unchecked().into()),
+            _ => finding.help.push(hint.unchecked()),
         }
     }
 

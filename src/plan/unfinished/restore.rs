@@ -70,14 +70,12 @@ impl UnfinishedWork {
     pub(super) fn continue_restore(&self, stage: RestoreStage, finding: &mut Finding) {
         match (stage, self.serving()) {
             (RestoreStage::DataRenamed, _) => {
-                finding
-                    .help
-                    .extend(self.plan_again().into_iter().map(|hint| hint.unchecked().into()));
+                finding.help.extend(self.plan_again().into_iter().map(Hint::unchecked));
             }
             (_, None) => {
                 let start =
                     Hint::new("plan the start of what it has stopped").run(HintSubcommand::Recover);
-                finding.help.push(start.unchecked().into());
+                finding.help.push(start.unchecked());
             }
             (_, Some(live)) => {
                 let mut hint = if stage == RestoreStage::Started {
@@ -86,7 +84,7 @@ impl UnfinishedWork {
                     Hint::when("to start what it has stopped")
                 };
                 if let Some(edit) = self.set_cluster_id(hint.clone(), live.cluster_id) {
-                    finding.help.push(edit.into());
+                    finding.help.push(edit);
                     hint = Hint::new("apply the file").next();
                 }
                 self.offer(finding, hint.run(self.start_command()));
@@ -144,7 +142,7 @@ impl UnfinishedWork {
             None => {
                 // Data of unknown origin is started only if the file names its cluster.
                 let unnamed = site.owner().filter(|new| self.named_cluster() != Some(new.cluster));
-                let edit = unnamed.map(|new| with_cluster_id(lead.clone(), new.cluster));
+                let edit = unnamed.map(|new| new.cluster.written_by(lead.clone()));
                 let start = if edit.is_some() { Hint::default().next() } else { lead };
                 let start =
                     start.say("plan the start of the restored member").run(HintSubcommand::Recover);
@@ -160,7 +158,7 @@ impl UnfinishedWork {
 
     /// Makes `hint` tell the operator to set `cluster.id` to `id`. Returns `None` unless the file has a different id.
     fn set_cluster_id(&self, hint: Hint, id: ClusterId) -> Option<Hint> {
-        (self.named_cluster()? != id).then(|| with_cluster_id(hint, id))
+        (self.named_cluster()? != id).then(|| id.written_by(hint))
     }
 
     fn named_cluster(&self) -> Option<ClusterId> {
@@ -304,10 +302,6 @@ impl UnfinishedWork {
             None => self.used().filter_map(MemberSite::history).any(|history| voters(history) > 1),
         }
     }
-}
-
-fn with_cluster_id(hint: Hint, id: ClusterId) -> Hint {
-    hint.say(format!("set `cluster.id` in the file to `{id}`")).edits_file()
 }
 
 fn has_renamed(site: &MemberSite, cluster: ClusterId) -> bool {

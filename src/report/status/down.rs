@@ -1,7 +1,7 @@
 //! The findings about members that do not serve. JSON has one for each member, and people read one for each cause.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag, HintMembers, HintSubcommand, NEW_HOST};
+use crate::base::help::{Hint, HintFlag, HintMembers, HintSubcommand};
 use crate::base::text::listed;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
@@ -67,7 +67,7 @@ pub(super) fn down(live: &Observation, member: &LiveMember) -> Finding {
     } else {
         HintFlag::Replace(HintMembers::NAME)
     };
-    finding.help(Hint::replace_if_lost(member).run(plan(replace))).help(NEW_HOST)
+    finding.help(Hint::replace_if_lost(member).run(plan(replace))).help(Hint::new_host())
 }
 
 /// Merges the findings of members in the same state, and drops those of members that only wait for the others.

@@ -5,10 +5,11 @@
 use std::collections::BTreeSet;
 
 use etcdplan::finding::{Finding, Severity};
-use etcdplan::text::Text;
+use etcdplan::internal::{Hint, HintCheckStatus, HintFlag, HintOrder, HintPremise, HintSubcommand};
 
 use crate::help::Advice;
-use crate::help::reading::{Reader, clauses};
+use crate::help::conditions::is_conditional;
+use crate::help::reading::Reader;
 use crate::laws::Law;
 use crate::operator::{Life, Output};
 use crate::story::{Command, Switch};
@@ -58,11 +59,11 @@ impl Life {
         let findings = later.all_remedies();
         let mut member_lists = BTreeSet::new();
         for finding in &findings {
-            let texts = super::texts(finding);
-            let first_way = remedies(&texts, true).into_iter().take_while(|it| !is_alternative(it));
-            for remedy in first_way.filter(|it| !has_condition(it)) {
-                // In "do this; if that holds, do the other", the second clause is an alternative.
-                let remedy: Vec<_> = remedy.iter().map(|help| clauses(help)[0]).collect();
+            let first_way =
+                remedies(finding, true).into_iter().take_while(|it| !it[0].order.is_alternative());
+            for remedy in first_way
+                .filter(|it| !is_conditional(it[0]) && !it.iter().any(|hint| is_second_try(hint)))
+            {
                 let steps = later.read_remedy(finding, &remedy, &Command::Status);
                 let last = steps.iter().flatten().last().filter(|it| applies_members(&it.command));
                 member_lists.extend(last.map(|step| {
@@ -90,7 +91,7 @@ impl Life {
     ) {
         for finding in findings {
             let others: Vec<_> = screen.iter().filter(|it| *it != finding).collect();
-            for remedy in remedies(&super::texts(finding), *command == Command::Doctor) {
+            for remedy in remedies(finding, *command == Command::Doctor) {
                 if remedy.last().is_some_and(|last| names_checked_command(last))
                     && let Some(steps) = self.read_remedy(finding, &remedy, command)
                 {
@@ -105,15 +106,18 @@ impl Life {
     fn read_remedy(
         &self,
         finding: &Finding,
-        remedy: &[&str],
+        remedy: &[&Hint],
         command: &Command,
     ) -> Option<Vec<Advice>> {
         let mut life = self.clone();
         let mut steps = Vec::new();
-        for help in remedy {
-            let reader = Reader { life: &life, finding, help, command, goal: &self.file };
-            let read = |help| Reader { help, ..reader }.read().ok().flatten();
-            let step = clauses(help.trim_start_matches("or, ")).into_iter().find_map(read)?;
+        for hint in remedy {
+            // Only a premise says whether the operator wants an alternative.
+            if hint.title.is_some() && hint.premises.is_empty() {
+                return None;
+            }
+            let reader = Reader { life: &life, finding, hint, command, goal: &self.file };
+            let step = reader.read().ok()??;
             life.edit(&step.file);
             steps.push(step);
         }
@@ -146,49 +150,50 @@ impl Life {
 
 /// Splits the hints of a finding into remedies. A remedy is a hint, and those that follow it with "then", up to its
 /// first command. If the finding `is_diagnosis`, work by hand also belongs to the remedy after it.
-fn remedies(texts: &[Text], is_diagnosis: bool) -> Vec<Vec<&str>> {
-    let mut all: Vec<Vec<&str>> = Vec::new();
-    let helps: Vec<_> = texts.iter().map(Text::as_str).collect();
-    for help in helps {
+fn remedies(finding: &Finding, is_diagnosis: bool) -> Vec<Vec<&Hint>> {
+    let mut all: Vec<Vec<&Hint>> = Vec::new();
+    for hint in &finding.help {
         match all.last_mut() {
             Some(remedy)
-                if help.starts_with("then ") || (is_diagnosis && is_manual_work(remedy, help)) =>
+                if hint.order == HintOrder::Next
+                    || (is_diagnosis && is_manual_work(remedy, hint)) =>
             {
                 if !remedy.iter().any(|step| names_command(step)) {
-                    remedy.push(help);
+                    remedy.push(hint);
                 }
             }
-            _ => all.push(vec![help]),
+            _ => all.push(vec![hint]),
         }
     }
     all
 }
 
 /// Whether `next` continues a `remedy` that so far only has unconditional work by hand.
-fn is_manual_work(remedy: &[&str], next: &str) -> bool {
+fn is_manual_work(remedy: &[&Hint], next: &Hint) -> bool {
     !remedy.iter().any(|step| names_command(step))
-        && !has_condition(remedy)
-        && !is_alternative(&[next])
+        && !is_conditional(remedy[0])
+        && !next.order.is_alternative()
 }
 
-fn names_command(help: &str) -> bool {
-    ["`etcdplan apply", "`etcdplan plan", "`etcdplan recover", ": `--"]
+fn names_command(hint: &Hint) -> bool {
+    hint.command().is_some_and(|command| {
+        !matches!(command.verb, Some(HintSubcommand::Doctor | HintSubcommand::Backup))
+    })
+}
+
+/// No check can know which backup the operator will fill in.
+fn names_checked_command(hint: &Hint) -> bool {
+    let mut flags = hint.command().into_iter().flat_map(|command| &command.flags);
+    names_command(hint)
+        && hint.check != HintCheckStatus::Unchecked
+        && !flags.any(|flag| matches!(flag, HintFlag::Backup(_)))
+}
+
+/// Whether the work of a hint is an alternative to something that the same hint has the operator try first.
+fn is_second_try(hint: &Hint) -> bool {
+    hint.premises
         .iter()
-        .any(|words| help.contains(words))
-}
-
-/// No check can know which backup or address the operator will fill in.
-fn names_checked_command(help: &str) -> bool {
-    let open_ends = ["(unchecked)", "--backup ", "`--endpoints`"];
-    names_command(help) && !open_ends.iter().any(|words| help.contains(words))
-}
-
-fn is_alternative(remedy: &[&str]) -> bool {
-    remedy.first().is_some_and(|first| first.starts_with("or, "))
-}
-
-fn has_condition(remedy: &[&str]) -> bool {
-    remedy.first().is_some_and(|first| first.starts_with("if ") || first.starts_with("only if "))
+        .any(|it| matches!(it, HintPremise::HostStaysOff | HintPremise::NothingChanged))
 }
 
 /// Upkeep leaves the members as they are, whatever the file says.

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use etcdplan::internal::{HintPremise, HintTask};
 use etcdplan::member::ClusterId;
-use etcdplan::text::Text;
 use etcdplan::url::Urls;
 
-use crate::help::reading::{NothingToDo, Reader};
+use crate::help::reading::Reader;
 use crate::operator::Life;
 use crate::story::{Entry, Fault, FaultKind, MINORS};
 use crate::world::bare_hosts::Unconfigured;
@@ -43,108 +43,36 @@ pub(super) enum Chore {
     AddPutAside,
 }
 
-/// Without a result, there is nothing that the operator could do.
-type Work = (&'static [&'static str], fn(Reader<'_>) -> Vec<Chore>);
-
-const WORK: &[Work] = &[
-    (&["`--endpoints`"], |_| vec![Chore::PassEndpoints]),
-    (&["`cluster.id`"], |it| {
-        let named = it.help.split('`').find_map(|code| code.parse().ok());
-        let id = named.or(it.world().newest().map(|replica| replica.cluster));
-        id.map(Chore::NameCluster).into_iter().collect()
-    }),
-    (&["power the host", "inspect its disk", "make its host reachable"], |it| {
-        let is_off =
-            |host: &u8| it.world().hosts.get(host).is_some_and(|it| it.power == Power::Off);
-        it.hosts().into_iter().filter(is_off).map(Chore::PowerOn).collect()
-    }),
-    (&["`sudo systemctl disable"], |it| it.on_each_host(Chore::StopForGood)),
-    (&["`sudo systemctl enable"], |it| it.on_each_host(Chore::Enable)),
-    (&["`sudo mv "], |it| it.on_each_host(Chore::MoveDataAway)),
-    (&["delete `force-new-cluster`", "remove that setting"], |it| {
-        it.on_each_host(Chore::DeleteForce)
-    }),
-    (&["write the host's own address"], |it| it.on_each_host(Chore::WriteOwnAddress)),
-    (&["free up space "], |it| it.on_each_host(|host| Chore::Mend(host, FaultKind::FullDisk))),
-    (&["` writable"], |it| it.on_each_host(|host| Chore::Mend(host, FaultKind::ReadOnly))),
-    (&["`sudo mount", "correct `/etc/fstab`"], |it| {
-        it.on_each_host(|host| Chore::Mend(host, FaultKind::Unmounted))
-    }),
-    (&["does not start with that value"], |it| {
-        it.on_each_host(|host| Chore::Mend(host, FaultKind::BadSetting))
-    }),
-    (&["set all of that up", "install etcd as on the other", "put the file at that path"], |it| {
-        it.on_each_host(Chore::SetUp)
-    }),
-    (&["the member's data: `host.dataDir`"], |_| vec![Chore::NameDataDir]),
-    (&["add a `putAside` program"], |_| vec![Chore::AddPutAside]),
-    (&["put the old CA"], |it| it.on_each_host(Chore::PutCaBack)),
-    (&["which records the name"], |_| vec![Chore::RecordName]),
-    (&["delete these ids"], |_| vec![Chore::ForgetClusterId]),
-    (&["install etcd 3", "on its host with etcd"], |it| it.install(it.minor())),
-    (&["restart etcd there"], |it| it.on_each_host(Chore::RestartIfRunning)),
-    (&["install the file's etcd version"], |it| it.install(Some(it.life.file.minor))),
-    (&["start the members that are down", "bring every member back"], |it| {
-        it.bring_back(it.world().hosts.keys().copied().collect())
-    }),
-    (&["bring back m", "bring back 0", "where its data is", "on its host with etcd"], |it| {
-        it.bring_back(it.hosts())
-    }),
-    (&["stop its process", "stop its etcd", "stop it, "], |it| it.of_strangers(Chore::StopForGood)),
-    (&["check that its disk is mounted", "mount the member's disk"], |it| {
-        let hidden = it.hosts().into_iter().filter(|host| it.world().hosts[host].is_data_hidden());
-        hidden.map(|host| Chore::Mend(host, FaultKind::Unmounted)).collect()
-    }),
-    (&["on each host"], |it| {
-        let running = it.world().hosts.iter().filter(|(_, host)| host.process.is_some());
-        running.map(|(number, _)| Chore::RestartIfRunning(*number)).collect()
-    }),
-    (&["move it away", "data away", "move the data out", "to another place", "`mv "], |it| {
-        it.of_strangers(Chore::MoveDataAway)
-    }),
-];
-
 impl Reader<'_> {
-    pub(super) fn chores(self) -> Result<Vec<Chore>, NothingToDo> {
-        let mut all = Vec::new();
-        if self.says(&["correct the cause", "in its log", "etcd's log", "fix the cause"]) {
-            let hosts = self.world().hosts.iter().filter(|(_, host)| host.last_words.is_some());
-            all.extend(hosts.filter_map(|(number, _)| self.etcd_that_starts(*number)));
-            if all.is_empty() && !self.says(&["again", "--restart"]) {
-                return Err(NothingToDo);
-            }
-        }
-        if self.says(&["bring back or remove", "restart etcd on that host"]) {
-            all.extend(self.bring_back(self.hosts()));
-        }
-        for (_, work) in WORK.iter().filter(|(phrases, _)| self.says(phrases)) {
-            all.extend(Some(work(self)).filter(|chores| !chores.is_empty()).ok_or(NothingToDo)?);
-        }
-        // The next help is the second half of this one.
-        let renames = |help: &Text| help.as_str().starts_with("then rename the data");
-        if self.says(&["if nobody needs that data, on"])
-            && super::texts(self.finding).iter().any(renames)
-        {
-            all.extend(self.on_each_host(Chore::MoveDataAway));
-        }
-        Ok(all)
+    /// The hosts to work on. Nobody repairs those that a premise declares gone.
+    pub(super) fn each_host(self) -> impl Iterator<Item = u8> {
+        let premises = self.hint.premises.iter().filter(|it| !matches!(it, HintPremise::Gone(_)));
+        self.hosts_among(&self.names_with(premises)).into_iter()
     }
 
-    fn on_each_host(self, chore: fn(u8) -> Chore) -> Vec<Chore> {
-        // Nobody repairs the hosts that the condition declares gone.
-        let help = self.help.rsplit("gone permanently, ").next().unwrap();
-        Reader { help, ..self }.hosts().into_iter().map(chore).collect()
+    pub(super) fn power_on(self) -> Vec<Chore> {
+        let is_off =
+            |host: &u8| self.world().hosts.get(host).is_some_and(|it| it.power == Power::Off);
+        self.hosts().into_iter().filter(is_off).map(Chore::PowerOn).collect()
     }
 
-    fn install(self, minor: Option<u16>) -> Vec<Chore> {
-        self.hosts()
-            .into_iter()
-            .filter_map(|host| Some(Chore::Install { host, minor: minor? }))
-            .collect()
+    pub(super) fn install(self, minor: u16) -> Vec<Chore> {
+        self.hosts().into_iter().map(|host| Chore::Install { host, minor }).collect()
+    }
+
+    pub(super) fn fix_causes(self) -> Vec<Chore> {
+        let hosts = self.world().hosts.iter().filter(|(_, host)| host.last_words.is_some());
+        hosts.filter_map(|(number, _)| self.etcd_that_starts(*number)).collect()
+    }
+
+    pub(super) fn mount_hidden_data(self) -> Vec<Chore> {
+        let hidden =
+            self.hosts().into_iter().filter(|host| self.world().hosts[host].is_data_hidden());
+        hidden.map(|host| Chore::Mend(host, FaultKind::Unmounted)).collect()
     }
 
     /// A person who starts a member also reads its log if it exits.
-    fn bring_back(self, hosts: Vec<u8>) -> Vec<Chore> {
+    pub(super) fn bring_back(self, hosts: Vec<u8>) -> Vec<Chore> {
         let is_down = |number: &u8| {
             self.world().hosts.get(number).is_some_and(|host| {
                 let is_set_up =
@@ -155,8 +83,9 @@ impl Reader<'_> {
                     && self.is_member(host)
             })
         };
+        let names_version = self.hint.tasks.iter().any(|task| matches!(task, HintTask::Install(_)));
         let chores = |host| {
-            let install = self.etcd_that_starts(host).filter(|_| self.minor().is_none());
+            let install = self.etcd_that_starts(host).filter(|_| !names_version);
             install.into_iter().chain([Chore::Start(host)])
         };
         hosts.into_iter().filter(is_down).flat_map(chores).collect()
@@ -180,7 +109,7 @@ impl Reader<'_> {
     }
 
     /// The named hosts that have the data of somebody who is no member.
-    fn of_strangers(self, chore: fn(u8) -> Chore) -> Vec<Chore> {
+    pub(super) fn of_strangers(self, chore: fn(u8) -> Chore) -> Vec<Chore> {
         let is_stranger = |number: &u8| {
             self.world().hosts.get(number).is_some_and(|host| {
                 let newest = self.world().newest().map(|replica| replica.cluster);

@@ -2,48 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use etcdplan::internal::{HintCommand, HintFlag, HintMembers, HintSubcommand};
+
 use crate::help::reading::Reader;
 use crate::story::{Command, Flags, Switch};
 
 impl Reader<'_> {
-    pub(super) fn named_command(self) -> Option<Command> {
-        let plain = Command::Apply(Flags::default());
-        if self.says(&["leave out `--bootstrap`"]) {
-            return Some(plain);
-        }
-        if self.says(&["leave out `--lost"]) {
-            let is_named = |name: &String| self.help.contains(&format!("--lost {name}`"));
-            return map_flags(self.command, |mut flags| {
-                flags.lost.retain(|name| !is_named(name));
-                flags
-            });
-        }
-        let mut codes = self.help.split('`').skip(1).step_by(2);
-        let named = codes.find_map(|code| self.command_in(code));
-        let says_apply = self.says(&[
-            "apply the file",
-            "apply a file",
-            "apply only",
-            "apply that",
-            "grow to three",
-            "add another voter",
-        ]);
-        named.or((says_apply && !self.says(&["command below"])).then_some(plain))
-    }
-
-    /// `plan` counts as `apply`, which the operator runs after reading the plan.
-    fn command_in(self, code: &str) -> Option<Command> {
-        let code = code.replace(" -f FILE", "").replace("--backup FILE", "--backup");
-        let (verb, flags) = match code.strip_prefix("etcdplan ") {
-            Some(rest) => rest.split_once(' ').unwrap_or((rest, "")),
-            None => ("", code.starts_with("--").then_some(code.as_str())?),
-        };
-        let more: Flags = flags.parse().ok()?;
-        match verb {
-            "apply" | "plan" => Some(Command::Apply(more)),
-            "recover" => Some(Command::Recover(more)),
-            "" => Some(self.with_flags(more)),
-            _ => None,
+    /// The command as the operator types it. `None`: the simulation lacks that command, or one of its flags.
+    pub(super) fn typed(self, command: &HintCommand) -> Option<Command> {
+        match command.verb {
+            Some(_) => whole_command(command),
+            None => Some(self.with_flags(flags_of(command)?)),
         }
     }
 
@@ -59,6 +28,61 @@ impl Reader<'_> {
             }
             _ => Command::Apply(more),
         }
+    }
+}
+
+/// `plan` counts as `apply`, which the operator runs after reading the plan.
+pub fn whole_command(command: &HintCommand) -> Option<Command> {
+    match command.verb? {
+        HintSubcommand::Plan | HintSubcommand::Apply => flags_of(command).map(Command::Apply),
+        HintSubcommand::Recover => flags_of(command).map(Command::Recover),
+        HintSubcommand::Doctor | HintSubcommand::Backup => None,
+    }
+}
+
+fn flags_of(command: &HintCommand) -> Option<Flags> {
+    let mut flags = Flags::default();
+    for flag in &command.flags {
+        let owned = |members| names(members).into_iter().map(str::to_owned);
+        match flag {
+            HintFlag::Restart(members) => flags.restart.extend(owned(members)),
+            HintFlag::Reboot(members) => flags.reboot.extend(owned(members)),
+            HintFlag::Replace(members) => flags.replace.extend(owned(members)),
+            HintFlag::DefragmentMembers(members) => flags.defragment.extend(owned(members)),
+            HintFlag::Lost(members) => flags.lost.extend(owned(members)),
+            HintFlag::Downgrade => flags.switches.push(Switch::Downgrade),
+            HintFlag::Bootstrap => flags.switches.push(Switch::Bootstrap),
+            HintFlag::FreeSpace => flags.switches.push(Switch::FreeSpace),
+            HintFlag::AllowOutage => flags.switches.push(Switch::AllowOutage),
+            HintFlag::InPlace => flags.switches.push(Switch::InPlace),
+            HintFlag::Backup(_) => flags.switches.push(Switch::Backup),
+            HintFlag::ForeignBackup => flags.switches.push(Switch::ForeignBackup),
+            HintFlag::Trust | HintFlag::Refresh | HintFlag::Defragment { .. } | HintFlag::Hosts => {
+                return None;
+            }
+        }
+    }
+    Some(flags)
+}
+
+/// The members that the flags of a command name.
+pub(super) fn members_in(command: &HintCommand) -> Vec<&str> {
+    let named = command.flags.iter().flat_map(|flag| match flag {
+        HintFlag::Restart(members)
+        | HintFlag::Reboot(members)
+        | HintFlag::Replace(members)
+        | HintFlag::DefragmentMembers(members)
+        | HintFlag::Lost(members) => names(members),
+        _ => Vec::new(),
+    });
+    named.collect()
+}
+
+pub(super) fn names(members: &HintMembers) -> Vec<&str> {
+    match members {
+        HintMembers::All => vec!["all"],
+        HintMembers::Named(names) => names.iter().map(String::as_str).collect(),
+        HintMembers::Placeholder(word) => vec![word],
     }
 }
 

@@ -1,156 +1,96 @@
-//! Whether the condition of a help holds. The operator judges by the world, as a person who looks at the hosts would.
+//! Whether the premise of a hint holds. The operator judges by the world, as a person who looks at the hosts would.
 
+use etcdplan::internal::{Hint, HintFlag, HintOrder, HintPremise, HintTask};
 use etcdplan::survey::ListedMember;
 
-use crate::help::commands::is_change;
+use crate::help::commands::{is_change, names};
 use crate::help::reading::Reader;
 use crate::story::{Command, Switch};
 use crate::world::{Host, NETWORK, Power, Settings, Wal, host_number};
 
-/// How a help begins that has a condition, a purpose, or a time.
-const BEGINNINGS: [&str; 9] =
-    ["if ", "only if ", "unless ", "otherwise ", "to ", "after", "when ", "once ", "for "];
-
-/// These are for another time, or for a wish that this operator does not have.
-const NOT_NOW: &[&str] = &[
-    "after the recovery",
-    "afterwards",
-    "when the cluster is back",
-    "once the cluster is back",
-    "once the member is back",
-    "once every member is back",
-    "before the first step",
-    "to see why",
-    "find the cause: `etcdplan doctor",
-    "if that is not intended",
-    "to see how to ",
-    "to start the restored data anyway",
-    "run this command again",
-    "if a mount brings its data back",
-    "retired for good",
-    "to compare both sides",
-    "to stop the member and copy its data instead",
-    "`cluster.version` in the file",
-    "add the `check` program",
-];
-
-/// The world has no firewalls, no slow transfers, no unknown faults, and no wrong addresses or paths.
-const NEVER: &[&str] = &[
-    "if the endpoints lead to another cluster",
-    "if this file is a copy",
-    "if a proxy or another machine has that address",
-    "only if it is still receiving data",
-    "make every member reachable",
-    "the firewalls for the client port",
-    "if the election does not end",
-    "if the member belongs elsewhere",
-    "correct the `host.address`",
-    "correct `host.address`",
-    "correct that on the host",
-    "is the wrong directory",
-    "if its WAL is at another path",
-    "if only its settings are lost",
-];
-
-/// The operator has the time to wait, and accepts what the help says that it costs.
-const ALWAYS: &[&str] = &[
-    "if the problem is resolved",
-    "once that is resolved",
-    "if this change is still wanted",
-    "if the other apply has crashed",
-    "if that apply is no longer running",
-    "if the learner never catches up",
-    "if that voter stays disconnected",
-    "if it is the right one",
-    "if these are the members to change",
-    "if nobody needs that",
-    "to downgrade",
-    "if a recovery has replaced the cluster",
-    "to start it too",
-    "to continue without this member",
-    "if the fix needs a restart",
-    "to keep the data of",
-    "if it moves to another machine",
-    "to see how else",
-    "to shrink the database",
-    "to change members before you free space",
-    "to discard the member's data",
-    "to cancel the downgrade",
-    "to change this cluster",
-    "to install `cluster.version` there",
-    "to replace this cluster's data with the backup",
-    "to restore its backup as a separate cluster",
-];
-
-type Condition = (&'static [&'static str], fn(Reader<'_>) -> bool);
-
-const CONDITIONS: &[Condition] = &[
-    (NOT_NOW, |_| false),
-    (NEVER, |_| false),
-    (ALWAYS, |_| true),
-    (&["if its data is lost", "if it is lost"], |it| !it.members().iter().all(|m| it.has_data(m))),
-    (&["if their data is lost", "if a majority is lost"], |it| !it.has_majority_its_data()),
-    // A bootstrap whose first member has not started has lost nothing.
-    (&["if a majority is lost"], |it| {
-        let bootstraps =
-            matches!(it.command, Command::Apply(flags) if flags.has(Switch::Bootstrap));
-        !bootstraps || it.world().newest().is_some()
-    }),
-    (&["if the file omits members that are down"], |it| {
-        it.world().newest().is_some_and(|all| all.voters().count() > it.life.file.members.len())
-    }),
-    (&["if etcd is down or keeps crashing"], |it| {
-        it.world().leader().is_none() || it.world().hosts.values().any(Host::is_looping)
-    }),
-    (&["if the data belongs to this member"], |it| {
-        !it.hosts().iter().any(|host| it.is_gone(*host))
-    }),
-    (&["if a member must be replaced first"], |it| it.needs_a_replacement()),
-    (&["` into the file until"], |it| !it.hosts().iter().any(|host| it.is_gone(*host))),
-    (&["after the repair of"], |it| it.hosts_would_start()),
-    (&["if a pending edit of the file causes this"], |_| false),
-    (&["if its members are only stopped"], |it| it.has_majority_its_data()),
-    (&["if it is gone permanently, put"], |it| it.hosts().iter().any(|host| it.is_gone(*host))),
-    // This is about the member of the finding, whoever the help lets join in its place.
-    (&["or its host is gone"], |it| {
-        Reader { help: "", ..it }.hosts().iter().any(|host| it.is_gone(*host))
-    }),
-    (&["if that address is right"], |it| !it.hosts().iter().any(|host| it.is_gone(*host))),
-    (&["only if you have lost"], |it| {
-        it.world().hosts.values().all(|host| host.power != Power::Off)
-    }),
-    (&["is gone permanently", "are gone", "if it never ran"], |it| it.are_gone_for_good()),
-    (&["if its host is gone"], |it| it.hosts().iter().all(|host| it.is_gone(*host))),
-    (&["other addresses now", "has new `clientURLs`", "only this machine cannot reach"], |it| {
-        it.answers_elsewhere()
-    }),
-    (&["if it does not listen at its peer URLs"], |it| it.listens_elsewhere()),
-    (&["if nothing has changed", "if no member answers"], |it| it.world().leader().is_none()),
-    (&[", if necessary"], |it| it.members().iter().any(|member| !it.serves(member))),
-    (&["if the cluster is out of space"], |it| it.world().newest().is_some_and(|it| it.has_alarm)),
-    (&["to bring that cluster back"], |it| !it.world().has_lost_everything()),
-    (&["if the cluster is gone"], |it| it.world().has_lost_everything()),
-    (&["if a move was interrupted"], |it| it.was_move_interrupted()),
-    (&["if a host was lost after a move"], |it| it.has_lost_a_host()),
-    (&["its data on another host"], |it| {
-        it.members().iter().all(|member| it.has_data(member)) && !it.has_data_where_the_file_says()
-    }),
-    (&["stays on its machine"], |it| it.has_data_where_the_file_says()),
-    (&["if the members are on other hosts", "if the disk of any member"], |it| {
-        it.world().newest().is_some_and(|replica| {
-            replica.members.iter().any(|member| it.world().host_with_data_of(member.id).is_some())
+/// Whether a hint begins with an "if", as opposed to a purpose or a time. The steps after it depend on that, too.
+pub(super) fn is_conditional(hint: &Hint) -> bool {
+    use HintPremise::{
+        AfterRepairOf, Goal, HostStaysOff, Later, NothingChanged, OtherGoal, QuorumIsBack,
+        RestartIsNeeded,
+    };
+    let is_first = hint.order == HintOrder::Independent && hint.title.is_none();
+    is_first
+        && hint.premises.first().map_or(!hint.conditions.is_empty(), |first| {
+            !matches!(
+                first,
+                Goal | OtherGoal
+                    | Later
+                    | AfterRepairOf(_)
+                    | QuorumIsBack
+                    | NothingChanged
+                    | RestartIsNeeded
+                    | HostStaysOff
+            )
         })
-    }),
-    (&["once the quorum is back"], |it| it.world().leader().is_some()),
-    (&["belongs to a removed member", "the process of a removed member"], |_| true),
-];
+}
 
 impl Reader<'_> {
-    /// `None`: the help has a condition that is not in the table.
-    pub(super) fn condition(self) -> Option<bool> {
-        let named: Vec<_> = CONDITIONS.iter().filter(|(phrases, _)| self.says(phrases)).collect();
-        let has_condition = BEGINNINGS.iter().any(|words| self.help.starts_with(words));
-        (!named.is_empty() || !has_condition).then(|| named.iter().all(|(_, holds)| holds(self)))
+    pub(super) fn holds(self, premise: &HintPremise) -> bool {
+        let world = self.world();
+        let is_any_gone = |hosts: Vec<u8>| hosts.into_iter().any(|host| self.is_gone(host));
+        match premise {
+            // The operator has the time to wait, and accepts what the hint says that it costs.
+            HintPremise::Goal | HintPremise::Confirmed | HintPremise::KeepsDataOf(_) => true,
+            // The operator has no other wishes, and the world has no wrong addresses or paths.
+            HintPremise::OtherGoal
+            | HintPremise::Later
+            | HintPremise::Retired
+            | HintPremise::Mistake => false,
+            HintPremise::AfterRepairOf(_) => self.hosts_would_start(),
+            HintPremise::QuorumIsBack => world.leader().is_some(),
+            HintPremise::NoLeader | HintPremise::NothingChanged => world.leader().is_none(),
+            HintPremise::OutOfSpace => world.newest().is_some_and(|it| it.has_alarm),
+            HintPremise::EtcdIsDown => {
+                world.leader().is_none() || world.hosts.values().any(Host::is_looping)
+            }
+            HintPremise::OnlyStopped => self.has_majority_its_data(),
+            HintPremise::RestartIsNeeded => {
+                self.members().iter().any(|member| !self.serves(member))
+            }
+            HintPremise::ReplacementIsNeeded => self.needs_a_replacement(),
+            HintPremise::FileOmitsMembers => world
+                .newest()
+                .is_some_and(|all| all.voters().count() > self.life.file.members.len()),
+            HintPremise::OtherEndpoints => self.answers_elsewhere(),
+            HintPremise::OtherPeerUrls => self.listens_elsewhere(),
+            HintPremise::SameMachine => self.has_data_where_the_file_says(),
+            HintPremise::MoveWasInterrupted => self.was_move_interrupted(),
+            HintPremise::HostLostInMove => self.has_lost_a_host(),
+            HintPremise::DataIsElsewhere => {
+                self.members().iter().all(|member| self.has_data(member))
+                    && !self.has_data_where_the_file_says()
+            }
+            HintPremise::DataIsLost => !self.members().iter().all(|member| self.has_data(member)),
+            HintPremise::DataOfMajorityIsLost => !self.has_majority_its_data(),
+            HintPremise::MajorityIsLost => {
+                // A bootstrap whose first member has not started has lost nothing.
+                let bootstraps =
+                    matches!(self.command, Command::Apply(flags) if flags.has(Switch::Bootstrap));
+                !self.has_majority_its_data() && (!bootstraps || world.newest().is_some())
+            }
+            HintPremise::DiskIsLeft => world.newest().is_some_and(|replica| {
+                replica.members.iter().any(|member| world.host_with_data_of(member.id).is_some())
+            }),
+            HintPremise::ClusterIsLeft => !world.has_lost_everything(),
+            HintPremise::ClusterIsGone => world.has_lost_everything(),
+            HintPremise::HostIsLeft => !is_any_gone(self.hosts()),
+            HintPremise::HostIsGone => self.hosts().into_iter().all(|host| self.is_gone(host)),
+            // This is about the member of the finding, whoever the hint lets join in its place.
+            HintPremise::NewHostIsGone => is_any_gone(self.hosts_among(&[])),
+            HintPremise::HostStaysOff => {
+                !self.hint.tasks.contains(&HintTask::ReplaceHost) || is_any_gone(self.hosts())
+            }
+            HintPremise::UnreadHostsAreLost => {
+                world.hosts.values().all(|host| host.power != Power::Off)
+            }
+            HintPremise::Gone(_) => self.are_gone_for_good(),
+        }
     }
 
     /// Data that a recovery has renamed does not count, because etcd does not find it.
@@ -196,15 +136,19 @@ impl Reader<'_> {
 
     /// An honest operator calls a member lost only if no host has its data.
     fn are_gone_for_good(self) -> bool {
-        let lost = self.help.split("--lost ").skip(1).filter_map(|it| it.split([' ', '`']).next());
+        let flags = self.hint.command().into_iter().flat_map(|command| &command.flags);
+        let mut lost = flags.flat_map(|flag| match flag {
+            HintFlag::Lost(members) => names(members),
+            _ => Vec::new(),
+        });
         let has_data = |name: &str| {
-            let named = Reader { help: name, ..self }.members();
+            let named = self.members_among(&[name]);
             let is_it = |member: &&ListedMember| {
                 member.name.as_deref() == Some(name) || member.id.to_string() == name
             };
             named.into_iter().filter(is_it).any(|member| self.has_data(member))
         };
-        !lost.into_iter().any(has_data)
+        !lost.any(has_data)
     }
 
     fn has_data_where_the_file_says(self) -> bool {

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use etcdplan::finding::Finding;
-use etcdplan::internal::Exit;
-use etcdplan::text::Text;
+use etcdplan::internal::{Exit, HintOrder};
 
 use crate::help::chores::Chore;
-use crate::help::reading::{Reader, clauses};
+use crate::help::conditions::is_conditional;
+use crate::help::reading::Reader;
 use crate::help::{Advice, MOST_COMMANDS};
 use crate::laws::Law;
 use crate::operator::Life;
@@ -67,15 +67,16 @@ impl Life {
     fn follow_remedies(&mut self, problems: &[Finding]) -> Result<(), String> {
         let mut done = Vec::new();
         for finding in problems {
-            let texts = super::texts(finding);
-            let helps = texts.iter().map(Text::as_str);
             let mut applies = true;
-            for help in helps.take_while(|help| !help.starts_with("or, ")) {
-                if help.starts_with("then ") && !applies {
+            for hint in finding.help.iter().take_while(|hint| !hint.order.is_alternative()) {
+                if hint.order == HintOrder::Next && !applies {
                     continue;
                 }
-                let step = self.read_step(finding, help)?;
-                applies = step.is_some() || !help.starts_with("if ");
+                // A step without a command of its own has the command `doctor`.
+                let (command, goal) = (&Command::Doctor, &self.file);
+                let read = Reader { life: self, finding, hint, command, goal }.read();
+                let step = read.map_err(|unreadable| unreadable.to_string())?;
+                applies = step.is_some() || !is_conditional(hint);
                 let Some(mut step) = step else { continue };
                 if done.contains(&step.command) {
                     step.command = Command::Doctor;
@@ -87,18 +88,6 @@ impl Life {
             }
         }
         Ok(())
-    }
-
-    /// A step without a command of its own has the command `doctor`.
-    fn read_step(&self, finding: &Finding, help: &str) -> Result<Option<Advice>, String> {
-        for help in clauses(help) {
-            let (command, goal) = (&Command::Doctor, &self.file);
-            let read = Reader { life: self, finding, help, command, goal }.read();
-            if let Some(step) = read.map_err(|unreadable| unreadable.to_string())? {
-                return Ok(Some(step));
-            }
-        }
-        Ok(None)
     }
 
     fn take_step(&mut self, step: &Advice) -> Result<Next, String> {

@@ -1,8 +1,11 @@
 //! Everyone sees the same unfinished work, and a colleague finishes it with the command that `status --hosts` prints.
 
 use etcdplan::finding::{Finding, Severity};
-use etcdplan::internal::{Etcd as _, Hint, LocalRun, UnfinishedApply, UnfinishedWork, look};
+use etcdplan::internal::{
+    Etcd as _, Hint, HintFlag, HintSubcommand, LocalRun, UnfinishedApply, UnfinishedWork, look,
+};
 
+use crate::help::whole_command;
 use crate::laws::Law;
 use crate::operator::Life;
 use crate::operator::inputs::load_over_ssh;
@@ -103,17 +106,12 @@ impl Life {
 
 /// The first command of a remedy, unless it needs a different file or a backup that the operator must choose.
 fn first_command(finding: &Finding) -> Option<Command> {
-    let help = finding.help.iter().map(Hint::text).find(|it| !it.as_str().contains("BACKUP"))?;
-    let help = help.as_str();
-    let command = help.split_once("`etcdplan ")?.1.split_once('`')?.0;
-    let words =
-        command.split(' ').filter(|word| !["-f", "FILE"].contains(word) && !word.contains(".db"));
-    let words: Vec<_> = words.collect();
-    let flags = words[1..].join(" ").parse().unwrap();
-    match words[0] {
-        _ if help.starts_with("or, ") => None,
-        "apply" => Some(Command::Apply(flags)),
-        "recover" => Some(Command::Recover(flags)),
-        _ => None,
-    }
+    let any_backup = HintFlag::Backup("BACKUP".to_owned());
+    let needs_choice =
+        |hint: &Hint| hint.command().is_some_and(|it| it.flags.contains(&any_backup));
+    let hint = finding.help.iter().find(|hint| !needs_choice(hint))?;
+    let command = hint.command()?;
+    // A command that is only planned may need a different file.
+    let is_ready = command.verb != Some(HintSubcommand::Plan) && !hint.order.is_alternative();
+    whole_command(command).filter(|_| is_ready)
 }

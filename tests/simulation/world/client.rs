@@ -13,8 +13,9 @@ use etcdplan::amount::Size;
 use etcdplan::finding::Finding;
 use etcdplan::internal::{
     Agreement, BrokenLink, Certificates, Clock, Comparison, Contact, Database, Databases, Etcd,
-    EtcdCall, Features, Keys, LAST_APPLY_KEY, LOCK_IS_LOST, Lease, LockAttempt, PeerIssuers,
-    PlanPurpose, ProcessCounters, Silence, V2KeysReport, Verification, WriteError,
+    EtcdCall, Features, HintPremise, HintTask, Keys, LAST_APPLY_KEY, LOCK_IS_LOST, Lease,
+    LockAttempt, PeerIssuers, PlanPurpose, ProcessCounters, Silence, StockHint, V2KeysReport,
+    Verification, WriteError,
 };
 use etcdplan::member::{ClusterId, MemberId, Role};
 use etcdplan::observation::{LiveMember, Observation};
@@ -72,8 +73,12 @@ impl<'w> Answer<'w> {
 
 fn no_answer() -> Finding {
     Finding::not_yet("E0402", "no member of the cluster answers")
-        .help("if the cluster has other addresses now, name one: `--endpoints`")
-        .help("if a majority is lost for good: `etcdplan recover -f FILE`")
+        .help(
+            HintPremise::OtherEndpoints
+                .say("if the cluster has other addresses now, name one: `--endpoints`")
+                .asks(HintTask::PassEndpoints),
+        )
+        .help(StockHint::Recover)
 }
 
 impl State {
@@ -460,8 +465,11 @@ impl Etcd for Client {
                 replica.ok_or_else(|| Finding::not_yet("E0441", "the lock cannot be taken"))?;
             let (taken_at, taken_in) = (state.world.now, replica.cluster);
             if replica.lock.is_some_and(|lock| lock.taken_in == taken_in) {
-                let held = Finding::not_yet("E0440", "another apply is running")
-                    .help("if the other apply has crashed, its lock expires within 15s");
+                let held = Finding::not_yet("E0440", "another apply is running").help(
+                    HintPremise::Confirmed
+                        .say("if the other apply has crashed, its lock expires within 15s")
+                        .asks(HintTask::Repeat),
+                );
                 return Ok(LockAttempt::Held(held));
             }
             state.judge.has_locked();

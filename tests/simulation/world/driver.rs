@@ -8,12 +8,12 @@ use etcdplan::action::{HostTask, Origin};
 use etcdplan::amount::Size;
 use etcdplan::finding::{Finding, permit};
 use etcdplan::internal::{
-    ApiReadiness, ApiServer, BootId, ControlPlane, DiskInspections, Hook, HookCall, HostOperations,
-    HostReport, HostSection, HostSettings, HostWait, InspectedData, Inspection, Job, JobKind,
-    MemberSites, ObstacleToKeeping, OldHost, OnCopy, PlanDocument, PlanPurpose, ProcessIds,
-    Recording, Say, SettingsBase, StartOriginals, StoredState, UnstartedRestore, V2Keys,
-    WhyUnverified, check_before_start, check_disks_are_empty, check_owner, old_host,
-    review_as_over_ssh, review_findings,
+    ApiReadiness, ApiServer, BootId, ControlPlane, DiskInspections, Hint, HintFlag, HintMembers,
+    HintPremise, HintTask, Hook, HookCall, HostOperations, HostReport, HostSection, HostSettings,
+    HostWait, InspectedData, Inspection, Job, JobKind, MemberSites, ObstacleToKeeping, OldHost,
+    OnCopy, PlanDocument, PlanPurpose, ProcessIds, Recording, Say, SettingsBase, StartOriginals,
+    StoredState, UnstartedRestore, V2Keys, WhyUnverified, check_before_start,
+    check_disks_are_empty, check_owner, old_host, review_as_over_ssh, review_findings,
 };
 use etcdplan::machines::Script;
 use etcdplan::member::{ClusterId, Health, Name};
@@ -46,8 +46,13 @@ fn failed(problem: &str) -> Finding {
 }
 
 fn foreign_data(number: u8) -> Finding {
-    failed("the directory has the data of another member")
-        .help(format!("if nobody needs that data, move it away on `{NETWORK}.{number}`"))
+    let host = format!("{NETWORK}.{number}");
+    failed("the directory has the data of another member").help(
+        HintPremise::Confirmed
+            .say(format!("if nobody needs that data, move it away on `{host}`"))
+            .asks(HintTask::MoveForeignData)
+            .about([host]),
+    )
 }
 
 impl World {
@@ -90,8 +95,10 @@ impl World {
     fn reach_to_use(&mut self, address: &str) -> Result<&mut Host, Finding> {
         let host = self.reach(address)?;
         if host.lacks == Some(Lack::Everything) {
-            return Err(failed(&format!("`{address}` has no etcd"))
-                .help("set all of that up on the host, and run the same command again"));
+            return Err(failed(&format!("`{address}` has no etcd")).help(
+                HintTask::SetUpHost
+                    .say("set all of that up on the host, and run the same command again"),
+            ));
         }
         if host.unconfigured.is_some() {
             return Err(foreign_data(host_number(address)));
@@ -162,7 +169,7 @@ impl World {
         match self.launch(number) {
             Err(why) if driver == Driver::Process => {
                 Err(failed(&format!("etcd has exited: {why}"))
-                    .help(format!("correct the cause on host {number}")))
+                    .help(HintTask::FixCause.say(format!("correct the cause on host {number}"))))
             }
             Ok(()) | Err(_) => Ok(()),
         }
@@ -178,7 +185,8 @@ impl World {
             Some(data) => self.reach(to)?.data = Some(data),
             None if is_there => {}
             None => {
-                let help = format!("let a new member take its place: `--replace {}`", job.member);
+                let replace = HintFlag::Replace(HintMembers::Named(vec![job.member.to_string()]));
+                let help = Hint::from("let a new member take its place").run(replace);
                 return Err(failed("there is no data").help(help));
             }
         }
@@ -228,7 +236,7 @@ impl World {
             .ok_or_else(|| failed("there is no data"))?;
         // Only the restore of 3.5 resets the cluster version, and a log is replayed by the installed etcd.
         if host.installed < old.version && (host.installed > 5 || *from == Origin::Log) {
-            let help = format!("install etcd {} there", release(old.version));
+            let help = Hint::install_there(release(old.version));
             return Err(failed(&format!("`{}`: invalid downgrade", at.host)).help(help));
         }
         // A backup has no log entries, so any later etcd starts on it: 3.7.3 does on one of 3.5.30.
@@ -302,7 +310,10 @@ fn inspection(data: &Data, state: DiskState) -> Inspection {
 
 fn force_new_cluster(host: &mut Host, job: &Job, may_lack_writes: bool) -> Result<(), Finding> {
     host.check_starts().map_err(|why| {
-        failed(why).help(format!("correct the cause on host {}", host_number(&job.place().host)))
+        failed(why).help(
+            HintTask::FixCause
+                .say(format!("correct the cause on host {}", host_number(&job.place().host))),
+        )
     })?;
     let data = host
         .data
@@ -339,9 +350,7 @@ fn check_program(job: &Job, host: &Host) -> Result<(), Finding> {
     let HostTask::Restart { at, version: Some(version) } = &job.task else { return Ok(()) };
     if version.minor != host.installed {
         let message = format!("`{}`: {} must run etcd {version}", at.host, job.member);
-        return Err(
-            Finding::refusal("E0512", message).help(format!("install etcd {version} there"))
-        );
+        return Err(Finding::refusal("E0512", message).help(Hint::install_there(*version)));
     }
     if host.only_minor.is_some_and(|only| only != host.installed) {
         return Err(Finding::refusal("E0512", format!("etcd rejects a setting of {}", job.member)));

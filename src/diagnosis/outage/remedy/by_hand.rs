@@ -13,7 +13,7 @@ pub(super) fn by_hand(faults: &HostFaultSlice<'_>) -> Vec<Hint> {
         let own = [look_first(place, fault), keep_down(place, fault), fault.repairs.clone()];
         for help in own.into_iter().flatten().chain(place.end_of_force()) {
             let help = help.at(format!("`{}`", place.site.host));
-            helps.extend(Some(Hint::from(help)).filter(|help| !helps.contains(help)));
+            helps.extend(Some(help).filter(|help| !helps.contains(help)));
         }
     }
     helps
@@ -69,5 +69,5 @@ fn keep_down(place: &DiagnosedHost<'_>, fault: &MemberFault) -> Vec<Hint> {
         FailureCause::Removed | FailureCause::OldData => "removed",
         _ => "of-another-cluster",
     };
-    vec![stop.into(), facts.data.rename_hint(suffix).into()]
+    vec![stop, facts.data.rename_hint(suffix)]
 }

@@ -6,7 +6,9 @@ use std::slice;
 use super::by_hand::by_hand;
 use super::{HostFaultSlice, QuorumRemedy, RemedyPlanner, can_come_back, changes};
 use crate::base::finding::Finding;
-use crate::base::help::{Hint, HintCommand, HintFlag, HintMembers, HintSubcommand};
+use crate::base::help::{
+    Hint, HintCommand, HintFlag, HintMembers, HintPremise, HintSubcommand, HintTask,
+};
 use crate::base::text::listed;
 use crate::base::url::Scheme;
 use crate::diagnosis::outage::projected_cluster::ProjectedCluster;
@@ -26,7 +28,6 @@ impl RemedyPlanner<'_> {
         let is_serving = self.way_back == QuorumRemedy::HasQuorum
             || (self.way_back == QuorumRemedy::Repairs
                 && self.all.iter().all(|(_, fault)| !fault.runs));
-        let once = if is_serving { "" } else { " once the quorum is back" };
         let mut later = self.with_quorum(!can_come_back(place, first));
 
         let is_edited =
@@ -46,14 +47,15 @@ impl RemedyPlanner<'_> {
                 then(
                     finding,
                     &later,
-                    Hint::new(format!("start {them}{once}")).run(apply(HintFlag::Restart, members)),
+                    once_serving(is_serving, &format!("start {them}"))
+                        .run(apply(HintFlag::Restart, members)),
                 );
             }
             _ if first.cause == FailureCause::OtherAddress => {
                 then(
                     finding,
                     &later,
-                    Hint::new(format!("correct the member list{once}")).run(HintSubcommand::Apply),
+                    once_serving(is_serving, "correct the member list").run(HintSubcommand::Apply),
                 );
             }
             _ if group.iter().all(|(place, _)| self.is_leaving(place)) => {
@@ -64,33 +66,42 @@ impl RemedyPlanner<'_> {
                 then(finding, &later, Hint::new(words));
             }
             _ if place.probed.is_none() && place.is_unstarted() => {
-                finding.help.push("if that address is right, make its host reachable".into());
+                finding.help.push(
+                    HintPremise::HostIsLeft
+                        .say("if that address is right, make its host reachable")
+                        .asks(HintTask::PowerOn),
+                );
                 self.add_removal(
                     finding,
                     group,
-                    Hint::when("if that address is wrong, or its host is gone"),
+                    HintPremise::NewHostIsGone
+                        .when("if that address is wrong, or its host is gone"),
                 );
             }
             _ if self.would_join_without_tls(place) => {
-                self.add_removal(finding, group, Hint::when("because its peer URL lacks TLS"));
+                self.add_removal(
+                    finding,
+                    group,
+                    HintPremise::Goal.when("because its peer URL lacks TLS"),
+                );
             }
-            _ if place.probed.is_none() => self.add_new_host(finding, &later, group, once),
+            _ if place.probed.is_none() => self.add_new_host(finding, &later, group, is_serving),
             _ if !is_serving
                 && first.cause == FailureCause::MissingData
                 && group.iter().all(|(place, _)| self.is_moved(place)) =>
             {
-                finding.help.push("the file moves that data from another host, so run this again once the quorum is back".into());
+                finding.help.push(HintPremise::QuorumIsBack.say("the file moves that data from another host, so run this again once the quorum is back").asks(HintTask::Repeat));
             }
             _ => {
                 self.add_entries(finding, &mut later, group.iter().map(|(place, _)| *place));
                 let step = if place.member.is_none() {
-                    format!("let {them} rejoin from scratch{once}")
+                    format!("let {them} rejoin from scratch")
                 } else if place.is_unstarted() {
-                    format!("let {them} join{once}")
+                    format!("let {them} join")
                 } else {
-                    format!("replace {them}{once}")
+                    format!("replace {them}")
                 };
-                self.add_change(finding, &mut later, group, &step);
+                self.add_change(finding, &mut later, group, once_serving(is_serving, &step));
             }
         }
     }
@@ -101,7 +112,7 @@ impl RemedyPlanner<'_> {
         finding: &mut Finding,
         later: &ProjectedCluster,
         group: &HostFaultSlice<'_>,
-        once: &str,
+        is_serving: bool,
     ) {
         let is_last = self.is_last_change(group);
         if is_last {
@@ -112,20 +123,32 @@ impl RemedyPlanner<'_> {
         let needs_edit = is_in_file || !self.outage.file.exists;
         let edit = if needs_edit { "put a new host into its entry in `members`, and " } else { "" };
         let below = if is_last { String::new() } else { format!(" with {BELOW}") };
-        let words = format!("{edit}apply the file{once}{below}");
-        let finish = |hint: Hint| {
+        let step = once_serving(is_serving, &format!("{edit}apply the file"));
+        let words = format!("{}{below}", step.text().as_str());
+        let finish = |mut hint: Hint| {
+            hint.premises.extend_from_slice(&step.premises);
+            hint.tasks.extend(needs_edit.then_some(HintTask::ReplaceHost));
             // Only the operator knows the new host.
-            if is_last { hint.run(HintSubcommand::Apply).unchecked() } else { hint.edits_file() }
+            if is_last {
+                hint.run(HintSubcommand::Apply).unchecked()
+            } else {
+                hint.asks(HintTask::Defer).edits_file()
+            }
         };
 
         if group.iter().all(|(_, fault)| fault.cause == FailureCause::UnseenHost) {
-            let hint = Hint::new(format!("power the host on; if it is gone permanently, {words}"));
+            let hint = HintPremise::HostStaysOff
+                .say(format!("power the host on; if it is gone permanently, {words}"));
             return then(finding, later, finish(hint));
         }
-        then(finding, later, Hint::new("run this command again"));
+        then(finding, later, HintPremise::Later.say("run this command again"));
         later.offer(
             finding,
-            finish(Hint::alternative("if the host is gone permanently").say(words)),
+            finish(
+                Hint::alternative("if the host is gone permanently")
+                    .provided(HintPremise::Gone(Vec::new()))
+                    .say(words),
+            ),
         );
     }
 
@@ -136,10 +159,11 @@ impl RemedyPlanner<'_> {
         finding: &mut Finding,
         later: &mut ProjectedCluster,
         group: &HostFaultSlice<'_>,
-        step: &str,
+        step: Hint,
     ) {
         if !self.is_last_change(group) {
-            return then(finding, later, Hint::new(format!("{step}, with {BELOW}")));
+            let words = format!("{}, with {BELOW}", step.text().as_str());
+            return then(finding, later, step.say(words).asks(HintTask::Defer));
         }
 
         let mut all: Vec<_> = self.all.iter().filter(|one| self.needs_change(one)).collect();
@@ -149,7 +173,7 @@ impl RemedyPlanner<'_> {
             later.add_entry(self.outage, place);
         }
 
-        then(finding, later, Hint::new(step).run(apply(HintFlag::Replace, &all)));
+        then(finding, later, step.run(apply(HintFlag::Replace, &all)));
     }
 
     /// Returns a hint to power on each unreachable host whose entry is not yet a member. The next `apply` would try to
@@ -161,7 +185,9 @@ impl RemedyPlanner<'_> {
             .iter()
             .filter(|it| self.outage.file.exists && it.site.entry.is_some());
         places.filter(|place| place.member.is_none() && place.probed.is_none()).map(|place| {
-            format!("power the host of {} on, because the file lets it join", place.name).into()
+            HintTask::PowerOn
+                .say(format!("power the host of {} on, because the file lets it join", place.name))
+                .about([&place.name])
         })
     }
 
@@ -204,12 +230,12 @@ impl RemedyPlanner<'_> {
             {
                 return;
             }
-            QuorumRemedy::HasQuorum => {
-                Hint::new(format!("restart {}, if necessary", them(group))).run(restart)
-            }
-            _ => Hint::new(
-                "run this command again; if nothing has changed, restart etcd on each host",
-            ),
+            QuorumRemedy::HasQuorum => HintPremise::RestartIsNeeded
+                .say(format!("restart {}, if necessary", them(group)))
+                .run(restart),
+            _ => HintPremise::NothingChanged
+                .say("run this command again; if nothing has changed, restart etcd on each host")
+                .asks(HintTask::RestartAll),
         };
 
         if help.command().is_none_or(|restart| self.projected.obstacles(restart).is_empty()) {
@@ -243,10 +269,13 @@ impl RemedyPlanner<'_> {
             by_hand(slice::from_ref(one)).iter().all(|help| finding.help.contains(help))
         };
         let waits_for = unrepaired.iter().filter(|one| !is_told(one));
-        let names: Vec<_> = waits_for.map(|(place, _)| &place.name).collect();
-        let after = (!names.is_empty()).then(|| format!("after the repair of {}", listed(names)));
-        let all = help(&self.startable().collect::<Vec<_>>());
-        then(finding, &self.projected, Hint { conditions: after.into_iter().collect(), ..all });
+        let names: Vec<_> = waits_for.map(|(place, _)| place.name.to_string()).collect();
+        let mut all = help(&self.startable().collect::<Vec<_>>());
+        if !names.is_empty() {
+            all.conditions.push(format!("after the repair of {}", listed(&names)));
+            all.premises.push(HintPremise::AfterRepairOf(names));
+        }
+        then(finding, &self.projected, all);
     }
 
     fn add_recovery(&self, finding: &mut Finding, first: &MemberFault) {
@@ -274,12 +303,16 @@ impl RemedyPlanner<'_> {
         }
 
         if matches!(first.cause, FailureCause::ChangedHostKey | FailureCause::UnreadHost) {
-            finding.help.push(Hint::new("run this command again").next().into());
+            finding.help.push(HintPremise::Later.say("run this command again").next());
         }
         let off = unread.iter().filter(|(_, fault)| fault.cause == FailureCause::UnseenHost);
         let off: Vec<_> = off.map(|(place, _)| &place.name).collect();
         if !off.is_empty() {
-            finding.help.push(format!("power the host of {} on, if you can", listed(&off)).into());
+            finding.help.push(
+                HintTask::PowerOn
+                    .say(format!("power the host of {} on, if you can", listed(&off)))
+                    .about(&off),
+            );
         }
 
         let lost = if off.len() == unread.len() {
@@ -287,7 +320,8 @@ impl RemedyPlanner<'_> {
         } else {
             listed(unread.iter().map(|(place, _)| &place.name))
         };
-        let hint = Hint::when(format!("only if you have lost {lost} permanently"));
+        let hint = HintPremise::UnreadHostsAreLost
+            .when(format!("only if you have lost {lost} permanently"));
         self.projected.offer(finding, hint.say("plan a recovery").run(command));
     }
 
@@ -320,23 +354,20 @@ impl RemedyPlanner<'_> {
         let Some((site, data)) = newest.and_then(|site| Some((site, site.data()?))) else { return };
 
         let salvage = shell_words::join(["etcdplan", "salvage", &data.path, "-o", "kept.db"]);
-        finding.help.extend(
-            [
-                Hint::alternative(
-                    "to keep its acknowledged writes, and lose those that only others have",
+        finding.help.extend([
+            Hint::alternative(
+                "to keep its acknowledged writes, and lose those that only others have",
+            )
+            .say(format!("run `{salvage}`"))
+            .on_host()
+            .at(format!("`{}`", site.host)),
+            Hint::new("copy that file here, and plan a restore")
+                .run(
+                    HintSubcommand::Recover
+                        .with([HintFlag::Backup("kept.db".into()), HintFlag::AllowOutage]),
                 )
-                .say(format!("run `{salvage}`"))
-                .on_host()
-                .at(format!("`{}`", site.host)),
-                Hint::new("copy that file here, and plan a restore")
-                    .run(
-                        HintSubcommand::Recover
-                            .with([HintFlag::Backup("kept.db".into()), HintFlag::AllowOutage]),
-                    )
-                    .next(),
-            ]
-            .map(Hint::from),
-        );
+                .next(),
+        ]);
     }
 
     /// Adds the hints that remove a group's members, with `lead` introducing the first hint. Any host that has tried to
@@ -350,7 +381,10 @@ impl RemedyPlanner<'_> {
             then(
                 &mut steps,
                 &later,
-                Hint::new(format!("take {} out of `members`", listed(names))).edits_file(),
+                HintTask::RemoveEntry
+                    .say(format!("take {} out of `members`", listed(&names)))
+                    .about(names)
+                    .edits_file(),
             );
         }
 
@@ -359,12 +393,12 @@ impl RemedyPlanner<'_> {
         let joins = (!meant.is_empty())
             .then(|| format!(", and let {} join", listed(meant.iter().map(|it| &it.name))));
         let step = format!("remove {} from the cluster{}", them(group), joins.unwrap_or_default());
-        self.add_change(&mut steps, &mut later, group, &step);
+        self.add_change(&mut steps, &mut later, group, step.into());
 
         if let Some(first) = steps.help.first_mut() {
-            let mut hint = first.clone();
-            hint.conditions.splice(0..0, lead.conditions);
-            *first = Hint { order: lead.order, title: lead.title, ..hint }.into();
+            first.conditions.splice(0..0, lead.conditions);
+            first.premises.splice(0..0, lead.premises);
+            (first.order, first.title) = (lead.order, lead.title);
         }
 
         finding.details = steps.details;
@@ -408,6 +442,15 @@ impl RemedyPlanner<'_> {
         let lost = self.all.iter().filter(|one| !is_back(one));
         let lost: Vec<_> = lost.filter_map(|(place, _)| Some(place.member.as_ref()?.id)).collect();
         self.projected.clone().with_quorum(&lost)
+    }
+}
+
+/// Creates the hint for a step that needs a quorum. It says so unless the cluster `is_serving` by then.
+fn once_serving(is_serving: bool, step: &str) -> Hint {
+    if is_serving {
+        step.into()
+    } else {
+        HintPremise::QuorumIsBack.say(format!("{step} once the quorum is back"))
     }
 }
 

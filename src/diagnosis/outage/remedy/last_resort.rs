@@ -3,7 +3,7 @@
 use super::commands::apply;
 use super::{HostFaultSlice, QuorumRemedy, RemedyPlanner, can_come_back};
 use crate::base::finding::Finding;
-use crate::base::help::{Hint, HintCommand, HintFlag, HintSubcommand};
+use crate::base::help::{Hint, HintCommand, HintFlag, HintPremise, HintSubcommand};
 use crate::base::text::listed;
 use crate::cluster::member::MemberId;
 use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
@@ -88,14 +88,12 @@ impl<'a> RemedyPlanner<'a> {
     fn add_new_disk(&self, finding: &mut Finding, group: &HostFaultSlice<'a>) {
         let mount =
             Hint::new("mount an empty disk there").last_resort("if the data on that disk is lost");
-        finding.help.push(mount.into());
+        finding.help.push(mount);
 
         let members: Vec<_> = group.iter().collect();
         let replace = Hint::new(format!("replace {}{}", self.them(&members), self.once()));
         // Only the new disk shows whether the host is ready.
-        finding
-            .help
-            .push(replace.run(apply(HintFlag::Replace, &members)).next().unchecked().into());
+        finding.help.push(replace.run(apply(HintFlag::Replace, &members)).next().unchecked());
     }
 
     /// Offers to remove members from a cluster that has, or will have, a quorum without them.
@@ -121,7 +119,9 @@ impl<'a> RemedyPlanner<'a> {
         let removal = if is_accepted { removal.planned() } else { removal.unchecked() };
 
         let mut steps = retirement.edit().into_iter().chain([removal]);
-        let first = steps.next().map(|first| first.last_resort(retirement.condition()));
+        let first = steps
+            .next()
+            .map(|first| first.last_resort(retirement.condition()).provided(HintPremise::Retired));
         finding.help.extend(first.into_iter().chain(steps.map(Hint::next)));
     }
 

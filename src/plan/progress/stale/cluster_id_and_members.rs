@@ -1,6 +1,7 @@
 //! A plan is stale if somebody else has changed the member list.
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintTask;
 use crate::cluster::member::{Name, Role};
 use crate::cluster::model::{ClusterModel, Member};
 use crate::plan::document::PlanDocument;
@@ -39,7 +40,7 @@ pub(crate) fn position_from(
     }
     Err(stale
         .details(differences(plan.stages.get(done).unwrap_or(cluster), cluster))
-        .help("plan again"))
+        .help(HintTask::Repeat.say("plan again")))
 }
 
 fn differences(planned: &ClusterModel, now: &ClusterModel) -> Vec<String> {

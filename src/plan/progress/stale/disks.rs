@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag, HintSubcommand};
+use crate::base::help::{Hint, HintFlag, HintSubcommand, HintTask};
 use crate::cluster::action::Origin;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState, Survey};
-use crate::evidence::default_ids::{CLEAR_THE_HOST, is_unconfigured, obstruction};
+use crate::evidence::default_ids::{clear_the_host, is_unconfigured, obstruction};
 use crate::plan::document::PlanDocument;
 
 const REPEATING_LOSES_WRITES: &str = "do not repeat the recovery: that would lose all writes since";
@@ -50,7 +50,7 @@ pub(crate) fn check_disks(
         if is_unconfigured(disk.current_list())
             && let Some(entry) = plan.topology.member(name)
         {
-            return Err(obstruction(entry.address(), None, vec![CLEAR_THE_HOST.into()]));
+            return Err(obstruction(entry.address(), None, vec![clear_the_host()]));
         }
         return Err(another_recovery(format!("`{name}` has data of cluster {}", disk.cluster)));
     }
@@ -137,7 +137,9 @@ fn check_restored_cluster(
 
 /// Builds the refusal for a stale recovery plan, with a hint to plan again.
 pub(crate) fn plan_again(message: &str) -> Finding {
-    Code::StalePlan.refusal(message).help("plan the recovery again, with the same flags")
+    Code::StalePlan
+        .refusal(message)
+        .help(HintTask::Repeat.say("plan the recovery again, with the same flags"))
 }
 
 /// Replaces the hints of a stale plan whose recovery has already created its cluster. "Plan again" would go back to
@@ -153,7 +155,7 @@ pub(crate) fn after_replaced_recovery(stale: Finding) -> Finding {
 
 fn instead_of_recovery(stale: Finding, next: Hint) -> Finding {
     let next = next.run(HintSubcommand::Plan).unchecked();
-    Finding { help: vec![next.into()], ..stale }.detail(REPEATING_LOSES_WRITES)
+    Finding { help: vec![next], ..stale }.detail(REPEATING_LOSES_WRITES)
 }
 
 /// Builds the hint for the `next` step after a recovery. A file with the id of the lost cluster would be refused, and a
@@ -163,7 +165,8 @@ fn with_new_id(plan: &PlanDocument, next: &str) -> Hint {
     if id == plan.base.cluster_id {
         return Hint::new(next);
     }
-    Hint::new(format!("make sure that `cluster.id` in the file is `{id}`, and {next}"))
+    HintTask::SetClusterId(Some(id.number()))
+        .say(format!("make sure that `cluster.id` in the file is `{id}`, and {next}"))
 }
 
 /// The refusal for a cluster that is neither the lost one nor the one that this plan restores. Clients may already be

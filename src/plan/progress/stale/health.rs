@@ -1,6 +1,7 @@
 //! A plan is stale if a member's health differs from what the operator has approved.
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintTask;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::{ClusterModel, Member, is_same_process};
@@ -24,7 +25,7 @@ pub(crate) fn check_margin(
             .not_yet(format!("{} is less safe than planned", action.doing()))
             .detail(format!("now: {lowest}"))
             .detail(format!("planned: {}", step.lowest))
-            .help("bring every member back, or plan again"));
+            .help(HintTask::BringBackAll.say("bring every member back, or plan again")));
     }
     Ok(())
 }
@@ -65,7 +66,7 @@ pub(crate) fn check_lost_members(
     let message = format!("there may be a quorum: `{name}` is {}", voter.health);
     let lost = plan.base.cluster_id;
     Err(Code::MayHaveQuorum.refusal(message)
-        .help("plan the recovery again, with the same flags")
+        .help(HintTask::Repeat.say("plan the recovery again, with the same flags"))
         .help(format!(
             "on each host where the recovery renamed the data: move `member` away, and rename `member.{lost}` to `member`"
         )))
@@ -89,7 +90,7 @@ pub(crate) fn check_starts(plan: &Plan, observation: &Observation) -> Result<(),
             return Err(Code::StalePlan
                 .refusal(message)
                 .detail("its name, its client URLs or its etcd version differ")
-                .help("plan again"));
+                .help(HintTask::Repeat.say("plan again")));
         }
     }
     Ok(())

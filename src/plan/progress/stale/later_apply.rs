@@ -1,6 +1,7 @@
 //! A plan is stale once it has finished, or if another apply has changed the cluster since: it could undo that apply.
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintTask;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{LastApply, Observation};
 use crate::cluster::op::Op;
@@ -74,7 +75,7 @@ fn finished(evidence: &str) -> Finding {
     Code::StalePlan
         .refusal("this plan has finished, and the cluster has changed since")
         .detail(evidence)
-        .help("plan again")
+        .help(HintTask::Repeat.say("plan again"))
 }
 
 impl Observation {
@@ -98,7 +99,7 @@ impl Observation {
             Code::StalePlan
                 .refusal("the cluster has been changed since this plan was made")
                 .detail(format!("{} applied plan {}", last.by.as_str(), last.plan_id.as_str()))
-                .help("plan again")
+                .help(HintTask::Repeat.say("plan again"))
         })
     }
 }

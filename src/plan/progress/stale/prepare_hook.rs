@@ -3,6 +3,7 @@
 //! An installer's playbook may also rewrite the certificates, settings and binaries of the running members.
 
 use crate::base::finding::{Code, Finding, Severity};
+use crate::base::help::{Hint, HintPremise, HintTask};
 use crate::cluster::member::Health;
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{FileState, HostFacts, MemberSite, MemberSites};
@@ -10,8 +11,6 @@ use crate::evidence::peer_certificates::PeerIssuers;
 use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::files;
 use crate::plan::start_obstacles::cannot_open;
-
-const RUN_AGAIN: &str = "once that is resolved, plan and apply the file again";
 
 /// Stops the run if the CA file of a running member has changed, or can no longer be read. The finding is a *not yet* if
 /// no file has another CA, because an installer may be about to write it again.
@@ -56,9 +55,9 @@ pub(crate) fn check_authorities(
         .error("the CA file of a running member has changed")
         .details(changes)
         .detail("etcd trusts the old CA until it restarts, so new connections may fail")
-        .help("put the old CA and certificates back on those hosts, and restart no member before that")
+        .help(HintTask::PutCaBack.say("put the old CA and certificates back on those hosts, and restart no member before that"))
         .help("make the hook issue certificates from this cluster's CA")
-        .help(RUN_AGAIN);
+        .help(run_again());
     Err(Finding { severity, ..finding })
 }
 
@@ -114,8 +113,8 @@ pub(crate) fn without_answer(causes: Vec<Finding>) -> Finding {
 fn unhealthy() -> Finding {
     Code::ChangedByPrepareHook
         .error("over new connections, the cluster is not as healthy as before")
-        .help("find the cause: `etcdplan doctor -f FILE`")
-        .help(RUN_AGAIN)
+        .help(HintPremise::OtherGoal.say("find the cause: `etcdplan doctor -f FILE`"))
+        .help(run_again())
 }
 
 /// Stops the run if members were added, removed or promoted, or run another version. A new plan would have other steps.
@@ -187,7 +186,7 @@ fn cannot_restart(causes: Vec<Finding>) -> Finding {
     Code::ChangedByPrepareHook
         .error("a running member may no longer be able to restart")
         .with_causes(causes)
-        .help(RUN_AGAIN)
+        .help(run_again())
 }
 
 /// Warns of each running member whose host now has another etcd. With `cluster.version`, the checks of the hosts do that.
@@ -216,5 +215,11 @@ pub(crate) fn replaced_binaries(
 fn steps_differ() -> Finding {
     Code::ChangedByPrepareHook
         .error("the cluster has changed, so the plan would now have other steps")
-        .help("plan and apply the file again")
+        .help(HintTask::Apply.say("plan and apply the file again"))
+}
+
+fn run_again() -> Hint {
+    HintPremise::Goal
+        .say("once that is resolved, plan and apply the file again")
+        .asks(HintTask::Apply)
 }

@@ -5,7 +5,7 @@ use crate::world::client::{Answer, EPOCH, no_answer};
 use crate::world::{Host, Power, Replica, SECOND, World, host_number};
 use etcdplan::amount::Size;
 use etcdplan::finding::Finding;
-use etcdplan::internal::LAST_APPLY_KEY;
+use etcdplan::internal::{HintTask, LAST_APPLY_KEY};
 use etcdplan::member::{ClusterId, Health, MemberId, Role};
 use etcdplan::observation::{Disturbance, LastApply, LiveMember, Observation};
 use etcdplan::survey::ListedMember;
@@ -26,7 +26,9 @@ impl World {
         let id = wanted.filter(|id| ids.contains(id));
         if id.is_none() && ids.len() > 1 {
             return Err(Finding::error("E0403", "the endpoints belong to different clusters")
-                .help("set `cluster.id` in the topology file to the id of the correct cluster"));
+                .help(HintTask::SetClusterId(None).say(
+                    "set `cluster.id` in the topology file to the id of the correct cluster",
+                )));
         }
         let (ours, others): (Vec<_>, Vec<_>) = all
             .into_iter()
