@@ -17,10 +17,10 @@
 
 mod on_hosts;
 
+use etcdplan::internal::inspection;
 use std::time::Duration;
 use std::{env, thread};
 
-use etcdplan::machines::data::inspect;
 use support::bed::{self, cluster, writers};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -130,7 +130,7 @@ fn lose(others: &mut [usize; 2], survivor: Survivor) -> [usize; 2] {
     // The survivor finds that it has no leader.
     thread::sleep(Duration::from_secs(5));
     let data = bed::folder().join("h1/disk/var/lib/etcd/default");
-    let log = inspect(&data, None).unwrap().unwrap().log;
+    let log = inspection(&data, None).unwrap().unwrap().disk.log;
     assert_eq!(log.last > log.committed, survivor == Survivor::Busy, "{log:?}");
     lost
 }

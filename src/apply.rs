@@ -14,7 +14,7 @@ pub(crate) mod cluster_name;
 mod crashes;
 pub(crate) mod ending;
 pub(crate) mod expected_change_id;
-pub mod live;
+pub(crate) mod live;
 pub(crate) mod operator;
 pub(crate) mod run;
 pub(crate) mod run_loop;
@@ -31,10 +31,6 @@ use crate::cluster::model::ClusterModel;
 use crate::cluster::quorum::Standing;
 use crate::machines::Script;
 use crate::plan::Plan;
-
-// The paths of earlier releases.
-pub use crate::compat::paths::known;
-pub use crate::compat::running::{Run, World, apply};
 
 /// The maximum age of the observation and the lock when an action is sent. The lock expires 15 s after its last renewal
 /// and a membership call times out after 5 s, so the call ends before another apply can start.

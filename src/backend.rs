@@ -9,7 +9,7 @@
 //! Nothing below the boundary knows what comes next, or why it is asked. So the simulation runs every decision that a
 //! real command makes. `keys/` builds etcdplan's records on the plain keys of [`Etcd`].
 
-mod host_operations;
+pub(crate) mod host_operations;
 pub(crate) mod journal;
 pub(crate) mod keys;
 mod live;
@@ -25,7 +25,7 @@ use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
-use crate::cluster::action::{Action, MemberCall};
+use crate::cluster::action::Action;
 use crate::cluster::member::{ClusterId, MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::AlarmKind;
@@ -41,11 +41,10 @@ use crate::evidence::process::ProcessCounters;
 use crate::evidence::silence::Silence;
 use crate::evidence::v2::V2KeysReport;
 use crate::plan::Plan;
-use crate::plan::document::PlanDocument;
 use crate::topology::Topology;
 
-pub use crate::etcd::keys::{Keys, WriteError};
-pub use host_operations::{HostOperations, OnCopy};
+pub(crate) use crate::etcd::keys::{Keys, WriteError};
+pub(crate) use host_operations::{HostOperations, OnCopy};
 use journal::Fact;
 
 /// The interface through which a run reaches the cluster, the hosts and its journal.
@@ -81,7 +80,7 @@ pub trait Backend {
 #[derive(Debug)]
 pub enum JournalLine<'a> {
     /// The start or resumption of a run, with the operator's name and the plan.
-    Begin(&'a str, &'a PlanDocument),
+    Begin(&'a str, &'a Plan),
     /// An event of the run: an action, its answer, a script for the operator, or the end.
     Fact(Fact),
     /// A description of work that is not a step of the plan, such as a hook.
@@ -297,7 +296,7 @@ pub trait Etcd: Clock + Sized {
 #[derive(Clone, Copy, Debug)]
 pub enum EtcdCall<'a> {
     /// Changes the member list or the leader. The plan gives the members their names.
-    Members(&'a MemberCall, &'a Plan),
+    Members(&'a Plan),
     /// Saves the database into this file, unless the file exists.
     Backup(&'a Path),
     /// Drops the history before this revision, within this time.

@@ -27,8 +27,8 @@ mod manual;
 mod process;
 mod reboot;
 mod run_hook_or_exec;
-pub mod script;
-mod ssh;
+pub(crate) mod script;
+pub(crate) mod ssh;
 mod subprocess;
 mod trial_start;
 mod verify_start;
@@ -52,9 +52,8 @@ use crate::evidence::process::ProcessIds;
 use crate::evidence::recording::Recording;
 use crate::evidence::secret_values::{self, Secrets};
 use crate::evidence::settings_record::SettingsBase;
-use crate::plan::document::PlanDocument;
-// The released type has the name `Job` in this module.
-use crate::plan::job::Job as HostJob;
+use crate::plan::Plan;
+use crate::plan::job::Job;
 use crate::topology::{DriverKind, Topology};
 
 use data_owner::InspectedData;
@@ -63,13 +62,9 @@ use manual::ManualDriver;
 use process::ProcessDriver;
 use ssh::{OnProgress, SshDriver};
 
-pub use script::Script;
-pub use ssh::CopyProgress;
+pub(crate) use script::Script;
+pub(crate) use ssh::CopyProgress;
 pub(crate) use ssh::{DiscoveredCluster, DiscoveredRoute, SshGateway, needs_credentials};
-
-// The paths of earlier releases.
-pub use crate::compat::job::Job;
-pub use crate::compat::paths::{data, facts, job, preflight};
 
 /// The machines of a topology, and how they are reached.
 #[derive(Debug)]
@@ -144,14 +139,14 @@ impl Machines {
     }
 
     /// Returns the redacted settings of a job's member, or `None` unless the driver is `process`.
-    pub(crate) fn local_settings(&self, job: &HostJob) -> Option<HostSettings> {
+    pub(crate) fn local_settings(&self, job: &Job) -> Option<HostSettings> {
         let HostDriver::Process(process) = &self.driver else { return None };
         let job = &self.revealed(job);
         Some(process.settings(job).without_secrets(job))
     }
 
     /// Returns the original values of settings that a start will save on its host, so that they can be reverted later.
-    pub(crate) fn originals(&self, start: &HostJob) -> StartOriginals {
+    pub(crate) fn originals(&self, start: &Job) -> StartOriginals {
         let originals = match &self.driver {
             HostDriver::Ssh(ssh) => ssh.originals.get(&start.member).cloned(),
             _ => self.local_settings(start).map(|host| host.originals_for(&start.managed)),
@@ -160,7 +155,7 @@ impl Machines {
     }
 
     /// Deletes the saved original settings on a job's host that no revert needs any more.
-    pub(crate) async fn forget_obsolete_originals(&self, job: &HostJob) -> Result<(), Finding> {
+    pub(crate) async fn forget_obsolete_originals(&self, job: &Job) -> Result<(), Finding> {
         match &self.driver {
             HostDriver::Ssh(ssh) => ssh.forget_obsolete_originals(&self.revealed(job)).await,
             HostDriver::Process(process) => process.forget_obsolete_originals(job),
@@ -169,10 +164,10 @@ impl Machines {
     }
 
     /// Inspects the data directory of each member in the file.
-    pub(crate) async fn inspect_disks(&self, topology: &Topology) -> DiskInspections {
+    pub async fn inspect_disks(&self, topology: &Topology) -> DiskInspections {
         let inspections = topology.members.iter().map(async |entry| {
             let mut states = HostStates::default();
-            let inspected = self.inspect(&HostJob::at_home(entry), &mut states).await;
+            let inspected = self.inspect(&Job::at_home(entry), &mut states).await;
             (entry.name.clone(), inspected, states)
         });
         let mut all = data_owner::collect(join_all(inspections).await);
@@ -185,7 +180,7 @@ impl Machines {
     }
 
     /// Looks for an etcd with the ids of a job's member on the job's host.
-    pub(crate) async fn find_lost_member(&self, job: &HostJob, wait: HostWait) -> OldHost {
+    pub(crate) async fn find_lost_member(&self, job: &Job, wait: HostWait) -> OldHost {
         let inspected = match &self.driver {
             HostDriver::Ssh(ssh) => return Box::pin(ssh.find_lost_member(job, wait)).await,
             HostDriver::Manual(_) => Ok(InspectedData::NotPossible),
@@ -196,7 +191,7 @@ impl Machines {
     }
 
     /// The data directory of a job's member, as far as the driver knows it after the hosts were checked.
-    pub(crate) fn data_directory(&self, job: &HostJob) -> Option<String> {
+    pub(crate) fn data_directory(&self, job: &Job) -> Option<String> {
         let found = match &self.driver {
             HostDriver::Ssh(ssh) => ssh.data_directory(job),
             HostDriver::Process(process) => Some(process.data_directory(job)),
@@ -206,8 +201,8 @@ impl Machines {
     }
 
     /// Returns the script that the operator must run for this job, or `None` if the driver performs the job itself.
-    pub(crate) fn script_for_operator(&self, job: &HostJob) -> Option<Script> {
-        let script = |job: &HostJob| match &self.driver {
+    pub fn script_for_operator(&self, job: &Job) -> Option<Script> {
+        let script = |job: &Job| match &self.driver {
             HostDriver::Manual(manual) => Some(manual.script(job)),
             HostDriver::Exec(exec) => exec.script_if_no_program(job),
             HostDriver::Ssh(_) | HostDriver::Process(_) => None,
@@ -219,7 +214,7 @@ impl Machines {
     }
 
     /// Performs a job, and passes each line of its output to `say`.
-    pub(crate) async fn do_job(&self, job: &HostJob, say: &mut Say<'_>) -> Result<(), Finding> {
+    pub async fn do_job(&self, job: &Job, say: &mut Say<'_>) -> Result<(), Finding> {
         let job = &self.revealed(job);
         let say = &mut |line: Text| say(self.secrets.hide(&line));
 
@@ -241,7 +236,7 @@ impl Machines {
     /// tell, and always pass.
     ///
     /// Fails with a "not yet" finding if there is no process yet, and with a warning if its settings cannot be read.
-    pub(crate) async fn check_started(&self, start: &HostJob) -> Result<(), Finding> {
+    pub(crate) async fn check_started(&self, start: &Job) -> Result<(), Finding> {
         let start = &self.revealed(start);
         match &self.driver {
             _ if !verify_start::is_needed(start) => Ok(()),
@@ -253,7 +248,7 @@ impl Machines {
 
     /// Whether a member already runs with the settings of this restart, so that its process can stay. The `manual` and
     /// `exec` drivers cannot tell.
-    pub(crate) async fn adopt_process(&self, restart: &HostJob) -> bool {
+    pub(crate) async fn adopt_process(&self, restart: &Job) -> bool {
         let restart = &self.revealed(restart);
         match &self.driver {
             HostDriver::Ssh(ssh) => ssh.has_settings_of(restart).await,
@@ -263,7 +258,7 @@ impl Machines {
     }
 
     /// Returns the processes that have the data of a job's member open, or `None` if the driver cannot see them.
-    pub(crate) async fn process_ids(&self, start: &HostJob) -> Option<ProcessIds> {
+    pub(crate) async fn process_ids(&self, start: &Job) -> Option<ProcessIds> {
         let script = Script::process_ids(start, self.data_directory(start)?);
         let output = match &self.driver {
             HostDriver::Ssh(ssh) => ssh.read_output(&script).await?,
@@ -277,7 +272,7 @@ impl Machines {
     ///
     /// Returns `None` if that is unknown. Also returns `None` in a container or a pod, where restarting a stalled
     /// member takes as long as waiting for it.
-    pub(crate) async fn has_installed_snapshot(&self, start: &HostJob) -> Option<bool> {
+    pub(crate) async fn has_installed_snapshot(&self, start: &Job) -> Option<bool> {
         let script = Script::has_installed_snapshot(start, self.data_directory(start)?);
         let output = match &self.driver {
             HostDriver::Ssh(ssh) => Box::pin(ssh.ask_beside_unit(start, &script)).await?,
@@ -305,7 +300,7 @@ impl Machines {
     }
 
     /// Reports the current state of the host on which a job has started a member, if the driver can see it.
-    pub(crate) async fn report(&self, start: &HostJob, live: &Observation) -> Option<HostReport> {
+    pub(crate) async fn report(&self, start: &Job, live: &Observation) -> Option<HostReport> {
         let report = match &self.driver {
             HostDriver::Ssh(ssh) => Box::pin(ssh.report(&self.revealed(start), live)).await.ok()?,
             HostDriver::Process(process) => process.report(start),
@@ -329,7 +324,7 @@ impl Machines {
     /// a fresh observation. Does nothing with the `manual` and `exec` drivers.
     pub(crate) async fn put_aside_removed(
         &self,
-        job: &HostJob,
+        job: &Job,
         live: &Observation,
         say: &mut Say<'_>,
     ) -> Result<(), Finding> {
@@ -347,7 +342,7 @@ impl Machines {
     /// Copies the data of a running member, ahead of the job that moves it. Returns a line for the operator.
     pub(crate) async fn copy_ahead(
         &self,
-        job: &HostJob,
+        job: &Job,
         on_progress: &mut OnProgress<'_>,
     ) -> Result<Text, Finding> {
         let HostDriver::Ssh(ssh) = &self.driver else { return Err(ssh::cannot_copy(job)) };
@@ -357,7 +352,7 @@ impl Machines {
     /// Streams the data of a stopped member to its new host. Returns a line for the operator.
     pub(crate) async fn move_data(
         &self,
-        job: &HostJob,
+        job: &Job,
         on_progress: &mut OnProgress<'_>,
     ) -> Result<Text, Finding> {
         let HostDriver::Ssh(ssh) = &self.driver else { return Err(ssh::cannot_copy(job)) };
@@ -386,7 +381,7 @@ impl Machines {
     /// upload to `say`.
     pub(crate) async fn prepare_restore(
         &self,
-        plan: &PlanDocument,
+        plan: &Plan,
         say: &mut Say<'_>,
     ) -> Result<(), Finding> {
         let Some(job) = self.restore_job(plan) else { return Ok(()) };
@@ -407,18 +402,14 @@ impl Machines {
     }
 
     /// Deletes the backup that was uploaded for a run that then changed nothing.
-    pub(crate) async fn delete_uploaded_backup(&self, plan: &PlanDocument) -> Result<(), Finding> {
+    pub(crate) async fn delete_uploaded_backup(&self, plan: &Plan) -> Result<(), Finding> {
         let Some(job) = self.restore_job(plan) else { return Ok(()) };
         let HostDriver::Ssh(ssh) = &self.driver else { return Ok(()) };
         ssh.delete_uploaded_backup(&job).await
     }
 
     /// Inspects the data directory of a job's member, and adds the other facts about its host to `states`.
-    async fn inspect(
-        &self,
-        job: &HostJob,
-        states: &mut HostStates,
-    ) -> Result<InspectedData, Finding> {
+    async fn inspect(&self, job: &Job, states: &mut HostStates) -> Result<InspectedData, Finding> {
         states.settings.extend(self.local_settings(job).map(|own| (job.member.clone(), own)));
         let job = &self.revealed(job);
         match &self.driver {
@@ -431,7 +422,7 @@ impl Machines {
 
     /// Refuses a start that would inherit `force-new-cluster` from this machine. The `process` driver also checks
     /// etcd's version and settings.
-    async fn check_start(&self, job: &HostJob) -> Result<(), Finding> {
+    async fn check_start(&self, job: &Job) -> Result<(), Finding> {
         match &self.driver {
             HostDriver::Process(process) => process.check_start(job).await,
             HostDriver::Exec(exec) => exec.check_not_forced(job).await,
@@ -441,15 +432,12 @@ impl Machines {
     }
 
     /// Returns the job that creates the new cluster in a recovery, with its secrets filled in.
-    fn restore_job(&self, plan: &PlanDocument) -> Option<HostJob> {
-        HostJob::all(plan)
-            .iter()
-            .find(|job| job.op().replaces_cluster())
-            .map(|job| self.revealed(job))
+    fn restore_job(&self, plan: &Plan) -> Option<Job> {
+        Job::all(plan).iter().find(|job| job.op().replaces_cluster()).map(|job| self.revealed(job))
     }
 
     /// Returns the job with the secret values that its plan withholds filled in.
-    fn revealed(&self, job: &HostJob) -> HostJob {
-        HostJob { entry: job.entry.as_ref().map(|entry| self.secrets.reveal(entry)), ..job.clone() }
+    fn revealed(&self, job: &Job) -> Job {
+        Job { entry: job.entry.as_ref().map(|entry| self.secrets.reveal(entry)), ..job.clone() }
     }
 }

@@ -2,8 +2,6 @@
 //!
 //! People review one document, `apply` performs that document, and every output is made from it. `make.rs` makes
 //! every kind of plan, and `progress/` says how far one has come.
-//!
-//! [`Plan`] is released, so it cannot get new fields. The engine works on `PlanDocument`, which adds the rest.
 
 mod abandoned_change;
 pub(crate) mod advice;
@@ -45,7 +43,7 @@ mod misspelled_settings;
 mod new_cluster;
 mod new_cluster_joins;
 mod one_way_upgrade;
-pub mod order;
+pub(crate) mod order;
 pub(crate) mod outline;
 pub(crate) mod planner;
 pub(crate) mod preflight;
@@ -61,7 +59,7 @@ pub(crate) mod repairs;
 pub(crate) mod request;
 mod restart_outage;
 mod root_role;
-pub mod saved;
+pub(crate) mod saved;
 pub(crate) mod situation;
 mod stages;
 pub(crate) mod start_obstacles;
@@ -80,23 +78,27 @@ use std::hash::{Hash, Hasher};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;
+use crate::base::json;
 use crate::cluster::action::Action;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
+use crate::evidence::hosts::HostSection;
+use crate::evidence::silence::Silence;
+use crate::plan::caveats::Caveat;
 use crate::plan::diff::{Change, ChangeKind};
+use crate::plan::document::Requirements;
+use crate::plan::purpose::PlanPurpose;
 use crate::safety::Limits;
+use crate::topology::file::Source;
 use crate::topology::{Cluster, MemberSpec, Topology};
 
-// The paths of earlier releases.
-pub use crate::compat::paths::{graph, recipe};
-pub use crate::compat::planning::{PlanOptions, build};
-pub use crate::topology::file::Source;
-
 /// A plan: the ordered steps that change a cluster, with the observation and findings needed to review them.
+// The id covers the fields in this order, so a new one goes last, and is left out at its default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Plan {
@@ -109,8 +111,8 @@ pub struct Plan {
     pub created_at: String,
     /// The topology file that the plan was made from.
     pub source: Source,
-    /// The parsed topology file. Hooks and some options are recorded in other fields, and a recovery omits the file's
-    /// ids.
+    /// The parsed topology file. Hooks and some options are stored in other fields, and a recovery omits the file's ids.
+    #[serde(serialize_with = "Topology::serialize_stored")]
     pub topology: Topology,
     /// The cluster: its name in the file, and its live id and version.
     pub cluster: Cluster,
@@ -134,6 +136,47 @@ pub struct Plan {
     /// The cluster before each step, and after the last one.
     #[serde(skip)]
     pub stages: Vec<ClusterModel>,
+    /// The id for `apply --expect`, which is the same in all plans of one change. A refused plan has none.
+    #[serde(rename = "changeID", default, skip_serializing_if = "Option::is_none")]
+    pub(crate) change_id: Option<String>,
+    /// A digest of the file's hooks, `policy.onFailedJoin`, `policy.syncSettings` and ssh options under `connect`,
+    /// which are not stored in `topology`.
+    #[serde(rename = "extrasDigest", default, skip_serializing_if = "Option::is_none")]
+    pub(crate) extras_digest: Option<String>,
+    /// Whether `apply` may restart each new learner once, if the learner stalls after its snapshot. A program that
+    /// applies the plan may ignore this field.
+    #[serde(rename = "restartsStalledLearners", default, skip_serializing_if = "json::is_default")]
+    pub(crate) restarts_stalled_learners: bool,
+    /// The members that restart only because the old values of their settings are not on record. `apply` skips the
+    /// restart of each one that already runs with the file's settings. A program that applies the plan may ignore this
+    /// field, and the `changeID` does not cover it.
+    #[serde(rename = "skippableRestarts", default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) skippable_restarts: BTreeSet<Name>,
+    /// The members whose start reverts an unfinished change, and so may weaken TLS without `policy.allowWeakerTLS`. A
+    /// program that applies the plan may ignore this field, and the `changeID` does not cover it.
+    #[serde(rename = "revertedMembers", default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) reverted_members: BTreeSet<Name>,
+    /// How long the first member to get a change must stay healthy before others follow: `policy.minHealthyTime`, if
+    /// the file sets it. The `changeID` does not cover it.
+    #[serde(rename = "minHealthyTime", default, skip_serializing_if = "Option::is_none")]
+    pub(crate) min_healthy_time: Option<TimeSpan>,
+    /// What `apply` must do besides the steps. A plan that has this section has `formatVersion` 3.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(crate) requires: Requirements,
+    /// The facts read from the hosts, and the settings that `apply` writes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) hosts: Option<HostSection>,
+    /// For a recovery: the peer traffic that the survivors had received. If no more has arrived since, `apply` need not
+    /// wait again to confirm that the lost members are silent.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(crate) silence: Silence,
+    /// The kind of plan, such as a change or a recovery. It is not saved, but derived from the requirements and steps
+    /// when a plan is read.
+    #[serde(skip)]
+    pub(crate) purpose: PlanPurpose,
+    /// What the plan leaves undone or gives up. It is not saved, but derived from the warnings when a plan is read.
+    #[serde(skip)]
+    pub(crate) caveats: BTreeSet<Caveat>,
 }
 
 /// A plan's counts of affected members and of steps, and its lowest fault tolerance.
@@ -212,7 +255,7 @@ impl Step {
         Self { id, action, member_id, reason, depends_on, by, before, lowest, after }
     }
 
-    pub(crate) fn op(&self) -> Op<'_> {
+    pub(crate) fn op(&self) -> &Op {
         self.action.op()
     }
 }
@@ -236,7 +279,7 @@ impl Plan {
     }
 
     /// Whether the operation of any step matches the predicate.
-    pub(crate) fn has_step<'s>(&'s self, is_meant: impl Fn(Op<'s>) -> bool) -> bool {
+    pub(crate) fn has_step(&self, is_meant: impl Fn(&Op) -> bool) -> bool {
         self.steps.iter().map(Step::op).any(is_meant)
     }
 

@@ -24,9 +24,9 @@ mod finding_order;
 mod footnotes;
 pub(crate) mod gauges;
 mod host_effects;
-mod html;
-mod integrations;
-mod markdown;
+pub(crate) mod html;
+pub(crate) mod integrations;
+pub(crate) mod markdown;
 mod members;
 mod new_hosts;
 mod notes;
@@ -39,9 +39,9 @@ pub(crate) mod rollout;
 mod routine;
 pub(crate) mod runs;
 mod settings;
-mod status;
+pub(crate) mod status;
 mod steps;
-mod text;
+pub(crate) mod text;
 mod view;
 
 use std::fmt::Display;
@@ -53,27 +53,24 @@ use crate::cluster::quorum::Standing;
 pub(crate) use aligned::bare;
 pub(crate) use diagnostics::{OUTPUT_VERSION, diagnostics};
 pub(crate) use doctor::DoctorReport;
-pub use html::html;
+pub(crate) use html::html;
 pub(crate) use html::html_overview;
-pub use integrations::{dot, github, gitlab};
+pub(crate) use integrations::github;
 pub(crate) use integrations::{dot_graph, gitlab_totals, mermaid};
-pub use markdown::markdown;
+pub(crate) use markdown::markdown;
 pub(crate) use markdown::markdown_overview;
 pub(crate) use notes::outlook;
-pub use plan::failure;
-pub(crate) use plan::{headline, of_plan, outage};
+pub(crate) use plan::failure;
+pub(crate) use plan::{headline, outage};
 pub(crate) use repeats::without_repeats;
-pub use status::status;
+pub(crate) use status::status;
 pub(crate) use status::{ClusterStatus, FleetClusterStatus, HostStatus};
 
 pub(crate) use finding_order::concerns_data_or_tls;
 pub(crate) use steps::checked_title;
-pub use steps::title;
-pub use text::text;
+pub(crate) use steps::title;
+pub(crate) use text::text;
 pub(crate) use view::{Format1View, GraphStep, PlanOrFailure, PlanView, of_file};
-
-// The path of earlier releases.
-pub use crate::compat::reporting::report;
 
 /// The content of a report, independent of the output format.
 #[derive(Clone, Debug)]

@@ -12,7 +12,7 @@ mod compact_and_disarm;
 mod data_reuse;
 mod defragmentation;
 mod divergence;
-mod evidence;
+pub(crate) mod evidence;
 mod install_hook;
 mod join_and_promote;
 mod known_bugs;
@@ -35,20 +35,17 @@ use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::topology::{MinCanLose, Policy};
 
-pub use alarms_and_elections::{troubles, unfinished_apply};
+pub(crate) use alarms_and_elections::{troubles, unfinished_apply};
 pub(crate) use compact_and_disarm::alarm_is_back;
 pub(crate) use evidence::NamedEvidence;
 pub(crate) use known_bugs::{
     advised_release, of_target as known_bugs_of_target, of_version as known_bugs_of,
 };
-pub use quorum::missed_floor;
+pub(crate) use quorum::missed_floor;
 pub(crate) use quota::{NextQuota, QuotaSituation};
 pub(crate) use trusted_data::DataTrust;
-pub use versions::unreachable_version;
+pub(crate) use versions::unreachable_version;
 pub(crate) use versions::{can_downgrade, goes_back};
-
-// The path of earlier releases.
-pub use crate::compat::planning::assess;
 
 /// The operator's safety limits: the required fault tolerance, and whether an outage is allowed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -81,7 +78,7 @@ impl From<&Policy> for Limits {
 struct RuleContext<'a> {
     cluster: &'a ClusterModel,
     action: &'a Action,
-    op: Op<'a>,
+    op: &'a Op,
     member: &'a Name,
     evidence: &'a NamedEvidence,
     limits: &'a Limits,
@@ -148,7 +145,7 @@ const EVIDENCE_RULES: &[SafetyRule] = &[
 
 /// Judges an action on a cluster. `Ok` has the warnings, and `Err` the findings of the first list of rules that
 /// blocks the action.
-pub(crate) fn judge(
+pub fn judge(
     cluster: &ClusterModel,
     action: &Action,
     evidence: &NamedEvidence,
@@ -198,7 +195,7 @@ impl<'a> RuleContext<'a> {
     }
 
     fn promotes(&self) -> bool {
-        self.op == Op::Promote
+        *self.op == Op::Promote
     }
 
     /// Whether the action changes the member list or one of its entries.

@@ -4,7 +4,7 @@
 //! and a damaged file is reported as a [`Flaw`]. The data of an etcd that this release does not know is not judged.
 
 mod archive_formats;
-mod backup;
+pub(crate) mod backup;
 mod backup_contents;
 mod bbolt;
 mod excerpt;
@@ -15,7 +15,7 @@ mod keyspace;
 mod member_list;
 mod protobuf;
 mod replay_point;
-mod salvage;
+pub(crate) mod salvage;
 mod scratch;
 mod unpacked_backup;
 mod v2_keys;
@@ -41,7 +41,6 @@ use member_list::{MembersById, RaftSnapshot};
 use wal::Wal;
 
 pub(crate) use archive_formats::KUBESPRAY_SNAPSHOT;
-pub use backup::read_backup;
 pub(crate) use backup::{disable_authentication, members_in_database};
 pub(crate) use backup_contents::{BackupContents, contents};
 pub(crate) use excerpt::{DatabaseExcerpt, ExcerptQuery};
@@ -54,10 +53,7 @@ pub(crate) use wal::{first_index, segments};
 
 /// Reads a data directory, including data that a recovery renamed. Returns `None` if it has no data. `wal_dir` is
 /// etcd's `--wal-dir`, if set.
-pub(crate) fn inspection(
-    data_dir: &Path,
-    wal_dir: Option<&Path>,
-) -> Result<Option<Inspection>, Finding> {
+pub fn inspection(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<Inspection>, Finding> {
     Ok(SnapAndWalDirs::find(data_dir, wal_dir)?.map(|(_, found)| found))
 }
 

@@ -3,26 +3,25 @@
 //! These types define the format. `serde_yaml` reads a file into them, the schema for editors is generated from
 //! them, and the rest of the program uses them unchanged.
 
-pub(crate) mod access;
 mod api_version;
+pub(crate) mod connect;
 mod deserialize;
-mod driver;
+pub(crate) mod driver;
 mod extends;
-mod extra_keys;
-pub(crate) mod extra_policy;
 pub(crate) mod file;
 mod findings;
 pub(crate) mod hooks;
 mod legacy_keys;
-mod load;
-mod members;
+pub(crate) mod load;
+pub(crate) mod members;
 mod parse;
 mod paste_errors;
 mod paths;
-mod policy;
+pub(crate) mod policy;
 mod reserved_variables;
 pub(crate) mod schema;
 mod source;
+mod stored;
 pub(crate) mod uncompared_settings;
 mod validate;
 mod yaml_positions;
@@ -39,29 +38,25 @@ use crate::cluster::action::DataLocation;
 use crate::cluster::member::{ClusterId, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 
-pub(crate) use access::SshAccess;
-pub use driver::{Driver, DriverKind, Exec, Process, Ssh};
+pub(crate) use connect::{Connect, SshAccess};
+pub(crate) use driver::{Driver, DriverKind, Exec, Process, Ssh};
 pub(crate) use extends::merged_values;
-pub(crate) use extra_policy::ExtraPolicy;
 pub(crate) use file::TopologyFile;
 pub(crate) use hooks::{Hook, Hooks};
-pub use load::{Loaded, load};
-pub(crate) use load::{
-    TopologyContents, check_policy, errors_in, load_file, load_values, not_a_cluster,
-};
+pub(crate) use load::load;
+pub(crate) use load::{TopologyContents, check_policy, errors_in, load_file, not_a_cluster};
 pub(crate) use members::SecretDigests;
-pub use members::{DataPolicy, Host, HostDefaults, MemberSpec, SettingsPolicy};
+pub(crate) use members::{DataPolicy, Host, HostDefaults, MemberSpec, SettingsPolicy};
 pub(crate) use paths::{SharedFiles, is_yaml};
-pub use policy::{MinCanLose, Policy, ZoneSpread};
-pub use reserved_variables::identity;
+pub(crate) use policy::{BackupPolicy, MinCanLose, OnFailedJoin, Policy, ZoneSpread};
+pub(crate) use reserved_variables::identity;
 
 /// The desired state of an etcd cluster: its members, and how to reach and change them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[schemars(title = "etcdplan topology", transform = hooks::add_to_schema)]
+#[schemars(title = "etcdplan topology")]
 pub struct Topology {
-    /// The version of this format. It is `etcdplan/v1` once a file is loaded, because `etcdplan/v2` differs only in its
-    /// defaults.
+    /// The version of this format: `etcdplan/v2`, or `etcdplan/v1`. Plans always say `etcdplan/v1`.
     pub api_version: String,
     /// The cluster's identity, and the etcd version it should run.
     pub cluster: Cluster,
@@ -79,6 +74,9 @@ pub struct Topology {
     /// Safety limits and options for plans.
     #[serde(default)]
     pub policy: Policy,
+    /// Your own programs that run around the steps of a member.
+    #[serde(default)]
+    pub hooks: Hooks,
 }
 
 /// The cluster's identity, and the etcd version it should run.
@@ -93,29 +91,15 @@ pub struct Cluster {
     pub version: Option<Version>,
 }
 
-/// How the cluster is reached. Private keys and passwords are never written here, only the paths of their files.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[schemars(transform = access::add_to_schema)]
-pub struct Connect {
-    /// Client URLs to connect to first; default: the members' clientURLs.
-    pub endpoints: Urls,
-    /// The CAs that sign the servers' certificates; relative to this file.
-    pub ca_file: Option<String>,
-    /// The file that holds the client certificate.
-    pub cert_file: Option<String>,
-    /// The file that holds the private key of the client certificate.
-    pub key_file: Option<String>,
-    /// The user to log in as; the password comes from `ETCDPLAN_PASSWORD` or `passwordFile`.
-    pub user: Option<String>,
-    /// The file that holds the password.
-    pub password_file: Option<String>,
-}
-
 impl Topology {
     /// The members that should vote.
     pub fn voters(&self) -> impl Iterator<Item = &MemberSpec> {
         self.members.iter().filter(|member| member.role == Role::Voter)
+    }
+
+    /// Whether every plan reads the hosts, and corrects their settings.
+    pub(crate) fn refreshes(&self) -> bool {
+        self.policy.refresh.unwrap_or(self.driver.kind == DriverKind::Ssh)
     }
 
     /// Returns the member with this name, if the file has one.

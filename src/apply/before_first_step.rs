@@ -19,8 +19,8 @@ use crate::evidence::v2;
 use crate::gather::look::look_past_silence;
 use crate::gather::lost_members;
 use crate::gather::remains::{add_disks, client_urls_to_ask};
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::plan::progress::stale::disks::check_disks;
 use crate::plan::purpose::PlanPurpose;
 
@@ -65,7 +65,7 @@ pub(super) enum RestoreFiles {
 
 impl RestoreFiles {
     /// Defers the files while the host of the restore `is_unprepared`.
-    pub(super) fn when(plan: &PlanDocument, is_unprepared: impl Fn(&Name) -> bool) -> Self {
+    pub(super) fn when(plan: &Plan, is_unprepared: impl Fn(&Name) -> bool) -> Self {
         let waits = plan
             .starts_to_prepare()
             .any(|start| !plan.is_join(start) && is_unprepared(&start.action.member));
@@ -77,7 +77,7 @@ impl RestoreFiles {
 ///
 /// To recover or destroy a cluster, the client takes the member list from the plan, because the survivors may be unable
 /// to provide it. It also asks the members that the file omits: they may have come back.
-pub fn client_for<E: Etcd>(plan: &PlanDocument, cluster: E) -> Result<E, Finding> {
+pub fn client_for<E: Etcd>(plan: &Plan, cluster: E) -> Result<E, Finding> {
     if plan.is_recovery() || plan.purpose() == PlanPurpose::Destroy {
         let listed = client_urls_to_ask(&plan.base, &plan.topology).into_iter().collect();
         let cluster = cluster.for_lost_cluster(&plan.base, &listed)?;
@@ -89,7 +89,7 @@ pub fn client_for<E: Etcd>(plan: &PlanDocument, cluster: E) -> Result<E, Finding
 
 /// Checks the safety rules, the user's rights and, for a saved plan, the hosts. The cluster is not changed.
 pub async fn check_before_first_step(
-    plan: &PlanDocument,
+    plan: &Plan,
     age: PlanAge,
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
@@ -139,7 +139,7 @@ pub async fn check_before_first_step(
 /// Checks the disks once more after a recovery is confirmed, and uploads the files for the restore. The time spent is
 /// subtracted from the timeout in `options`.
 pub async fn prepare_recovery(
-    plan: &PlanDocument,
+    plan: &Plan,
     options: &mut RunOptions,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
@@ -165,7 +165,7 @@ pub async fn prepare_recovery(
 }
 
 pub(super) async fn check_disks_and_upload(
-    plan: &PlanDocument,
+    plan: &Plan,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
     files: RestoreFiles,
@@ -223,7 +223,7 @@ pub(super) async fn check_disks_and_upload(
 
 /// Checks the hosts of the steps that are left. `Ok` has warnings for the operator to read before confirming.
 async fn check_hosts(
-    plan: &PlanDocument,
+    plan: &Plan,
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
 ) -> Result<Vec<Finding>, Vec<Finding>> {
@@ -259,7 +259,7 @@ async fn check_hosts(
 }
 
 /// Refuses to destroy a cluster while another one answers at its endpoints: the operator may mean that one.
-async fn check_is_alone(plan: &PlanDocument, cluster: &impl Etcd) -> Result<(), Finding> {
+async fn check_is_alone(plan: &Plan, cluster: &impl Etcd) -> Result<(), Finding> {
     if plan.purpose() == PlanPurpose::Destroy
         && let Ok(live) = cluster.look().await
         && let Some(other) = live.another_cluster()
@@ -274,7 +274,7 @@ async fn check_is_alone(plan: &PlanDocument, cluster: &impl Etcd) -> Result<(), 
 }
 
 /// Refuses a user whom etcd would refuse at some step, perhaps after a member has stopped.
-async fn check_rights(plan: &PlanDocument, cluster: &impl Etcd) -> Result<(), Finding> {
+async fn check_rights(plan: &Plan, cluster: &impl Etcd) -> Result<(), Finding> {
     if !plan.steps.iter().any(|step| plan.needs_root(step)) {
         return Ok(());
     }
@@ -296,7 +296,7 @@ async fn check_rights(plan: &PlanDocument, cluster: &impl Etcd) -> Result<(), Fi
 /// Judges the steps that are left, now that the hosts' quotas are known. Since a plan was saved, its certificates may have
 /// expired, and its database may have grown. A recovery is judged once its disks are read again.
 pub(super) async fn judge_starts(
-    plan: &PlanDocument,
+    plan: &Plan,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
 ) -> Result<Vec<Finding>, Vec<Finding>> {

@@ -3,8 +3,8 @@
 use crate::backend::Etcd;
 use crate::backend::keys::last_apply;
 use crate::base::finding::Finding;
+use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
-use crate::plan::document::PlanDocument;
 
 /// Whether it is established that a plan's file is meant for the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub enum ClusterCheck {
 
 impl ClusterCheck {
     /// Returns what was established when the plan was made.
-    pub(crate) fn as_planned(plan: &PlanDocument) -> Self {
+    pub(crate) fn as_planned(plan: &Plan) -> Self {
         if plan.has(Caveat::UnverifiedCluster) { Self::NeedsPerson } else { Self::Passed }
     }
 }
@@ -25,7 +25,7 @@ impl ClusterCheck {
 /// Judges a saved plan by the name that the cluster has now. It may have been recorded or changed since the plan was
 /// made, or the plan's author may not have been allowed to read it.
 pub(super) async fn check_saved(
-    plan: &PlanDocument,
+    plan: &Plan,
     cluster: &impl Etcd,
     warn: impl FnOnce(Finding),
 ) -> Result<ClusterCheck, Finding> {

@@ -18,7 +18,7 @@ use crate::cluster::op::Op;
 use crate::diagnosis::outage::describe_crash;
 use crate::evidence::last_change::RecordedFailure;
 use crate::evidence::process::{ProcessCounters, ProcessIds};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::job::Job;
 
 /// The process in which a member has served.
@@ -123,7 +123,7 @@ impl ServingProcess {
     pub(super) async fn explain(
         &self,
         crash: DetectedCrash,
-        plan: &PlanDocument,
+        plan: &Plan,
         live: &Observation,
         backend: &impl Backend,
     ) -> Finding {
@@ -162,7 +162,7 @@ impl ServingProcess {
 /// Checks one last time that each member still has its process.
 pub(super) async fn check_at_end(
     processes: &mut BTreeMap<MemberId, ServingProcess>,
-    plan: &PlanDocument,
+    plan: &Plan,
     backend: &impl Backend,
     aftermath: &mut Aftermath,
 ) -> Result<(), Finding> {
@@ -204,7 +204,7 @@ pub(super) async fn check_at_end(
 pub(super) fn with_remedies(
     failure: Finding,
     member: &Name,
-    plan: &PlanDocument,
+    plan: &Plan,
     live: &Observation,
 ) -> Finding {
     // A restart cannot be planned during an election, and needs more flags with fewer than three voters. The restart of

@@ -21,9 +21,9 @@ use crate::evidence::databases::{may_be_full, nearly_full};
 use crate::gather::TopologyWithHosts;
 use crate::gather::left_undone::left_undone;
 use crate::gather::look::look;
+use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
-use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::request::PlanRequest;
 use crate::report::status;
@@ -88,7 +88,7 @@ impl ApplyEnding {
     /// Concludes an apply: examines the cluster after a complete run, or deletes the uploaded backup after a failed run
     /// that changed nothing. `asked` is `None` for a saved plan. `verifies` is false with `--no-verify`.
     pub async fn after(
-        plan: &PlanDocument,
+        plan: &Plan,
         asked: Option<FileRequest<'_>>,
         RunEnd { result, has_acted, found, mut aftermath, mut processes }: RunEnd,
         verifies: bool,
@@ -154,7 +154,7 @@ impl ApplyEnding {
 impl ClusterAfterApply {
     /// Observes the cluster and, if `verifies`, compares its data. Ctrl-C ends the check.
     async fn examine(
-        plan: &PlanDocument,
+        plan: &Plan,
         asked: Option<FileRequest<'_>>,
         verifies: bool,
         backend: &impl Backend,
@@ -226,7 +226,7 @@ impl ClusterAfterApply {
     /// Records a shortfall if the cluster does not match the whole file.
     async fn check_file(
         &mut self,
-        plan: &PlanDocument,
+        plan: &Plan,
         FileRequest { file, request }: FileRequest<'_>,
         live: &Observation,
         backend: &impl Backend,
@@ -250,10 +250,10 @@ impl ClusterAfterApply {
     }
 
     /// Warns about databases that are nearly full, or may still be full after a plan that frees space.
-    fn check_free_space(&mut self, plan: &PlanDocument, live: &Observation) {
+    fn check_free_space(&mut self, plan: &Plan, live: &Observation) {
         self.findings.extend(nearly_full(live));
 
-        let disarms = |step: &Step| step.op() == Op::Disarm { alarm: AlarmKind::NoSpace };
+        let disarms = |step: &Step| step.op() == &Op::Disarm { alarm: AlarmKind::NoSpace };
         let frees = |step: &Step| matches!(step.op(), Op::Defragment { .. });
         if plan.steps.iter().any(disarms) && plan.steps.iter().any(frees) {
             self.findings.extend(may_be_full(&plan.base, live));
@@ -261,7 +261,7 @@ impl ClusterAfterApply {
     }
 
     /// Warns about each member that is down, unless the plan has said that it stays down.
-    fn check_starts(&mut self, plan: &PlanDocument, live: &Observation) {
+    fn check_starts(&mut self, plan: &Plan, live: &Observation) {
         for member in live.members.iter().filter(|member| !member.health.may_run()) {
             let was_up = plan.base.member(member.id).is_some_and(|then| then.health.may_run());
             if plan.steps_of(&plan.name(member)).any(|step| step.op().starts()) {
@@ -279,10 +279,9 @@ impl ClusterAfterApply {
     }
 
     /// Records a shortfall if an active alarm was not `found` before the run, or if the plan disarmed it.
-    fn check_alarms(&mut self, plan: &PlanDocument, found: &BTreeSet<Disturbance>) {
+    fn check_alarms(&mut self, plan: &Plan, found: &BTreeSet<Disturbance>) {
         let is_new = |active: &Disturbance| {
-            let disarms =
-                |step: &Step| matches!(step.op(), Op::Disarm { alarm } if *active == alarm.into());
+            let disarms = |step: &Step| matches!(step.op(), Op::Disarm { alarm } if *active == (*alarm).into());
             !found.contains(active) || plan.steps.iter().any(disarms)
         };
         if self.alarms.iter().any(is_new)
@@ -294,7 +293,7 @@ impl ClusterAfterApply {
 
     /// Records a shortfall if the members still disagree on the member list. A rollback from 3.6 does not repair the
     /// list of a member that wrote a raft snapshot with that version.
-    fn check_lists(&mut self, plan: &PlanDocument, live: &Observation) {
+    fn check_lists(&mut self, plan: &Plan, live: &Observation) {
         if plan.base.disturbances.contains_key(&Disturbance::ListsDiffer)
             && let Some(lasting) = live.disturbance(Disturbance::ListsDiffer)
         {
@@ -306,7 +305,7 @@ impl ClusterAfterApply {
     /// Records a shortfall if a kept member's client URLs changed since planning, and differ from the file's.
     ///
     /// A start during an outage can cause this, and leaves no record that would make the plan stale.
-    fn check_client_urls(&mut self, plan: &PlanDocument, live: &Observation) {
+    fn check_client_urls(&mut self, plan: &Plan, live: &Observation) {
         if plan.purpose() != PlanPurpose::Change {
             return;
         }
@@ -332,7 +331,7 @@ impl ClusterAfterApply {
     ///
     /// A `start` runs whatever its host has installed, and a supervisor may have started a member since the plan was
     /// made.
-    fn check_versions(&mut self, plan: &PlanDocument, live: &Observation) {
+    fn check_versions(&mut self, plan: &Plan, live: &Observation) {
         let Some(wanted) = plan.topology.cluster.version else { return };
         if !matches!(plan.purpose(), PlanPurpose::Change | PlanPurpose::Bootstrap) {
             return;
@@ -353,14 +352,14 @@ impl ClusterAfterApply {
 
 /// Whether the cluster's status has no findings, and the plan knows of no diverged data. A plan without steps succeeds
 /// only then.
-pub(super) fn is_healthy(plan: &PlanDocument, live: &Observation) -> bool {
+pub(super) fn is_healthy(plan: &Plan, live: &Observation) -> bool {
     status(live, "").findings.is_empty() && plan.requires().divergence.is_none()
 }
 
 /// Marks the change as unfinished in the cluster although every step is done, so that a rollout does not treat it as
 /// complete. Also records the member that has crashed, if any.
 async fn record_shortfall(
-    plan: &PlanDocument,
+    plan: &Plan,
     aftermath: &Aftermath,
     cluster: &Arc<impl Etcd>,
 ) -> Result<(), Finding> {
@@ -376,7 +375,7 @@ async fn record_shortfall(
     written.map_err(key_unavailable)
 }
 
-impl PlanDocument {
+impl Plan {
     /// Whether the command that continues after `done` steps still needs `--replace`. Once the old member is removed,
     /// the flag would name its replacement, unless an intent was recorded.
     pub fn still_needs_replace(&self, done: usize) -> bool {

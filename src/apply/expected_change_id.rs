@@ -5,7 +5,7 @@ use crate::backend::keys::last_apply;
 use crate::base::finding::{Code, Finding};
 use crate::evidence::intent::Intent;
 use crate::evidence::reviewed_scope::ReviewedScope;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::host_settings::reverts;
 
 const DIFFERS: &str =
@@ -17,7 +17,7 @@ const WITHOUT_OLD_VALUES: &str = "the expected id does not cover the old values 
 
 /// Refuses a plan that would act, unless it is the expected change or what an interrupted apply has left of it.
 pub async fn check_is_expected(
-    plan: &PlanDocument,
+    plan: &Plan,
     expected: &str,
     cluster: &impl Etcd,
 ) -> Result<(), Finding> {
@@ -66,7 +66,7 @@ pub async fn check_is_expected(
 /// Whether `expected` is the id of this change as it was planned without the hosts, which have since shown that some of
 /// its restarts are needless.
 pub(super) async fn was_reviewed_without_hosts(
-    plan: &PlanDocument,
+    plan: &Plan,
     expected: &str,
     cluster: &impl Etcd,
 ) -> bool {

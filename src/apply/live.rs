@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::sync::watch;
 
@@ -13,10 +12,6 @@ use crate::cluster::member::Name;
 use crate::etcd::Cluster;
 use crate::machines::Machines;
 
-// The paths of earlier releases.
-pub use crate::apply::operator::Operator;
-pub use crate::compat::running::perform;
-
 /// The resources that a run uses, and its interrupt signal.
 #[derive(Debug)]
 pub struct Access {
@@ -24,8 +19,6 @@ pub struct Access {
     pub cluster: Arc<Cluster>,
     /// The machines that host the cluster's members.
     pub machines: Machines,
-    /// How long to wait for another apply that has the lock. None: no lock is taken.
-    pub lock: Option<Duration>,
     /// Where each action is recorded.
     pub journal: Journal,
     /// How often Ctrl-C was pressed.

@@ -24,7 +24,7 @@ use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::{AlarmKind, Op};
 use crate::evidence::recording::Recording;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::progress::done::is_under_way;
 use crate::plan::progress::stale;
 use crate::plan::{Step, assumed_health};
@@ -66,7 +66,7 @@ pub struct RunObservation {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Run<'p> {
     /// The plan being run. It is owned only in the public `Run`, which is made from a `Plan`.
-    plan: Cow<'p, PlanDocument>,
+    plan: Cow<'p, Plan>,
     options: RunOptions,
     /// The index of the current step.
     step: Option<usize>,
@@ -124,7 +124,7 @@ enum RunDecision {
 
 impl<'p> Run<'p> {
     /// Creates a run that has not observed the cluster yet.
-    pub fn new(plan: Cow<'p, PlanDocument>, options: RunOptions) -> Self {
+    pub fn new(plan: Cow<'p, Plan>, options: RunOptions) -> Self {
         Self {
             plan,
             options,
@@ -352,7 +352,7 @@ impl<'p> Run<'p> {
 
         let is_overdue = self.turn.condition == Some(StepCondition::AwaitsEffect)
             && self.turn.lasted >= USUAL_ELECTION;
-        let disarms_no_space = action.op() == Op::Disarm { alarm: AlarmKind::NoSpace };
+        let disarms_no_space = action.op() == &Op::Disarm { alarm: AlarmKind::NoSpace };
         match self.turn.answer.take() {
             None if is_under_way(action, cluster) => Err(no_effect),
             None => Ok(()),
@@ -380,7 +380,7 @@ impl<'p> Run<'p> {
     /// A removal disarms its member's alarm by a second call, which may fail or never be sent. The step is
     /// done all the same, and the alarm goes on blocking every write.
     fn left_to_do(&self, look: &Look) -> Vec<Finding> {
-        let removes = |step: &Step| step.op() == Op::Remove;
+        let removes = |step: &Step| step.op() == &Op::Remove;
         let has_alarm =
             |cluster: &ClusterModel| cluster.disturbances.contains(&Disturbance::Corrupt);
         let mut left = self.failures();
@@ -409,7 +409,7 @@ impl<'p> Run<'p> {
     /// Whether enough observations support an action. A promotion needs two that find the learner in sync, because etcd
     /// itself accepts a learner with only 90 % of the leader's log.
     fn is_confirmed(&mut self, action: &Action) -> bool {
-        let is_promotion = action.op() == Op::Promote;
+        let is_promotion = action.op() == &Op::Promote;
         !is_promotion || self.lasts(StepCondition::InSync) >= TWO_LOOKS
     }
 
@@ -432,7 +432,7 @@ pub(super) fn interrupted() -> Finding {
 
 /// Whether an action that was accepted is sent again if its effect does not show. Raft may drop a change that etcd
 /// has accepted, and leadership may move back before the next observation. A script that has succeeded is not repeated.
-const fn is_resent(op: Op<'_>) -> bool {
+const fn is_resent(op: &Op) -> bool {
     match op {
         Op::AddLearner { .. }
         | Op::Promote

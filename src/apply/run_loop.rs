@@ -9,7 +9,7 @@ use crate::base::finding::{Code, Finding};
 use crate::cluster::action::Action;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::quorum::Standing;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 
 /// How many observations in a row may be outdated when their action is due, before the run gives up.
 const MOST_OUTDATED: usize = 20;
@@ -59,7 +59,7 @@ pub trait RunEnvironment {
 
 /// Performs a plan, or the rest of it. `Err` says why it stopped; running it again continues.
 pub async fn run_plan(
-    plan: &PlanDocument,
+    plan: &Plan,
     options: RunOptions,
     world: &mut impl RunEnvironment,
 ) -> Result<(), Vec<Finding>> {

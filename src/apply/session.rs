@@ -49,8 +49,8 @@ use crate::cluster::member::{ClusterId, MemberId, Name};
 use crate::cluster::model::{self};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{Op, StepChannel};
+use crate::plan::Plan;
 use crate::plan::assumed_health;
-use crate::plan::document::PlanDocument;
 use crate::plan::preparation::CompletedPreparations;
 use crate::plan::progress::Progress;
 
@@ -94,7 +94,7 @@ pub struct RunEnd {
 
 /// Performs a plan, or the rest of it.
 pub async fn run_session<B: Backend>(
-    plan: &PlanDocument,
+    plan: &Plan,
     options: RunOptions,
     flags: &SessionFlags,
     backend: &mut B,
@@ -170,7 +170,7 @@ pub async fn run_session<B: Backend>(
 
 /// The state of one run, which connects the run loop to a backend and an operator.
 struct ApplySession<'a, B: Backend, O> {
-    plan: &'a PlanDocument,
+    plan: &'a Plan,
     flags: &'a SessionFlags,
     backend: &'a mut B,
     etcd: Arc<B::Etcd>,

@@ -17,8 +17,8 @@ use crate::etcd::lock::key_unavailable;
 use crate::evidence::hosts::MemberSites;
 use crate::evidence::intent::LAST_APPLY_KEY;
 use crate::evidence::settings_record::SettingsBase;
+use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
-use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::reverts::cleanup_jobs;
 use crate::plan::outline::outline;
 use crate::plan::progress::done::earlier_restarts::ProcessComparison;
@@ -42,7 +42,7 @@ pub enum Consent<'a> {
 /// `task` is the requested task, for a plan made from a topology file. `expected` is the id of `--expect`.
 /// `agrees` asks the operator.
 pub async fn end_without_run(
-    plan: &PlanDocument,
+    plan: &Plan,
     task: Option<&PlanTask>,
     expected: Option<&str>,
     cluster: &Arc<impl Etcd>,
@@ -131,7 +131,7 @@ pub async fn end_without_run(
 }
 
 /// Whether the hosts show that kubespray manages them, and the cluster has not recorded that yet.
-async fn has_found_kubespray(plan: &PlanDocument, cluster: &impl Etcd) -> bool {
+async fn has_found_kubespray(plan: &Plan, cluster: &impl Etcd) -> bool {
     plan.sites().and_then(MemberSites::are_managed_by_kubespray) == Some(true)
         && last_apply::settings(cluster, &plan.base)
             .await
@@ -145,7 +145,7 @@ struct NewName {
 }
 
 /// Returns `None` if the plan leaves the recorded name as it is. A record that cannot be read is left alone.
-async fn name_to_record(plan: &PlanDocument, cluster: &impl Etcd) -> Option<NewName> {
+async fn name_to_record(plan: &Plan, cluster: &impl Etcd) -> Option<NewName> {
     let mut record = last_apply::settings(cluster, &plan.base).await.ok()?;
     let replaces = record.cluster_name.clone();
     plan.record_name(&mut record);
@@ -179,7 +179,7 @@ async fn find_rejected_write(live: &Observation, cluster: &impl Etcd) -> Option<
 /// Whether this empty apply ends an earlier, unfinished one. Upkeep ends only earlier upkeep, because it says nothing
 /// about an unfinished change of members.
 async fn supersedes_unfinished_apply(
-    plan: &PlanDocument,
+    plan: &Plan,
     task: Option<&PlanTask>,
     cluster: &impl Etcd,
 ) -> bool {
@@ -207,7 +207,7 @@ enum ApplyRecordUpdate {
 
 /// Takes the lock, and writes the `update` and the records that are queued on this machine.
 async fn update_records(
-    plan: &PlanDocument,
+    plan: &Plan,
     update: Option<ApplyRecordUpdate>,
     cluster: &Arc<impl Etcd>,
     hosts: &impl HostOperations,
@@ -228,7 +228,7 @@ async fn update_records(
 }
 
 async fn write_unless_stale(
-    plan: &PlanDocument,
+    plan: &Plan,
     update: ApplyRecordUpdate,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,

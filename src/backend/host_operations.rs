@@ -17,7 +17,7 @@ use crate::evidence::reboots::BootId;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
 use crate::machines::{CopyProgress, Script};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
 use crate::plan::wipe_or_keep_data::ObstacleToKeeping;
@@ -57,10 +57,7 @@ pub trait HostOperations {
 
     /// Checks every host that a plan touches. `Ok` has warnings. If the plan lists the settings to write on the hosts,
     /// the run writes no others.
-    fn check(
-        &mut self,
-        plan: &PlanDocument,
-    ) -> impl Future<Output = Result<Vec<Finding>, Vec<Finding>>>;
+    fn check(&mut self, plan: &Plan) -> impl Future<Output = Result<Vec<Finding>, Vec<Finding>>>;
 
     /// Returns the facts that `check` found and the settings that it approved. Returns `None` before `check`, or if
     /// this driver does not probe hosts.
@@ -75,7 +72,7 @@ pub trait HostOperations {
     /// Returns what prevents a `wipe` job from renaming its data instead. Returns `None` if the data is gone.
     fn obstacle_to_keeping(
         &self,
-        plan: &PlanDocument,
+        plan: &Plan,
         wipe: &Job,
     ) -> impl Future<Output = Option<ObstacleToKeeping>>;
 
@@ -157,14 +154,14 @@ pub trait HostOperations {
     /// Runs one of the plan's hooks with the timeout `limit`, and passes its output to `say`.
     fn run_hook(
         &self,
-        plan: &PlanDocument,
+        plan: &Plan,
         call: &HookCall,
         limit: Duration,
         say: &mut Say<'_>,
     ) -> impl Future<Output = Result<(), Finding>>;
 
     /// Checks once more that the members of a plan would come back from its reboots.
-    fn check_reboots(&self, plan: &PlanDocument) -> impl Future<Output = Result<(), Finding>>;
+    fn check_reboots(&self, plan: &Plan) -> impl Future<Output = Result<(), Finding>>;
 
     /// Returns the current boot id of a job's host, or `None` if this driver cannot tell. Fails if the host is
     /// unreachable or shutting down.
@@ -174,7 +171,7 @@ pub trait HostOperations {
     /// request.
     fn reboot(
         &self,
-        plan: &PlanDocument,
+        plan: &Plan,
         job: &Job,
         boot: Option<&BootId>,
         limit: Duration,
@@ -204,13 +201,10 @@ pub trait HostOperations {
     /// Provides the files that the plan's restore needs on its host, such as the backup. Fails if one is unavailable.
     fn prepare_restore(
         &self,
-        plan: &PlanDocument,
+        plan: &Plan,
         say: &mut Say<'_>,
     ) -> impl Future<Output = Result<(), Finding>>;
 
     /// Deletes the backup that was uploaded for the plan's restore.
-    fn delete_uploaded_backup(
-        &self,
-        plan: &PlanDocument,
-    ) -> impl Future<Output = Result<(), Finding>>;
+    fn delete_uploaded_backup(&self, plan: &Plan) -> impl Future<Output = Result<(), Finding>>;
 }

@@ -24,7 +24,6 @@ use crate::cluster::action::Action;
 use crate::cluster::member::{ClusterId, Name};
 use crate::cluster::op::Op;
 use crate::plan::Plan;
-use crate::plan::document::PlanDocument;
 
 const DEFERRED: &str = "deferred.json";
 
@@ -183,7 +182,7 @@ impl Journal {
     }
 
     /// Writes who starts or resumes a plan.
-    pub(crate) fn begin(&mut self, by: &str, plan: &PlanDocument) -> Result<(), Finding> {
+    pub(crate) fn begin(&mut self, by: &str, plan: &Plan) -> Result<(), Finding> {
         self.append(&JournalBeginLine {
             at: now(),
             begin: (by.to_owned(), plan),
@@ -273,7 +272,7 @@ fn stops(entries: &[JournalEntry]) -> BTreeMap<Name, i64> {
 
 /// Returns the directory of the journals: `$XDG_STATE_HOME/etcdplan`, by default `~/.local/state/etcdplan`.
 /// `ETCDPLAN_STATE_DIR` overrides it.
-pub fn folder() -> Result<PathBuf, Finding> {
+pub(crate) fn folder() -> Result<PathBuf, Finding> {
     let nowhere = || io::Error::other("neither XDG_STATE_HOME nor HOME is set");
     state_folder().ok_or_else(|| unwritten(Path::new("journal"), &nowhere()))
 }

@@ -42,7 +42,7 @@ impl TimeSpan {
 
 /// Returns the current time in the format of JSON documents: UTC, RFC 3339, whole seconds.
 #[expect(clippy::disallowed_methods, reason = "only what looks and acts asks for the time")]
-pub fn now() -> String {
+pub(crate) fn now() -> String {
     humantime::format_rfc3339_seconds(SystemTime::now()).to_string()
 }
 

@@ -3,14 +3,14 @@
 //! A [`Hint`] renders its own text, so no code has to parse English. A hint that is never checked, rearranged or
 //! followed by the simulated operator can be plain words.
 
-mod command;
-mod hint;
+pub(crate) mod command;
+pub(crate) mod hint;
 pub(crate) mod markup;
-mod meaning;
-mod stock;
+pub(crate) mod meaning;
+pub(crate) mod stock;
 
-pub use command::{HintCommand, HintFlag, HintMembers, HintSubcommand};
-pub use hint::{Hint, HintCheckStatus, HintOrder, HintStep, InspectionSubject};
-pub use meaning::{HintPremise, HintTask};
+pub(crate) use command::{HintCommand, HintFlag, HintMembers, HintSubcommand};
+pub(crate) use hint::{Hint, HintCheckStatus, HintOrder, HintStep, InspectionSubject};
+pub(crate) use meaning::{HintPremise, HintTask};
 pub(crate) use stock::HOW_TO_REPORT;
-pub use stock::StockHint;
+pub(crate) use stock::StockHint;

@@ -40,7 +40,7 @@ pub fn read_versioned<T: DeserializeOwned>(text: &str) -> Result<T, String> {
 }
 
 /// Returns the first 16 hex digits of the SHA-256 digest of a document's JSON.
-pub(crate) fn digest(document: &impl Serialize) -> String {
+pub fn digest(document: &impl Serialize) -> String {
     let digest = Sha256::digest(write(document));
     let start = digest.first_chunk().copied().unwrap_or_default();
     format!("{:016x}", u64::from_be_bytes(start))

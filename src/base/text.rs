@@ -19,7 +19,7 @@ use sha2::{Digest as _, Sha256};
 pub struct Text(Box<str>);
 
 /// A callback that receives each line that a script or a program prints.
-pub(crate) type Say<'a> = dyn FnMut(Text) + Send + 'a;
+pub type Say<'a> = dyn FnMut(Text) + Send + 'a;
 
 /// The style of a span of text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,7 +103,7 @@ impl Text {
 }
 
 /// Redacts a possible password in a URL or word: `root:secret@10.0.4.11` becomes `***@10.0.4.11`.
-pub fn without_userinfo(url: &str) -> Cow<'_, str> {
+pub(crate) fn without_userinfo(url: &str) -> Cow<'_, str> {
     match url.rsplit_once('@') {
         Some((user, host)) if user.contains(':') => {
             let scheme = user.find("://").map_or("", |end| user.get(..end + 3).unwrap_or_default());
@@ -129,7 +129,7 @@ pub(crate) fn sha256(bytes: &[u8]) -> String {
 
 /// Whether a character must be escaped: control characters, bidirectional marks, and invisible characters,
 /// which could make two different names look the same.
-pub fn acts(character: char) -> bool {
+pub(crate) fn acts(character: char) -> bool {
     character.is_control()
         || matches!(
             character,

@@ -184,7 +184,7 @@ impl Url {
 }
 
 /// Returns a host in canonical form, for comparison.
-pub fn canonical_host(host: &str) -> String {
+pub(crate) fn canonical_host(host: &str) -> String {
     let (address, zone) = host.split_at(host.find('%').unwrap_or(host.len()));
     match address.parse::<IpAddr>() {
         Ok(address) => format!("{}{zone}", address.to_canonical()),
@@ -193,7 +193,7 @@ pub fn canonical_host(host: &str) -> String {
 }
 
 /// Whether a canonical host is one of the localhost entries in `/etc/hosts` on Debian or Red Hat.
-pub fn is_localhost(host: &str) -> bool {
+pub(crate) fn is_localhost(host: &str) -> bool {
     matches!(host, "127.0.0.1" | "127.0.1.1" | "::1" | "ip6-localhost" | "ip6-loopback")
         || host.split('.').any(|label| matches!(label, "localhost" | "localhost4" | "localhost6"))
 }

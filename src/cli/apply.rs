@@ -43,7 +43,6 @@ use crate::gather::remains::current_loss;
 use crate::machines::Machines;
 use crate::plan::Plan;
 use crate::plan::decision::EvidenceFlags;
-use crate::plan::document::PlanDocument;
 use crate::plan::request::{PlanRequest, PlanTask};
 use crate::topology::check_policy;
 
@@ -54,7 +53,7 @@ pub(super) use result::ApplyResult;
 
 /// The input of `apply`: a saved plan, or a request to plan a topology file.
 enum ApplyInput {
-    SavedPlan(Box<PlanDocument>),
+    SavedPlan(Box<Plan>),
     File(Box<PlanRequest>),
 }
 
@@ -154,7 +153,7 @@ impl ClusterApply<'_> {
         self,
         cluster: &Cluster,
         machines: &mut Machines,
-    ) -> Result<(PlanDocument, PlanAge), Vec<Finding>> {
+    ) -> Result<(Plan, PlanAge), Vec<Finding>> {
         let Self { args, wanted, input, console, .. } = self;
         let request = match input {
             ApplyInput::SavedPlan(plan) => return Ok(((**plan).clone(), PlanAge::Saved)),
@@ -173,7 +172,7 @@ impl ClusterApply<'_> {
     /// Checks and prints the plan. If it needs a run, asks for confirmation and performs it.
     async fn check_and_perform(
         self,
-        plan: &PlanDocument,
+        plan: &Plan,
         age: PlanAge,
         cluster: &Arc<Cluster>,
         mut machines: Machines,
@@ -220,7 +219,7 @@ impl ClusterApply<'_> {
     /// to be printed with the plan.
     async fn check(
         self,
-        plan: &PlanDocument,
+        plan: &Plan,
         age: PlanAge,
         cluster: &Cluster,
         machines: &mut Machines,
@@ -230,7 +229,7 @@ impl ClusterApply<'_> {
             check_is_expected(plan, id, cluster).await?;
         }
         if !plan.applyable || !plan.needs_run() {
-            return Ok((RunOptions::from(&**plan), ClusterCheck::Passed));
+            return Ok((RunOptions::from(plan), ClusterCheck::Passed));
         }
 
         let options = options(self.args, plan)?;
@@ -247,7 +246,7 @@ impl ClusterApply<'_> {
     /// Runs a confirmed plan, and reports the result.
     async fn perform(
         self,
-        plan: &PlanDocument,
+        plan: &Plan,
         mut options: RunOptions,
         cluster: Arc<Cluster>,
         machines: Machines,
@@ -274,7 +273,7 @@ impl ClusterApply<'_> {
         journal.invocation = console.invocation.for_journal(args.plan.clone());
 
         // The session reads only `flags.lock_timeout`. `Access::lock` is how callers of the library set that flag.
-        let mut access = Access { cluster, machines, lock: lock_timeout, journal, interrupts };
+        let mut access = Access { cluster, machines, journal, interrupts };
 
         recorder.begin_run();
         let end = run_session(plan, options, &flags, &mut access, &mut progress).await;

@@ -216,7 +216,7 @@ async fn sources(
 /// Returns the directory for the backup, from the arguments or `policy.backupDir`. An empty path means the working
 /// directory.
 fn folder(args: &BackupArgs, wanted: Option<&LoadedTopology>) -> PathBuf {
-    let of_file = || Some(wanted?.folder().join(wanted?.extra_policy.backup_dir.as_ref()?));
+    let of_file = || Some(wanted?.folder().join(wanted?.policy.backup_dir.as_ref()?));
     args.dir.clone().or(args.out.clone()).or_else(of_file).unwrap_or_default()
 }
 

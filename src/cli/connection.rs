@@ -55,7 +55,7 @@ impl ConnectionFlags {
         console: Console,
     ) -> Result<Cluster, Finding> {
         let settings = self.settings(wanted)?;
-        let Some(wanted) = wanted.filter(|wanted| wanted.access.is_needed()) else {
+        let Some(wanted) = wanted.filter(|wanted| wanted.connect.ssh_access().is_needed()) else {
             return Cluster::new(settings);
         };
 
@@ -104,14 +104,14 @@ impl ConnectionFlags {
 
     /// Whether the client key will be read from a host: the topology file asks for that, and no flag overrides it.
     pub(super) fn reads_key(&self, wanted: &LoadedTopology) -> bool {
-        wanted.access.credentials
+        wanted.connect.ssh_access().credentials
             && self.settings(Some(wanted)).is_ok_and(|it| needs_credentials(&it))
     }
 
     /// Returns the connection settings from the flags, the topology file and etcdctl's variables, in that order of
     /// precedence. Fails if there is no endpoint.
     pub(super) fn settings(&self, wanted: Option<&LoadedTopology>) -> Result<Settings, Finding> {
-        let is_from_host = wanted.is_some_and(|wanted| wanted.access.credentials);
+        let is_from_host = wanted.is_some_and(|wanted| wanted.connect.ssh_access().credentials);
         let etcdctl = if is_from_host { Self::etcdctl().only_user() } else { Self::etcdctl() };
         let settings = self.merged(wanted, etcdctl)?;
 
@@ -211,7 +211,7 @@ impl ConnectionFlags {
             cert_file: self.cert.clone(),
             key_file: self.key.clone(),
             user: self.user.as_ref().map(name),
-            password_file: None,
+            ..Connect::default()
         })
     }
 

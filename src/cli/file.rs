@@ -10,16 +10,15 @@ use std::path::{Path, PathBuf, absolute};
 
 use crate::backend::journal::ParsedJournalLine;
 use crate::base::finding::{Code, Finding};
-use crate::base::json;
 use crate::base::text::sha256;
 use crate::cli::console::Console;
 use crate::cluster::op::Op;
-use crate::compat::format1;
 use crate::evidence::debug_log;
 use crate::evidence::recording::Recording;
 use crate::evidence::secret_values::{self, Secrets};
+use crate::format1;
 use crate::machines::Machines;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::report::{PlanView, pasteable_commands};
 use crate::topology::{self, Driver, SharedFiles, Topology, TopologyContents, TopologyFile};
 
@@ -71,12 +70,15 @@ impl LoadedTopology {
         console: Console,
     ) -> Result<Machines, Finding> {
         let machines = Machines::new(topology, &self.folder())?;
-        Ok(machines.with_secrets(&self.secrets).with_access(&self.access).with_terminal(console))
+        Ok(machines
+            .with_secrets(&self.secrets)
+            .with_access(&self.connect.ssh_access())
+            .with_terminal(console))
     }
 
     /// The topology of a saved plan, with a warning if its source file has changed since. Only the values that
     /// the plan withholds come from that file.
-    pub(super) fn of_plan(plan: &PlanDocument) -> Result<Self, Finding> {
+    pub(super) fn of_plan(plan: &Plan) -> Result<Self, Finding> {
         let (source, topology) = (plan.source.clone(), plan.topology.clone());
         let path = Path::new(&source.file);
         let mut extended = ExtendedFiles::default();
@@ -122,13 +124,7 @@ impl LoadedTopology {
             )));
         }
 
-        // A run takes the hooks and the extra policies from the plan's requirements.
-        let file = TopologyFile {
-            source,
-            access: plan.requires().ssh_access.clone(),
-            warnings: Vec::from_iter(changed),
-            ..topology.into()
-        };
+        let file = TopologyFile { source, warnings: Vec::from_iter(changed), ..topology.into() };
         Ok(Self {
             text_digest: file.source.sha256.clone(),
             own_driver: file.driver.clone(),
@@ -212,11 +208,10 @@ fn parse_contents(
 
     let text_digest = sha256(bytes);
     file.source.sha256 = if !extended.paths.is_empty() {
-        // With `extends`, hash the merged result. That also leaves out any secret that is overridden.
-        sha256(json::write(&(&file.topology, &file.extra_policy, &file.hooks)).as_bytes())
+        // That also leaves out any secret that is overridden.
+        file.merged_digest()
     } else if secret_values::first_withheld(&file.topology).is_some() {
-        // The digest of the text could be used to verify guesses of the secrets.
-        sha256(json::write(&file.topology).as_bytes())
+        file.digest_without_secrets()
     } else {
         text_digest.clone()
     };
@@ -237,12 +232,12 @@ pub(super) fn observation(path: &Path) -> Result<Recording, Finding> {
 }
 
 /// Reads a saved plan in order to apply it.
-pub(super) fn plan(path: &Path) -> Result<PlanDocument, Vec<Finding>> {
+pub(super) fn plan(path: &Path) -> Result<Plan, Vec<Finding>> {
     read_plan(path, |text| {
         if format1::is_format_of(text) {
-            return format1::Format1Plan::from_json(text)?.planned_again();
+            return Err(format1::cannot_apply().into());
         }
-        PlanDocument::from_json(text)
+        Plan::from_json(text)
     })
 }
 
@@ -252,7 +247,7 @@ pub(super) fn plan_view(path: &Path) -> Result<PlanView, Vec<Finding>> {
         if format1::is_format_of(text) {
             return Ok(PlanView::from(&format1::Format1Plan::from_json(text)?));
         }
-        Ok(PlanView::from(&PlanDocument::from_json(text)?))
+        Ok(PlanView::from(&Plan::from_json(text)?))
     })
 }
 
@@ -261,7 +256,7 @@ pub(super) fn plan_of_journal(text: &str) -> Result<PlanView, Vec<Finding>> {
     if format1::is_format_of(text) {
         return Ok(PlanView::from(&format1::Format1Plan::from_journal(text)?));
     }
-    Ok(PlanDocument::from_json(text)?.into())
+    Ok(Plan::from_json(text)?.into())
 }
 
 fn read_plan<T>(

@@ -52,7 +52,7 @@ pub(super) fn observe(args: &args::ObserveArgs, console: Console) -> Result<Exit
 }
 
 /// Runs `etcdplan adopt`: writes a topology file for a live or recorded cluster.
-pub(super) fn adopt(args: &args::AdoptArgs, console: Console) -> Result<Exit, Vec<Finding>> {
+pub(crate) fn adopt(args: &args::AdoptArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let (live, record, route) = match &args.live {
         Some(recording) => {
             let Recording { live, evidence } = file::observation(recording)?;

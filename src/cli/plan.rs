@@ -11,7 +11,7 @@ use crate::cli::fleet::{self, ChangedPaths, DuplicateDetector, FileNames, Fleet,
 use crate::cli::output::{PlanResults, fail};
 use crate::cli::planning::refuse_flags_for_one;
 use crate::cli::{Exit, block_on};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::report;
 
 pub(super) use file_planner::FilePlanner;
@@ -41,9 +41,9 @@ pub(super) fn run(args: &args::PlanArgs, console: Console) -> Result<Exit, Vec<F
 }
 
 /// Prints and saves the plans of these files.
-pub(super) fn report(
+pub(crate) fn report(
     files: &[&FleetFile],
-    plans: Vec<Result<PlanDocument, Vec<Finding>>>,
+    plans: Vec<Result<Plan, Vec<Finding>>>,
     names: &FileNames<'_>,
     args: &args::PlanArgs,
     console: Console,
@@ -133,7 +133,7 @@ pub(super) fn files_to_plan<'f>(
 
 /// Identifies the cluster of each file in the fleet, with the help of what the plans of `files` have observed.
 pub(super) fn find_duplicates<'f>(
-    plans: &[Result<PlanDocument, Vec<Finding>>],
+    plans: &[Result<Plan, Vec<Finding>>],
     files: &[&FleetFile],
     fleet: &'f Fleet,
 ) -> DuplicateDetector<'f> {
@@ -144,10 +144,10 @@ pub(super) fn find_duplicates<'f>(
 
 /// Adds a finding to each result whose cluster is also described by another file, even one that is not being planned.
 pub(super) fn with_duplicates(
-    plans: Vec<Result<PlanDocument, Vec<Finding>>>,
+    plans: Vec<Result<Plan, Vec<Finding>>>,
     files: &[&FleetFile],
     duplicates: &DuplicateDetector<'_>,
-) -> Vec<Result<PlanDocument, Vec<Finding>>> {
+) -> Vec<Result<Plan, Vec<Finding>>> {
     let marked =
         files.iter().zip(plans).map(|(file, made)| match (made, duplicates.finding(file)) {
             (made, None) => made,

@@ -11,10 +11,10 @@ use crate::cli::{fleet, unfinished};
 use crate::etcd::Cluster;
 use crate::gather::planning::{plan_live, wait_for_defragmentation};
 use crate::machines::Machines;
+use crate::plan::Plan;
 use crate::plan::cluster_identity::offer_bootstrap;
 use crate::plan::decision::EvidenceFlags;
 use crate::plan::diff;
-use crate::plan::document::PlanDocument;
 use crate::plan::request::{ChangeRequest, DriftMode, PlanRequest, PlanTask};
 
 /// Plans a file against its live cluster. May first wait up to `patience` for a running defragmentation to finish.
@@ -25,7 +25,7 @@ pub(super) async fn plan_file(
     patience: Duration,
     (cluster, machines): (&Cluster, &mut Machines),
     console: Console,
-) -> Result<PlanDocument, Vec<Finding>> {
+) -> Result<Plan, Vec<Finding>> {
     let on_wait = || console.note("Waiting for a member that is still defragmenting.");
     wait_for_defragmentation(request, patience, cluster, on_wait).await;
     let made = Box::pin(plan_live(&wanted.file, request, flags, cluster, machines)).await;
@@ -65,7 +65,7 @@ pub(super) fn request(
         PlanTask::Change(change)
     };
 
-    let refreshes = flags.refresh || (wanted.extra_policy.refreshes && !flags.no_refresh);
+    let refreshes = flags.refresh || (wanted.refreshes() && !flags.no_refresh);
     let drift = DriftMode::refresh_if(refreshes);
     PlanRequest { task, allow_outage: requests.allow_outage, drift }
 }

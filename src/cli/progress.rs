@@ -29,7 +29,7 @@ use crate::cluster::action::Action;
 use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::machines::{CopyProgress, Script};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::report::{bare, checked_title, counted};
 
 /// How often the progress of a copy is logged without a terminal.
@@ -78,14 +78,10 @@ pub(super) struct ProgressView {
 }
 
 impl ProgressView {
-    pub(super) fn new(
-        plan: &PlanDocument,
-        interrupts: watch::Receiver<u32>,
-        console: Console,
-    ) -> Self {
+    pub(super) fn new(plan: &Plan, interrupts: watch::Receiver<u32>, console: Console) -> Self {
         let steps = plan.steps.iter().map(|step| bare(&checked_title(plan, step))).collect();
         let moves = plan.steps.iter().filter(|step| moves_leader(&step.action));
-        let promotions = plan.steps.iter().filter(|step| step.op() == Op::Promote);
+        let promotions = plan.steps.iter().filter(|step| step.op() == &Op::Promote);
         Self {
             console,
             interrupts,
@@ -158,7 +154,7 @@ impl Operator for ProgressView {
             Event::Act(action) => {
                 self.watch_began = None;
                 self.expected = expected_effect(action).map(|effect| (effect, None));
-                let awaited = match (&self.expected, action.host_task()) {
+                let awaited = match (&self.expected, action.op.place()) {
                     (Some((effect, _)), _) => effect,
                     (None, Some(_)) => "the host",
                     (None, None) => "etcd",

@@ -21,7 +21,7 @@ use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::v2::{self, Inspection, V2KeysReport};
 use crate::gather::planning::plan_recovery;
 use crate::gather::remains::survey;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::request::{PlanRequest, PlanTask};
 use crate::report::{Depth, text};
 use crate::storage::{
@@ -85,7 +85,7 @@ pub(super) fn run(args: &RecoverArgs, console: Console) -> Result<Exit, Vec<Find
 
 /// A plan for a recovery, and what was seen of the lost cluster.
 struct PlannedRecovery {
-    plan: PlanDocument,
+    plan: Plan,
     survey: Survey,
     /// The hosts, if a restore may be half done.
     sites: MemberSites,

@@ -11,8 +11,8 @@ use crate::cli::args::{PlanOutputFormat, ShowArgs};
 use crate::cli::console::Console;
 use crate::cli::output::{PlanResults, fail, print};
 use crate::cli::{Exit, file, journals};
-use crate::compat::format1;
-use crate::plan::document::PlanDocument;
+use crate::format1;
+use crate::plan::Plan;
 use crate::report::runs::{PastRun, action_line};
 use crate::report::{OUTPUT_VERSION, PlanView, counted};
 
@@ -112,7 +112,7 @@ fn journal(path: &Path, args: &ShowArgs, console: Console) -> Result<Exit, Vec<F
 }
 
 fn entries(lines: &[ParsedJournalLine]) -> String {
-    let plan = lines.iter().find_map(|line| PlanDocument::from_json(line.plan.as_deref()?).ok());
+    let plan = lines.iter().find_map(|line| Plan::from_json(line.plan.as_deref()?).ok());
     let entry = |line: &ParsedJournalLine| match &line.kind {
         JournalLineKind::Act(action) => {
             format!("{}  {}", line.at, action_line(plan.as_ref(), action))

@@ -14,7 +14,7 @@ use crate::cluster::op::Op;
 use crate::diagnosis::unfinished::{LocalRun, UnfinishedApply};
 use crate::etcd::Cluster;
 use crate::evidence::hosts::MemberSites;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::unfinished::UnfinishedWork;
 use crate::report::ClusterStatus;
 use crate::report::runs::{action_line, change};
@@ -100,13 +100,13 @@ pub(super) fn with_history(work: UnfinishedWork) -> UnfinishedApply {
 }
 
 /// Reads the plan and the last run of a journal. Returns `None` if it is unreadable, or its runs have changed nothing.
-fn read(path: &Path) -> Option<(PlanDocument, LocalRun)> {
+fn read(path: &Path) -> Option<(Plan, LocalRun)> {
     let is_running = journal::is_open(path);
     let lines = file::journal(path).ok()?.lines;
     lines
         .iter()
         .find(|line| matches!(line.kind, JournalLineKind::Act(_) | JournalLineKind::Other))?;
-    let plan = PlanDocument::from_json(lines.iter().find_map(|line| line.plan.as_deref())?).ok()?;
+    let plan = Plan::from_json(lines.iter().find_map(|line| line.plan.as_deref())?).ok()?;
 
     let (mut by, mut last_action, mut ending) = (None, None, None);
     for line in &lines {

@@ -1,19 +1,16 @@
-//! A step as plans, journals and the library store it.
-//!
-//! These types are released, so they cannot get new variants. Inside etcdplan, code matches on `Op` instead,
-//! which has every kind of step.
+//! An operation and its member, as plans and journals have it.
 //!
 //! ```json
 //! { "member": "m4", "kind": "start", "at": { "host": "10.0.0.4", "dataDir": "/var/lib/etcd" } }
 //! ```
 
+use std::fmt;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use strum::IntoStaticStr;
 
-use crate::base::url::Urls;
-use crate::base::version::Version;
-use crate::cluster::member::{ClusterId, MemberId, Name};
+use crate::cluster::member::Name;
+use crate::cluster::op::{Op, stored};
 
 /// An operation and the member that it applies to.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -21,121 +18,9 @@ pub struct Action {
     /// The member's name in the plan.
     pub member: Name,
     /// The operation to perform on the member.
-    #[serde(flatten)]
-    pub kind: Kind,
-}
-
-/// The operation of a step, grouped by how it is performed.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, IntoStaticStr, Serialize, Deserialize, JsonSchema)]
-#[serde(untagged, expecting = "unknown `kind` of step, or one of its fields is missing")]
-pub enum Kind {
-    /// A call to etcd's membership API.
-    #[strum(transparent)]
-    Member(MemberCall),
-    /// A task on the member's host.
-    #[strum(transparent)]
-    Host(HostTask),
-    /// A call to etcd's maintenance API.
-    #[strum(transparent)]
-    Upkeep(Upkeep),
-}
-
-/// A call of etcd's membership API. It needs a quorum.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, IntoStaticStr, Serialize, Deserialize, JsonSchema)]
-#[serde(tag = "kind", rename_all = "camelCase", rename_all_fields = "camelCase")]
-#[strum(serialize_all = "camelCase")]
-pub enum MemberCall {
-    /// Adds a member that does not vote yet.
-    AddLearner {
-        /// The peer URLs of the new member.
-        #[serde(rename = "peerURLs")]
-        peer_urls: Urls,
-    },
-    /// Makes a learner a voter.
-    Promote,
-    /// Transfers leadership from the member to another voter.
-    MoveLeader {
-        /// The next leader.
-        to: Name,
-    },
-    /// Changes the member's peer URLs. A bad URL puts every other member into a crash loop (etcd issue 9173).
-    #[serde(rename = "updatePeerURLs")]
-    #[strum(serialize = "updatePeerURLs")]
-    UpdatePeerUrls {
-        /// The member's new peer URLs.
-        #[serde(rename = "peerURLs")]
-        peer_urls: Urls,
-    },
-    /// Removes the member from the cluster.
-    Remove,
-}
-
-/// A task that runs on the member's host.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, IntoStaticStr, Serialize, Deserialize, JsonSchema)]
-#[serde(tag = "kind", rename_all = "camelCase", rename_all_fields = "camelCase")]
-#[strum(serialize_all = "camelCase")]
-pub enum HostTask {
-    /// Starts the member's etcd process, and enables it at boot.
-    Start {
-        /// The host and data directory of the member to start.
-        at: DataLocation,
-    },
-    /// Stops the member's etcd process, and disables it at boot.
-    Stop {
-        /// The host and data directory of the member to stop.
-        at: DataLocation,
-    },
-    /// Restarts the member's etcd process with the settings of the topology file. In a plan that requires `reboot`,
-    /// reboots its host instead, and writes no settings.
-    Restart {
-        /// The host and data directory of the member to restart.
-        at: DataLocation,
-        /// The etcd version after the restart; if absent, whichever is installed.
-        version: Option<Version>,
-    },
-    /// Copies the data of a stopped member to another host.
-    MoveData {
-        /// The host and data directory to copy from.
-        from: DataLocation,
-        /// The host and data directory to copy to.
-        to: DataLocation,
-    },
-    /// Clears the data of a removed member.
-    Wipe {
-        /// The host and data directory to clear.
-        at: DataLocation,
-    },
-    /// Renames a member's data instead of deleting it: in a recovery, or if a removed member may have keys that the
-    /// others lack.
-    PutAside {
-        /// The host and directory of the data to rename.
-        at: DataLocation,
-        /// The id of the cluster that the data belongs to. Only data of this cluster is renamed.
-        #[serde(rename = "clusterID")]
-        cluster: ClusterId,
-    },
-    /// Creates a new single-member cluster with the data of the lost one, and with higher revisions.
-    Restore {
-        /// The host and data directory of the restored member.
-        at: DataLocation,
-        /// The new cluster's id, which etcd derives from the token and the peer URLs. An in-place recovery keeps the
-        /// old id.
-        #[serde(rename = "clusterID")]
-        cluster: ClusterId,
-        /// The member's id in the new cluster.
-        #[serde(rename = "newMemberID")]
-        new_member: MemberId,
-        /// etcd's `--initial-cluster-token`, which is used once. It begins with `in-place-without-` in a plan
-        /// that requires `forceNewCluster`: the member then keeps its data and its ids, and drops the others.
-        token: String,
-        /// The peer URLs of the restored member.
-        #[serde(rename = "peerURLs")]
-        peer_urls: Urls,
-        /// The source of the restored data.
-        from: Origin,
-        /// The amount that is added to the revision, so that no watcher sees it decrease.
-        raise_revisions: u64,
-    },
+    #[serde(flatten, with = "stored")]
+    #[schemars(with = "Op")]
+    pub op: Op,
 }
 
 /// Where the data of a new cluster comes from.
@@ -153,17 +38,6 @@ pub enum Origin {
     },
 }
 
-/// Maintenance of a member's database through etcd's API.
-// `op/stored.rs` writes and reads its JSON, which has more kinds.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Upkeep {
-    /// Saves a verified copy of the database.
-    Backup {
-        /// The directory to save the backup in.
-        dir: String,
-    },
-}
-
 /// Where a member's process and data are.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -176,4 +50,48 @@ pub struct DataLocation {
     /// etcd's `--wal-dir`, if the log has a separate directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wal_dir: Option<String>,
+}
+
+impl Action {
+    /// Returns the operation.
+    pub const fn op(&self) -> &Op {
+        &self.op
+    }
+
+    /// Returns the action as it reads back from JSON without its plan: a reboot becomes a restart.
+    pub(crate) fn as_saved(&self) -> Self {
+        self.op.without_reboot().on(&self.member)
+    }
+
+    /// The action as a phrase for messages: `removing m2`. Its `Display` has the stored name, which is not for people.
+    pub fn doing(&self) -> String {
+        let verb = match &self.op {
+            Op::AddLearner { .. } => "adding",
+            Op::Promote => "promoting",
+            Op::MoveLeader { .. } => "moving leadership away from",
+            Op::UpdatePeerUrls { .. } => "setting the peer URLs of",
+            Op::Remove => "removing",
+            Op::Start { .. } => "starting",
+            Op::Stop { .. } => "stopping",
+            Op::Restart { .. } => "restarting",
+            Op::Reboot { .. } => "rebooting the host of",
+            Op::MoveData { .. } => "copying the data of",
+            Op::Wipe { .. } => "deleting the data of",
+            Op::PutAside { .. } => "renaming the data directory of",
+            Op::Restore { .. } | Op::ForceNewCluster { .. } => "restoring",
+            Op::Backup { .. } => "saving a backup from",
+            Op::Defragment { .. } => "defragmenting",
+            Op::Compact { .. } => return "compacting the history".to_owned(),
+            Op::Disarm { alarm } => return format!("disarming the {alarm} alarm"),
+            Op::EnableDowngrade { .. } => return "starting the downgrade".to_owned(),
+            Op::CancelDowngrade => return "cancelling the downgrade".to_owned(),
+        };
+        format!("{verb} {}", self.member)
+    }
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.op.stored_name(), self.member)
+    }
 }

@@ -102,7 +102,7 @@ impl ClusterModel {
     }
 
     /// Applies the effect of one step to the model.
-    fn perform(&mut self, name: &Name, op: Op<'_>) -> Result<(), Finding> {
+    fn perform(&mut self, name: &Name, op: &Op) -> Result<(), Finding> {
         match op {
             Op::AddLearner { peer_urls } => {
                 let added = || Member::added(peer_urls.clone());
@@ -134,13 +134,13 @@ impl ClusterModel {
             }
             Op::MoveData { .. } => self.listed(name)?.data_moved = true,
             Op::Wipe { .. } => drop(self.uncleared.remove(name)),
-            Op::PutAside { cluster, .. } if self.id == cluster => {
+            Op::PutAside { cluster, .. } if self.id == *cluster => {
                 self.uncleared.remove(name);
                 if let Some(member) = self.members.get_mut(name) {
                     member.health = Health::Wiped;
                 }
             }
-            Op::Restore { cluster, peer_urls, .. } if self.id != cluster => {
+            Op::Restore { cluster, peer_urls, .. } if self.id != *cluster => {
                 let member = self.members.get(name).filter(|member| member.health != Health::Wiped);
                 if let Some(member) = member {
                     let message = format!(
@@ -149,14 +149,14 @@ impl ClusterModel {
                     );
                     return Err(Code::MemberNotStopped.refusal(message));
                 }
-                self.begin_alone(cluster, name, peer_urls);
+                self.begin_alone(*cluster, name, peer_urls);
             }
-            Op::ForceNewCluster { cluster, peer_urls, .. } if self.id == cluster => {
+            Op::ForceNewCluster { cluster, peer_urls, .. } if self.id == *cluster => {
                 self.begin_alone(cluster.after_force_new_cluster(), name, peer_urls);
             }
             Op::Backup { .. } => self.has_backup = true,
             Op::Defragment { .. } => _ = self.listed(name)?,
-            Op::Disarm { alarm } => drop(self.disturbances.remove(&alarm.into())),
+            Op::Disarm { alarm } => drop(self.disturbances.remove(&(*alarm).into())),
             Op::EnableDowngrade { to } => {
                 if self.version.is_none_or(|now| to.is_minor_before(now)) {
                     self.version = Some(to.without_patch());
@@ -387,7 +387,7 @@ pub(crate) fn is_same_start(before: Option<u64>, now: Option<u64>) -> bool {
 }
 
 /// Builds the finding for a cluster in which a quorum of voters is running, but they cannot all reach each other.
-pub fn kept_apart() -> Finding {
+pub(crate) fn kept_apart() -> Finding {
     needs_restart([HintFlag::RESTART_ALL])
 }
 
@@ -400,7 +400,7 @@ fn needs_restart(restarts: impl IntoIterator<Item = HintFlag>) -> Finding {
 }
 
 /// Adds the hint for a member that may be alive but cannot be reached from here.
-pub fn look_elsewhere(finding: Finding) -> Finding {
+pub(crate) fn look_elsewhere(finding: Finding) -> Finding {
     finding.help(StockHint::LookElsewhere)
 }
 

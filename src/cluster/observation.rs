@@ -30,7 +30,7 @@ pub(crate) const BOOTSTRAP_TOKEN: &str = "etcdplan-";
 
 /// The maximum number of members in a topology file or a recording. It is generous: etcd's manual advises against more
 /// than seven.
-pub const MEMBER_LIMIT: usize = 100;
+pub(crate) const MEMBER_LIMIT: usize = 100;
 
 /// The state of a cluster, from asking all its members once.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

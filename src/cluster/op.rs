@@ -1,15 +1,12 @@
 //! Every kind of step. The model, the safety rules, the report and the run each match on [`Op`] without a wildcard, so
 //! the compiler shows every place that a new kind must change.
-//!
-//! A plan stores each step as an [`Action`](crate::cluster::action::Action). `action.op()` reads it, and
-//! `op.on(member)` makes one. Only `op/stored.rs` knows how the two correspond.
 
-mod downtime;
-mod stored;
+mod effects;
+pub(super) mod stored;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use strum::{Display, EnumDiscriminants, EnumIter, EnumString};
+use strum::{Display, EnumDiscriminants, EnumIter, EnumString, IntoStaticStr};
 
 use crate::base::amount::Size;
 use crate::base::url::Urls;
@@ -17,77 +14,168 @@ use crate::base::version::Version;
 use crate::cluster::action::{Action, DataLocation, Origin};
 use crate::cluster::member::{ClusterId, MemberId, Name};
 
-use stored::EncodedLocation;
 pub(crate) use stored::force_new_cluster_token;
 
 /// What a step does to its member. A step for the whole cluster also names a member, not always the leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumDiscriminants)]
-#[strum_discriminants(name(StepKind), vis(pub), derive(PartialOrd, Ord, EnumIter))]
+#[derive(
+    Clone,
+    Debug,
+    PartialEq,
+    Eq,
+    Hash,
+    Serialize,
+    Deserialize,
+    JsonSchema,
+    EnumDiscriminants,
+    IntoStaticStr,
+)]
+#[serde(tag = "kind", rename_all = "camelCase", rename_all_fields = "camelCase")]
+#[strum(serialize_all = "camelCase")]
+#[strum_discriminants(name(StepKind), derive(PartialOrd, Ord, EnumIter))]
 #[strum_discriminants(doc = "A kind of step, without its arguments.")]
-pub(crate) enum Op<'a> {
+pub enum Op {
     /// Adds a member that does not vote yet.
-    AddLearner { peer_urls: &'a Urls },
+    AddLearner {
+        /// The peer URLs of the new member.
+        #[serde(rename = "peerURLs")]
+        peer_urls: Urls,
+    },
     /// Makes a learner a voter.
     Promote,
-    /// Transfers leadership to another voter.
-    MoveLeader { to: &'a Name },
-    /// Changes the peer URLs in the member list.
-    UpdatePeerUrls { peer_urls: &'a Urls },
-    /// Removes the member from the member list.
+    /// Transfers leadership from the member to another voter.
+    MoveLeader {
+        /// The next leader.
+        to: Name,
+    },
+    /// Changes the member's peer URLs. A bad URL puts every other member into a crash loop (etcd issue 9173).
+    #[serde(rename = "updatePeerURLs")]
+    #[strum(serialize = "updatePeerURLs")]
+    UpdatePeerUrls {
+        /// The member's new peer URLs.
+        #[serde(rename = "peerURLs")]
+        peer_urls: Urls,
+    },
+    /// Removes the member from the cluster.
     Remove,
 
-    /// Starts etcd, and enables it at boot.
-    Start { at: &'a DataLocation },
-    /// Stops etcd, and disables it at boot.
-    Stop { at: &'a DataLocation },
-    /// Restarts etcd with the settings of the file. Without a `version`, the installed etcd starts.
-    Restart { at: &'a DataLocation, version: Option<Version> },
-    /// Reboots the member's host, and writes no settings. etcd must come back with this `version`.
-    Reboot { at: EncodedLocation<'a>, version: Option<Version> },
+    /// Starts the member's etcd process, and enables it at boot.
+    Start {
+        /// The host and data directory of the member to start.
+        at: DataLocation,
+    },
+    /// Stops the member's etcd process, and disables it at boot.
+    Stop {
+        /// The host and data directory of the member to stop.
+        at: DataLocation,
+    },
+    /// Restarts the member's etcd process with the settings of the topology file. In a plan that requires `reboot`,
+    /// reboots its host instead, and writes no settings.
+    Restart {
+        /// The host and data directory of the member to restart.
+        at: DataLocation,
+        /// The etcd version after the restart; if absent, whichever is installed.
+        version: Option<Version>,
+    },
+    /// Reboots the member's host, and writes no settings.
+    #[serde(skip)]
+    Reboot {
+        /// The host and data directory of the member.
+        at: DataLocation,
+        /// The version with which etcd must come back.
+        version: Option<Version>,
+    },
     /// Copies the data of a stopped member to another host.
-    MoveData { from: &'a DataLocation, to: &'a DataLocation },
-    /// Deletes the data of a removed member. The `ssh` driver renames it instead if `HostFacts::keeps_old_data` holds.
-    Wipe { at: &'a DataLocation },
-    /// Renames the data directory if it belongs to `cluster`, so that the data is kept and etcd cannot start on it.
-    PutAside { at: &'a DataLocation, cluster: ClusterId },
-    /// Creates a new cluster of one member from old data. etcd derives both new ids from `token` and `peer_urls`.
-    Restore {
-        at: &'a DataLocation,
+    MoveData {
+        /// The host and data directory to copy from.
+        from: DataLocation,
+        /// The host and data directory to copy to.
+        to: DataLocation,
+    },
+    /// Clears the data of a removed member. Data that was not verified is renamed instead.
+    Wipe {
+        /// The host and data directory to clear.
+        at: DataLocation,
+    },
+    /// Renames a member's data instead of deleting it: in a recovery, or if a removed member may have keys that the
+    /// others lack.
+    PutAside {
+        /// The host and directory of the data to rename.
+        at: DataLocation,
+        /// The id of the cluster that the data belongs to. Only data of this cluster is renamed.
+        #[serde(rename = "clusterID")]
         cluster: ClusterId,
+    },
+    /// Creates a new single-member cluster with the data of the lost one, and with higher revisions.
+    Restore {
+        /// The host and data directory of the restored member.
+        at: DataLocation,
+        /// The new cluster's id, which etcd derives from the token and the peer URLs. An in-place recovery keeps the
+        /// old id.
+        #[serde(rename = "clusterID")]
+        cluster: ClusterId,
+        /// The member's id in the new cluster.
+        #[serde(rename = "newMemberID")]
         new_member: MemberId,
-        token: &'a str,
-        peer_urls: &'a Urls,
-        from: &'a Origin,
+        /// etcd's `--initial-cluster-token`, which is used once. It begins with `in-place-without-` in a plan
+        /// that requires `forceNewCluster`: the member then keeps its data and its ids, and drops the others.
+        token: String,
+        /// The peer URLs of the restored member.
+        #[serde(rename = "peerURLs")]
+        peer_urls: Urls,
+        /// The source of the restored data.
+        from: Origin,
+        /// The amount that is added to the revision, so that no watcher sees it decrease.
         raise_revisions: u64,
     },
-    /// Drops all other members by etcd's `--force-new-cluster`. The cluster and the `survivor` keep their ids.
+    /// Drops all other members by etcd's `--force-new-cluster`.
+    #[serde(skip)]
     ForceNewCluster {
-        at: &'a DataLocation,
+        /// The host and data directory of the survivor.
+        at: DataLocation,
+        /// The cluster's id, which stays.
         cluster: ClusterId,
+        /// The survivor's id, which stays.
         survivor: MemberId,
-        peer_urls: &'a Urls,
+        /// The peer URLs of the survivor.
+        peer_urls: Urls,
         /// The id of one dropped member, which identifies this recovery: it is the same in all plans for one loss of
         /// quorum, and differs for a later loss.
         dropped: MemberId,
     },
 
-    /// Saves a verified copy of the database into a directory.
-    Backup { dir: &'a str },
-    /// Drops the history before a revision, on all members.
-    Compact { revision: u64 },
+    /// Saves a verified copy of the database.
+    Backup {
+        /// The directory to save the backup in.
+        dir: String,
+    },
+    /// Drops the history before a revision, on all members. Every key keeps its value.
+    Compact {
+        /// The oldest revision that can still be read and watched.
+        revision: u64,
+    },
     /// Rewrites the database file without its free pages.
-    Defragment { expected_size: Option<Size> },
+    Defragment {
+        /// The estimated size of the database file after defragmentation.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        expected_size: Option<Size>,
+    },
     /// Clears an alarm, so that the cluster accepts writes again.
-    Disarm { alarm: AlarmKind },
-    /// Lowers the cluster version to the minor version of `to`, and has every member convert its data to that version.
-    EnableDowngrade { to: Version },
+    Disarm {
+        /// The alarm to clear. NOSPACE is cleared for all members, CORRUPT only for those that have left the cluster.
+        alarm: AlarmKind,
+    },
+    /// Lowers the cluster version, and has every member convert its data to that version.
+    EnableDowngrade {
+        /// The etcd version to downgrade to, which the members are then restarted with.
+        to: Version,
+    },
     /// Cancels a downgrade, so that the cluster version can rise again.
     CancelDowngrade,
 }
 
 /// How a step reaches its member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StepChannel {
+pub enum StepChannel {
     /// etcd's membership API, which needs a quorum.
     Membership,
     /// The driver, on the member's host.
@@ -98,25 +186,28 @@ pub(crate) enum StepChannel {
 
 /// One of etcd's alarms. Each blocks all writes.
 #[derive(
-    Clone, Copy, Debug, PartialEq, Eq, Display, EnumString, Serialize, Deserialize, JsonSchema,
+    Clone, Copy, Debug, PartialEq, Eq, Hash, Display, EnumString, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "UPPERCASE")]
 #[strum(serialize_all = "UPPERCASE")]
-#[expect(missing_docs, reason = "they would change the form of the schema")]
 pub enum AlarmKind {
     NoSpace,
     Corrupt,
 }
 
-impl StepKind {
-    /// The kind of an action.
-    pub fn of(action: &Action) -> Self {
-        action.op().into()
+impl Op {
+    /// Builds the action that performs this operation on `member`.
+    pub fn on(self, member: &Name) -> Action {
+        Action { member: member.clone(), op: self }
     }
-}
 
-impl Op<'_> {
-    pub(crate) const fn channel(self) -> StepChannel {
+    /// Returns the kind of step, without its arguments.
+    pub fn kind(&self) -> StepKind {
+        self.into()
+    }
+
+    /// Returns how the step reaches its member.
+    pub const fn channel(&self) -> StepChannel {
         match self {
             Self::AddLearner { .. }
             | Self::Promote
@@ -141,27 +232,46 @@ impl Op<'_> {
         }
     }
 
-    /// Whether the step changes the member list.
-    pub(crate) const fn changes_members(self) -> bool {
-        matches!(self.channel(), StepChannel::Membership)
-            && !matches!(self, Self::MoveLeader { .. })
+    /// Where the step works on a host. For a move, this is the destination. Returns `None` for a call of etcd's API.
+    pub const fn place(&self) -> Option<&DataLocation> {
+        match self {
+            Self::Start { at }
+            | Self::Stop { at }
+            | Self::Restart { at, .. }
+            | Self::Reboot { at, .. }
+            | Self::MoveData { to: at, .. }
+            | Self::Wipe { at }
+            | Self::PutAside { at, .. }
+            | Self::Restore { at, .. }
+            | Self::ForceNewCluster { at, .. } => Some(at),
+            Self::AddLearner { .. }
+            | Self::Promote
+            | Self::MoveLeader { .. }
+            | Self::UpdatePeerUrls { .. }
+            | Self::Remove
+            | Self::Backup { .. }
+            | Self::Compact { .. }
+            | Self::Defragment { .. }
+            | Self::Disarm { .. }
+            | Self::EnableDowngrade { .. }
+            | Self::CancelDowngrade => None,
+        }
     }
 
     /// Whether the step leaves the member list and all hosts as they are.
-    pub(crate) const fn is_upkeep(self) -> bool {
-        matches!(self.channel(), StepChannel::Maintenance)
-            || matches!(self, Self::MoveLeader { .. })
+    pub(crate) const fn is_upkeep(&self) -> bool {
+        !self.changes_members() && self.place().is_none()
     }
 
     /// Whether the step enables or cancels a downgrade.
-    pub(crate) const fn controls_downgrade(self) -> bool {
+    pub(crate) const fn controls_downgrade(&self) -> bool {
         matches!(self, Self::EnableDowngrade { .. } | Self::CancelDowngrade)
     }
 
     /// The etcd version that the step starts, if it starts one. `wanted` is the version in the topology file.
-    pub(crate) fn started_version(self, wanted: Option<Version>) -> Option<Version> {
+    pub(crate) const fn started_version(&self, wanted: Option<Version>) -> Option<Version> {
         if let Self::Restart { version, .. } | Self::Reboot { version, .. } = self {
-            version
+            *version
         } else if self.starts() {
             wanted
         } else {
@@ -169,36 +279,16 @@ impl Op<'_> {
         }
     }
 
-    /// Whether the step ends the old cluster, and makes its member the only one of a new cluster.
-    pub(crate) const fn replaces_cluster(self) -> bool {
-        matches!(self, Self::Restore { .. } | Self::ForceNewCluster { .. })
+    /// Turns a restart into a reboot, and leaves any other step as it is.
+    pub(crate) fn turn_into_reboot(&mut self) {
+        if let Self::Restart { at, version } = self {
+            *self = Self::Reboot { at: at.clone(), version: *version };
+        }
     }
-}
 
-impl Action {
-    /// The action as a phrase for messages: `removing m2`. Its `Display` has the stored name, which is not for people.
-    pub fn doing(&self) -> String {
-        let verb = match self.op() {
-            Op::AddLearner { .. } => "adding",
-            Op::Promote => "promoting",
-            Op::MoveLeader { .. } => "moving leadership away from",
-            Op::UpdatePeerUrls { .. } => "setting the peer URLs of",
-            Op::Remove => "removing",
-            Op::Start { .. } => "starting",
-            Op::Stop { .. } => "stopping",
-            Op::Restart { .. } => "restarting",
-            Op::Reboot { .. } => "rebooting the host of",
-            Op::MoveData { .. } => "copying the data of",
-            Op::Wipe { .. } => "deleting the data of",
-            Op::PutAside { .. } => "renaming the data directory of",
-            Op::Restore { .. } | Op::ForceNewCluster { .. } => "restoring",
-            Op::Backup { .. } => "saving a backup from",
-            Op::Defragment { .. } => "defragmenting",
-            Op::Compact { .. } => return "compacting the history".to_owned(),
-            Op::Disarm { alarm } => return format!("disarming the {alarm} alarm"),
-            Op::EnableDowngrade { .. } => return "starting the downgrade".to_owned(),
-            Op::CancelDowngrade => return "cancelling the downgrade".to_owned(),
-        };
-        format!("{verb} {}", self.member)
+    /// Returns a reboot as a restart, and any other step as it is. Both are stored and checked alike.
+    pub(crate) fn without_reboot(&self) -> Self {
+        let Self::Reboot { at, version } = self else { return self.clone() };
+        Self::Restart { at: at.clone(), version: *version }
     }
 }

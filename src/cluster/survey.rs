@@ -232,7 +232,7 @@ impl Survey {
 }
 
 /// Detects a second cluster bootstrapped by members that lost their disks: etcd generates the same ids again.
-pub fn second_cluster(disks: &BTreeMap<Name, Option<Disk>>) -> Result<(), Finding> {
+pub(crate) fn second_cluster(disks: &BTreeMap<Name, Option<Disk>>) -> Result<(), Finding> {
     let disks = disks.iter().filter_map(|(name, disk)| Some((name, disk.as_ref()?)));
     same_beginning(disks.filter_map(|(name, disk)| {
         Some((disk.cluster, disk.log.beginning?, format!("`{name}` up to {}", disk.log.end())))

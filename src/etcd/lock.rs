@@ -307,7 +307,7 @@ const fn cluster_id(header: &ResponseHeader) -> ClusterId {
 }
 
 /// Identifies this run, so that other operators can find it: `alice on bastion (process 4711)`.
-pub fn lock_holder() -> String {
+pub(crate) fn lock_holder() -> String {
     // The person comes before the account that acts for them.
     let mut names = ["GITHUB_ACTOR", "GITLAB_USER_LOGIN", "SUDO_USER", "USER", "LOGNAME"]
         .into_iter()

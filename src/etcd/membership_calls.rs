@@ -9,9 +9,9 @@ use super::login::is_auth_error;
 use super::{Cluster, error_message, is_late, timeouts};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintMembers};
-use crate::cluster::action::MemberCall;
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
 
 /// Errors that a retry cannot fix. etcd's gRPC codes do not distinguish them, so the messages are matched.
 const REFUSALS: [&str; 7] = [
@@ -49,7 +49,7 @@ impl Cluster {
         &self,
         live: &Observation,
         member: &Name,
-        call: &MemberCall,
+        call: &Op,
         name: impl Fn(&LiveMember) -> Name,
     ) -> Result<(), Finding> {
         let find = |wanted: &Name| live.members.iter().find(|listed| name(listed) == *wanted);
@@ -61,21 +61,19 @@ impl Cluster {
         let endpoint = via.and_then(|via| via.endpoint.as_ref());
         let endpoint = endpoint
             .ok_or_else(|| not_done_yet("no member that could handle the request answers"))?;
-        if let MemberCall::UpdatePeerUrls { .. } = call {
+        if let Op::UpdatePeerUrls { .. } = call {
             self.forget_pages();
         }
 
         let sent = self.ask(endpoint, timeouts::CHANGE, async |mut client: Client| match call {
-            MemberCall::AddLearner { .. } => {
+            Op::AddLearner { .. } => {
                 let as_learner = MemberAddOptions::new().with_is_learner();
                 client.member_add(urls.clone(), Some(as_learner)).await.map(drop)
             }
-            MemberCall::Promote => client.member_promote(id).await.map(drop),
-            MemberCall::MoveLeader { .. } => client.move_leader(id).await.map(drop),
-            MemberCall::UpdatePeerUrls { .. } => {
-                client.member_update(id, urls.clone()).await.map(drop)
-            }
-            MemberCall::Remove => {
+            Op::Promote => client.member_promote(id).await.map(drop),
+            Op::MoveLeader { .. } => client.move_leader(id).await.map(drop),
+            Op::UpdatePeerUrls { .. } => client.member_update(id, urls.clone()).await.map(drop),
+            Op::Remove => {
                 client.member_remove(id).await?;
                 if live.disturbances.is_empty() {
                     return Ok(());
@@ -89,12 +87,13 @@ impl Cluster {
                 }
                 Ok(())
             }
+            _ => Err(etcd_client::Error::InvalidArgs("this is no membership call".to_owned())),
         });
         let sent = sent.await;
 
         let is_refused =
             matches!(&sent, Err(error) if error_message(error).starts_with("etcdserver: "));
-        if *call == MemberCall::Remove
+        if *call == Op::Remove
             && !is_refused
             && let Some(removed) = target
         {
@@ -113,7 +112,7 @@ impl Cluster {
                 refused(call, member, &message).help("log in as a user with the `root` role")
             } else if REFUSALS.iter().any(|refusal| message.ends_with(refusal)) {
                 refused(call, member, &message)
-            } else if let (MemberCall::MoveLeader { to }, true) = (call, is_late(&error)) {
+            } else if let (Op::MoveLeader { to }, true) = (call, is_late(&error)) {
                 not_elected(member, to).detail(message)
             } else if message.ends_with("unhealthy cluster") {
                 Code::OutcomeUnknown.not_yet("etcd accepts this change only after its members have been connected for 5 s",
@@ -130,8 +129,8 @@ impl Cluster {
     }
 }
 
-fn refused(call: &MemberCall, member: &Name, message: &str) -> Finding {
-    let call: &str = call.into();
+fn refused(call: &Op, member: &Name, message: &str) -> Finding {
+    let call = call.stored_name();
     Code::RefusedByEtcd.refusal(format!("etcd refuses {call} {member}: {message}"))
 }
 
@@ -152,15 +151,15 @@ pub(super) fn not_done_yet(message: &str) -> Finding {
 
 /// Returns the member id and the peer URLs to pass in a membership call. The id is 0 when adding a learner.
 fn arguments<'a>(
-    call: &MemberCall,
+    call: &Op,
     target: Option<&'a LiveMember>,
     find: impl Fn(&Name) -> Option<&'a LiveMember>,
 ) -> Result<(u64, Vec<String>), String> {
     let (member, urls) = match call {
-        MemberCall::AddLearner { peer_urls } => return Ok((0, peer_urls.as_peer_urls()?)),
-        MemberCall::UpdatePeerUrls { peer_urls } => (target, peer_urls.as_peer_urls()?),
-        MemberCall::MoveLeader { to } => (find(to), Vec::new()),
-        MemberCall::Promote | MemberCall::Remove => (target, Vec::new()),
+        Op::AddLearner { peer_urls } => return Ok((0, peer_urls.as_peer_urls()?)),
+        Op::UpdatePeerUrls { peer_urls } => (target, peer_urls.as_peer_urls()?),
+        Op::MoveLeader { to } => (find(to), Vec::new()),
+        _ => (target, Vec::new()),
     };
     let member = member.ok_or("there is no such member")?;
     Ok((member.id.0, urls))
@@ -169,13 +168,13 @@ fn arguments<'a>(
 /// Chooses the member to send a call to.
 fn choose_server<'a>(
     live: &'a Observation,
-    call: &MemberCall,
+    call: &Op,
     target: Option<&LiveMember>,
     refusals: &BTreeMap<MemberId, Instant>,
 ) -> Option<&'a LiveMember> {
     // Only the leader can transfer leadership. With authentication enabled, a promotion sent to a follower
     // fails before 3.5.28 and 3.6.6.
-    if matches!(call, MemberCall::Promote | MemberCall::MoveLeader { .. }) {
+    if matches!(call, Op::Promote | Op::MoveLeader { .. }) {
         return live.member(live.leader?);
     }
 
@@ -185,8 +184,7 @@ fn choose_server<'a>(
     // (`isConnectedFullySince` in `etcdserver/cluster_util.go`).
     let healthy = live.voters().filter(|voter| voter.health == Health::Healthy);
     healthy.min_by_key(|voter| {
-        let leaves =
-            *call == MemberCall::Remove && target.is_some_and(|target| target.id == voter.id);
+        let leaves = *call == Op::Remove && target.is_some_and(|target| target.id == voter.id);
         // Rotate among the voters that refused: a member that has just started refuses only for 5 s.
         let refused_at = refusals.get(&voter.id);
         (leaves, refused_at, !live.leads(voter), voter.started_at.unwrap_or(u64::MAX), voter.id)
@@ -196,22 +194,23 @@ fn choose_server<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shared::notation::Notation as _;
 
     #[test]
     fn calls_go_to_the_leader_or_else_to_whoever_has_run_for_long() {
-        let mut live: Observation = "voters=(m1* m2 m3 m4!) learners=(m5)".parse().unwrap();
+        let mut live: Observation = "voters=(m1* m2 m3 m4!) learners=(m5)".notation();
         for (member, started_at) in live.members.iter_mut().zip([30, 10, 20, 5, 1]) {
             member.started_at = Some(started_at);
         }
-        let served_by = |call: &MemberCall, target: usize, refused: &[u64]| {
+        let served_by = |call: &Op, target: usize, refused: &[u64]| {
             let refusals = refused.iter().map(|id| (MemberId(*id), Instant::now())).collect();
             choose_server(&live, call, live.members.get(target), &refusals).unwrap().to_string()
         };
-        assert_eq!(served_by(&MemberCall::Remove, 0, &[]), "m2");
-        assert_eq!(served_by(&MemberCall::Remove, 1, &[]), "m1");
-        assert_eq!(served_by(&MemberCall::Remove, 1, &[1]), "m3");
-        assert_eq!(served_by(&MemberCall::Remove, 1, &[1, 3]), "m1");
-        assert_eq!(served_by(&MemberCall::Promote, 4, &[1]), "m1");
-        assert_eq!(served_by(&MemberCall::MoveLeader { to: "m2".into() }, 0, &[]), "m1");
+        assert_eq!(served_by(&Op::Remove, 0, &[]), "m2");
+        assert_eq!(served_by(&Op::Remove, 1, &[]), "m1");
+        assert_eq!(served_by(&Op::Remove, 1, &[1]), "m3");
+        assert_eq!(served_by(&Op::Remove, 1, &[1, 3]), "m1");
+        assert_eq!(served_by(&Op::Promote, 4, &[1]), "m1");
+        assert_eq!(served_by(&Op::MoveLeader { to: "m2".into() }, 0, &[]), "m1");
     }
 }

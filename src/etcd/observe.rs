@@ -304,10 +304,11 @@ fn urls_of_impersonated(live: &Observation) -> BTreeSet<Url> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shared::notation::Notation as _;
 
     #[test]
     fn a_survivor_is_asked_before_the_lost_members() {
-        let mut live: Observation = "voters=(m1! m2! m3^)".parse().unwrap();
+        let mut live: Observation = "voters=(m1! m2! m3^)".notation();
         let survivor = live.members.last_mut().unwrap();
         survivor.endpoint = survivor.client_urls.first().cloned();
 

@@ -118,7 +118,8 @@ impl DiskInspections {
         self.hosts.crashing.insert(member);
     }
 
-    pub(crate) fn disks(&self) -> BTreeMap<Name, Option<Disk>> {
+    /// Returns the data of each member whose directory was read. An empty directory has `None`.
+    pub fn disks(&self) -> BTreeMap<Name, Option<Disk>> {
         let disk =
             |found: &Option<Inspection>| found.as_ref().map(|inspection| inspection.disk.clone());
         self.inspections.iter().map(|(name, found)| (name.clone(), disk(found))).collect()

@@ -17,7 +17,7 @@ use crate::topology::{MemberSpec, identity};
 /// The settings that each member was last given, by member id. A value is `null` if it is unknown, as when a start that
 /// changes it was not seen to succeed. A secret appears as `(withheld:DIGEST)`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct GivenSettings(pub BTreeMap<MemberId, BTreeMap<SettingName, Option<String>>>);
+pub struct GivenSettings(pub(crate) BTreeMap<MemberId, BTreeMap<SettingName, Option<String>>>);
 
 /// A setting whose value in the topology file is not known to match the one that the member was last given.
 #[derive(Clone, Debug, PartialEq, Eq)]

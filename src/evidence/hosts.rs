@@ -2,7 +2,7 @@
 //! secret, no file content and no digest of a file.
 
 mod api_certificate;
-mod api_server;
+pub(crate) mod api_server;
 mod boot;
 mod certificate;
 mod changed_files;
@@ -16,7 +16,7 @@ mod facts;
 mod generated_files;
 mod kubeadm;
 mod kubespray;
-mod last_start;
+pub(crate) mod last_start;
 mod own_writes;
 mod readiness;
 mod relocation;
@@ -35,7 +35,7 @@ use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
 use crate::cluster::member::{MemberId, Name};
 
-pub use api_server::{ApiReadiness, ApiServer, ControlPlane};
+pub(crate) use api_server::{ApiReadiness, ApiServer, ControlPlane};
 pub(crate) use boot::BootFacts;
 pub(crate) use certificate::{Certificate, CertificateParty};
 pub(crate) use changed_files::{RejectedClient, UntrustedAuthority, read_only_at_start};
@@ -53,7 +53,7 @@ pub(crate) use facts::{
 };
 pub(crate) use generated_files::GeneratedFile;
 pub(crate) use kubespray::{KubesprayFile, MemberCertificate};
-pub use last_start::HostReport;
+pub(crate) use last_start::HostReport;
 pub(crate) use last_start::{EtcdProcessState, LastStart, OpenFiles, UnusedData};
 pub(crate) use readiness::{
     ChangedFile, CheckedKeyPair, EtcdTool, EtcdTools, FileChange, FileState, HostReadiness,

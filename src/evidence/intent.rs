@@ -205,8 +205,8 @@ impl Intent {
     /// must still be continued. The target of a leadership transfer is ignored, because it may have failed since.
     pub(crate) fn has_same_steps(&self, other: &Self) -> bool {
         let essence = |step: &Action| match step.op() {
-            Op::PutAside { at, .. } => Op::Wipe { at }.on(&step.member),
-            Op::MoveLeader { .. } => Op::MoveLeader { to: &step.member }.on(&step.member),
+            Op::PutAside { at, .. } => Op::Wipe { at: at.clone() }.on(&step.member),
+            Op::MoveLeader { .. } => Op::MoveLeader { to: step.member.clone() }.on(&step.member),
             _ => step.clone(),
         };
 
@@ -223,8 +223,8 @@ impl Intent {
 
     /// Whether the apply was planned from this topology, with the same secrets.
     pub(crate) fn is_for(&self, topology: &Topology) -> bool {
-        self.topology_digest == json::digest(topology)
-            && self.may_have_secrets(secrets_digest(topology).as_ref())
+        self.topology_digest == topology.digest()
+            && self.may_have_secrets(topology.secrets_digest().as_ref())
     }
 
     /// Whether both applies were planned from the same topology, with the same secrets.
@@ -236,10 +236,4 @@ impl Intent {
     fn may_have_secrets(&self, digest: Option<&String>) -> bool {
         self.secrets_digest.as_ref().zip(digest).is_none_or(|(own, other)| own == other)
     }
-}
-
-/// Returns one digest for all secret settings of a topology, or `None` if it has none.
-pub(crate) fn secrets_digest(topology: &Topology) -> Option<String> {
-    let digests = topology.secret_digests();
-    (!digests.is_empty()).then(|| json::digest(&digests))
 }

@@ -105,10 +105,11 @@ pub(crate) struct ApplyOutcome {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shared::notation::Notation as _;
 
     #[test]
     fn only_a_finished_change_and_a_new_process_clear_a_failure() {
-        let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+        let mut live: Observation = "voters=(m1* m2 m3)".notation();
         let failure = RecordedFailure { process: Some(5000), rejects_writes: true };
         let mut change = LastChange {
             plan_id: String::new(),

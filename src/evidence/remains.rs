@@ -26,7 +26,7 @@ pub struct RecoveryEvidence {
     pub(crate) hosts: HostStates,
     pub(crate) silence: Silence,
     /// Whether each inspected disk and answering member has keys of the v2 API.
-    pub(crate) v2_keys: Vec<V2KeysReport>,
+    pub v2_keys: Vec<V2KeysReport>,
     /// The highest revision that a member or a disk shows, ignoring restored data that was never started. Members are
     /// asked only if there is a backup.
     pub(crate) revision: Option<u64>,

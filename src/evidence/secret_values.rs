@@ -288,10 +288,11 @@ impl fmt::Debug for Secrets {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shared::notation::Notation as _;
 
     #[test]
     fn a_value_goes_to_its_member_and_nowhere_else() {
-        let mut topology: Topology = "m1".parse().unwrap();
+        let mut topology: Topology = "m1".notation();
         topology.members[0].host.env.insert("S3_PASSWORD".into(), "hunter2".into());
         topology.members[0].host.env.insert("S4_PASSWORD".into(), "hunter2-prod".into());
         let whole = topology.clone();

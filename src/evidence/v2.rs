@@ -125,8 +125,10 @@ impl StoredState {
 /// Whether one named disk or member has v2 keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct V2KeysReport {
-    pub(crate) name: String,
-    pub(crate) keys: V2Keys,
+    /// The member, or whatever else gave the answer.
+    pub name: String,
+    /// The answer.
+    pub keys: V2Keys,
 }
 
 /// Warns that `product`, such as a backup, will lack the keys of the v2 API. Returns `None` if the cluster appears not

@@ -7,7 +7,7 @@ use crate::cluster::observation::Observation;
 use crate::evidence::hosts::MemberSites;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::gather::{TopologyWithHosts, host_facts, local_settings};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::left_undone::find;
 use crate::plan::request::PlanRequest;
 
@@ -17,7 +17,7 @@ use crate::plan::request::PlanRequest;
 pub(crate) async fn left_undone(
     file: TopologyWithHosts<'_, impl HostOperations>,
     request: &PlanRequest,
-    plan: &PlanDocument,
+    plan: &Plan,
     live: Observation,
     cluster: &impl Etcd,
 ) -> Option<Finding> {
@@ -48,7 +48,7 @@ pub(crate) async fn left_undone(
 /// Whether the plan's facts still hold for the hosts that the run has left alone. A start in an outage has compared no
 /// host, a continued plan has steps that this run has not verified, and the `prepare` hook may edit any host. A
 /// start may keep a difference that the plan has warned of.
-fn has_seen_all_hosts(plan: &PlanDocument) -> bool {
+fn has_seen_all_hosts(plan: &Plan) -> bool {
     let doubts = [Code::ResumingApply, Code::SettingsDifferFromFile];
     !plan.is_recovery()
         && !plan.findings.iter().any(|finding| finding.is_any_of(&doubts))
@@ -56,7 +56,7 @@ fn has_seen_all_hosts(plan: &PlanDocument) -> bool {
 }
 
 /// Returns what the plan saw on the hosts whose members it does not start. The run has verified each start.
-fn unchanged_hosts(plan: &PlanDocument) -> MemberSites {
+fn unchanged_hosts(plan: &Plan) -> MemberSites {
     let mut sites = plan.sites().cloned().unwrap_or_default();
     sites.0.retain(|site| {
         site.entry.iter().all(|name| plan.steps_of(name).all(|it| !it.op().applies_settings()))

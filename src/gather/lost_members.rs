@@ -14,7 +14,7 @@ use crate::cluster::action::DataLocation;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
 use crate::evidence::lost_members::{HostWait, LostMemberTraces, OldHost, PeerPort};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::recovery::lost_members::{given_up, refusal};
@@ -22,7 +22,7 @@ use crate::plan::recovery::lost_members::{given_up, refusal};
 /// Asks the old host and the peer port of each member that the plan gives up, unless its traces are `known`. All waits
 /// overlap.
 pub(crate) async fn search(
-    plan: &PlanDocument,
+    plan: &Plan,
     mut known: BTreeMap<MemberId, LostMemberTraces>,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
@@ -36,7 +36,7 @@ pub(crate) async fn search(
 
 /// Returns a refusal for each lost member that may still form a second cluster.
 pub(crate) async fn refusals(
-    plan: &PlanDocument,
+    plan: &Plan,
     found: &BTreeMap<MemberId, LostMemberTraces>,
     cluster: &impl Etcd,
 ) -> Vec<Finding> {
@@ -60,7 +60,7 @@ pub(crate) async fn refusals(
 
 async fn traces(
     member: &LiveMember,
-    plan: &PlanDocument,
+    plan: &Plan,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
 ) -> LostMemberTraces {
@@ -78,7 +78,7 @@ async fn traces(
 /// Looks for a member on the host of its peer URL, and on the host of its client URL if that differs.
 async fn old_host(
     member: &LiveMember,
-    plan: &PlanDocument,
+    plan: &Plan,
     hosts: &impl HostOperations,
     wait: HostWait,
 ) -> OldHost {
@@ -103,7 +103,7 @@ async fn old_host(
     }
 }
 
-async fn peer_port(url: &Url, plan: &PlanDocument, cluster: &impl Etcd) -> PeerPort {
+async fn peer_port(url: &Url, plan: &Plan, cluster: &impl Etcd) -> PeerPort {
     if !cluster.accepts_connections(url).await {
         return PeerPort::Harmless;
     }

@@ -6,14 +6,14 @@ use crate::base::help::{
 };
 use crate::evidence::recording::Recording;
 use crate::gather::look::is_no_answer;
+use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
-use crate::plan::document::PlanDocument;
 use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
 use crate::plan::situation::Situation;
 use crate::topology::{MemberSpec, Topology};
 
 /// A plan, or why there is none.
-pub(super) type PlanResult = Result<PlanDocument, Vec<Finding>>;
+pub(super) type PlanResult = Result<Plan, Vec<Finding>>;
 
 /// Returns the request for `--restart all`, if a plain apply found too many members down and would not start them.
 pub(super) fn request_to_start(
@@ -42,7 +42,7 @@ pub(super) fn request_to_start(
 }
 
 /// Returns the hint that follows from the plan of `--restart all`, unless that plan does not end the outage.
-pub(super) fn hint_for_start(plan: &PlanDocument) -> Option<Hint> {
+pub(super) fn hint_for_start(plan: &Plan) -> Option<Hint> {
     if plan.has(Caveat::StartsRestoredData)
         || plan.findings.iter().any(|finding| finding.is(Code::WouldStartRestoredData))
     {

@@ -14,10 +14,10 @@ use crate::gather::look::is_no_answer;
 use crate::gather::outage::{self, PlanResult};
 use crate::gather::remains::survey;
 use crate::gather::{self, TopologyWithHosts, lost_members};
+use crate::plan::Plan;
 use crate::plan::decision::{
     Decision, EvidenceFlags, EvidenceKind, Gathered, HostCheck, MissingEvidence,
 };
-use crate::plan::document::PlanDocument;
 use crate::plan::repairs;
 use crate::plan::request::{PlanRequest, PlanTask};
 use crate::plan::situation::Situation;
@@ -30,7 +30,7 @@ pub async fn plan_live(
     flags: EvidenceFlags,
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
-) -> Result<PlanDocument, Vec<Finding>> {
+) -> Result<Plan, Vec<Finding>> {
     if request.drift.reads_hosts() {
         hosts.log_in_ahead().await;
     }
@@ -55,7 +55,7 @@ pub async fn plan_recovery(
     request: &PlanRequest,
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
-) -> Result<PlanDocument, Vec<Finding>> {
+) -> Result<Plan, Vec<Finding>> {
     let (flags, gathered) = (EvidenceFlags::default(), recording.into());
     Box::pin(Gatherer { file, flags, cluster, hosts, gathered, silence: None }.plan(request)).await
 }
@@ -161,7 +161,7 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
         }
     }
 
-    async fn check_hosts(&mut self, plan: &PlanDocument) -> HostCheck {
+    async fn check_hosts(&mut self, plan: &Plan) -> HostCheck {
         let (Ok(mut findings) | Err(mut findings)) = self.hosts.check(plan).await;
         let known = self.gathered.recording.evidence.remains.lost_members.clone();
         let lost = Box::pin(lost_members::search(plan, known, self.cluster, &*self.hosts)).await;
@@ -203,7 +203,7 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
 ///
 /// A member continues to defragment after its apply is killed, and the plan would treat it as down. Calls `on_wait` if
 /// there is such a member.
-pub async fn wait_for_defragmentation(
+pub(crate) async fn wait_for_defragmentation(
     request: &PlanRequest,
     limit: Duration,
     cluster: &impl Etcd,

@@ -20,7 +20,7 @@ use crate::evidence::v2::{Inspection, V2KeysReport};
 use crate::gather::look::{START, look_until_settled, while_watching_for_silence};
 use crate::gather::lost_members;
 use crate::gather::resolve_host_names;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::make::make;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::recovery::{loss, unconfigured_data};
@@ -99,7 +99,7 @@ pub(crate) fn add_disks(remains: &mut RecoveryEvidence, disks: DiskInspections) 
 /// Returns a finding that says which writes a saved plan's restore would lose now. `remains` has its backup, unless
 /// that can no longer be read.
 pub(crate) async fn current_loss(
-    plan: &PlanDocument,
+    plan: &Plan,
     mut remains: RecoveryEvidence,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
@@ -199,7 +199,7 @@ async fn shows_majority_down(
 }
 
 /// Plans a recovery from the disks and the backup alone. Its `base` is the lost cluster, even if it is refused.
-fn plan_from_disks(topology: &Topology, survey: &Survey) -> PlanDocument {
+fn plan_from_disks(topology: &Topology, survey: &Survey) -> Plan {
     let mut recording = Recording::default();
     recording.evidence.remains.survey = survey.clone();
     let request =

@@ -20,7 +20,7 @@ use crate::evidence::secret_values::Secrets;
 use crate::evidence::v2::WITHOUT_V2;
 use crate::machines::ssh::SshDriver;
 use crate::machines::{HostDriver, Machines, data_owner};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::host_settings::key_pairs;
 use crate::plan::job::Job;
 use crate::plan::preflight::{PreflightResult, emptiness, kept_data, review, set_aside};
@@ -34,7 +34,7 @@ impl Machines {
     /// the operator. If the plan already has `approved` settings, only those are written later.
     pub(crate) async fn check_hosts(
         &mut self,
-        plan: &PlanDocument,
+        plan: &Plan,
         approved: Option<&[MemberChanges]>,
     ) -> Result<Vec<Finding>, Vec<Finding>> {
         let mut findings = match &mut self.driver {
@@ -66,7 +66,7 @@ impl Machines {
     /// decide.
     pub(crate) async fn obstacle_to_keeping(
         &self,
-        plan: &PlanDocument,
+        plan: &Plan,
         wipe: &Job,
     ) -> Option<ObstacleToKeeping> {
         match &self.driver {
@@ -84,10 +84,7 @@ impl Machines {
 
     /// Checks the hosts for a driver that cannot probe them: the data directories, the key pairs, and the settings that
     /// etcd would inherit from this machine.
-    async fn check_without_probes(
-        &self,
-        plan: &PlanDocument,
-    ) -> Result<Vec<Finding>, Vec<Finding>> {
+    async fn check_without_probes(&self, plan: &Plan) -> Result<Vec<Finding>, Vec<Finding>> {
         if plan.reboots_hosts() {
             return Ok(self.check_reboots_without_probes(plan).await);
         }
@@ -160,7 +157,7 @@ impl Machines {
 
     /// Checks the disks for stale members and v2 keys before an upgrade to etcd 3.6. Only the disks show stale members,
     /// or the keys of a disabled v2 API.
-    async fn check_data_for_upgrade(&self, plan: &PlanDocument) -> Vec<Finding> {
+    async fn check_data_for_upgrade(&self, plan: &Plan) -> Vec<Finding> {
         if !plan.upgrade().is_some_and(|(from, to)| crosses(from, to, WITHOUT_V2)) {
             return Vec::new();
         }
@@ -204,7 +201,7 @@ impl Machines {
 
 /// Checks that the certificates in `host.env` match their keys. If the files are not on this machine, warns that they
 /// were not checked.
-fn check_key_pairs(plan: &PlanDocument, jobs: &[Job]) -> Vec<Finding> {
+fn check_key_pairs(plan: &Plan, jobs: &[Job]) -> Vec<Finding> {
     let entries = jobs.iter().filter(|job| job.starts()).filter_map(|job| job.entry.as_ref());
     let pairs: BTreeSet<_> = entries
         .clone()
@@ -236,7 +233,7 @@ fn check_key_pairs(plan: &PlanDocument, jobs: &[Job]) -> Vec<Finding> {
 async fn review_probed_hosts(
     ssh: &mut SshDriver,
     secrets: &Secrets,
-    plan: &PlanDocument,
+    plan: &Plan,
     approved: Option<&[MemberChanges]>,
 ) -> PreflightResult {
     let (topology, live) = within_reach(plan);
@@ -259,7 +256,7 @@ async fn review_probed_hosts(
 ///
 /// A recovery skips the hosts of members that are confirmed lost, unless all members are lost: then only those hosts
 /// can show how etcd is set up.
-fn within_reach(plan: &PlanDocument) -> (Topology, Observation) {
+fn within_reach(plan: &Plan) -> (Topology, Observation) {
     let (mut topology, mut live) = (plan.topology.clone(), plan.base.clone());
     for entry in &mut topology.members {
         let start = plan.steps_of(&entry.name).find(|step| step.op().starts());

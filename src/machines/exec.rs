@@ -126,7 +126,7 @@ impl ExecDriver {
 
         let is_long = matches!(job.op(), Op::MoveData { .. } | Op::Restore { .. });
         let limit = if is_long { exec.move_data_timeout } else { exec.timeout };
-        let action: &'static str = (&job.task).into();
+        let action: &'static str = (&job.op).into();
         let member = job.name();
         let on_line: &mut OnLine<'_> = &mut |_, line| say(format!("{member}: {line}").into());
         let ended = self.execute(program, action, job, limit.0, on_line).await;
@@ -180,7 +180,7 @@ impl ExecDriver {
     }
 
     fn program(&self, job: &Job) -> Option<&[String]> {
-        self.topology.driver.program(&job.task)
+        self.topology.driver.program(&job.op)
     }
 
     /// Builds the inputs of a job's script. The `stop` program is trusted to have disabled the member's supervisor too.

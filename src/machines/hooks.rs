@@ -8,7 +8,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::text::Say;
 use crate::machines::run_hook_or_exec::{ProgramInvocation, variables};
 use crate::machines::{HostDriver, Machines, local};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::hooks::{HookCall, PrepareInputs};
 use crate::plan::job::Job;
 use crate::topology::Hook;
@@ -17,7 +17,7 @@ impl Machines {
     /// Runs a hook of the plan for a member, and passes each line of its output to `say`.
     pub(crate) async fn run_hook(
         &self,
-        plan: &PlanDocument,
+        plan: &Plan,
         HookCall { hook, version, start, prepare }: &HookCall,
         limit: Duration,
         say: &mut Say<'_>,
@@ -53,7 +53,7 @@ impl Machines {
     }
 
     /// Refuses each hook whose program is not executable, so that it does not fail after a member is out of service.
-    pub(super) fn check_hooks(&self, plan: &PlanDocument) -> Vec<Finding> {
+    pub(super) fn check_hooks(&self, plan: &Plan) -> Vec<Finding> {
         let mut refusals = Vec::new();
         for (hook, program) in plan.hooks().programs() {
             // The other hooks may also run for a member whose state has changed since the plan was made.

@@ -9,7 +9,7 @@ use tokio::task::spawn_blocking;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Say;
-use crate::cluster::action::{HostTask, Origin};
+use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
 use crate::evidence::remains::BackupFacts;
 use crate::machines::script::{Script, UNLIMITED};
@@ -53,7 +53,7 @@ pub(super) fn is_program(path: &Path) -> bool {
 /// A backup that is not packed is left to the script or program, because it may be on another machine.
 pub(super) async fn unpack_backup(job: &Job) -> Result<(Job, Option<UnpackedBackup>), Finding> {
     let mut job = job.clone();
-    let HostTask::Restore { from: Origin::Backup { path, sha256 }, .. } = &mut job.task else {
+    let Op::Restore { from: Origin::Backup { path, sha256 }, .. } = &mut job.op else {
         return Ok((job, None));
     };
 

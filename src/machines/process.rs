@@ -29,7 +29,7 @@ use crate::machines::local::{self, is_on_path, is_program};
 use crate::machines::script::{MoveSource, Script, ScriptInputs, ScriptSupervisor};
 use crate::machines::subprocess::{self, OnLine};
 use crate::machines::{force_new_cluster, trial_start};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::start_obstacles::{WAL_KIB, room_for_new_member};
 use crate::plan::wipe_or_keep_data::ObstacleToKeeping;
@@ -187,11 +187,7 @@ impl ProcessDriver {
     }
 
     /// Returns the lack of room that results if a `wipe` job renames the data instead.
-    pub(super) fn lack_of_room(
-        &self,
-        plan: &PlanDocument,
-        wipe: &Job,
-    ) -> Option<ObstacleToKeeping> {
+    pub(super) fn lack_of_room(&self, plan: &Plan, wipe: &Job) -> Option<ObstacleToKeeping> {
         let has_successor = Job::all(plan).iter().any(|job| job.starts() && job.is_new());
         if !has_successor || self.inspect(wipe).is_ok_and(|inspected| inspected.is_gone()) {
             return None;

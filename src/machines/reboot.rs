@@ -10,14 +10,14 @@ use crate::base::text::Say;
 use crate::evidence::reboots::BootId;
 use crate::machines::run_hook_or_exec::{ProgramInvocation, variables};
 use crate::machines::{HostDriver, Machines};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::preflight::reboots::own_host;
 use crate::plan::preflight::review;
 
 impl Machines {
     /// Checks again that the plan's hosts can be rebooted. Ignores warnings, which were shown before the first step.
-    pub(crate) async fn check_reboots(&self, plan: &PlanDocument) -> Result<(), Finding> {
+    pub(crate) async fn check_reboots(&self, plan: &Plan) -> Result<(), Finding> {
         let findings = match &self.driver {
             HostDriver::Ssh(ssh) => review(plan, &ssh.fresh_facts(&plan.base).await, None).findings,
             HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {
@@ -36,7 +36,7 @@ impl Machines {
     /// Requests the reboot of a job's host, over ssh or by the plan's program.
     pub(crate) async fn reboot(
         &self,
-        plan: &PlanDocument,
+        plan: &Plan,
         job: &Job,
         boot: Option<&BootId>,
         limit: Duration,
@@ -57,7 +57,7 @@ impl Machines {
         call.run(limit, on_line).await.map_err(|problem| Code::HostTaskFailed.error(problem))
     }
 
-    pub(super) async fn check_reboots_without_probes(&self, plan: &PlanDocument) -> Vec<Finding> {
+    pub(super) async fn check_reboots_without_probes(&self, plan: &Plan) -> Vec<Finding> {
         let mut findings = Vec::new();
         for job in Job::all(plan) {
             if plan.addresses_of(&job.place().host).into_iter().any(is_this_machine) {

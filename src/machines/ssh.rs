@@ -14,7 +14,7 @@ mod recent_answers;
 mod restore_tools;
 mod script_runner;
 mod shell;
-mod transfer;
+pub(crate) mod transfer;
 mod tunnels;
 mod upload;
 
@@ -35,7 +35,7 @@ use crate::evidence::hosts::{HostReport, MemberChanges, MemberSites, UnpreparedH
 use crate::evidence::originals::StartOriginals;
 use crate::evidence::settings_record::SettingsBase;
 use crate::machines::{HostDriver, LoginTerminal, Machines};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::host_settings::recorded::with_reverts;
 use crate::plan::job::Job;
 use crate::topology::{MemberSpec, SshAccess, Topology};
@@ -47,7 +47,7 @@ use script_runner::SshClient;
 use transfer::DigestCache;
 
 pub(crate) use etcd_access::{DiscoveredCluster, DiscoveredRoute, SshGateway, needs_credentials};
-pub use transfer::CopyProgress;
+pub(crate) use transfer::CopyProgress;
 pub(super) use transfer::{OnProgress, cannot_copy};
 
 #[derive(Debug)]
@@ -172,7 +172,7 @@ impl SshDriver {
         &mut self,
         topology: &Topology,
         live: &Observation,
-        plan: &PlanDocument,
+        plan: &Plan,
     ) -> &MemberSites {
         // The checks are repeated around each `prepare` hook, and a dead host must not delay each of them.
         let depth =

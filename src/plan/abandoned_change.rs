@@ -6,14 +6,14 @@ use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::evidence::intent::Intent;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::leftovers::skipped_stop;
 use crate::plan::purpose::PlanPurpose;
 use crate::topology::{DataPolicy, Hook};
 
 /// Warns of the hosts that an unfinished apply was to give a member or take it from, and that this plan no longer looks at.
-pub(super) fn warning(plan: &PlanDocument, intent: &Intent) -> Option<Finding> {
+pub(super) fn warning(plan: &Plan, intent: &Intent) -> Option<Finding> {
     if plan.purpose() != PlanPurpose::Change || plan.is_refused() {
         return None;
     }

@@ -14,7 +14,7 @@ use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintCommand};
 use crate::cluster::observation::Observation;
 use crate::evidence::recording::{Evidence, Recording};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::draft::PlanDraft;
 use crate::plan::make::{make, make_with};
 use crate::plan::planner::Planner;
@@ -42,11 +42,11 @@ pub(crate) struct HintChecker<'a> {
 
 /// Makes a plan for a person to read. Unlike [`make`], it counts members in a crash loop as dead, and checks the hints
 /// of refusals.
-pub fn make_with_advice(
+pub(crate) fn make_with_advice(
     file: &TopologyFile,
     recording: &Recording,
     request: &PlanRequest,
-) -> PlanDocument {
+) -> Plan {
     // This is not part of `make`, because a diagnosis calls `make` for a cluster whose crashes it assumes to be over.
     let recording = &*repairs::with_crash_loops_down(file, recording, request);
     let planner = Planner::new(file, recording, request);
@@ -54,7 +54,7 @@ pub fn make_with_advice(
 }
 
 /// Checks the hints of a plan's refusals, on the evidence that the plan was made from.
-pub(super) fn with_checked_hints(plan: PlanDocument, planner: Planner<'_>) -> PlanDocument {
+pub(super) fn with_checked_hints(plan: Plan, planner: Planner<'_>) -> Plan {
     let Planner { file, recording, request, situation, .. } = planner;
     if plan.applyable || matches!(situation, Situation::Bootstrap | Situation::Destroy) {
         return plan;
@@ -62,14 +62,14 @@ pub(super) fn with_checked_hints(plan: PlanDocument, planner: Planner<'_>) -> Pl
 
     let mut draft = PlanDraft::of(plan);
     let advisor = HintChecker { file, recording, request, is_refused: true };
-    advisor.check(&mut draft.plan.findings, is_refusal);
+    advisor.check(&mut draft.findings, is_refusal);
     repairs::add_hint(&mut draft, recording, request, |command| {
         advisor.obstacles(command).is_empty()
     });
     draft.seal()
 }
 
-impl PlanDocument {
+impl Plan {
     /// Returns this plan with `hint`, which says how to restore the quorum, as the first hint of its most urgent
     /// finding. On a lost-quorum finding, `hint` replaces the other hints.
     pub(crate) fn with_way_to_quorum(self, hint: Hint) -> Self {
@@ -82,7 +82,7 @@ impl PlanDocument {
 
         // A lost quorum is shown first, and then the refusals.
         let rank = |it: &&mut Finding| (!it.is_any_of(Code::NO_QUORUM), !is_refusal(it));
-        if let Some(first) = draft.plan.findings.iter_mut().min_by_key(rank) {
+        if let Some(first) = draft.findings.iter_mut().min_by_key(rank) {
             // Its other hints are guesses, and its later details say why those would be refused.
             if first.is_any_of(Code::NO_QUORUM) {
                 first.help.clear();
@@ -100,11 +100,7 @@ impl PlanDocument {
             return;
         }
 
-        let mut file = TopologyFile::from(self.topology.clone());
-        file.hooks = self.hooks().clone();
-        file.extra_policy.allows_restart_outage = self.limits.allow_restart_outage;
-        file.extra_policy.allows_weaker_tls = self.requires.weaker_tls;
-
+        let file = TopologyFile::from(self.topology.clone());
         let request =
             PlanRequest { allow_outage: self.limits.allow_outage, ..PlanRequest::default() };
         let mut evidence = Evidence::default().without_record();
@@ -142,12 +138,12 @@ impl HintChecker<'_> {
     }
 
     /// The plan of a command. Returns `None` if it is refused, or cannot be planned from the evidence at hand.
-    pub(crate) fn accepted_plan(self, command: &HintCommand) -> Option<PlanDocument> {
+    pub(crate) fn accepted_plan(self, command: &HintCommand) -> Option<Plan> {
         self.plan(&HintRequest::new(command, self)?).filter(|plan| self.refusals(plan).is_empty())
     }
 
     /// Marks a hint as planned if the `plan` of its command has been through every check, and otherwise as unchecked.
-    fn marked(self, hint: Hint, plan: &PlanDocument) -> Hint {
+    fn marked(self, hint: Hint, plan: &Plan) -> Hint {
         // A plan that is refused without steps has not reached the later checks.
         let stops_early = !plan.applyable && plan.steps.is_empty();
         let lacks_evidence = plan.findings.iter().any(|it| self.is_for_lack_of_evidence(it));
@@ -160,7 +156,7 @@ impl HintChecker<'_> {
     }
 
     /// Plans a suggested command. Returns `None` if too little is known about the cluster.
-    fn plan(self, offer: &HintRequest) -> Option<PlanDocument> {
+    fn plan(self, offer: &HintRequest) -> Option<Plan> {
         let Recording { live, evidence } = self.recording;
         let live = Some(live).filter(|live| !live.members.is_empty());
         let live = live.or(evidence.remains.survey.live.as_ref());
@@ -200,7 +196,7 @@ impl HintChecker<'_> {
     }
 
     /// Returns the plan's refusals, except those that may only be caused by missing evidence.
-    fn refusals(self, plan: &PlanDocument) -> Vec<Finding> {
+    fn refusals(self, plan: &Plan) -> Vec<Finding> {
         let all = plan.findings.iter().filter(|finding| is_refusal(finding));
         all.filter(|refusal| !self.is_for_lack_of_evidence(refusal)).cloned().collect()
     }
@@ -213,7 +209,7 @@ impl HintChecker<'_> {
 
     /// Whether the command of this plan reads something that was not read: the hosts of a recovery, or the members at
     /// the file's endpoints. A refused `recover` has read only the disks, and has asked the members in its own way.
-    fn lacks_facts_for(self, plan: &PlanDocument) -> bool {
+    fn lacks_facts_for(self, plan: &Plan) -> bool {
         let Recording { live, evidence } = self.recording;
         if !plan.is_recovery() {
             return live.members.is_empty();
@@ -225,7 +221,7 @@ impl HintChecker<'_> {
 
     /// Whether the hosts were read, except that of a member which the plan restarts. Only a repair, such as a mount,
     /// will show that member's data.
-    fn starts_unseen_data(self, plan: &PlanDocument) -> bool {
+    fn starts_unseen_data(self, plan: &Plan) -> bool {
         let Some(hosts) = &self.recording.evidence.hosts else { return false };
         let mut starts = plan.steps.iter().filter(|it| it.op().starts() && !plan.is_join(it));
         starts.any(|start| hosts.of_entry(&start.action.member).is_none())

@@ -16,8 +16,8 @@ use crate::cluster::observation::{Disturbance, Observation};
 use crate::evidence::disks::HostStates;
 use crate::evidence::hosts::{ApiServer, MemberSite};
 use crate::evidence::recording::Recording;
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
 
 /// An API server that a plan starts, after this plan or an unfinished one stopped it.
@@ -93,14 +93,14 @@ impl PausedApiServer<'_> {
     ///
     /// After a restore it may, because the restore has stopped the old cluster. In any other plan, its member must
     /// serve, and no second cluster may be running.
-    pub(crate) fn may_start(&self, plan: &PlanDocument, live: &Observation) -> bool {
+    pub(crate) fn may_start(&self, plan: &Plan, live: &Observation) -> bool {
         let is_alone = live.cluster_id == plan.goal().id && !has_second_cluster(live);
         plan.requires.api_servers.contains_key(self.member)
             || (is_alone && serves(&plan.observed(live), self.member))
     }
 }
 
-impl PlanDocument {
+impl Plan {
     /// Returns the API servers that this plan starts, each with the step after which it starts.
     pub(crate) fn paused_api_servers(&self) -> impl Iterator<Item = PausedApiServer<'_>> {
         let all = self.requires.api_servers.iter().chain(&self.requires.start_api_servers);
@@ -128,12 +128,12 @@ mod tests {
     use crate::evidence::hosts::{HostFacts, MemberSites, RunningEtcd, WalOwner};
     use crate::plan::make::make;
     use crate::plan::request::PlanRequest;
+    use crate::shared::notation::Notation as _;
 
     #[test]
     fn no_api_server_starts_while_a_host_serves_a_different_cluster() {
-        let live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
-        let plan =
-            make(&"m1 m2 m3".parse().unwrap(), &live.clone().into(), &PlanRequest::default());
+        let live: Observation = "voters=(m1* m2 m3)".notation();
+        let plan = make(&"m1 m2 m3".notation(), &live.clone().into(), &PlanRequest::default());
         let site = |name: &str, facts| MemberSite {
             host: name.into(),
             entry: Some(name.into()),

@@ -14,7 +14,6 @@ use crate::evidence::links::{BrokenLink, stand_in};
 use crate::evidence::recording::Recording;
 use crate::plan::diff::ChangeKind;
 use crate::plan::diff::pair::fits;
-use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
 use crate::topology::{DataPolicy, Topology};
@@ -131,7 +130,7 @@ pub(super) fn count_the_ends_that_stay(plan: &mut Plan, links: &[BrokenLink]) {
 
 /// Returns the observation that a run assumes until the cluster first answers. The hosts have shown that the members in
 /// `down` serve nobody.
-pub(crate) fn before_first_answer(plan: &PlanDocument, down: &BTreeSet<Name>) -> Observation {
+pub(crate) fn before_first_answer(plan: &Plan, down: &BTreeSet<Name>) -> Observation {
     let mut observation = plan.base.clone();
     for member in observation.members.iter_mut().filter(|member| member.health.may_run()) {
         if down.contains(&plan.name(member)) {
@@ -158,7 +157,7 @@ pub(super) fn after_silence(observation: &mut Observation) {
 ///
 /// A rollback stops the leader, and only a leader can show that a member is silent. The members that were silent when
 /// the plan was made are a minority, so they stay lost until they answer.
-pub(super) fn still_lost(plan: &PlanDocument, member: &LiveMember, observed: Health) -> Health {
+pub(super) fn still_lost(plan: &Plan, member: &LiveMember, observed: Health) -> Health {
     let planned = plan.base.member(member.id);
     let was_silent =
         plan.purpose() == PlanPurpose::RollBack && planned.is_some_and(|lost| lost.connected);

@@ -22,8 +22,8 @@ pub(super) fn propose(draft: &mut PlanDraft) -> Result<ProposedSteps, Vec<Findin
 
     let (id, cluster_id) = first_member(&first.peer_urls, &draft.base.bootstrap_token());
     let (peer_urls, health) = (first.peer_urls.clone(), Health::Unstarted);
-    draft.plan.base.members.push(LiveMember { id, peer_urls, health, ..LiveMember::default() });
-    draft.plan.base.cluster_id = cluster_id;
+    draft.base.members.push(LiveMember { id, peer_urls, health, ..LiveMember::default() });
+    draft.base.cluster_id = cluster_id;
 
     let change = |entry: &MemberSpec| Change {
         kind: ChangeKind::Add,
@@ -32,9 +32,9 @@ pub(super) fn propose(draft: &mut PlanDraft) -> Result<ProposedSteps, Vec<Findin
         entry: Some(entry.name.clone()),
         reason: "the cluster is new".into(),
     };
-    draft.plan.changes = topology.members.iter().map(change).collect();
+    draft.changes = topology.members.iter().map(change).collect();
 
-    let start = Op::Start { at: &first.place() }.on(&first.name);
+    let start = Op::Start { at: first.place() }.on(&first.name);
     let start = Step::new(start, "it is the first member of the cluster");
     let steps = one_by_one([start].into_iter().chain(joins(topology, first, id, 1)?));
     Ok(ProposedSteps::new(PlanPurpose::Bootstrap, steps))

@@ -13,8 +13,8 @@ use crate::config::SettingName;
 use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::given_settings::settings_of;
 use crate::evidence::hosts::MemberDrift;
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 
 /// The default of `policy.minHealthyTime`, as in Nomad.
@@ -35,7 +35,7 @@ enum StartChange {
     HostEdit(String),
 }
 
-impl PlanDocument {
+impl Plan {
     /// How long a canary must stay healthy.
     pub(crate) fn min_healthy_time(&self) -> Duration {
         self.min_healthy_time.map_or(DEFAULT_MIN_HEALTHY_TIME, |span| span.0)
@@ -86,7 +86,7 @@ impl PlanDocument {
         // A replacement may have a new name, so the first joins count as the repairs.
         let failed_members = self.steps.iter().filter(|other| {
             let removed = other.member_id.and_then(|id| self.base.member(id));
-            other.op() == Op::Remove && removed.is_some_and(|old| old.health != Health::Healthy)
+            other.op() == &Op::Remove && removed.is_some_and(|old| old.health != Health::Healthy)
         });
         let joins = self.steps.iter().filter(|other| matches!(other.op(), Op::AddLearner { .. }));
         joins.take(failed_members.count()).any(|join| join.action.member == step.action.member)

@@ -39,8 +39,9 @@ pub(super) fn propose(
     asked: &ChangeRequest,
     restarts: ImplicitRestarts<'_>,
 ) -> Result<ProposedSteps, Vec<Finding>> {
-    draft.plan.base = assumed_health::stopped_if_data_was_seen(recording, &draft.topology);
+    draft.base = assumed_health::stopped_if_data_was_seen(recording, &draft.topology);
     let first = downgrade::first_step(draft, asked.downgrade);
+    let first = first.as_ref();
     if asked.reboots && first.is_some() {
         return Err(reboots::other_changes().detail("a downgrade is enabled").into());
     }
@@ -48,9 +49,9 @@ pub(super) fn propose(
     let steps = if let Some(op) = first {
         // The members change in the cluster that the first step leaves behind.
         let after_first = downgrade::cluster_after(draft, op);
-        let before_first = mem::replace(&mut draft.plan.base, after_first);
+        let before_first = mem::replace(&mut draft.base, after_first);
         let steps = steps_of_members(draft, recording, asked, restarts, first);
-        draft.plan.base = before_first;
+        draft.base = before_first;
         steps
     } else {
         steps_of_members(draft, recording, asked, restarts, None)
@@ -75,20 +76,19 @@ fn steps_of_members(
     recording: &Recording,
     asked: &ChangeRequest,
     restarts: ImplicitRestarts<'_>,
-    first: Option<Op<'_>>,
+    first: Option<&Op>,
 ) -> Result<Vec<Step>, Vec<Finding>> {
-    draft.plan.changes =
-        diff::between(&draft.topology, &draft.base, &asked.members, restarts.drifted)?;
+    draft.changes = diff::between(&draft.topology, &draft.base, &asked.members, restarts.drifted)?;
     if asked.reboots {
         reboots::select(draft, recording, restarts.drifted, restarts.untried)?;
     }
     install_hook::restart_where_untried(draft, restarts.untried);
     divergence::check_consent(draft, &asked.members)?;
-    assumed_health::count_the_ends_that_stay(&mut draft.plan, &recording.evidence.broken_links);
+    assumed_health::count_the_ends_that_stay(draft, &recording.evidence.broken_links);
 
     let evidence = evidence_for_ordering(draft, recording);
     let mut graph = what_comes_first::with_first_restarts(draft, restarts.first)?;
-    if first == Some(Op::CancelDowngrade) {
+    if first == Some(&Op::CancelDowngrade) {
         downgrade::reinstall_first(&mut graph, restarts.untried);
     }
     if asked.reboots {
@@ -101,7 +101,7 @@ fn steps_of_members(
 
     if asked.reboots {
         for step in &mut steps {
-            step.action.turn_into_reboot();
+            step.action.op.turn_into_reboot();
         }
     }
     divergence::back_up_trusted(&mut steps, &evidence.trust);

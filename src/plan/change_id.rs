@@ -6,56 +6,34 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
-use crate::base::json;
-use crate::base::text::sha256;
 use crate::cluster::action::DataLocation;
 use crate::cluster::member::{MemberId, Name, Role};
 use crate::cluster::op::Op;
 use crate::config::SettingName;
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings};
-use crate::evidence::intent::secrets_digest;
 use crate::evidence::last_change::{LastChange, RecordedStart};
 use crate::evidence::originals::is_placeholder;
 use crate::evidence::reviewed_scope::ReviewedScope;
+use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::caveats::Caveat;
-use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::skippable::are_unrecorded;
 use crate::plan::purpose::PlanPurpose;
-use crate::topology::Topology;
 
 const RUN_HOOKS: &str = "run the hooks of the file";
 
-impl PlanDocument {
+impl Plan {
     /// The id for `apply --expect`. A refused plan has none, and neither has a plan that was saved without one.
     pub fn change_id(&self) -> Option<&str> {
         self.change_id.as_deref()
     }
 
-    pub(super) fn with_change_id(mut self) -> Self {
+    /// Returns the plan with the change id that follows from its other fields.
+    #[must_use]
+    pub fn with_change_id(mut self) -> Self {
         self.change_id = self.applyable.then(|| self.scope().id());
         self
-    }
-
-    /// Whether the plan had a change id when its plan id was computed, and has lost it since.
-    ///
-    /// The released `Plan` has no field for that id or for `restartsStalledLearners`, so a program that reads a plan
-    /// and writes it again drops both.
-    pub(crate) fn has_lost_change_id(&self) -> bool {
-        let scope = self.scope_by_record();
-        let was_its_id = |id: String| {
-            [false, true].into_iter().any(|restarts_stalled_learners| {
-                let change_id = Some(id.clone());
-                let whole = Self { change_id, restarts_stalled_learners, ..self.clone() };
-                whole.with_id().plan_id == self.plan_id
-            })
-        };
-
-        self.change_id.is_none()
-            && [self.scope().id(), scope.id(), scope.id_without_old_values()]
-                .into_iter()
-                .any(was_its_id)
     }
 
     /// Returns everything that the change id covers. If the plan lowers a quota, the old quota is included even without
@@ -80,7 +58,7 @@ impl PlanDocument {
         let steps = self.steps.iter().filter_map(effect);
         ReviewedScope {
             cluster: (self.purpose() != PlanPurpose::Bootstrap).then_some(self.base.cluster_id),
-            file: file_digest(&self.topology, self.extras_digest.as_deref()),
+            file: self.topology.file_digest(self.extras_digest.as_deref()),
             effects: steps.chain(self.effects_of_starts()).chain(self.permissions()).collect(),
             min_can_lose: self.summary.min_can_lose,
             old_values: self.old_values(),
@@ -244,15 +222,6 @@ impl PlanDocument {
     }
 }
 
-/// Returns the digest that identifies a topology file in a change id and in the cluster's record.
-pub(super) fn file_digest(topology: &Topology, extras_digest: Option<&str>) -> String {
-    let text = match secrets_digest(topology) {
-        Some(secrets) => json::write(&(topology, extras_digest, secrets)),
-        None => json::write(&(topology, extras_digest)),
-    };
-    sha256(text.as_bytes())
-}
-
 /// Describes a step for the change id, or returns `None` for a leadership transfer.
 ///
 /// A member that loses something is named by its id, because a new member may take its name. A step for the whole
@@ -267,8 +236,7 @@ fn effect(step: &Step) -> Option<String> {
         Op::UpdatePeerUrls { peer_urls } => format!("readdress {id} to {peer_urls}"),
         Op::Remove => format!("remove {id}"),
         // A restart that is interrupted may leave only a start to do, and a start may have to be repeated.
-        Op::Start { at } | Op::Restart { at, .. } => start_effect(name, at),
-        Op::Reboot { at, .. } => format!("start {name} at {}", json!(at.decode())),
+        Op::Start { at } | Op::Restart { at, .. } | Op::Reboot { at, .. } => start_effect(name, at),
         Op::Stop { at } => format!("stop {id} at {}", json!(at)),
         Op::MoveData { from, to } => format!("move {id} from {} to {}", json!(from), json!(to)),
         Op::Wipe { at } => format!("delete the data of {id} at {}", json!(at)),

@@ -8,7 +8,6 @@ use crate::cluster::model::{ClusterModel, is_same_process};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::plan::diff::Change;
-use crate::plan::document::PlanDocument;
 use crate::plan::{Plan, Step, assumed_health};
 use crate::safety::{NamedEvidence, judge};
 
@@ -44,7 +43,7 @@ impl Plan {
     }
 
     /// Appends a step, unless the rule book refuses it or a run could not be resumed after it.
-    pub(crate) fn push_judged(
+    pub fn push_judged(
         &mut self,
         step: Step,
         evidence: &NamedEvidence,
@@ -105,7 +104,7 @@ impl Plan {
     }
 }
 
-impl PlanDocument {
+impl Plan {
     /// The cluster before the first step.
     pub(super) fn first_stage(&self) -> ClusterModel {
         let mut cluster = self.observed(&self.base);
@@ -114,7 +113,7 @@ impl PlanDocument {
     }
 
     /// The model of an observed cluster, in the form in which it can be compared with the stages.
-    pub(crate) fn observed(&self, live: &Observation) -> ClusterModel {
+    pub fn observed(&self, live: &Observation) -> ClusterModel {
         let mut cluster = self.model_of(live);
         if self.has_dropped_others(live.members.iter().map(|member| member.id)) {
             cluster.id = live.cluster_id.after_force_new_cluster();

@@ -19,14 +19,14 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::settings_record::SettingsRecord;
 use crate::evidence::unread_keys::UnreadKeys;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 use crate::safety::troubles;
 
 /// The name in the cluster's record, if it has one, or why that record could not be read.
 pub(crate) type RecordedName<'a> = Result<Option<&'a str>, &'a UnreadKeys>;
 
-impl PlanDocument {
+impl Plan {
     /// Whether the recorded name decides if this plan may run. Bootstraps and recoveries have their own rules.
     pub(crate) fn depends_on_name(&self) -> bool {
         let purpose = self.purpose();

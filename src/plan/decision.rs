@@ -12,8 +12,8 @@ use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::hosts::MemberSites;
 use crate::evidence::recording::Recording;
+use crate::plan::Plan;
 use crate::plan::diff::ChangeKind;
-use crate::plan::document::PlanDocument;
 use crate::plan::make::{Candidate, first_accepted};
 use crate::plan::planner::Planner;
 use crate::plan::request::{ChangeRequest, PlanRequest};
@@ -48,9 +48,9 @@ pub(crate) enum MissingEvidence {
     /// The facts of a new cluster's hosts, and what listens at its URLs. This has its first member.
     NewHosts(Box<Observation>),
     /// The driver's check of the hosts that this plan touches.
-    HostCheck(Box<PlanDocument>),
+    HostCheck(Box<Plan>),
     /// The same for [`Candidate::Repairs`]: the first check may have refused a host that the repairs do not need.
-    RepairCheck(Box<PlanDocument>),
+    RepairCheck(Box<Plan>),
 }
 
 /// The evidence for a request so far.
@@ -81,7 +81,7 @@ pub(crate) struct Decision<'a> {
 
 impl<'a> Decision<'a> {
     /// Returns the plan, accepted or refused, or else the next evidence to fetch.
-    pub(crate) fn decide(self) -> Result<PlanDocument, MissingEvidence> {
+    pub(crate) fn decide(self) -> Result<Plan, MissingEvidence> {
         let Gathered { host_check, repair_check, .. } = self.gathered;
         let recording = self.evidence_with(None);
         let situation = Situation::of(self.request, &recording);
@@ -157,7 +157,7 @@ impl<'a> Decision<'a> {
     fn require_new_hosts(
         self,
         situation: Situation<'_>,
-        plan: &PlanDocument,
+        plan: &Plan,
     ) -> Result<(), MissingEvidence> {
         if !matches!(situation, Situation::Bootstrap) || !plan.applyable {
             return Ok(());
@@ -170,7 +170,7 @@ impl<'a> Decision<'a> {
         self,
         situation: Situation<'_>,
         candidate: Candidate,
-        plan: &PlanDocument,
+        plan: &Plan,
     ) -> Result<(), MissingEvidence> {
         let Gathered { recording, fetched, .. } = self.gathered;
         let is_due = match situation {
@@ -201,11 +201,7 @@ impl<'a> Decision<'a> {
 
     /// Before `apply` restarts members without having read their hosts, asks whether one has crashed: it may look
     /// healthy between two crashes.
-    fn require_crashes(
-        self,
-        situation: Situation<'_>,
-        plan: &PlanDocument,
-    ) -> Result<(), MissingEvidence> {
+    fn require_crashes(self, situation: Situation<'_>, plan: &Plan) -> Result<(), MissingEvidence> {
         let (Situation::Change(asked) | Situation::Continuation(asked)) = situation else {
             return Ok(());
         };

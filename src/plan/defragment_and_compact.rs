@@ -15,7 +15,6 @@ use crate::evidence::databases::{Database, Databases};
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Evidence;
 use crate::plan::diff::{self, Change, ChangeKind, Requests};
-use crate::plan::document::PlanDocument;
 use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::plan::order::what_comes_first;
 use crate::plan::purpose::PlanPurpose;
@@ -30,7 +29,7 @@ pub(super) fn propose(
     request: &UpkeepRequest,
 ) -> Result<ProposedSteps, Vec<Finding>> {
     draft.add(changes_left_out(draft));
-    draft.plan.changes = keep_all_members(draft);
+    draft.changes = keep_all_members(draft);
 
     let (databases, earlier) = (&evidence.databases, evidence.intent.as_ref());
     let broken_links = draft.named_links(evidence, &draft.base);
@@ -95,7 +94,7 @@ fn unique_name<'a>(plan: &Plan, live: &'a LiveMember) -> Option<&'a Name> {
 }
 
 struct UpkeepPlanner<'a> {
-    plan: &'a PlanDocument,
+    plan: &'a Plan,
     request: &'a UpkeepRequest,
     databases: &'a Databases,
     /// The evidence that decides which voter leads next.

@@ -9,10 +9,10 @@ use crate::cluster::member::{ClusterId, Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState};
+use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::cluster_identity::{is_lookalike, is_this_cluster, unrelated_cluster};
 use crate::plan::diff::{Change, ChangeKind};
-use crate::plan::document::PlanDocument;
 use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::plan::order::outside_the_graph::one_by_one;
 use crate::plan::purpose::PlanPurpose;
@@ -27,8 +27,7 @@ pub(super) fn propose(
     let topology = &draft.topology.clone();
     let id = check_request(draft)?;
     if draft.base.members.is_empty() {
-        (draft.plan.base.cluster_id, draft.plan.base.members) =
-            (id, on_disks(topology, id, disks)?);
+        (draft.base.cluster_id, draft.base.members) = (id, on_disks(topology, id, disks)?);
     }
 
     is_this_cluster(topology, &draft.base)?;
@@ -37,8 +36,8 @@ pub(super) fn propose(
         return Err(unrelated_cluster(draft).into());
     }
 
-    draft.plan.topology.policy.min_can_lose = MinCanLose::Auto;
-    draft.plan.limits = Limits { allow_outage: true, ..Limits::default() };
+    draft.topology.policy.min_can_lose = MinCanLose::Auto;
+    draft.limits = Limits { allow_outage: true, ..Limits::default() };
 
     let base = draft.base.clone();
     let listed =
@@ -52,12 +51,12 @@ pub(super) fn propose(
         entry: None,
         reason: "asked for by --destroy".into(),
     });
-    draft.plan.changes = changes.collect();
+    draft.changes = changes.collect();
 
     // The leader goes last, so that the others hold no election.
     running.sort_by_key(|(_, member)| base.leads(member));
     let stop = |(entry, _): (&MemberSpec, _)| {
-        Step::new(Op::Stop { at: &entry.place() }.on(&entry.name), "the cluster is destroyed")
+        Step::new(Op::Stop { at: entry.place() }.on(&entry.name), "the cluster is destroyed")
     };
     Ok(ProposedSteps::new(PlanPurpose::Destroy, one_by_one(running.into_iter().map(stop))))
 }
@@ -149,7 +148,7 @@ fn on_disks(
     Ok(members)
 }
 
-impl PlanDocument {
+impl Plan {
     /// Returns an error that names the members whose stop has `failed`, if there are any and this plan destroys its
     /// cluster.
     pub(crate) fn not_destroyed<'p>(

@@ -5,7 +5,7 @@
 //! ```
 
 mod move_or_replace;
-pub mod pair;
+pub(crate) mod pair;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

@@ -9,7 +9,6 @@ use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::comparison::{Comparison, DataGroup, Divergence, names};
 use crate::plan::diff::{Change, Requests};
-use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
 use crate::plan::order::what_comes_first::Graph;
 use crate::plan::{Plan, Step};
@@ -29,7 +28,7 @@ pub(super) fn choose_trusted_data(
 
 /// Refuses to remove a member whose data differs, unless `--trust` is given or `--replace` names it. The minority may
 /// have the right data, so an edit of the file alone does not remove it.
-pub(super) fn check_consent(plan: &PlanDocument, asked: &Requests) -> Result<(), Finding> {
+pub(super) fn check_consent(plan: &Plan, asked: &Requests) -> Result<(), Finding> {
     let Some(divergence) = &plan.requires.divergence else { return Ok(()) };
     let differing = divergence.differing(&plan.base);
     let is_unasked = |change: &Change| {
@@ -48,7 +47,7 @@ pub(super) fn check_consent(plan: &PlanDocument, asked: &Requests) -> Result<(),
 }
 
 /// Warns which members' data the plan discards, or that the data will still differ afterwards.
-pub(super) fn warning(plan: &PlanDocument) -> Option<Finding> {
+pub(super) fn warning(plan: &Plan) -> Option<Finding> {
     let (divergence, live) = (plan.requires.divergence.as_ref()?, &plan.base);
     let differing = divergence.differing(live);
     if differing.iter().any(|member| plan.goal().members.contains_key(&plan.name(member))) {
@@ -64,7 +63,7 @@ pub(super) fn warning(plan: &PlanDocument) -> Option<Finding> {
         .into()
 }
 
-impl PlanDocument {
+impl Plan {
     /// Which members' data was trusted when the plan was made.
     pub(super) fn planned_trust(&self) -> DataTrust {
         let Some(divergence) = &self.requires.divergence else { return DataTrust::default() };
@@ -127,8 +126,8 @@ pub(super) fn adapt(graph: &mut Graph<'_>, plan: &Plan, trust: &DataTrust) {
             if let Op::Wipe { at } = step.op()
                 && (has_no_hash || is_unproven)
             {
-                step.action =
-                    Op::PutAside { at, cluster: plan.base.cluster_id }.on(&step.action.member);
+                step.action = Op::PutAside { at: at.clone(), cluster: plan.base.cluster_id }
+                    .on(&step.action.member);
                 step.reason = "it may have keys that the others lack, so its data is kept".into();
             }
         }

@@ -1,76 +1,25 @@
-//! The plan document: a [`Plan`], and what it requires of the program that performs it.
+//! What a plan requires of the program that performs it, besides its steps.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Deref;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::amount::TimeSpan;
 use crate::base::finding::Severity;
 use crate::base::json;
 use crate::cluster::action::Origin;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::evidence::comparison::Divergence;
-use crate::evidence::hosts::{ApiServer, HostSection, MemberChanges, MemberSites};
-use crate::evidence::intent::{Intent, Restarted, is_upkeep, secrets_digest};
+use crate::evidence::hosts::{ApiServer, MemberChanges, MemberSites};
+use crate::evidence::intent::{Intent, Restarted, is_upkeep};
 use crate::evidence::recorded_secrets::Redact as _;
 use crate::evidence::settings_record::SettingsBase;
 use crate::evidence::silence::Silence;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
 use crate::plan::purpose::PlanPurpose;
-use crate::topology::{Hooks, SecretDigests, SshAccess};
-
-/// A plan: the ordered steps that change a cluster, with the observation and findings needed to review them.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, JsonSchema)]
-#[schemars(rename = "Plan")]
-pub struct PlanDocument {
-    #[serde(flatten)]
-    pub(super) plan: Plan,
-    /// The id for `apply --expect`, which is the same in all plans of one change. A refused plan has none.
-    #[serde(rename = "changeID", default, skip_serializing_if = "Option::is_none")]
-    pub(super) change_id: Option<String>,
-    /// A digest of the file's hooks, `policy.onFailedJoin`, `policy.syncSettings` and ssh options under `connect`,
-    /// which `topology` has no fields for.
-    #[serde(rename = "extrasDigest", default, skip_serializing_if = "Option::is_none")]
-    pub(super) extras_digest: Option<String>,
-    /// Whether `apply` may restart each new learner once, if the learner stalls after its snapshot. A program that
-    /// applies the plan may ignore this field.
-    #[serde(rename = "restartsStalledLearners", default, skip_serializing_if = "json::is_default")]
-    pub(super) restarts_stalled_learners: bool,
-    /// The members that restart only because the old values of their settings are not on record. `apply` skips the
-    /// restart of each one that already runs with the file's settings. A program that applies the plan may ignore this
-    /// field, and the `changeID` does not cover it.
-    #[serde(rename = "skippableRestarts", default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub(super) skippable_restarts: BTreeSet<Name>,
-    /// The members whose start reverts an unfinished change, and so may weaken TLS without `policy.allowWeakerTLS`. A
-    /// program that applies the plan may ignore this field, and the `changeID` does not cover it.
-    #[serde(rename = "revertedMembers", default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub(super) reverted_members: BTreeSet<Name>,
-    /// How long the first member to get a change must stay healthy before others follow: `policy.minHealthyTime`, if
-    /// the file sets it. The `changeID` does not cover it.
-    #[serde(rename = "minHealthyTime", default, skip_serializing_if = "Option::is_none")]
-    pub(super) min_healthy_time: Option<TimeSpan>,
-    /// What `apply` must do besides the steps. A plan that has this section has `formatVersion` 3.
-    #[serde(default, skip_serializing_if = "json::is_default")]
-    pub(super) requires: Requirements,
-    /// The facts read from the hosts, and the settings that `apply` writes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) hosts: Option<HostSection>,
-    /// For a recovery: the peer traffic that the survivors had received. If no more has arrived since, `apply` need not
-    /// wait again to confirm that the lost members are silent.
-    #[serde(default, skip_serializing_if = "json::is_default")]
-    pub(super) silence: Silence,
-    /// The kind of plan, such as a change or a recovery. It is not saved, but derived from the requirements and steps
-    /// when a plan is read.
-    #[serde(skip)]
-    pub(super) purpose: PlanPurpose,
-    /// What the plan leaves undone or gives up. It is not saved, but derived from the warnings when a plan is read.
-    #[serde(skip)]
-    pub(super) caveats: BTreeSet<Caveat>,
-}
+use crate::topology::{Hooks, OnFailedJoin, Policy, SecretDigests, SshAccess};
 
 /// The features that a program must support to apply the plan. It must refuse a plan with a requirement that it does
 /// not know.
@@ -163,44 +112,47 @@ pub(crate) struct RebootMethod {
     pub program: Option<Vec<String>>,
 }
 
-impl PlanDocument {
-    /// Assembles a document from its stored parts, and derives its purpose and caveats.
-    pub(super) fn stored(
-        mut plan: Plan,
-        requires: Requirements,
-        hosts: Option<HostSection>,
-    ) -> Self {
-        plan.limits.allow_restart_outage = requires.restart_outage;
-        if requires.reboot.is_some() {
-            plan.steps.iter_mut().for_each(|step| step.action.turn_into_reboot());
+impl Plan {
+    /// Fills in what a stored plan has in another form, or derives from its other fields.
+    pub(super) fn restore_unstored_fields(&mut self) {
+        self.limits.allow_restart_outage = self.requires.restart_outage;
+        if self.requires.reboot.is_some() {
+            self.steps.iter_mut().for_each(|step| step.action.op.turn_into_reboot());
         }
-        for entry in &mut plan.topology.members {
-            let listed = requires.listed_defaults.get(&entry.name);
+        for entry in &mut self.topology.members {
+            let listed = self.requires.listed_defaults.get(&entry.name);
             entry.host.listed_defaults.extend(listed.into_iter().flatten().cloned());
-        }
-        for entry in &mut plan.topology.members {
-            let digests = requires.secret_digests.get(&entry.name);
+            let digests = self.requires.secret_digests.get(&entry.name);
             entry.host.secret_digests.extend(digests.cloned().unwrap_or_default());
         }
-        let caveats = Caveat::of_stored_plan(&plan.findings);
-        Self { hosts, caveats, ..Self::new(plan, requires) }
+        self.limit_topology_to_requirements();
+        self.caveats = Caveat::of_stored_plan(&self.findings);
+        self.purpose = self.requires.purpose(self);
     }
 
-    pub(super) fn new(plan: Plan, requires: Requirements) -> Self {
-        Self {
-            purpose: requires.purpose(&plan),
-            caveats: BTreeSet::new(),
-            plan,
-            change_id: None,
-            extras_digest: None,
-            restarts_stalled_learners: false,
-            skippable_restarts: BTreeSet::new(),
-            reverted_members: BTreeSet::new(),
-            min_healthy_time: None,
-            requires,
-            hosts: None,
-            silence: Silence::default(),
+    /// Gives the topology only the hooks and permissions that this plan uses. A plan stores no others, and must mean the
+    /// same when it is read back.
+    pub(super) fn limit_topology_to_requirements(&mut self) {
+        let Self { topology, requires, .. } = self;
+        topology.hooks.clone_from(&requires.hooks);
+        topology.connect.set_ssh_access(&requires.ssh_access);
+        if let Some(exec) = &mut topology.driver.exec {
+            exec.reboot = requires.reboot.as_ref().and_then(|method| method.program.clone());
         }
+
+        let removes = requires.remove_failed_joins;
+        topology.policy = Policy {
+            backup_dir: topology.policy.backup_before_apply().map(str::to_owned),
+            backup: None,
+            on_failed_join: if removes { OnFailedJoin::Remove } else { OnFailedJoin::Keep },
+            allow_outage: requires.restart_outage,
+            allow_weaker_tls: requires.weaker_tls,
+            allow_reverts: true,
+            min_healthy_time: self.min_healthy_time,
+            refresh: Some(false),
+            sync_settings: None,
+            ..topology.policy.clone()
+        };
     }
 
     /// Returns the kind of plan, such as a change or a recovery.
@@ -211,11 +163,6 @@ impl PlanDocument {
     /// Whether the plan recovers a cluster that has lost its quorum, or rolls a running cluster back to a backup.
     pub(crate) const fn is_recovery(&self) -> bool {
         matches!(self.purpose, PlanPurpose::Recovery | PlanPurpose::RollBack)
-    }
-
-    /// Returns the inner `Plan`, which is the part that formats 2 and 3 have in common.
-    pub(crate) fn into_plan(self) -> Plan {
-        self.plan
     }
 
     /// Whether a finding blocks `apply`. Unlike `applyable`, this is also correct for a draft.
@@ -246,9 +193,9 @@ impl PlanDocument {
 
     /// Sets the document's format version, and sets its id to the digest of all other fields.
     pub(super) fn with_id(mut self) -> Self {
-        self.requires.format_version().clone_into(&mut self.plan.format_version);
-        self.plan.plan_id.clear();
-        self.plan.plan_id = json::digest(&self);
+        self.requires.format_version().clone_into(&mut self.format_version);
+        self.plan_id.clear();
+        self.plan_id = json::digest(&self);
         self
     }
 
@@ -294,8 +241,8 @@ impl PlanDocument {
             new_names: renamed.map(|old| (self.name(old), old.id)).collect(),
             base: self.base.clone(),
             divergence: self.requires.divergence.clone(),
-            topology_digest: json::digest(&self.topology),
-            secrets_digest: secrets_digest(&self.topology),
+            topology_digest: self.topology.digest(),
+            secrets_digest: self.topology.secrets_digest(),
             steps: self.steps.iter().map(|step| step.action.as_saved()).collect(),
             restarted,
             not_started: BTreeSet::new(),
@@ -336,19 +283,5 @@ impl Requirements {
 
     pub(super) fn format_version(&self) -> &'static str {
         if json::is_default(self) { json::FORMAT_VERSION } else { json::EXTENDED_FORMAT_VERSION }
-    }
-}
-
-impl From<Plan> for PlanDocument {
-    fn from(plan: Plan) -> Self {
-        Self::stored(plan, Requirements::default(), None)
-    }
-}
-
-impl Deref for PlanDocument {
-    type Target = Plan;
-
-    fn deref(&self) -> &Plan {
-        &self.plan
     }
 }

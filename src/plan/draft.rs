@@ -8,7 +8,7 @@ use crate::cluster::op::{Op, StepChannel};
 use crate::evidence::hosts::HostSection;
 use crate::evidence::secret_values;
 use crate::plan::caveats::Caveat;
-use crate::plan::document::{PlanDocument, RebootMethod, Requirements};
+use crate::plan::document::{RebootMethod, Requirements};
 use crate::plan::planner::Planner;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::situation::Situation;
@@ -18,7 +18,7 @@ use crate::topology::TopologyFile;
 
 /// A plan under construction. This is the only form in which a plan can be edited.
 #[derive(Debug)]
-pub(crate) struct PlanDraft(PlanDocument);
+pub(crate) struct PlanDraft(Plan);
 
 /// The steps that a planner proposes, before the safety rules have judged them.
 #[derive(Debug, Default)]
@@ -40,20 +40,18 @@ impl ProposedSteps {
 impl PlanDraft {
     /// A plan without steps for this cluster, as if no flag was given.
     pub(super) fn new(file: &TopologyFile, base: &Observation) -> Self {
-        let plan = Plan {
+        let ssh_access = file.connect.ssh_access();
+        Self(Plan {
             source: file.source.clone(),
             topology: file.topology.clone(),
             base: base.clone(),
             limits: Limits { allow_outage: false, ..Limits::from(&file.policy) },
             findings: file.warnings.clone(),
-            ..Plan::default()
-        };
-        let requires = Requirements { ssh_access: file.access.clone(), ..Requirements::default() };
-
-        Self(PlanDocument {
             extras_digest: file.extras_digest(),
-            min_healthy_time: file.extra_policy.min_healthy_time,
-            ..PlanDocument::new(plan, requires)
+            min_healthy_time: file.policy.min_healthy_time,
+            requires: Requirements { ssh_access, ..Requirements::default() },
+            purpose: PlanPurpose::Change.for_cluster(base),
+            ..Plan::default()
         })
     }
 
@@ -64,22 +62,22 @@ impl PlanDraft {
         let reboots = situation.change().is_some_and(|asked| asked.reboots);
 
         let mut draft = Self::new(file, &recording.live);
-        draft.plan.limits.allow_outage = request.allow_outage && !is_bootstrap;
+        draft.limits.allow_outage = request.allow_outage && !is_bootstrap;
         draft.requires.bootstrap = is_bootstrap;
         draft.requires.reboot =
-            reboots.then(|| RebootMethod { program: file.extra_policy.reboot_program.clone() });
+            reboots.then(|| RebootMethod { program: file.driver.reboot_program() });
         draft
     }
 
     /// Turns a plan back into a draft, so that its findings can be edited.
-    pub(super) const fn of(plan: PlanDocument) -> Self {
+    pub(super) const fn of(plan: Plan) -> Self {
         Self(plan)
     }
 
     /// A saved plan without its findings, so that it can be judged again.
-    pub(super) fn reopen(saved: &PlanDocument) -> Self {
+    pub(super) fn reopen(saved: &Plan) -> Self {
         let mut draft = Self(saved.clone());
-        draft.plan.findings.clear();
+        draft.findings.clear();
         draft
     }
 
@@ -93,7 +91,7 @@ impl PlanDraft {
         self.begin(if steps.is_empty() { PlanPurpose::Change } else { purpose });
         let evidence = self.planned_evidence();
         for step in steps {
-            self.plan.push_judged(step, &evidence)?;
+            self.push_judged(step, &evidence)?;
         }
         self.derive_fields();
 
@@ -117,12 +115,12 @@ impl PlanDraft {
     /// Drops all steps, and puts the refusals before the other findings.
     pub(super) fn refuse(&mut self, refusals: Vec<Finding>) {
         self.begin(PlanPurpose::Change);
-        self.plan.findings.splice(0..0, refusals);
+        self.findings.splice(0..0, refusals);
     }
 
     /// Adds findings. A refusal among them blocks `apply`, and the steps stay for people to read.
     pub(super) fn add(&mut self, findings: impl IntoIterator<Item = Finding>) {
-        self.plan.findings.extend(findings);
+        self.findings.extend(findings);
     }
 
     /// Adds a caveat, with the warning that tells the operator about it.
@@ -133,17 +131,16 @@ impl PlanDraft {
 
     /// Adds warnings. One that the plan already has only updates the details of the existing finding.
     pub(super) fn warn(&mut self, warnings: Vec<Finding>) {
-        self.plan.merge_warnings(warnings);
+        self.merge_warnings(warnings);
     }
 
     /// Finishes the plan: derives its summary and requirements from the steps and findings, and computes its ids.
-    pub(super) fn seal(mut self) -> PlanDocument {
+    pub(super) fn seal(mut self) -> Plan {
         self.derive_fields();
 
-        let is_new_maintenance = |op: Op<'_>| {
-            op.channel() == StepChannel::Maintenance && !matches!(op, Op::Backup { .. })
-        };
-        self.plan.limits.allow_restart_outage &= restart_outage::is_needed(&self);
+        let is_new_maintenance =
+            |op: &Op| op.channel() == StepChannel::Maintenance && !matches!(op, Op::Backup { .. });
+        self.limits.allow_restart_outage &= restart_outage::is_needed(&self);
         let listing = self.topology.members.iter().filter(|it| !it.host.listed_defaults.is_empty());
         self.requires = Requirements {
             listed_defaults: listing
@@ -165,18 +162,19 @@ impl PlanDraft {
         self.skippable_restarts =
             self.skippable_steps().map(|step| step.action.member.clone()).collect();
 
+        self.limit_topology_to_requirements();
         self.0.with_change_id().with_id()
     }
 
     /// Sets the purpose, clears the steps, and resets the first stage, which depends on the purpose.
     fn begin(&mut self, purpose: PlanPurpose) {
         self.purpose = purpose.for_cluster(&self.base);
-        self.plan.steps.clear();
-        self.plan.stages = vec![self.first_stage()];
+        self.steps.clear();
+        self.stages = vec![self.first_stage()];
     }
 }
 
-impl PlanDocument {
+impl Plan {
     /// Returns this plan with one more finding and a new id. Used for findings that are known only once all clusters
     /// are planned.
     pub(crate) fn with_finding(self, finding: Finding) -> Self {
@@ -191,24 +189,24 @@ impl PlanDocument {
         let mut shown = Self { hosts: self.hosts.clone().or(hosts), ..self.clone() };
         let is_loss = |finding: &Finding| finding.is_any_of(Code::BACK_TO_BACKUP);
         if warnings.iter().any(is_loss) {
-            shown.plan.findings.retain(|finding| !is_loss(finding));
+            shown.findings.retain(|finding| !is_loss(finding));
         }
-        shown.plan.findings.retain(|it| !(it.is(Code::HostNotChecked) && it.is_among(&warnings)));
-        shown.plan.findings.extend(warnings);
+        shown.findings.retain(|it| !(it.is(Code::HostNotChecked) && it.is_among(&warnings)));
+        shown.findings.extend(warnings);
         shown
     }
 }
 
 impl Deref for PlanDraft {
-    type Target = PlanDocument;
+    type Target = Plan;
 
-    fn deref(&self) -> &PlanDocument {
+    fn deref(&self) -> &Plan {
         &self.0
     }
 }
 
 impl DerefMut for PlanDraft {
-    fn deref_mut(&mut self) -> &mut PlanDocument {
+    fn deref_mut(&mut self) -> &mut Plan {
         &mut self.0
     }
 }

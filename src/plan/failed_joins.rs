@@ -3,15 +3,15 @@
 use crate::base::finding::Code;
 use crate::cluster::member::Role;
 use crate::cluster::op::Op;
-use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
 use crate::plan::{Plan, Step};
+use crate::topology::OnFailedJoin;
 use crate::topology::TopologyFile;
 
 /// Records `policy.onFailedJoin: remove` as a requirement for `apply`. A plan in which no learner joins is left
 /// unchanged.
 pub(super) fn require_removal(draft: &mut PlanDraft, file: &TopologyFile) {
-    if !file.extra_policy.removes_failed_joins
+    if file.policy.on_failed_join == OnFailedJoin::Keep
         || !draft.steps.iter().any(|step| draft.is_join(step))
     {
         return;
@@ -39,7 +39,7 @@ impl Plan {
     }
 }
 
-impl PlanDocument {
+impl Plan {
     /// Whether `step` is the first start of a learner, and the plan allows restarting that learner if it stalls.
     pub(crate) fn may_restart_learner(&self, step: &Step) -> bool {
         self.restarts_stalled_learners && self.is_first_start_of_learner(step)

@@ -18,8 +18,8 @@ use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::config::SettingValues;
 use crate::evidence::recording::Evidence;
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
@@ -101,7 +101,7 @@ pub(super) fn require(draft: &mut PlanDraft, hooks: &Hooks, evidence: &Evidence)
     draft.add(waiting);
 }
 
-impl PlanDocument {
+impl Plan {
     /// The operator's programs that run around the steps.
     pub(crate) const fn hooks(&self) -> &Hooks {
         &self.requires.hooks
@@ -124,7 +124,7 @@ impl PlanDocument {
         let (op, member) = (step.op(), &step.action.member);
         let role = self.stages.get(step.id).and_then(|after| Some(after.members.get(member)?.role));
         let is_promoted_later =
-            self.steps_of(member).any(|later| later.id > step.id && later.op() == Op::Promote);
+            self.steps_of(member).any(|later| later.id > step.id && later.op() == &Op::Promote);
         let serves = role == Some(Role::Voter) || (step.member_id.is_some() && !is_promoted_later);
         serves && (op.starts() || matches!(op, Op::Promote | Op::Defragment { .. }))
     }

@@ -18,8 +18,8 @@ use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls, is_localhost};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::LiveMember;
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::plan::listening::Traffic;
 use crate::plan::purpose::PlanPurpose;
 use crate::topology::{DriverKind, MemberSpec};
@@ -28,7 +28,7 @@ const NAME_LISTENERS: &str =
     "set the addresses to listen on: `host.listenPeerURLs`, `host.listenClientURLs`";
 
 /// Returns `entry` with specific addresses in place of its default wildcard listeners, where the plan knows any.
-pub(super) fn with_addresses(mut entry: MemberSpec, plan: &PlanDocument) -> MemberSpec {
+pub(super) fn with_addresses(mut entry: MemberSpec, plan: &Plan) -> MemberSpec {
     if is_left_to_host(&entry, plan) {
         return entry;
     }
@@ -54,7 +54,7 @@ pub(super) fn with_addresses(mut entry: MemberSpec, plan: &PlanDocument) -> Memb
 }
 
 /// Refuses the starts that may widen a listener, and warns of those whose address is a guess.
-pub(super) fn findings(plan: &PlanDocument) -> Vec<Finding> {
+pub(super) fn findings(plan: &Plan) -> Vec<Finding> {
     let starts = plan.steps.iter().filter(|step| step.op().applies_settings());
     let mut findings: Vec<_> = starts.filter_map(|step| of_start(plan, step)).collect();
     findings.dedup();
@@ -74,7 +74,7 @@ pub(super) fn would_widen(member: &Name) -> Finding {
         .help(NAME_LISTENERS)
 }
 
-fn of_start(plan: &PlanDocument, step: &Step) -> Option<Finding> {
+fn of_start(plan: &Plan, step: &Step) -> Option<Finding> {
     let entry = plan.entry_for(step)?;
     let guessed = guessed(&entry);
     if guessed.is_empty() || is_left_to_host(&entry, plan) {
@@ -118,7 +118,7 @@ fn guessed(entry: &MemberSpec) -> Vec<Traffic> {
 }
 
 /// Whether the driver chooses the addresses from the settings on the host.
-fn is_left_to_host(entry: &MemberSpec, plan: &PlanDocument) -> bool {
+fn is_left_to_host(entry: &MemberSpec, plan: &Plan) -> bool {
     match plan.topology.driver.kind {
         DriverKind::Ssh => true,
         DriverKind::Manual => former_self(entry, plan).is_some(),
@@ -127,7 +127,7 @@ fn is_left_to_host(entry: &MemberSpec, plan: &PlanDocument) -> bool {
 }
 
 /// Returns the member that has run on the entry's host, and that the entry continues or replaces.
-fn former_self<'p>(entry: &MemberSpec, plan: &'p PlanDocument) -> Option<&'p LiveMember> {
+fn former_self<'p>(entry: &MemberSpec, plan: &'p Plan) -> Option<&'p LiveMember> {
     let change = plan.changes.iter().find(|it| it.entry.as_ref() == Some(&entry.name));
     let kept = change.filter(|change| !change.arrives()).and_then(|change| plan.live(change));
     let mut members = plan.base.members.iter();
@@ -136,7 +136,7 @@ fn former_self<'p>(entry: &MemberSpec, plan: &'p PlanDocument) -> Option<&'p Liv
 }
 
 /// Returns the address that the member has advertised so far, if its new host name resolves to it.
-fn kept_address(traffic: Traffic, entry: &MemberSpec, plan: &PlanDocument) -> Option<String> {
+fn kept_address(traffic: Traffic, entry: &MemberSpec, plan: &Plan) -> Option<String> {
     let before = traffic.advertised_by(former_self(entry, plan)?);
     let names = traffic.advertised_in_file(entry).iter();
     let mut resolved =
@@ -149,7 +149,7 @@ fn addresses_for(
     wildcard: &Url,
     traffic: Traffic,
     entry: &MemberSpec,
-    plan: &PlanDocument,
+    plan: &Plan,
 ) -> BTreeSet<String> {
     if let Some(kept) = kept_address(traffic, entry, plan) {
         return [kept].into();

@@ -196,10 +196,10 @@ impl StartSettings {
         else {
             return;
         };
-        let is_upgrade = job.live.as_ref().is_some_and(|live| live.version != Some(version));
-        if is_upgrade && image_version(image) != Some(version) {
+        let is_upgrade = job.live.as_ref().is_some_and(|live| live.version != Some(*version));
+        if is_upgrade && image_version(image) != Some(*version) {
             let present = facts.readiness.images.as_deref().unwrap_or_default();
-            self.values.insert(SettingName::IMAGE, image_for(image, version, present));
+            self.values.insert(SettingName::IMAGE, image_for(image, *version, present));
         }
     }
 }

@@ -8,9 +8,9 @@ use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::evidence::installs::InstallRecords;
+use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
-use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
 use crate::plan::job::Job;
 use crate::topology::Hook;
@@ -25,7 +25,7 @@ pub(super) fn restart_where_untried(draft: &mut PlanDraft, untried: &InstallReco
         return;
     }
 
-    let plan = &mut draft.plan;
+    let plan: &mut Plan = draft;
     for change in plan.changes.iter_mut().filter(|change| change.kind == ChangeKind::Keep) {
         let member = change.member_id.and_then(|id| plan.base.member(id));
         if member.and_then(|member| untried.of(member)).is_some() {
@@ -53,13 +53,13 @@ pub(super) fn require(draft: &mut PlanDraft, untried: &InstallRecords) {
 
     let is_settled = |member: &LiveMember| {
         let mut own = draft.steps.iter().filter(|step| step.member_id == Some(member.id));
-        own.any(|step| step.op() == Op::Remove || draft.version_to_install(step).is_some())
+        own.any(|step| step.op() == &Op::Remove || draft.version_to_install(step).is_some())
     };
     let warnings = untried.warnings(draft.base.members.iter().filter(|member| !is_settled(member)));
     draft.add(warnings);
 }
 
-impl PlanDocument {
+impl Plan {
     /// Returns the version that the `install` hook installs before this step, or `None` if the hook does not run there.
     pub(crate) fn version_to_install(&self, step: &Step) -> Option<Version> {
         if self.hooks().program(Hook::Install).is_none() || !step.op().applies_settings() {

@@ -11,7 +11,7 @@ use crate::config::{
 };
 use crate::evidence::hosts::{listeners_of, variables};
 use crate::evidence::secret_values;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 use crate::topology::{MemberSpec, Topology};
 
@@ -83,7 +83,7 @@ pub(crate) fn fail_validation(findings: &mut [Finding]) {
 
 /// Refuses the settings that would make a start fail or block requests, and warns of those that depend on a setting
 /// which the driver cannot see.
-pub(super) fn refusals(plan: &PlanDocument) -> Vec<Finding> {
+pub(super) fn refusals(plan: &Plan) -> Vec<Finding> {
     let findings = PlannedStarts::judge(plan).failing.findings(|problem, members| {
         if problem.effect == SettingEffect::BlocksRequests {
             let message = format!("{members} would reject requests with the settings of the file");
@@ -114,7 +114,7 @@ pub(super) fn advise_explicit_value(finding: Finding, restored: &SettingValues) 
 }
 
 /// Warns of the problems with settings that do not make a start fail. Used if the hosts were not read.
-pub(super) fn warnings(plan: &PlanDocument) -> Vec<Finding> {
+pub(super) fn warnings(plan: &Plan) -> Vec<Finding> {
     PlannedStarts::judge(plan).tolerated.findings(warning)
 }
 
@@ -126,7 +126,7 @@ struct PlannedStarts {
 }
 
 impl PlannedStarts {
-    fn judge(plan: &PlanDocument) -> Self {
+    fn judge(plan: &Plan) -> Self {
         // Upkeep, a reboot or a repair must not wait for a value that none of its members gets.
         let is_for_whole_file = plan.purpose() == PlanPurpose::Change
             && !plan.reboots_hosts()
@@ -150,7 +150,7 @@ impl PlannedStarts {
     }
 
     /// Records each problem with a member's settings as failing or tolerated.
-    fn add(&mut self, plan: &PlanDocument, entry: &MemberSpec) {
+    fn add(&mut self, plan: &Plan, entry: &MemberSpec) {
         let settings = planned_settings(plan, entry);
         self.failing.add(&entry.name, wrong_types(&settings));
 
@@ -182,7 +182,7 @@ impl PlannedStarts {
 }
 
 /// Returns the problems of an entry with which etcd is certain to exit or to block requests, whatever its host sets.
-fn certain_failures(plan: &PlanDocument, entry: &MemberSpec) -> Vec<SettingProblem> {
+fn certain_failures(plan: &Plan, entry: &MemberSpec) -> Vec<SettingProblem> {
     let settings = planned_settings(plan, entry);
     let problems = wrong_types(&settings).chain(file_problems(&plan.topology, &settings));
     problems.filter(is_certain_failure).collect()
@@ -193,7 +193,7 @@ fn is_certain_failure(problem: &SettingProblem) -> bool {
         && problem.assumed.is_none()
 }
 
-fn planned_settings(plan: &PlanDocument, entry: &MemberSpec) -> MemberSettings {
+fn planned_settings(plan: &Plan, entry: &MemberSpec) -> MemberSettings {
     let running_version = plan.base.members.iter().filter_map(|member| member.version).max();
     let version = plan.topology.cluster.version.or(running_version);
     MemberSettings { running_version, ..file_settings(entry, version) }
@@ -228,7 +228,7 @@ fn wrong_types(settings: &MemberSettings) -> impl Iterator<Item = SettingProblem
 }
 
 /// Whether the plan stops this running member to give it settings that may be new. Always false in a recovery.
-fn stops_for_new_settings(plan: &PlanDocument, entry: &MemberSpec) -> bool {
+fn stops_for_new_settings(plan: &Plan, entry: &MemberSpec) -> bool {
     !plan.is_recovery()
         && plan.steps_of(&entry.name).any(|step| {
             let live = step.member_id.and_then(|id| plan.base.member(id));

@@ -6,7 +6,7 @@ use prost::encoding::encode_varint;
 
 use crate::base::url::Urls;
 use crate::base::version::Version;
-use crate::cluster::action::{Action, DataLocation, HostTask};
+use crate::cluster::action::{Action, DataLocation};
 use crate::cluster::member::{ClusterId, Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
@@ -14,13 +14,13 @@ use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::hosts::{WalOwner, variables};
 use crate::evidence::originals::ManagedSettings;
 use crate::evidence::restored_data::RestoreMarker;
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::plan::host_names::with_addresses;
 use crate::plan::purpose::PlanPurpose;
 use crate::topology::MemberSpec;
 
-/// The work on a host for one step. The released type of this name is in `compat/job.rs`.
+/// The work on a host for one step.
 #[derive(Clone, Debug)]
 pub struct Job {
     /// The plan's id. `None`: the job belongs to no plan, as in a sandbox or a probe.
@@ -29,9 +29,11 @@ pub struct Job {
     pub step: Option<usize>,
     /// The member's name in the plan.
     pub member: Name,
-    /// The operation to perform on the host.
-    pub task: HostTask,
-    /// The larger operation that the task belongs to, such as a bootstrap or a restore.
+    /// The operation to perform on the host. The job of a reboot is a restart, because it is checked like one.
+    pub op: Op,
+    /// Where the job runs. For a move, this is the destination.
+    pub at: DataLocation,
+    /// The larger operation that the job belongs to, such as a bootstrap or a restore.
     pub kind: JobKind,
     /// The member as the cluster lists it, or did before it was removed. `None`: the member is not listed yet, is
     /// treated as new, or was not looked up.
@@ -78,8 +80,8 @@ pub enum JobKind {
 
 impl Job {
     /// The job for a step, based on the last observation of the cluster. `None`: the step uses etcd's API.
-    pub(crate) fn for_step(plan: &PlanDocument, step: &Step, live: &Observation) -> Option<Self> {
-        let task = step.action.host_task()?;
+    pub fn for_step(plan: &Plan, step: &Step, live: &Observation) -> Option<Self> {
+        let at = step.op().place()?.clone();
         let member = &step.action.member;
         let entry = plan.topology.member(member);
 
@@ -97,7 +99,8 @@ impl Job {
             plan: Some(plan.plan_id.clone()),
             step: Some(step.id),
             member: member.clone(),
-            task,
+            op: step.op().without_reboot(),
+            at,
             live: listed.cloned(),
             entry: plan
                 .entry_for(step)
@@ -117,11 +120,7 @@ impl Job {
     }
 
     /// The job for an action: a step of the plan, or the rollback of a member's join or move.
-    pub(crate) fn for_action(
-        plan: &PlanDocument,
-        action: &Action,
-        live: &Observation,
-    ) -> Option<Self> {
+    pub(crate) fn for_action(plan: &Plan, action: &Action, live: &Observation) -> Option<Self> {
         if let Some(step) = plan.steps.iter().find(|step| step.action == *action) {
             return Self::for_step(plan, step, live);
         }
@@ -133,7 +132,7 @@ impl Job {
 
         let is_move = |step: &&Step| matches!(step.op(), Op::MoveData { .. });
         let step = plan.steps_of(&action.member).find(is_move)?;
-        let job = Self { task: action.host_task()?, ..Self::for_step(plan, step, live)? };
+        let job = Self::for_step(plan, step, live)?.with_op(action.op.clone());
         let before = plan.base.member(step.member_id?)?;
         let entry = job.entry.as_ref();
         let entry = entry.map(|entry| entry.before_move(before, job.place(), &plan.topology));
@@ -144,7 +143,7 @@ impl Job {
     /// The job that would start a member where it runs now. A hook gets the variables of this job. `step` is the one
     /// that the hook precedes or follows, if there is one.
     pub(crate) fn start_of(
-        plan: &PlanDocument,
+        plan: &Plan,
         step: Option<&Step>,
         member: &LiveMember,
         live: &Observation,
@@ -169,7 +168,7 @@ impl Job {
     }
 
     /// All jobs of a plan, each with the member list expected at its step.
-    pub fn all(plan: &PlanDocument) -> Vec<Self> {
+    pub fn all(plan: &Plan) -> Vec<Self> {
         let steps = plan.steps.iter().zip(&plan.stages);
         let jobs = steps.filter_map(|(step, before)| {
             let members = before.members.iter();
@@ -185,12 +184,13 @@ impl Job {
     }
 
     /// A start job with only a name and a location.
-    pub(crate) fn start(member: Name, at: DataLocation) -> Self {
+    pub fn start(member: Name, at: DataLocation) -> Self {
         Self {
             plan: None,
             step: None,
             member,
-            task: HostTask::Start { at },
+            op: Op::Start { at: at.clone() },
+            at,
             live: None,
             entry: None,
             closes: ClosedListeners::default(),
@@ -205,25 +205,31 @@ impl Job {
 
     /// Returns this job with the new member and cluster ids if `op` is a restore. Those ids cannot be queried before
     /// the member starts.
-    fn restored(self, op: Op<'_>) -> Self {
+    fn restored(self, op: &Op) -> Self {
         if let Op::Restore { cluster, new_member, peer_urls, .. }
         | Op::ForceNewCluster { cluster, survivor: new_member, peer_urls, .. } = op
-            && self.cluster != Some(cluster)
+            && self.cluster != Some(*cluster)
         {
             let (id, name, peer_urls) = (new_member, self.member.clone(), peer_urls.clone());
-            let live = LiveMember { id, name: Some(name), peer_urls, ..LiveMember::default() };
-            return Self { cluster: Some(cluster), live: Some(live), members: Vec::new(), ..self };
+            let live = LiveMember { id: *id, name: Some(name), peer_urls, ..LiveMember::default() };
+            return Self { cluster: Some(*cluster), live: Some(live), members: Vec::new(), ..self };
         }
         self
     }
 
-    pub(crate) fn op(&self) -> Op<'_> {
-        self.task.op()
+    pub(crate) const fn op(&self) -> &Op {
+        &self.op
     }
 
     /// Where the job runs. For a move, this is the destination.
-    pub fn place(&self) -> &DataLocation {
-        self.task.place()
+    pub const fn place(&self) -> &DataLocation {
+        &self.at
+    }
+
+    /// Returns the job that performs another operation for the same member, where that operation runs.
+    #[must_use]
+    pub fn with_op(&self, op: Op) -> Self {
+        Self { at: op.place().unwrap_or(&self.at).clone(), op, ..self.clone() }
     }
 
     /// The member's location before the job. For a move, this is the source.
@@ -270,7 +276,7 @@ impl Job {
         Some(RestoreMarker {
             from: from.clone(),
             token: token.to_owned(),
-            raise_revisions,
+            raise_revisions: *raise_revisions,
             replaces,
         })
     }
@@ -307,26 +313,22 @@ impl Job {
 
     /// If this job takes data away from a location, returns the job that first stops the member there.
     pub(crate) fn stop_before(&self) -> Option<Self> {
-        let (Op::Wipe { at } | Op::PutAside { at, .. } | Op::MoveData { from: at, .. }) = self.op()
-        else {
-            return None;
-        };
-        Some(self.stop_at(at))
+        Some(self.stop_at(self.op.takes_data_from()?))
     }
 
     /// The job that stops the same member at a location.
     pub(crate) fn stop_at(&self, at: &DataLocation) -> Self {
-        Self { task: HostTask::Stop { at: at.clone() }, ..self.clone() }
+        self.with_op(Op::Stop { at: at.clone() })
     }
 
     /// The job that starts the same member where this job runs.
     pub(crate) fn start_there(&self) -> Self {
-        Self { task: HostTask::Start { at: self.place().clone() }, ..self.clone() }
+        self.with_op(Op::Start { at: self.place().clone() })
     }
 
     /// The job that restarts the same member where this job runs.
     pub(crate) fn restart(&self) -> Self {
-        Self { task: HostTask::Restart { at: self.place().clone(), version: None }, ..self.clone() }
+        self.with_op(Op::Restart { at: self.place().clone(), version: None })
     }
 
     /// Returns the job that renames the data of `owner` before this job's new member starts in its place. Returns
@@ -347,7 +349,7 @@ impl Job {
         (joins && self.cluster == Some(owner.cluster)).then(|| Self {
             member: owner.member.to_string().into(),
             kind: JobKind::RemovedData,
-            task: HostTask::PutAside { at: self.place().clone(), cluster: owner.cluster },
+            op: Op::PutAside { at: self.place().clone(), cluster: owner.cluster },
             live: Some(LiveMember { id: owner.member, ..LiveMember::default() }),
             ..self.clone()
         })
@@ -355,7 +357,7 @@ impl Job {
 
     /// Whether the member must stay down after this job.
     pub(crate) fn keeps_down(&self) -> bool {
-        matches!(self.op(), Op::Stop { .. }) || self.stop_before().is_some()
+        self.op.keeps_down()
     }
 
     /// Returns the suffix for the renamed directory, if this job quarantines the data of a removed member.
@@ -364,7 +366,7 @@ impl Job {
     /// cluster id, so a recovery never restores from this data.
     pub(crate) fn quarantine_suffix(&self) -> Option<String> {
         let Op::PutAside { cluster, .. } = self.op() else { return None };
-        let is_quarantine = !self.replaces_cluster() && self.cluster == Some(cluster);
+        let is_quarantine = !self.replaces_cluster() && self.cluster == Some(*cluster);
         let live = self.live.as_ref()?;
         is_quarantine.then(|| format!("differs-{}", live.id))
     }
@@ -380,10 +382,10 @@ impl Job {
         if let Op::PutAside { cluster: lost, .. } = self.op()
             && self.quarantine_suffix().is_none()
             // After a restore in place, the new members have that cluster id too.
-            && self.kind != JobKind::InPlace(lost)
+            && self.kind != JobKind::InPlace(*lost)
         {
             // Match the data of any member of the lost cluster.
-            (member, cluster) = (None, Some(lost));
+            (member, cluster) = (None, Some(*lost));
         }
 
         let mut bytes = Vec::new();
@@ -441,7 +443,7 @@ impl Job {
 }
 
 impl JobKind {
-    fn of_step(plan: &PlanDocument, step: &Step) -> Self {
+    fn of_step(plan: &Plan, step: &Step) -> Self {
         let (lost, new) = (plan.base.cluster_id, plan.goal().id);
         match plan.purpose() {
             // The other members join the first one, and the plan has no ids for them.
@@ -471,13 +473,13 @@ impl JobKind {
     }
 }
 
-fn listed_members(plan: &PlanDocument, live: &Observation) -> Vec<(Name, Urls)> {
+fn listed_members(plan: &Plan, live: &Observation) -> Vec<(Name, Urls)> {
     let members = plan.observed(live).members.into_iter();
     members.map(|(name, member)| (name, member.peer_urls)).collect()
 }
 
 /// Adds the cluster token to the entry of a bootstrap's first member. etcd derives the ids from that token.
-fn with_token(mut entry: MemberSpec, plan: &PlanDocument, step: &Step) -> MemberSpec {
+fn with_token(mut entry: MemberSpec, plan: &Plan, step: &Step) -> MemberSpec {
     if step.member_id.is_some()
         && let Some(token) = plan.bootstrap_token()
     {

@@ -7,10 +7,10 @@ use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::links::BrokenLink;
 use crate::evidence::recording::{Evidence, Recording};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::safety::{NamedEvidence, judge};
 
-impl PlanDocument {
+impl Plan {
     /// Converts a recording into evidence for the safety rules, with the names that this plan gives to members.
     pub(crate) fn named_evidence(&self, recording: &Recording) -> NamedEvidence {
         let mut live = recording.live.clone();

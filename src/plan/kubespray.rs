@@ -10,13 +10,13 @@ use crate::base::version::Version;
 use crate::config::SettingName;
 use crate::evidence::hosts::{KubesprayFile, MemberChanges, MemberSites};
 use crate::evidence::recording::Evidence;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 use crate::topology::MemberSpec;
 
 /// Builds the warning with the inventory snippet. Returns `None` if the plan changes nothing that kubespray manages.
 pub(super) fn with_snippet(
-    plan: &PlanDocument,
+    plan: &Plan,
     hosts: &MemberSites,
     written: &[MemberChanges],
     file: KubesprayFile,
@@ -43,7 +43,7 @@ pub(super) fn with_snippet(
 }
 
 /// Builds the warning for a plan that has not read the hosts, if an earlier apply has recorded that kubespray manages them.
-pub(super) fn from_record(plan: &PlanDocument, evidence: &Evidence) -> Option<Finding> {
+pub(super) fn from_record(plan: &Plan, evidence: &Evidence) -> Option<Finding> {
     if !evidence.is_managed_by_kubespray || evidence.hosts.is_some() {
         return None;
     }
@@ -61,7 +61,7 @@ pub(super) fn from_record(plan: &PlanDocument, evidence: &Evidence) -> Option<Fi
 }
 
 /// Builds the warning that the next run of kubespray may undo the plan. The caller adds the hints.
-pub(super) fn warning(plan: &PlanDocument) -> Finding {
+pub(super) fn warning(plan: &Plan) -> Finding {
     let stale_version = new_version(plan).map(|version| {
         format!(
             "unless `etcd_version` is {version}, it installs a different etcd on every member; \
@@ -75,7 +75,7 @@ pub(super) fn warning(plan: &PlanDocument) -> Finding {
 }
 
 /// Returns the version to which the plan upgrades or downgrades.
-pub(super) fn new_version(plan: &PlanDocument) -> Option<Version> {
+pub(super) fn new_version(plan: &Plan) -> Option<Version> {
     plan.steps.iter().find_map(|step| {
         let running = plan.base.member(step.member_id?)?.version?;
         step.op().started_version(None).filter(|next| *next != running)
@@ -86,7 +86,7 @@ pub(super) fn new_version(plan: &PlanDocument) -> Option<Version> {
 ///
 /// That update must wait until after the apply, or kubespray would add a new host as a voter that cannot start. But
 /// a `prepare` hook needs the new host in the inventory.
-pub(super) fn group_hint(plan: &PlanDocument) -> Option<Hint> {
+pub(super) fn group_hint(plan: &Plan) -> Option<Hint> {
     let (live, wanted) = (&plan.base.members, &plan.topology.members);
     let has_same_hosts = live.len() == wanted.len()
         && live
@@ -109,11 +109,11 @@ pub(super) fn group_hint(plan: &PlanDocument) -> Option<Hint> {
 }
 
 /// Whether the file has dropped a setting that keeps its value. From now on, only the inventory holds that value.
-fn releases_settings(plan: &PlanDocument) -> bool {
+fn releases_settings(plan: &Plan) -> bool {
     plan.settings_base().is_some_and(|base| !base.left_alone.is_empty())
 }
 
-fn changes_members_or_version(plan: &PlanDocument) -> bool {
+fn changes_members_or_version(plan: &Plan) -> bool {
     let changes_name_or_urls = plan.changes.iter().any(|change| {
         let Some((old, new)) = plan.live(change).zip(plan.wanted(change)) else { return false };
         old.name.as_ref().is_some_and(|name| *name != new.name)
@@ -127,7 +127,7 @@ fn changes_members_or_version(plan: &PlanDocument) -> bool {
 }
 
 /// Whether the plan has steps and applies the file's member list, as an ordinary change, a bootstrap or a restore does.
-fn applies_members(plan: &PlanDocument) -> bool {
+fn applies_members(plan: &Plan) -> bool {
     let is_full_change = plan.purpose() == PlanPurpose::Change && !plan.leaves_file_out();
     !plan.steps.is_empty() && (is_full_change || plan.new_cluster().is_some())
 }

@@ -65,7 +65,7 @@ fn needs_outage(file: &TopologyFile, live: &Observation, restarts: &BTreeSet<Nam
         && live.voters().count() < 3
         && file.voters().count() < 3
         && file.voters().any(|entry| restarts.contains(&entry.name))
-        && !file.extra_policy.allows_restart_outage
+        && !file.policy.allow_outage
 }
 
 fn describe(Change { kind, member, reason, .. }: &Change) -> Option<String> {

@@ -10,14 +10,14 @@ use crate::cluster::op::Op;
 use crate::config::SettingName;
 use crate::evidence::hosts::{DataState, HostFacts, HostSection, ManifestState, Supervisor};
 use crate::evidence::originals::ORIGINALS_FOLDER;
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 
 /// The work of a run on its hosts.
 pub(crate) struct FinishedWork<'a> {
-    pub plan: &'a PlanDocument,
+    pub plan: &'a Plan,
     /// The actions that are done, including those that undid a failed join.
     pub done: &'a [&'a Action],
     pub live: &'a Observation,
@@ -94,7 +94,7 @@ impl FinishedWork<'_> {
         facts: Option<&HostFacts>,
         directory: Option<String>,
     ) -> Option<String> {
-        let takes_data = |op: Op<'_>| match op {
+        let takes_data = |op: &Op| match op {
             Op::Wipe { at } | Op::PutAside { at, .. } | Op::MoveData { from: at, .. } => {
                 at == job.place()
             }
@@ -140,15 +140,15 @@ impl FinishedWork<'_> {
 }
 
 /// Returns the stop that a removal does without, because its member is down already.
-pub(super) fn skipped_stop(plan: &PlanDocument, action: &Action) -> Option<Job> {
-    let step = plan.steps.iter().find(|step| step.action == *action && step.op() == Op::Remove)?;
+pub(super) fn skipped_stop(plan: &Plan, action: &Action) -> Option<Job> {
+    let step = plan.steps.iter().find(|step| step.action == *action && step.op() == &Op::Remove)?;
     let is_stop = |it: &Step| it.member_id == step.member_id && matches!(it.op(), Op::Stop { .. });
     if plan.steps.iter().any(is_stop) {
         return None;
     }
 
     let at = &plan.topology.place_of(plan.base.member(step.member_id?)?);
-    let skipped = Step { action: Op::Stop { at }.on(&action.member), ..step.clone() };
+    let skipped = Step { action: Op::Stop { at: at.clone() }.on(&action.member), ..step.clone() };
     Job::for_step(plan, &skipped, &plan.base)
 }
 

@@ -18,7 +18,7 @@ use crate::config::{SettingName, SettingValues};
 use crate::evidence::closed_listeners::lists_of;
 use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::originals::HostSettings;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::draft::PlanDraft;
 use crate::plan::host_settings::{urls, whole_lists};
 use crate::plan::job::Job;
@@ -31,7 +31,7 @@ use weakening::Weakening;
 /// Records the file's consent and its reverts in the plan, and checks the starts on the hosts that were not read.
 pub(super) fn check(draft: &mut PlanDraft, Planner { file, recording, .. }: Planner<'_>) {
     // Only a host may show that a start needs the consent, and `apply` reads the hosts after the review.
-    draft.requires.weaker_tls = file.extra_policy.allows_weaker_tls && draft.has_step(Op::starts);
+    draft.requires.weaker_tls = file.policy.allow_weaker_tls && draft.has_step(Op::starts);
     draft.reverted_members = reverts::members(draft, file, recording);
 
     let evidence = &recording.evidence;
@@ -40,7 +40,7 @@ pub(super) fn check(draft: &mut PlanDraft, Planner { file, recording, .. }: Plan
 
 /// Returns the refusals for a saved plan, which an earlier release may have accepted with a warning. With the `ssh`
 /// driver, the check of the hosts decides instead.
-pub(super) fn of_saved_plan(plan: &PlanDocument) -> Vec<Finding> {
+pub(super) fn of_saved_plan(plan: &Plan) -> Vec<Finding> {
     let driver = plan.topology.driver.capabilities();
     // A plan does not store the settings of the local processes that it was compared with.
     let was_cleared =
@@ -56,7 +56,7 @@ pub(super) fn of_saved_plan(plan: &PlanDocument) -> Vec<Finding> {
 
 /// Checks a start with these `values` against the settings that were read from the hosts.
 pub(super) fn on_hosts(
-    plan: &PlanDocument,
+    plan: &Plan,
     hosts: &MemberSites,
     job: &Job,
     values: &SettingValues,
@@ -78,7 +78,7 @@ pub(super) fn on_hosts(
 /// Checks the starts on hosts that were not read, judging by the file, the member list, the recorded settings and the
 /// `local` processes.
 pub(super) fn in_file(
-    plan: &PlanDocument,
+    plan: &Plan,
     local: &BTreeMap<MemberId, HostSettings>,
     hosts: Option<&MemberSites>,
 ) -> Vec<Finding> {
@@ -91,7 +91,7 @@ pub(super) fn in_file(
 }
 
 fn of_unread_start(
-    plan: &PlanDocument,
+    plan: &Plan,
     local: &BTreeMap<MemberId, HostSettings>,
     job: &Job,
 ) -> Option<Finding> {
@@ -150,11 +150,7 @@ fn settings_of_stopped(facts: &HostFacts, member: &LiveMember) -> Option<Setting
 }
 
 /// Removes the listeners without TLS that a stopped member's explicit lists leave out. Nothing shows that it had them.
-fn without_unlisted(
-    mut stored: SettingValues,
-    plan: &PlanDocument,
-    member: &LiveMember,
-) -> SettingValues {
+fn without_unlisted(mut stored: SettingValues, plan: &Plan, member: &LiveMember) -> SettingValues {
     for (key, list) in plan.topology.member(&plan.name(member)).map(lists_of).unwrap_or_default() {
         let all = urls(&stored, &key);
         let unlisted = whole_lists::unlisted(&list, &all);
@@ -164,7 +160,7 @@ fn without_unlisted(
     stored
 }
 
-fn is_allowed(plan: &PlanDocument, job: &Job) -> bool {
+fn is_allowed(plan: &Plan, job: &Job) -> bool {
     plan.requires.weaker_tls || plan.reverted_members.contains(&job.member)
 }
 

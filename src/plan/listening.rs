@@ -7,7 +7,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls};
 use crate::cluster::observation::LiveMember;
 use crate::config::SettingName;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::topology::{MemberSpec, Topology};
 
 /// One of the two kinds of traffic that a member serves.
@@ -122,7 +122,7 @@ impl Listening {
 /// Warns of the URLs that the file's listeners do not serve, unless the member is known to run that way already.
 ///
 /// The `ssh` driver keeps the host's own listeners too, so `start_obstacles/network.rs` checks its starts instead.
-pub(super) fn warnings(plan: &PlanDocument) -> Vec<Finding> {
+pub(super) fn warnings(plan: &Plan) -> Vec<Finding> {
     let driver = plan.topology.driver.capabilities();
     let mut warnings = Vec::new();
     for step in plan.steps.iter().filter(|it| it.op().applies_settings() && !driver.probes_hosts) {

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 
 use crate::cluster::member::Name;
 use crate::evidence::recording::Recording;
+use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
-use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::sync::{HostComparison, begun_restarts};
 use crate::plan::planner::{PlanScope, Planner};
 use crate::plan::repairs;
@@ -39,11 +39,11 @@ const IN_ORDER: [Candidate; 4] = [
 ];
 
 /// Makes a plan from the evidence at hand. If no safe plan exists, its findings say why.
-pub fn make(file: &TopologyFile, recording: &Recording, request: &PlanRequest) -> PlanDocument {
+pub fn make(file: &TopologyFile, recording: &Recording, request: &PlanRequest) -> Plan {
     make_with(Planner::new(file, recording, request))
 }
 
-pub(crate) fn make_with(planner: Planner<'_>) -> PlanDocument {
+pub(super) fn make_with(planner: Planner<'_>) -> Plan {
     first_accepted(|_| planner).1
 }
 
@@ -53,7 +53,7 @@ pub(crate) fn make_with(planner: Planner<'_>) -> PlanDocument {
 /// `planner_for` supplies the evidence, because the hosts of the repairs are checked separately.
 pub(crate) fn first_accepted<'a>(
     planner_for: impl Fn(Candidate) -> Planner<'a>,
-) -> (Candidate, PlanDocument) {
+) -> (Candidate, Plan) {
     let whole = whole_plan(planner_for(Candidate::Whole));
 
     for candidate in IN_ORDER {
@@ -74,13 +74,13 @@ pub(crate) fn first_accepted<'a>(
     (Candidate::Whole, whole)
 }
 
-fn whole_plan(planner: Planner<'_>) -> PlanDocument {
+fn whole_plan(planner: Planner<'_>) -> Plan {
     planner.plan(PlanScope { drift: &planner.compare_hosts(), only_repairs: false })
 }
 
 /// Makes a plan that corrects drift only on `members`, and on the members that it restarts anyway. Returns `None` if
 /// that leaves no restart out, or nothing to do.
-fn plan_with_drift_on(mut members: BTreeSet<Name>, planner: Planner<'_>) -> Option<PlanDocument> {
+fn plan_with_drift_on(mut members: BTreeSet<Name>, planner: Planner<'_>) -> Option<Plan> {
     let plan_with = |drift: &HostComparison| planner.plan(PlanScope { drift, only_repairs: false });
     let all = planner.compare_hosts();
     let selected = all.only(&members)?;
@@ -97,7 +97,7 @@ fn plan_with_drift_on(mut members: BTreeSet<Name>, planner: Planner<'_>) -> Opti
     plan.needs_run().then_some(plan)
 }
 
-fn plan_of_repairs(planner: Planner<'_>) -> Option<PlanDocument> {
+fn plan_of_repairs(planner: Planner<'_>) -> Option<Plan> {
     let (asked, live) = (planner.situation.change()?, &planner.recording.live);
     let plan = || planner.plan(PlanScope { drift: &planner.compare_hosts(), only_repairs: true });
     if repairs::names_only_down_members(asked, planner.file, live) {

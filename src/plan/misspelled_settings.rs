@@ -8,10 +8,10 @@ use crate::cluster::observation::LiveMember;
 use crate::config::{SettingName, intended_setting};
 use crate::evidence::hosts::{HostFacts, variables};
 use crate::evidence::recording::Evidence;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 
 /// Returns a refusal for each near miss of one of etcd's settings that a start gives to a member for the first time.
-pub(super) fn refusals(plan: &PlanDocument, evidence: &Evidence) -> Vec<Finding> {
+pub(super) fn refusals(plan: &Plan, evidence: &Evidence) -> Vec<Finding> {
     // A later etcd may have the name.
     let running = plan.base.members.iter().filter_map(|member| member.version).max();
     if plan.topology.cluster.version.or(running).is_some_and(|version| version.is_unknown()) {
@@ -41,12 +41,7 @@ pub(super) fn refusals(plan: &PlanDocument, evidence: &Evidence) -> Vec<Finding>
 }
 
 /// Whether a variable is new to the `started` member. One that only some members have is not spread to the others.
-fn is_new(
-    key: &SettingName,
-    started: Option<MemberId>,
-    plan: &PlanDocument,
-    evidence: &Evidence,
-) -> bool {
+fn is_new(key: &SettingName, started: Option<MemberId>, plan: &Plan, evidence: &Evidence) -> bool {
     if started.is_some_and(|id| has_variable(id, key, evidence) == Some(true)) {
         return false;
     }
@@ -82,7 +77,7 @@ fn has_variable(id: MemberId, key: &SettingName, evidence: &Evidence) -> Option<
 }
 
 /// Whether the plan may be refused for a name that no evidence shows. A repair may not if there is no evidence at all.
-fn can_tell_what_is_new(plan: &PlanDocument, evidence: &Evidence) -> bool {
+fn can_tell_what_is_new(plan: &Plan, evidence: &Evidence) -> bool {
     let has_evidence = !evidence.settings.0.is_empty() || evidence.hosts.is_some();
     !plan.is_recovery() && (has_evidence || !plan.repairs_a_member())
 }
@@ -104,12 +99,13 @@ mod tests {
     use crate::evidence::recording::Recording;
     use crate::plan::make::make;
     use crate::plan::request::{PlanRequest, PlanTask};
+    use crate::shared::notation::Notation as _;
     use crate::topology::{Topology, TopologyFile};
 
     const TYPO: SettingName = SettingName::named("ETCD_SNAPSHOT_CONT");
 
     fn is_refused(recording: &Recording, task: PlanTask) -> bool {
-        let mut topology: Topology = "m1 m2 m3".parse().unwrap();
+        let mut topology: Topology = "m1 m2 m3".notation();
         for entry in &mut topology.members {
             entry.host.env.insert(TYPO.to_string(), "5".to_owned());
         }
@@ -120,8 +116,7 @@ mod tests {
 
     #[test]
     fn a_name_that_some_members_have_is_not_spread() {
-        let mut recording =
-            Recording { live: "voters=(m1* m2 m3)".parse().unwrap(), ..<_>::default() };
+        let mut recording = Recording { live: "voters=(m1* m2 m3)".notation(), ..<_>::default() };
         for (id, key) in [(1, SettingName::named("GOGC")), (2, TYPO), (3, TYPO)] {
             recording.evidence.settings.insert(MemberId(id), &key, Some("4"));
         }
@@ -138,7 +133,7 @@ mod tests {
         {
             let mut recording = Recording::default();
             let remains = &mut recording.evidence.remains;
-            remains.survey = "voters=(m1-@10 m2-@10 m3-@10)".parse().unwrap();
+            remains.survey = "voters=(m1-@10 m2-@10 m3-@10)".notation();
             for name in ["m1", "m2", "m3"] {
                 if let Some(key) = on_hosts.clone() {
                     let host = remains.hosts.settings.entry(name.into()).or_default();

@@ -2,10 +2,10 @@
 
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::op::Op;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 
-impl PlanDocument {
+impl Plan {
     /// Whether this plan destroys `cluster`, or replaces it in a rollback.
     pub(crate) fn ends_cluster(&self, cluster: ClusterId) -> bool {
         matches!(self.purpose, PlanPurpose::RollBack | PlanPurpose::Destroy)

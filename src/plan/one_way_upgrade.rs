@@ -5,23 +5,19 @@ use crate::base::help::{HintPremise, HintTask};
 use crate::base::version::Version;
 use crate::cluster::observation::LiveMember;
 use crate::evidence::recording::Recording;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::unasked_upgrade::version_of_data;
 use crate::safety::can_downgrade;
 use crate::topology::TopologyFile;
 
 /// Refuses a plan that upgrades for good, if the file neither asks for a backup nor declines it.
-pub(super) fn refusal(
-    plan: &PlanDocument,
-    file: &TopologyFile,
-    recording: &Recording,
-) -> Option<Finding> {
+pub(super) fn refusal(plan: &Plan, file: &TopologyFile, recording: &Recording) -> Option<Finding> {
     if plan.is_recovery() {
         return in_outage(plan, file, recording);
     }
 
-    let has_decided = file.policy.backup_dir.is_some() || file.extra_policy.declines_backup;
+    let has_decided = file.policy.backup_dir.is_some() || file.policy.backup.is_some();
     if has_decided || plan.purpose() != PlanPurpose::Change || recording.live.leader.is_none() {
         return None;
     }
@@ -48,10 +44,10 @@ pub(super) fn refusal(
 
 /// Refuses to end an outage if every member would start with the new version. Without a quorum no backup is taken, so
 /// `policy.backupDir` does not help.
-fn in_outage(plan: &PlanDocument, file: &TopologyFile, recording: &Recording) -> Option<Finding> {
+fn in_outage(plan: &Plan, file: &TopologyFile, recording: &Recording) -> Option<Finding> {
     let remains = &recording.evidence.remains;
     let is_restore_of_backup = remains.backup.is_some();
-    if file.extra_policy.declines_backup || is_restore_of_backup || plan.steps.is_empty() {
+    if file.policy.backup.is_some() || is_restore_of_backup || plan.steps.is_empty() {
         return None;
     }
 
@@ -108,17 +104,18 @@ mod tests {
     use super::*;
     use crate::plan::make::make;
     use crate::plan::request::{PlanRequest, PlanTask};
+    use crate::shared::notation::Notation as _;
     use crate::topology::Topology;
 
     /// Whether the start of three stopped members is refused, with this version of their data and of each binary.
     fn is_refused(data: &str, installed: [&str; 3], declines_backup: bool) -> bool {
-        let mut file = TopologyFile::from("m1 m2 m3".parse::<Topology>().unwrap());
+        let mut file = TopologyFile::from("m1 m2 m3".notation::<Topology>());
         file.topology.cluster.version = installed[0].parse().ok();
-        file.extra_policy.declines_backup = declines_backup;
+        file.policy.backup = declines_backup.then_some(crate::topology::policy::BackupPolicy::None);
 
         let mut recording = Recording::default();
         let remains = &mut recording.evidence.remains;
-        remains.survey = "voters=(m1-@10 m2-@10 m3-@10)".parse().unwrap();
+        remains.survey = "voters=(m1-@10 m2-@10 m3-@10)".notation();
         for (name, version) in ["m1", "m2", "m3"].into_iter().zip(installed) {
             remains.databases.entry(name.into()).or_default().cluster_version = data.parse().ok();
             remains.hosts.installed.insert(name.into(), version.parse().unwrap());

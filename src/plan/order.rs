@@ -26,10 +26,7 @@ use crate::plan::order::what_comes_first::Graph;
 use crate::plan::{Plan, Step};
 use crate::safety::{DataTrust, Limits, NamedEvidence, judge};
 
-pub use what_comes_first::Order;
-
-// The path of earlier releases.
-pub use crate::compat::planning::safest;
+pub(crate) use what_comes_first::Order;
 
 /// Finds the safest order, or reports why no order is safe.
 pub(crate) fn find_safest(
@@ -137,7 +134,7 @@ fn likeness(node: NodeIndex, graph: &Graph<'_>, plan: &Plan, trust: &DataTrust) 
             leads: plan.base.leads(live),
             data_differs: trust.differing.contains(&change.member),
         }),
-        kinds: steps.iter().map(|step| (&step.action.kind).into()).collect(),
+        kinds: steps.iter().map(|step| (&step.action.op).into()).collect(),
         waits_for: graph.neighbors_directed(node, Incoming).count(),
     }
 }

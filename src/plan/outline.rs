@@ -5,16 +5,16 @@ use std::collections::BTreeSet;
 use crate::cluster::action::Origin;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 
 /// Summarizes a plan in a few words, such as "add m4, then remove m3" or "restart 3 members".
-pub(crate) fn outline(plan: &PlanDocument) -> String {
+pub(crate) fn outline(plan: &Plan) -> String {
     outline_without(plan, &BTreeSet::new())
 }
 
 /// Summarizes a run that has `skipped` the restarts of these members.
-pub(crate) fn outline_without(plan: &PlanDocument, skipped: &BTreeSet<Name>) -> String {
+pub(crate) fn outline_without(plan: &Plan, skipped: &BTreeSet<Name>) -> String {
     let whole = match plan.purpose() {
         PlanPurpose::Bootstrap => Some("create the cluster"),
         PlanPurpose::Destroy => Some("stop all members"),
@@ -31,7 +31,7 @@ pub(crate) fn outline_without(plan: &PlanDocument, skipped: &BTreeSet<Name>) -> 
     for step in &plan.steps {
         let live = step.member_id.and_then(|id| plan.base.member(id));
         let has =
-            |kind: fn(Op<'_>) -> bool| plan.steps_of(&step.action.member).any(|it| kind(it.op()));
+            |kind: fn(&Op) -> bool| plan.steps_of(&step.action.member).any(|it| kind(it.op()));
         let name = live
             .filter(|it| it.name.is_some())
             .map_or(step.action.member.to_string(), ToString::to_string);
@@ -73,6 +73,6 @@ pub(crate) fn outline_without(plan: &PlanDocument, skipped: &BTreeSet<Name>) -> 
     parts.reduce(|all, part| format!("{all}, then {part}")).unwrap_or_else(|| otherwise.into())
 }
 
-pub(crate) fn restores_backup(plan: &PlanDocument) -> bool {
+pub(crate) fn restores_backup(plan: &Plan) -> bool {
     plan.has_step(|op| matches!(op, Op::Restore { from: Origin::Backup { .. }, .. }))
 }

@@ -16,8 +16,6 @@ pub(crate) struct Planner<'a> {
     pub recording: &'a Recording,
     pub request: &'a PlanRequest,
     pub situation: Situation<'a>,
-    /// Whether the plan may have a `disarm` step.
-    pub(super) may_disarm: bool,
 }
 
 /// How much of the request a plan covers.
@@ -44,12 +42,7 @@ impl<'a> Planner<'a> {
         request: &'a PlanRequest,
     ) -> Self {
         let situation = Situation::of(request, recording);
-        Self { file, recording, request, situation, may_disarm: true }
-    }
-
-    /// Leaves out the `disarm` step, which formats 1 and 2 lack. The removal of a corrupt member then disarms its alarm.
-    pub(crate) const fn without_disarm(self) -> Self {
-        Self { may_disarm: false, ..self }
+        Self { file, recording, request, situation }
     }
 
     /// Returns the planner for a variant of this change: with adapted flags, or for the cluster as it was earlier. Only

@@ -39,7 +39,7 @@ use crate::evidence::hosts::{
     MemberSites, SettingChange, UnpreparedHost, unchecked,
 };
 use crate::evidence::originals::StartOriginals;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::draft::PlanDraft;
 use crate::plan::host_settings::keeps_originals;
 use crate::plan::host_settings::sync::HostComparison;
@@ -86,7 +86,7 @@ impl PreflightResult {
     /// Returns the settings that a run may write: the `approved` ones, except where the `prepare` hook leaves them open.
     pub(crate) fn settings_to_write(
         &self,
-        plan: &PlanDocument,
+        plan: &Plan,
         approved: Option<&[MemberChanges]>,
     ) -> Vec<MemberChanges> {
         let is_open = |own: &&MemberChanges| plan.leaves_settings_open(&own.member);
@@ -105,7 +105,7 @@ pub(super) fn add_to(
     let PreflightResult { mut findings, settings, unprepared, .. } = review;
     let is_handled = |id| {
         draft.steps.iter().any(|step| {
-            step.member_id == Some(id) && (step.op().applies_settings() || step.op() == Op::Remove)
+            step.member_id == Some(id) && (step.op().applies_settings() || step.op() == &Op::Remove)
         })
     };
     let unresolved = sync.findings(!draft.needs_run() && !draft.is_refused(), is_handled);
@@ -115,8 +115,8 @@ pub(super) fn add_to(
     let new: Vec<_> = unresolved.into_iter().filter(|it| !it.is_among(&findings)).collect();
 
     draft.add(findings.into_iter().chain(new));
-    lost_data::withdraw_starts(&mut draft.plan, &sites);
-    sites.adapt_help(&mut draft.plan.findings);
+    lost_data::withdraw_starts(draft, &sites);
+    sites.adapt_help(&mut draft.findings);
     let writes = !settings.is_empty() || !unprepared.is_empty();
     draft.requires.exact_settings = sync.mode != DriftMode::Report && writes;
     draft.hosts = Some(HostSection { sites, settings, unprepared });
@@ -125,7 +125,7 @@ pub(super) fn add_to(
 /// Checks the steps of a plan against the facts of its hosts, and computes the settings to write. If `approved` is set,
 /// exactly those settings must be sufficient.
 pub(crate) fn review(
-    plan: &PlanDocument,
+    plan: &Plan,
     hosts: &MemberSites,
     approved: Option<&[MemberChanges]>,
 ) -> PreflightResult {
@@ -248,12 +248,12 @@ fn without_host_of(member: &Name, topology: &Topology) -> Hint {
 }
 
 /// Checks a plan against the facts of its hosts, and returns only the findings. Used by the simulation.
-pub fn review_findings(plan: &PlanDocument, hosts: &MemberSites) -> Vec<Finding> {
+pub fn review_findings(plan: &Plan, hosts: &MemberSites) -> Vec<Finding> {
     review(plan, hosts, None).findings
 }
 
 /// The same, and also returns what the `ssh` driver keeps of that check.
-pub fn review_as_over_ssh(plan: &PlanDocument, sites: MemberSites) -> (Vec<Finding>, HostSection) {
+pub fn review_as_over_ssh(plan: &Plan, sites: MemberSites) -> (Vec<Finding>, HostSection) {
     let review = review(plan, &sites, plan.settings());
     let settings = review.settings_to_write(plan, plan.settings());
     (review.findings, HostSection { sites, settings, unprepared: review.unprepared })
@@ -298,7 +298,7 @@ impl HostFacts {
 
 /// Checks the jobs of a plan against the facts of their hosts.
 struct PreflightChecker<'a> {
-    plan: &'a PlanDocument,
+    plan: &'a Plan,
     hosts: &'a MemberSites,
     jobs: Vec<Job>,
 }
@@ -586,6 +586,8 @@ mod lost_host_tests;
 mod move_tests;
 #[cfg(test)]
 mod new_host_tests;
+#[cfg(test)]
+mod readiness_tests;
 #[cfg(test)]
 mod reboot_tests;
 #[cfg(test)]

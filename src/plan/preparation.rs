@@ -234,20 +234,21 @@ impl Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::{PlanOptions, build};
+    use crate::shared::notation::Notation as _;
+    use crate::shared::planning::{PlanOptions, build};
     use crate::topology::Topology;
 
     #[test]
     fn raft_snapshots_come_before_3_6_unless_the_start_may_end_an_outage() {
         const HEALTHY: &str = "voters=(m1*@3.5.32 m2@3.5.32 m3@3.5.32)";
-        let mut topology: Topology = "m1 m2 m3".parse().unwrap();
+        let mut topology: Topology = "m1 m2 m3".notation();
         topology.cluster.version = "3.6.16".parse().ok();
-        let plan = build(&topology, &HEALTHY.parse().unwrap(), &PlanOptions::default());
+        let plan = build(&topology, &HEALTHY.notation(), &PlanOptions::default());
         for (live, is_due) in [(HEALTHY, true), ("voters=(m1^@3.5.32 m2! m3!)", false)] {
             let next = CompletedPreparations::default().next(
                 &plan,
                 &plan.steps[0].action,
-                &live.parse().unwrap(),
+                &live.notation(),
             );
             assert_eq!(matches!(next, Some(Preparation::ForceSnapshots { .. })), is_due, "{live}");
         }

@@ -13,8 +13,8 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{HostSection, MemberSite, MemberSites, Supervisor, UnpreparedHost};
 use crate::evidence::secret_values::{OTHER, WITHHELD, is_secret};
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::plan::hooks::{HookCall, PrepareInputs};
 use crate::plan::host_settings::{SettingsSource, StartSettings};
 use crate::plan::job::Job;
@@ -22,7 +22,7 @@ use crate::plan::purpose::PlanPurpose;
 use crate::plan::unasked_upgrade::oldest_version;
 use crate::topology::Hook;
 
-impl PlanDocument {
+impl Plan {
     /// Whether a step starts a member on a host that does not have that member's data now. The survivor of a recovery
     /// has its data, although it gets a new id.
     pub(super) fn starts_without_data(&self, step: &Step) -> bool {

@@ -24,8 +24,8 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::evidence::intent::Intent;
+use crate::plan::Plan;
 use crate::plan::assumed_health;
-use crate::plan::document::PlanDocument;
 
 /// The progress of a run: the last observation, and the completed actions that etcd does not show.
 ///
@@ -34,7 +34,7 @@ use crate::plan::document::PlanDocument;
 #[derive(Clone, Debug)]
 pub struct Progress<'p> {
     /// The plan that is performed.
-    pub plan: &'p PlanDocument,
+    pub plan: &'p Plan,
     /// The latest observation. If no member answers, the previous one is kept, and its members' health is adjusted.
     pub last_observation: Observation,
     /// The actions on hosts and of the maintenance API that count as performed. They include those whose script was
@@ -53,7 +53,7 @@ pub struct Progress<'p> {
 
 impl<'p> Progress<'p> {
     /// Creates the progress of a run that has done nothing yet, starting from `observation`.
-    pub fn new(plan: &'p PlanDocument, observation: Observation) -> Self {
+    pub fn new(plan: &'p Plan, observation: Observation) -> Self {
         let (done, restarts, finished_upkeep) = Default::default();
         Self {
             plan,
@@ -142,7 +142,7 @@ impl<'p> Progress<'p> {
     }
 }
 
-impl PlanDocument {
+impl Plan {
     /// Whether the run should not count on this member for a quorum, because its health was unknown when a recovery
     /// that only starts and stops members was planned.
     ///

@@ -13,9 +13,9 @@ use crate::evidence::databases::{DEFAULT_QUOTA, QUOTA, quota_setting};
 use crate::evidence::recording::Evidence;
 use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::settings_record::SettingsBase;
+use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
-use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 use crate::safety::{NextQuota, QuotaSituation};
 use crate::topology::DriverKind;
@@ -35,7 +35,7 @@ impl ChangedQuota {
     }
 }
 
-impl PlanDocument {
+impl Plan {
     /// Returns the next quota and the database size of each member that the plan starts with a known limit.
     pub(super) fn next_quotas(
         &self,
@@ -196,13 +196,13 @@ impl PlanDocument {
 
     /// Whether a backup will take the place of the observed data.
     pub(crate) fn awaits_backup(&self, live: &Observation) -> bool {
-        self.has_step(|op| matches!(op, Op::Restore { from: Origin::Backup { .. }, cluster, .. } if cluster != live.cluster_id))
+        self.has_step(|op| matches!(op, Op::Restore { from: Origin::Backup { .. }, cluster, .. } if *cluster != live.cluster_id))
     }
 }
 
 /// Warns of the members whose quota differs from the file, and is not changed by this plan. The quota is the only
 /// setting of `host.env` that can be compared without inspecting the hosts.
-pub(super) fn differ_from_file(plan: &PlanDocument) -> Option<Finding> {
+pub(super) fn differ_from_file(plan: &Plan) -> Option<Finding> {
     // A host boots with the settings on its disk.
     let kept = plan.changes.iter().filter(|change| {
         change.kind == ChangeKind::Keep

@@ -13,9 +13,9 @@ use crate::cluster::op::Op;
 use crate::evidence::installs::InstallRecords;
 use crate::evidence::reboots::{HostRebootState, Reboots};
 use crate::evidence::recording::Recording;
+use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::diff::{Change, ChangeKind};
-use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
 use crate::plan::order::what_comes_first::Graph;
 use crate::plan::purpose::PlanPurpose;
@@ -33,8 +33,7 @@ pub(super) fn select(
     check_is_possible(draft)?;
     check_changes_nothing_else(draft, drifted, untried)?;
 
-    for change in draft.plan.changes.iter_mut().filter(|change| change.kind == ChangeKind::Restart)
-    {
+    for change in draft.changes.iter_mut().filter(|change| change.kind == ChangeKind::Restart) {
         change.reason = "asked for by --reboot".into();
         if change.member_id.is_some_and(|id| earlier.is_done(id)) {
             change.kind = ChangeKind::Keep;
@@ -65,7 +64,7 @@ pub(super) fn requested_first(graph: &mut Graph<'_>, earlier: &Reboots) {
 }
 
 /// Refuses reboots if the members run on this host, or an alarm keeps the cluster from recording them.
-fn check_is_possible(plan: &PlanDocument) -> Result<(), Finding> {
+fn check_is_possible(plan: &Plan) -> Result<(), Finding> {
     if plan.topology.driver.capabilities().runs_locally {
         return Err(Code::WouldRebootOwnHost
             .refusal("the members run on the same host as etcdplan")
@@ -84,7 +83,7 @@ fn check_is_possible(plan: &PlanDocument) -> Result<(), Finding> {
 /// Refuses reboots while any other change is pending. A host boots with what is on its disk, so a reboot cannot stand
 /// in for a restart that is due for another reason.
 fn check_changes_nothing_else(
-    plan: &PlanDocument,
+    plan: &Plan,
     drifted: &BTreeSet<Name>,
     untried: &InstallRecords,
 ) -> Result<(), Finding> {
@@ -116,7 +115,7 @@ pub(super) fn other_changes() -> Finding {
 
 /// Refuses reboots if this member is not serving, and its host is due for a reboot or has just had one. There is no
 /// evidence that such a member comes back after a reboot.
-fn member_is_down(plan: &PlanDocument, change: &Change, earlier: &Reboots) -> Option<Finding> {
+fn member_is_down(plan: &Plan, change: &Change, earlier: &Reboots) -> Option<Finding> {
     let live = plan.live(change)?;
     let is_concerned = change.kind == ChangeKind::Restart || earlier.is_done(live.id);
     (is_concerned && !live.health.serves() && !earlier.is_requested(live.id)).then(|| {
@@ -135,7 +134,7 @@ pub(crate) fn with_repairs(finding: Finding, member: &LiveMember) -> Finding {
 
 /// Blocks a reboot that could not be detected afterwards. Without a probe of the host, only the start time of etcd
 /// shows a reboot.
-fn boot_would_not_show(plan: &PlanDocument, change: &Change, earlier: &Reboots) -> Option<Finding> {
+fn boot_would_not_show(plan: &Plan, change: &Change, earlier: &Reboots) -> Option<Finding> {
     if change.kind != ChangeKind::Restart {
         return None;
     }
@@ -152,7 +151,7 @@ pub(crate) fn no_start_time(member: &LiveMember) -> Finding {
         .detail(format!("the metrics of {member} do not say when its process started"))
 }
 
-fn host_is_shared(plan: &PlanDocument, change: &Change) -> Option<Finding> {
+fn host_is_shared(plan: &Plan, change: &Change) -> Option<Finding> {
     if change.kind != ChangeKind::Restart {
         return None;
     }
@@ -173,7 +172,7 @@ pub(super) fn shared_host(host: &str, member: &Name, other: &Name) -> Finding {
 }
 
 /// Warns that the plan continues an unfinished apply, and lists the reboots that have begun or finished.
-fn continuation(plan: &PlanDocument, earlier: &Reboots) -> Option<Finding> {
+fn continuation(plan: &Plan, earlier: &Reboots) -> Option<Finding> {
     let members = plan.changes.iter().filter_map(|change| plan.live(change));
     let lines = members.filter_map(|member| match earlier.0.get(&member.id)? {
         HostRebootState::Due => None,
@@ -189,7 +188,7 @@ fn continuation(plan: &PlanDocument, earlier: &Reboots) -> Option<Finding> {
     (!lines.is_empty()).then(|| warning.details(lines))
 }
 
-impl PlanDocument {
+impl Plan {
     /// Whether the plan was made for `--reboot`.
     pub const fn reboots_hosts(&self) -> bool {
         self.requires.reboot.is_some()
@@ -230,7 +229,7 @@ impl PlanDocument {
     /// it until their own turn.
     pub(crate) fn without_begun_reboots(&self, earlier: &Reboots) -> Self {
         let mut part = self.with_reboots_of(|member| !earlier.has_begun(member));
-        for member in &mut part.plan.base.members {
+        for member in &mut part.base.members {
             if self.reboots_hosts() && earlier.is_requested(member.id) {
                 member.health = Health::Unknown;
             }
@@ -241,7 +240,7 @@ impl PlanDocument {
     /// Returns a copy of the plan without the reboots that `is_kept` rejects, so that their hosts are not checked.
     pub(crate) fn with_reboots_of(&self, is_kept: impl Fn(MemberId) -> bool) -> Self {
         let mut part = self.clone();
-        part.plan.steps.retain(|step| {
+        part.steps.retain(|step| {
             !matches!(step.op(), Op::Reboot { .. }) || step.member_id.is_some_and(&is_kept)
         });
         part

@@ -65,10 +65,10 @@ pub(super) fn propose(
     let may_roll_back = draft.limits.allow_outage;
 
     // The ids in the file are those of the lost cluster and its members.
-    draft.plan.topology.cluster.id = None;
-    draft.plan.topology.members.iter_mut().for_each(|member| member.id = None);
+    draft.topology.cluster.id = None;
+    draft.topology.members.iter_mut().for_each(|member| member.id = None);
     // The quorum is already lost, or the operator has agreed to end it.
-    draft.plan.limits = Limits { allow_outage: true, min_can_lose: None, ..draft.limits };
+    draft.limits = Limits { allow_outage: true, min_can_lose: None, ..draft.limits };
 
     permit(unconfigured_data::refusals(topology, remains))?;
 
@@ -85,13 +85,13 @@ pub(super) fn propose(
     second_cluster(&survey.disks)?;
     let serving = if may_roll_back { roll_back::cluster_to_give_up(&roster) } else { None };
     check(&[if serving.is_some() { a_majority_is_out_of_reach } else { a_quorum_lives }], &roster)?;
-    draft.plan.base = roll_back::as_it_serves(roster.observation(false), serving);
+    draft.base = roll_back::as_it_serves(roster.observation(false), serving);
     backup::check_is_own(&roster, serving.is_some())?;
     check(&[data_is_of_another_cluster], &roster)?;
     check(ALWAYS, &roster)?;
 
     let lost_unseen = roster.members.iter().filter(|entry| entry.is_given_up());
-    draft.plan.confirm_lost = lost_unseen.map(|entry| entry.name.clone()).collect();
+    draft.confirm_lost = lost_unseen.map(|entry| entry.name.clone()).collect();
 
     let mut proposal = match means {
         RecoveryMethod::Start { named, reverted } => {
@@ -138,7 +138,7 @@ pub(super) fn propose(
 }
 
 fn stop(entry: &RosterEntry<'_>) -> Option<Step> {
-    let stop = Op::Stop { at: &entry.spec?.place() };
+    let stop = Op::Stop { at: entry.spec?.place() };
     Some(step(entry, stop, "it must not vote or write during recovery"))
 }
 
@@ -172,6 +172,6 @@ fn changes(
     changes.collect()
 }
 
-fn step(entry: &RosterEntry<'_>, op: Op<'_>, reason: &'static str) -> Step {
+fn step(entry: &RosterEntry<'_>, op: Op, reason: &'static str) -> Step {
     Step::new(op.on(&entry.name), reason)
 }

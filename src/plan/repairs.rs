@@ -18,11 +18,10 @@ use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::recording::Recording;
+use crate::plan::Plan;
 use crate::plan::assumed_health;
-use crate::plan::change_id::file_digest;
 use crate::plan::diff::pair::kept;
 use crate::plan::diff::{ChangeKind, untouched};
-use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
 use crate::plan::planner::{BegunRestarts, Planner};
 use crate::plan::progress::stale::health::matches_file;
@@ -191,7 +190,7 @@ pub(super) fn add_hint(
         return;
     }
 
-    let mut findings = draft.plan.findings.iter_mut();
+    let mut findings = draft.findings.iter_mut();
     if let Some(refusal) = findings.find(|finding| finding.severity > Severity::Warning) {
         refusal.help.push(hint.planned());
     }
@@ -229,7 +228,7 @@ fn hint_for_dead_members(
     Some(help.run(command))
 }
 
-impl PlanDocument {
+impl Plan {
     /// The members that a change counts as dead, and that still crash according to these `sites`.
     pub(crate) fn crashing_members(&self, sites: &MemberSites) -> BTreeSet<Name> {
         let mut crashing = BTreeSet::new();
@@ -265,10 +264,10 @@ impl PlanDocument {
 /// Whether an unfinished change has started a member with a file other than this one.
 fn has_other_change(member: &LiveMember, file: &TopologyFile, recording: &Recording) -> bool {
     let given = recording.evidence.unfinished_starts.get(&member.id);
-    given.is_some_and(|given| *given != file_digest(file, file.extras_digest().as_deref()))
+    given.is_some_and(|given| *given != file.digest_in_ids())
 }
 
-fn has_other_settings(plan: &PlanDocument, entry: &MemberSpec, member: &LiveMember) -> bool {
+fn has_other_settings(plan: &Plan, entry: &MemberSpec, member: &LiveMember) -> bool {
     plan.settings_base().is_some_and(|base| !base.changes(Some(member.id), entry).is_empty())
 }
 

@@ -101,7 +101,7 @@ impl ChangeRequest {
 impl PlanRequest {
     /// Returns the request of `apply -f` for this file, with no other flag.
     pub(crate) fn without_flags(file: &TopologyFile) -> Self {
-        Self { drift: DriftMode::refresh_if(file.extra_policy.refreshes), ..Self::default() }
+        Self { drift: DriftMode::refresh_if(file.refreshes()), ..Self::default() }
     }
 
     /// Returns the request of a separate command for the same file. Only `--refresh` or `--no-refresh` carries over.

@@ -10,7 +10,7 @@ use crate::plan::planner::Planner;
 /// and be small only temporarily.
 pub(super) fn is_allowed(Planner { file, recording, request, situation, .. }: Planner<'_>) -> bool {
     let begun = recording.evidence.intent.iter().map(|intent| &intent.base);
-    file.extra_policy.allows_restart_outage
+    file.policy.allow_outage
         && !request.allow_outage
         && situation.change().is_some_and(|change| !change.reboots)
         && file.voters().count() < 3

@@ -2,11 +2,11 @@
 
 use crate::base::version::Version;
 use crate::cluster::op::{Op, StepChannel};
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 
-impl PlanDocument {
+impl Plan {
     /// Whether etcd allows this step only to a user with the `root` role.
     pub(crate) fn needs_root(&self, step: &Step) -> bool {
         let running = self.base.members.iter().filter_map(|member| member.version);

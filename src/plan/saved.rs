@@ -8,27 +8,20 @@
 //!
 //! Reading uses neither the rule book nor any wording, so both may change between releases.
 
-use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use serde::Deserialize;
 
-use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding, permit};
 use crate::base::help::{Hint, HintSubcommand};
 use crate::base::json;
-use crate::cluster::member::Name;
-use crate::evidence::hosts::HostSection;
-use crate::evidence::silence::Silence;
+use crate::plan::Plan;
 use crate::plan::diff::Change;
 use crate::plan::diff::pair::fits;
-use crate::plan::document::{PlanDocument, Requirements};
+use crate::plan::document::Requirements;
 use crate::plan::draft::PlanDraft;
 use crate::plan::{host_names, less_tls, warnings};
 use crate::safety::Limits;
-
-// The path of earlier releases.
-pub use crate::compat::planning::digest;
 
 const HELP: &str = "make the plan again: `etcdplan plan -f FILE -o PLAN`";
 
@@ -40,50 +33,12 @@ struct SavedPlanHeader {
     requires: Option<serde_json::Value>,
 }
 
-/// The fields of a saved document that are not part of `Plan`, except `requires`.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct SavedPlanSections {
-    #[serde(rename = "changeID")]
-    change_id: Option<String>,
-    extras_digest: Option<String>,
-    #[serde(default)]
-    restarts_stalled_learners: bool,
-    #[serde(default)]
-    skippable_restarts: BTreeSet<Name>,
-    #[serde(default)]
-    reverted_members: BTreeSet<Name>,
-    min_healthy_time: Option<TimeSpan>,
-    hosts: Option<HostSection>,
-    #[serde(default)]
-    silence: Silence,
-}
-
-impl PlanDocument {
+impl Plan {
     /// Parses a saved plan. Fails if it is unreadable, needs a newer etcdplan, or was edited after it was made.
     pub fn from_json(text: &str) -> Result<Self, Vec<Finding>> {
-        let requires = json::read::<SavedPlanHeader>(text).map_err(unreadable)?.requirements()?;
-        let SavedPlanSections {
-            change_id,
-            extras_digest,
-            restarts_stalled_learners,
-            skippable_restarts,
-            reverted_members,
-            min_healthy_time,
-            hosts,
-            silence,
-        } = json::read(text).map_err(unreadable)?;
-        let plan = serde_json::from_str(text).map_err(unreadable)?;
-        let saved = Self {
-            change_id,
-            extras_digest,
-            restarts_stalled_learners,
-            skippable_restarts,
-            reverted_members,
-            min_healthy_time,
-            silence,
-            ..Self::stored(plan, requires, hosts)
-        };
+        json::read::<SavedPlanHeader>(text).map_err(unreadable)?.check_is_supported()?;
+        let mut saved: Self = serde_json::from_str(text).map_err(unreadable)?;
+        saved.restore_unstored_fields();
 
         if !saved.is_intact(text) {
             return Err(edited().into());
@@ -100,14 +55,12 @@ impl PlanDocument {
         // Unlike `serde_json::Map`, this keeps the order of the text.
         let Ok(mut fields) = json::read::<serde_yaml::Mapping>(text) else { return false };
         fields.insert("planID".into(), "".into());
-        json::digest(&fields) == self.plan_id
-            || json::is_same(text, &self.clone().with_id())
-            || (self.has_lost_change_id() && json::is_same(text, self))
+        json::digest(&fields) == self.plan_id || json::is_same(text, &self.clone().with_id())
     }
 }
 
 impl SavedPlanHeader {
-    fn requirements(self) -> Result<Requirements, Finding> {
+    fn check_is_supported(self) -> Result<(), Finding> {
         let format = self.format_version;
         if format != json::FORMAT_VERSION && format != json::EXTENDED_FORMAT_VERSION {
             return Err(unsupported(format!("it has format {format}")));
@@ -115,15 +68,14 @@ impl SavedPlanHeader {
 
         let requires = self.requires.map(serde_json::from_value::<Requirements>).transpose();
         let requires = requires.map_err(|error| unsupported(format!("in `requires`: {error}")))?;
-        let requires = requires.unwrap_or_default();
-        if requires.format_version() != format {
+        if requires.unwrap_or_default().format_version() != format {
             return Err(unreadable(format!("its `requires` does not fit format {format}")));
         }
-        Ok(requires)
+        Ok(())
     }
 }
 
-impl PlanDocument {
+impl Plan {
     /// Checks a saved plan against the safety rules of this release. On success, returns the warnings whose codes the
     /// saved plan lacks.
     pub(crate) fn check_safe_now(&self) -> Result<Vec<Finding>, Vec<Finding>> {
@@ -140,18 +92,21 @@ impl PlanDocument {
     /// steps.
     fn consistent(&self, text: &str) -> Option<Self> {
         let mut again = self.clone();
-        (again.plan.steps, again.plan.stages) = (Vec::new(), vec![self.first_stage()]);
+        (again.steps, again.stages) = (Vec::new(), vec![self.first_stage()]);
         // `policy.minCanLose` does not apply to a recovery, which has no alternative.
         if !self.is_recovery() {
-            again.plan.limits.min_can_lose = Limits::from(&self.topology.policy).min_can_lose;
+            again.limits.min_can_lose = Limits::from(&self.topology.policy).min_can_lose;
         }
 
         for step in &self.steps {
-            again.plan.append(step.clone()).ok()?;
+            again.append(step.clone()).ok()?;
         }
         again.derive_fields();
 
-        let is_same = json::write(&again) == json::write(self) && json::agrees(text, &again.plan);
+        // The evidence is not derived, and may be spelled as an earlier release wrote it.
+        let (requires, silence) = Default::default();
+        let derived = Self { requires, hosts: None, silence, ..again.clone() };
+        let is_same = json::write(&again) == json::write(self) && json::agrees(text, &derived);
         (is_same && again.names_every_member()).then_some(again)
     }
 

@@ -8,10 +8,10 @@ use crate::cluster::member::Name;
 use crate::evidence::installs::InstallRecords;
 use crate::evidence::unread_keys::UnreadKeys;
 use crate::evidence::versions;
+use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
 use crate::plan::change::{ImplicitRestarts, corruption};
 use crate::plan::continuation::{self, EarlierApply};
-use crate::plan::document::PlanDocument;
 use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::plan::host_settings::sync::HostComparison;
 use crate::plan::host_settings::{consent, recorded, reverts, skippable};
@@ -38,7 +38,7 @@ impl Planner<'_> {
     }
 
     /// Makes one complete plan.
-    pub(super) fn plan(self, scope: PlanScope<'_>) -> PlanDocument {
+    pub(super) fn plan(self, scope: PlanScope<'_>) -> Plan {
         let (mut draft, mut earlier) = self.draft(scope);
         // This comes after the choice of a draft, because an interrupted plan is rebuilt without the cluster's name.
         match draft.check_name(&self.recording.live, self.recording.evidence.recorded_name()) {
@@ -56,7 +56,7 @@ impl Planner<'_> {
         self.add_requirements(&mut draft);
         self.add_notices(&mut draft, earlier);
         self.check_steps_and_hosts(&mut draft, scope.drift);
-        interrupted_move::offer_to_finish(&mut draft.plan, self.recording);
+        interrupted_move::offer_to_finish(&mut draft, self.recording);
         draft.seal()
     }
 
@@ -66,7 +66,7 @@ impl Planner<'_> {
         let may_stop_writes = restart_outage::is_allowed(self);
         let draft_of = |planner: Planner<'_>, begun: Option<&BegunRestarts>| {
             let mut draft = PlanDraft::for_situation(planner);
-            draft.plan.limits.allow_restart_outage = may_stop_writes;
+            draft.limits.allow_restart_outage = may_stop_writes;
             if let Err(refusals) = planner.find_steps(&mut draft, scope, begun) {
                 draft.refuse(refusals);
             }
@@ -163,9 +163,7 @@ impl Planner<'_> {
         let restarts = ImplicitRestarts { drifted: &drifted, untried, first };
 
         let mut proposal = change::propose(draft, recording, asked, restarts)?;
-        if self.may_disarm {
-            corruption::disarm(&mut proposal, draft, &recording.evidence.removed_corrupt);
-        }
+        corruption::disarm(&mut proposal, draft, &recording.evidence.removed_corrupt);
         cluster_identity::check_changes(draft, asked, recording.evidence.cluster_name.as_deref())?;
         Ok(proposal)
     }
@@ -186,7 +184,7 @@ impl Planner<'_> {
         less_tls::check(draft, self);
         draft.add(reverts::tls_warning(draft));
         draft.add(interrupted_move::check_is_not_moved_twice(draft, recording));
-        interrupted_move::offer_to_continue(&mut draft.plan.findings, recording);
+        interrupted_move::offer_to_continue(&mut draft.findings, recording);
     }
 
     /// Records what `apply` must do besides the steps: remove failed joins, run hooks, and stop or start API servers.

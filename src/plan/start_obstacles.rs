@@ -205,11 +205,6 @@ pub(crate) fn obstacles(start: &StartContext<'_>) -> Vec<StartObstacle> {
 }
 
 impl StartContext<'_> {
-    /// Runs only the readiness checks. Used by the released `machines::preflight`, whose callers supply no other facts.
-    pub(crate) fn check_readiness(&self) -> impl Iterator<Item = Finding> {
-        self.run(READINESS).into_iter().map(|obstacle| obstacle.finding)
-    }
-
     /// Whether an obstacle will still be there once a missing prerequisite is in place.
     fn is_independent(&self, obstacle: &StartObstacle) -> bool {
         use FailureCause::{Certificates, FullDisk, Mount, Rights, UnwritableDisk};

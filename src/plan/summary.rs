@@ -2,10 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cluster::action::HostTask;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
-use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Performer, Plan, Summary};
 use crate::topology::Cluster;
@@ -18,43 +16,42 @@ pub(crate) struct AffectedMembers<'p> {
     pub leaving: BTreeSet<&'p Name>,
 }
 
-impl PlanDocument {
+impl Plan {
     /// Computes the fields that follow from the rest of the plan, such as member ids, performers and the summary. Saved
     /// plans are compared with these fields, so their meaning must never change.
     pub(super) fn derive_fields(&mut self) {
         let reboots_by_hand = self.reboots_by_hand();
-        let plan = &mut self.plan;
-        plan.created_at.clone_from(&plan.base.observed_at);
-        let id = plan.base.cluster_id.known();
-        plan.cluster = Cluster { id, version: plan.base.version, ..plan.topology.cluster.clone() };
+        self.created_at.clone_from(&self.base.observed_at);
+        let id = self.base.cluster_id.known();
+        self.cluster = Cluster { id, version: self.base.version, ..self.topology.cluster.clone() };
 
-        let ids = plan
+        let ids = self
             .changes
             .iter()
             .filter_map(|change| Some((change.member.clone(), change.member_id?)));
         let mut ids: BTreeMap<_, _> = ids.collect();
-        for step in &mut plan.steps {
+        for step in &mut self.steps {
             // Every member gets a new id in a restored cluster.
             if let Op::Restore { new_member, .. }
             | Op::ForceNewCluster { survivor: new_member, .. } = step.op()
             {
-                ids = [(step.action.member.clone(), new_member)].into();
+                ids = [(step.action.member.clone(), *new_member)].into();
             }
             step.member_id = ids.get(&step.action.member).copied();
 
-            let is_by_hand = |task: &HostTask| match step.op() {
+            let is_by_hand = match step.op() {
                 Op::Reboot { .. } => reboots_by_hand,
-                _ => plan.topology.driver.is_by_hand(task),
+                op => self.topology.driver.is_by_hand(op),
             };
-            step.by = match step.action.host_task() {
-                Some(task) if is_by_hand(&task) => Performer::Hand,
+            step.by = match step.op().place() {
+                Some(_) if is_by_hand => Performer::Hand,
                 Some(_) => Performer::Driver,
                 None => Performer::Api,
             };
         }
 
-        self.plan.applyable = !self.is_refused();
-        self.plan.summary = self.summarized();
+        self.applyable = !self.is_refused();
+        self.summary = self.summarized();
     }
 
     pub(crate) fn turnover(&self) -> AffectedMembers<'_> {

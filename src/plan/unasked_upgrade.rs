@@ -52,7 +52,7 @@ impl Plan {
     /// Checks the promotions of the learners that already run.
     pub(super) fn check_promotions(&self) -> Vec<Finding> {
         let promotions =
-            self.steps.iter().zip(&self.stages).filter(|(it, _)| it.op() == Op::Promote);
+            self.steps.iter().zip(&self.stages).filter(|(it, _)| it.op() == &Op::Promote);
         promotions
             .filter_map(|(step, before)| self.check_promotion(before, &step.action.member))
             .collect()
@@ -151,12 +151,13 @@ fn minor_of(Version { major, minor, .. }: Version) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::{PlanOptions, build};
+    use crate::shared::notation::Notation as _;
+    use crate::shared::planning::{PlanOptions, build};
 
     fn plan(live: &str, wanted: &str, pinned: Option<&str>) -> Plan {
-        let mut topology: Topology = wanted.parse().unwrap();
+        let mut topology: Topology = wanted.notation();
         topology.cluster.version = pinned.map(|version| version.parse().unwrap());
-        build(&topology, &live.parse().unwrap(), &PlanOptions::default())
+        build(&topology, &live.notation(), &PlanOptions::default())
     }
 
     #[test]
@@ -180,7 +181,7 @@ mod tests {
 
     #[test]
     fn an_outage_is_prolonged_only_if_every_member_would_be_upgraded() {
-        let mut topology: Topology = "m1 m2".parse().unwrap();
+        let mut topology: Topology = "m1 m2".notation();
         let mut remains = RecoveryEvidence::default();
         for name in ["m1", "m2"] {
             let database = remains.databases.entry(name.into()).or_default();

@@ -256,7 +256,7 @@ impl UnfinishedWork {
 
 /// Whether a plan for this file sees the settings of the members' processes.
 fn compares_hosts(file: &TopologyFile) -> bool {
-    file.extra_policy.refreshes || file.driver.capabilities().runs_locally
+    file.refreshes() || file.driver.capabilities().runs_locally
 }
 
 fn is_down(member: &LiveMember) -> bool {

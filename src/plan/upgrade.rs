@@ -11,13 +11,12 @@ use crate::evidence::features::{NEW_AUTHENTICATION, crosses, need_raft_snapshots
 use crate::evidence::hosts::MemberSites;
 use crate::evidence::recording::Evidence;
 use crate::plan::Plan;
-use crate::plan::document::PlanDocument;
 use crate::safety::{advised_release, client_changes};
 use crate::topology::Hook;
 
 /// Returns the findings about starting members with `cluster.version`. Empty if the file has no version, or the plan
 /// starts no member. The rule book judges the individual steps.
-pub(super) fn findings(plan: &PlanDocument, evidence: &Evidence) -> Vec<Finding> {
+pub(super) fn findings(plan: &Plan, evidence: &Evidence) -> Vec<Finding> {
     let Some(to) = plan.topology.cluster.version else { return Vec::new() };
     if !plan.has_step(Op::starts) {
         return Vec::new();
@@ -47,11 +46,7 @@ pub(super) fn findings(plan: &PlanDocument, evidence: &Evidence) -> Vec<Finding>
 ///
 /// A new member starts with the etcd that its host has. The `install` hook does not run for it, because a package may
 /// start etcd on the empty data directory, as a new cluster.
-fn joins_without_upgrade(
-    plan: &PlanDocument,
-    hosts: Option<&MemberSites>,
-    to: Version,
-) -> Vec<Finding> {
+fn joins_without_upgrade(plan: &Plan, hosts: Option<&MemberSites>, to: Version) -> Vec<Finding> {
     let is_upgrade =
         plan.base.members.iter().any(|member| member.version.is_some_and(|runs| runs < to));
     // All local processes have one program, and the restarts check its version.

@@ -12,14 +12,13 @@ use crate::cluster::quorum::Standing;
 use crate::evidence::hosts::MemberSites;
 use crate::plan::change::downgrade::members_first;
 use crate::plan::diff::{Change, ChangeKind};
-use crate::plan::document::PlanDocument;
 use crate::plan::{Plan, Step, invalid_settings, listening, quotas};
 use crate::safety::{known_bugs_of_target, troubles, unfinished_apply};
 use crate::topology::DataPolicy;
 
 /// The warnings that do not belong to a single step. If the `hosts` were read, the host checks judge the quota and the
 /// other settings.
-pub(super) fn of_plan(plan: &PlanDocument, hosts: Option<&MemberSites>) -> Vec<Finding> {
+pub(super) fn of_plan(plan: &Plan, hosts: Option<&MemberSites>) -> Vec<Finding> {
     let mut warnings = of_cluster(plan, hosts);
     if hosts.is_none() {
         warnings.extend(invalid_settings::warnings(plan));
@@ -28,7 +27,7 @@ pub(super) fn of_plan(plan: &PlanDocument, hosts: Option<&MemberSites>) -> Vec<F
     warnings
 }
 
-fn of_cluster(plan: &PlanDocument, hosts: Option<&MemberSites>) -> Vec<Finding> {
+fn of_cluster(plan: &Plan, hosts: Option<&MemberSites>) -> Vec<Finding> {
     let is_recovery = !plan.steps.is_empty() || plan.limits.allow_outage;
     if (is_recovery || plan.base.members.is_empty()) && plan.first_stage().lost_quorum().is_some() {
         // A recovery has its own warnings about what may be lost, and a new cluster has no quorum to lose.
@@ -59,7 +58,7 @@ fn of_cluster(plan: &PlanDocument, hosts: Option<&MemberSites>) -> Vec<Finding> 
     let mut lasting = plan.base.clone();
     for step in &plan.steps {
         if let Op::Disarm { alarm } = step.op() {
-            lasting.disturbances.remove(&alarm.into());
+            lasting.disturbances.remove(&(*alarm).into());
         }
     }
     if plan.controls_downgrade() || plan.downgrade().is_some() {
@@ -148,7 +147,7 @@ fn programs_run_unchecked(plan: &Plan) -> Option<Finding> {
     let driver = &plan.topology.driver;
     let is_unchecked = |step: &Step| {
         matches!(step.op(), Op::Stop { .. } | Op::Wipe { .. } | Op::PutAside { .. })
-            && step.action.host_task().is_some_and(|task| driver.program(&task).is_some())
+            && driver.program(&step.op().without_reboot()).is_some()
     };
 
     let finding = Code::NoCheckProgram
@@ -161,11 +160,7 @@ fn programs_run_unchecked(plan: &Plan) -> Option<Finding> {
 /// it may be working.
 ///
 /// A plan starts an unchanged member only on request. The disk of a dead member may be gone.
-fn a_member_is_down(
-    plan: &PlanDocument,
-    change: &Change,
-    hosts: Option<&MemberSites>,
-) -> Option<Finding> {
+fn a_member_is_down(plan: &Plan, change: &Change, hosts: Option<&MemberSites>) -> Option<Finding> {
     let (live, Change { kind, member, .. }) = (plan.live(change)?, change);
     let is_well = matches!(live.health, Health::Healthy | Health::Behind);
     let is_kept = *kind == ChangeKind::Keep;

@@ -6,12 +6,10 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintTask};
-use crate::cluster::action::HostTask;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::HostFacts;
-use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
 use crate::plan::preparation::CompletedPreparations;
 use crate::plan::{Plan, Step};
@@ -118,13 +116,13 @@ impl Plan {
     pub fn lacks_put_aside(&self, wipe: &Job) -> bool {
         let driver = &self.topology.driver;
         !self.topology.policy.wipe_removed
-            && !driver.is_by_hand(&wipe.task)
+            && !driver.is_by_hand(&wipe.op)
             && driver.is_by_hand(&self.put_aside_instead_of(wipe))
     }
 
     /// Returns the task that renames the data which a job would wipe.
-    pub(crate) fn put_aside_instead_of(&self, wipe: &Job) -> HostTask {
-        HostTask::PutAside { at: wipe.place().clone(), cluster: self.base.cluster_id }
+    pub(crate) fn put_aside_instead_of(&self, wipe: &Job) -> Op {
+        Op::PutAside { at: wipe.place().clone(), cluster: self.base.cluster_id }
     }
 
     /// Warns of the data that `policy.wipeRemoved` deletes although its member is down.
@@ -147,7 +145,7 @@ impl Plan {
     }
 }
 
-impl PlanDocument {
+impl Plan {
     /// Returns the `wipe` jobs that are known to rename their data, because their members are down.
     pub fn wipes_of_unseen_data(&self) -> Vec<Job> {
         let wipes = self.steps.iter().filter(|step| {
@@ -188,18 +186,19 @@ impl PlanDocument {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::{PlanOptions, build};
+    use crate::shared::notation::Notation as _;
+    use crate::shared::planning::{PlanOptions, build};
     use crate::topology::Topology;
 
     fn replacement_of_m3(live: &str, topology: &Topology) -> Plan {
         let mut options = PlanOptions::default();
         options.requests.replace.insert("m3".into());
-        build(topology, &live.parse().unwrap(), &options)
+        build(topology, &live.notation(), &options)
     }
 
     #[test]
     fn skipping_the_comparison_is_no_request_to_delete() {
-        let mut topology: Topology = "m1 m2 m3".parse().unwrap();
+        let mut topology: Topology = "m1 m2 m3".notation();
         for (wipes, why) in [(false, Some(WhyUnverified::NotCompared)), (true, None)] {
             topology.policy.wipe_removed = wipes;
             let plan = replacement_of_m3("voters=(m1* m2 m3)", &topology);
@@ -210,7 +209,7 @@ mod tests {
 
     #[test]
     fn a_wipe_program_needs_a_put_aside_program_for_a_dead_member() {
-        let mut topology: Topology = "m1 m2 m3".parse().unwrap();
+        let mut topology: Topology = "m1 m2 m3".notation();
         for (programs, is_refused) in
             [("wipe: [x]", true), ("wipe: [x], putAside: [x]", false), ("stop: [x]", false)]
         {

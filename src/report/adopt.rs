@@ -26,7 +26,7 @@ use settings::HostEnv;
 ///
 /// The file uses the `ssh` driver if the hosts were reached. `name` is the cluster's display name. `record` is `None`
 /// if the settings that the members were last given were not read.
-pub(crate) fn topology_file(
+pub fn topology_file(
     live: &Observation,
     record: Option<&GivenSettings>,
     name: Option<&str>,

@@ -5,8 +5,8 @@
 
 use crate::cluster::member::Role;
 use crate::cluster::op::Op;
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 use crate::report::footnotes::Footnote;
 
@@ -24,7 +24,7 @@ pub(super) enum StepFallback {
     RenameUnseenData,
 }
 
-pub(super) fn of_step(plan: &PlanDocument, step: &Step) -> Option<StepFallback> {
+pub(super) fn of_step(plan: &Plan, step: &Step) -> Option<StepFallback> {
     match step.op() {
         Op::MoveData { .. } => Some(StepFallback::UndoMove),
         Op::Wipe { .. } if plan.relocated_by(step).is_some() => None,
@@ -53,7 +53,7 @@ pub(super) fn of_step(plan: &PlanDocument, step: &Step) -> Option<StepFallback> 
 
 /// Whether the cluster may have a quorum before a step. It can be back sooner than planned, if a member returns or a
 /// step repairs a link.
-fn may_have_quorum(plan: &PlanDocument, step: &Step) -> bool {
+fn may_have_quorum(plan: &Plan, step: &Step) -> bool {
     let keeps_cluster = plan.purpose() != PlanPurpose::Destroy
         && !plan.steps.iter().any(|step| step.op().replaces_cluster());
     step.before.has_quorum() || keeps_cluster

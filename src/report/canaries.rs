@@ -2,11 +2,11 @@
 
 use crate::base::amount::TimeSpan;
 use crate::cluster::op::Op;
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 
 /// Describes the watch that follows a step: of a canary that now serves, or of a changed member that now leads.
-pub(super) fn watch_after(plan: &PlanDocument, step: &Step) -> Option<String> {
+pub(super) fn watch_after(plan: &Plan, step: &Step) -> Option<String> {
     let (time, canaries) = (TimeSpan(plan.min_healthy_time()), plan.canaries());
     if time.0.is_zero() || canaries.is_empty() {
         return None;
@@ -21,8 +21,8 @@ pub(super) fn watch_after(plan: &PlanDocument, step: &Step) -> Option<String> {
 }
 
 /// Returns the promotion that follows a start, or else the start itself. A promotion does not wait for the watch.
-fn serving_after<'p>(plan: &'p PlanDocument, start: &'p Step) -> &'p Step {
+fn serving_after<'p>(plan: &'p Plan, start: &'p Step) -> &'p Step {
     let later = plan.steps.iter().skip(start.id);
     let mut own = later.take_while(|step| step.action.member == start.action.member);
-    own.find(|step| step.op() == Op::Promote).unwrap_or(start)
+    own.find(|step| step.op() == &Op::Promote).unwrap_or(start)
 }

@@ -428,6 +428,7 @@ fn in_one_line(label: &str, finding: &Finding) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shared::notation::Notation as _;
 
     #[test]
     fn only_a_last_resort_is_abridged() {
@@ -456,7 +457,7 @@ mod tests {
     #[test]
     fn the_first_verdict_does_not_take_an_election_for_a_lost_quorum() {
         let verdict = |cluster: &str| {
-            let mut live: Observation = cluster.parse().unwrap();
+            let mut live: Observation = cluster.notation();
             for member in &mut live.members {
                 member.endpoint = member.health.may_run().then(|| member.client_urls[0].clone());
             }

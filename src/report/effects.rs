@@ -6,8 +6,8 @@ use crate::base::text::Text;
 use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, HostFacts, WalOwner};
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::plan::preparation::Preparation;
 use crate::plan::purpose::PlanPurpose;
 use crate::report::footnotes::Footnote;
@@ -24,7 +24,7 @@ struct StepSideEffect {
 
 /// Describes the side effects of a plan's steps, in order. Effects that an earlier step has described are abbreviated.
 pub(super) struct SideEffectWriter<'p> {
-    plan: &'p PlanDocument,
+    plan: &'p Plan,
     reader: ReportAudience,
     depth: Depth,
     preparations: Vec<(&'p Step, Preparation)>,
@@ -35,7 +35,7 @@ pub(super) struct SideEffectWriter<'p> {
 }
 
 impl<'p> SideEffectWriter<'p> {
-    pub(super) fn new(plan: &'p PlanDocument, reader: ReportAudience, depth: Depth) -> Self {
+    pub(super) fn new(plan: &'p Plan, reader: ReportAudience, depth: Depth) -> Self {
         let (preparations, described) = (plan.preparations(), BTreeMap::new());
         Self { plan, reader, depth, preparations, described, footnotes: BTreeSet::new() }
     }

@@ -2,8 +2,8 @@
 
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{SupervisingUnit, Supervisor};
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::topology::{DriverKind, SettingsPolicy};
 
 const STARTS_UNIT: &str = "lifts the unit's start timeout until the next reboot (`TimeoutStartSec=0` in a drop-in \
@@ -11,7 +11,7 @@ const STARTS_UNIT: &str = "lifts the unit's start timeout until the next reboot 
 
 /// Describes the routine changes that a step makes on its host. Returns `None` unless the step is a start, a restart or
 /// a stop with the `ssh` or `manual` driver.
-pub(super) fn of_step(plan: &PlanDocument, step: &Step) -> Option<String> {
+pub(super) fn of_step(plan: &Plan, step: &Step) -> Option<String> {
     if !matches!(plan.topology.driver.kind, DriverKind::Ssh | DriverKind::Manual) {
         return None;
     }
@@ -34,7 +34,7 @@ pub(super) fn of_step(plan: &PlanDocument, step: &Step) -> Option<String> {
 
 /// Returns the supervisor on the step's host, if known. For a member that moves, a stop uses the old host, and a start
 /// the new one.
-fn supervisor<'p>(plan: &'p PlanDocument, step: &Step) -> Option<&'p Supervisor> {
+fn supervisor<'p>(plan: &'p Plan, step: &Step) -> Option<&'p Supervisor> {
     let sites = plan.sites()?;
     let site = match step.member_id {
         Some(id) if !step.op().starts() => sites.of_member(id),
@@ -84,7 +84,7 @@ fn of_stop(supervisor: Option<&Supervisor>) -> Vec<&'static str> {
     effects
 }
 
-fn may_edit_files(plan: &PlanDocument, step: &Step) -> bool {
+fn may_edit_files(plan: &Plan, step: &Step) -> bool {
     let Some(settings) = plan.settings() else {
         return plan.topology.driver.kind == DriverKind::Ssh
             && plan.topology.host.settings == SettingsPolicy::Write;

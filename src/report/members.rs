@@ -11,13 +11,12 @@ use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::plan::Plan;
 use crate::plan::diff::ChangeKind;
-use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::summary::AffectedMembers;
 use crate::report::{Cell, Depth, Row, Section, SectionKind, Sign, code};
 
 /// Builds the table of existing and joining members, marking those that the plan adds, changes or removes.
-pub(super) fn members(plan: &PlanDocument) -> Section {
+pub(super) fn members(plan: &Plan) -> Section {
     let AffectedMembers { joining, changing, leaving } = plan.turnover();
     let existing = plan.base.members.iter().map(|live| {
         let name = plan.name(live);

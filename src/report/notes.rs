@@ -2,8 +2,8 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
+use crate::plan::Plan;
 use crate::plan::Summary;
-use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 use crate::report::{
     Depth, ReportAudience, code, counted, new_hosts, recorded_settings, routine, settings,
@@ -11,7 +11,7 @@ use crate::report::{
 
 /// Returns the summary below the headline: the steps and their fault tolerance, or the cluster's state if there are no
 /// steps.
-pub(super) fn summary(plan: &PlanDocument, worst_problem: Option<&Finding>) -> Option<String> {
+pub(super) fn summary(plan: &Plan, worst_problem: Option<&Finding>) -> Option<String> {
     if !plan.applyable || (plan.steps.is_empty() && plan.leaves_file_out()) {
         return None;
     }
@@ -48,7 +48,7 @@ pub(super) fn summary(plan: &PlanDocument, worst_problem: Option<&Finding>) -> O
 }
 
 /// Returns the notes to show below the table of steps.
-pub(super) fn below_steps(plan: &PlanDocument, reader: ReportAudience, depth: Depth) -> Vec<Text> {
+pub(super) fn below_steps(plan: &Plan, reader: ReportAudience, depth: Depth) -> Vec<Text> {
     if plan.purpose() == PlanPurpose::Bootstrap {
         return Vec::new();
     }
@@ -72,7 +72,7 @@ pub(super) fn below_steps(plan: &PlanDocument, reader: ReportAudience, depth: De
 
 /// Summarizes a plan without steps. It says that the cluster matches the file only if all hosts were read and show no
 /// drift. Other notes and warnings say what was not compared.
-fn what_matches(plan: &PlanDocument, worst_problem: Option<&Finding>) -> String {
+fn what_matches(plan: &Plan, worst_problem: Option<&Finding>) -> String {
     let is_compared =
         plan.sites().is_some_and(|sites| {
             sites.0.iter().all(|site| site.facts().is_ok_and(|facts| facts.running().is_some()))

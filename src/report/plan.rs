@@ -5,7 +5,6 @@ use crate::base::text::Text;
 use crate::cluster::member::Health;
 use crate::cluster::quorum::Standing;
 use crate::plan::caveats::Caveat;
-use crate::plan::document::PlanDocument;
 use crate::plan::{Plan, Summary};
 use crate::report::finding_order::rank;
 use crate::report::members::{difference, endpoints, members};
@@ -14,16 +13,16 @@ use crate::report::steps::steps;
 use crate::report::{Depth, Report, ReportAudience, code, notes, routine};
 
 /// The report of a plan, whether it has changes, has none, or is refused.
-pub fn of_plan(plan: &PlanDocument) -> Report {
+pub fn of_plan(plan: &Plan) -> Report {
     for_reader(plan, ReportAudience::Operator, Depth::Normal)
 }
 
 /// Builds the verbose report of a plan, as shown with `-v`.
-pub fn in_detail(plan: &PlanDocument) -> Report {
+pub fn in_detail(plan: &Plan) -> Report {
     for_reader(plan, ReportAudience::Operator, Depth::Verbose)
 }
 
-pub(super) fn for_reader(plan: &PlanDocument, reader: ReportAudience, depth: Depth) -> Report {
+pub(super) fn for_reader(plan: &Plan, reader: ReportAudience, depth: Depth) -> Report {
     let facts = [
         (CLUSTER, (&plan.topology.cluster.name).into()),
         ("id", plan.base.cluster_id.into()),
@@ -92,7 +91,7 @@ pub(crate) fn outage(plan: &Plan) -> Option<&'static str> {
 
 /// Returns, as warnings, the cluster's problems that the plan does not report. Without them, `No changes.` would
 /// suggest a healthy cluster.
-fn unreported(problems: &[Finding], plan: &PlanDocument) -> impl Iterator<Item = Finding> {
+fn unreported(problems: &[Finding], plan: &Plan) -> impl Iterator<Item = Finding> {
     let is_new = |problem: &&Finding| plan.findings.iter().all(|known| known.code != problem.code);
     let as_warning = |problem: &Finding| problem.clone().into_warning();
     problems.iter().filter(is_new).map(as_warning)
@@ -121,7 +120,7 @@ const FAILED: &str = "Failed: there is no plan to apply.";
 /// Returns the headline, plus a sentence if the plan loses writes, stops writes, or only starts API servers.
 ///
 /// With the counts alone, a rollback would look like a restart. They stay first, for the tools that parse them.
-fn headline_with_loss(plan: &PlanDocument) -> Text {
+fn headline_with_loss(plan: &Plan) -> Text {
     let counts = headline(plan.summary, plan.applyable);
     if plan.applyable && plan.has(Caveat::DiscardsWrites) {
         return format!("{} You lose all writes after the backup.", counts.as_str()).into();

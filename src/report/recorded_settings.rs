@@ -6,13 +6,13 @@ use crate::base::text::{Text, listed};
 use crate::evidence::given_settings::ChangedSetting;
 use crate::evidence::originals::WhyLeftAlone;
 use crate::evidence::settings_record::{SettingsBase, is_listener};
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::keeps_originals;
 use crate::report::{Row, Sign, code};
 
 /// Returns the diff of the recorded settings. Members with the same changes share one block of rows.
-pub(super) fn rows(plan: &PlanDocument) -> Vec<Row> {
+pub(super) fn rows(plan: &Plan) -> Vec<Row> {
     let mut steps: Vec<&Step> = plan.steps.iter().collect();
     steps.sort_by_key(|step| &step.action.member);
     let mut groups: Vec<(Vec<ChangedSetting>, Vec<&Step>)> = Vec::new();
@@ -50,14 +50,14 @@ pub(super) fn rows(plan: &PlanDocument) -> Vec<Row> {
     rows
 }
 
-fn lacks_record(plan: &PlanDocument, step: &Step) -> bool {
+fn lacks_record(plan: &Plan, step: &Step) -> bool {
     let live = step.member_id.and_then(|id| plan.base.member(id));
     let started = live.filter(|live| live.name.is_some()).zip(plan.settings_base());
     started.is_some_and(|(live, base)| !base.given.0.contains_key(&live.id))
 }
 
 /// Returns the notes that say which settings are recorded, reverted or left alone.
-pub(super) fn notes(plan: &PlanDocument) -> Vec<Text> {
+pub(super) fn notes(plan: &Plan) -> Vec<Text> {
     if !plan.applyable {
         return Vec::new();
     }
@@ -75,7 +75,7 @@ pub(super) fn notes(plan: &PlanDocument) -> Vec<Text> {
 }
 
 /// Says which members the plan may restart, and what decides that.
-fn skippable_restarts(plan: &PlanDocument) -> Option<String> {
+fn skippable_restarts(plan: &Plan) -> Option<String> {
     let members: BTreeSet<_> = plan.skippable_steps().map(|it| code(&it.action.member)).collect();
     if members.is_empty() {
         return None;
@@ -93,7 +93,7 @@ fn skippable_restarts(plan: &PlanDocument) -> Option<String> {
 }
 
 /// Returns notes that say whether settings removed from the file revert to the host's original, or to etcd's default.
-fn reverts(plan: &PlanDocument) -> Vec<String> {
+fn reverts(plan: &Plan) -> Vec<String> {
     if !keeps_originals(&plan.topology) {
         return Vec::new();
     }
@@ -115,7 +115,7 @@ fn reverts(plan: &PlanDocument) -> Vec<String> {
 }
 
 /// Returns a note for the settings that stay on the same hosts, for the same reason, although the file has dropped them.
-fn left_alone(plan: &PlanDocument, base: &SettingsBase) -> Vec<String> {
+fn left_alone(plan: &Plan, base: &SettingsBase) -> Vec<String> {
     let mut members = BTreeMap::<_, Vec<_>>::new();
     for (id, settings) in &base.left_alone {
         for setting in settings {

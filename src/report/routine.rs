@@ -3,12 +3,12 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::preflight::installers::is_about_departing_api_server;
 use crate::report::Depth;
 
 /// Returns the findings that the summary, the steps and the diff do not already cover, without duplicates.
-pub(super) fn findings(plan: &PlanDocument) -> Vec<Finding> {
+pub(super) fn findings(plan: &Plan) -> Vec<Finding> {
     let mut shown = Vec::<Finding>::new();
     for finding in plan.findings.iter().filter(|finding| !is_routine(finding, plan)) {
         let mut finding = finding.clone();
@@ -32,7 +32,7 @@ pub(super) fn findings(plan: &PlanDocument) -> Vec<Finding> {
 
 /// Returns the notes that replace the routine warnings of an applyable plan. With `-v`, each warning gets a note with
 /// its message and details.
-pub(super) fn notes(plan: &PlanDocument, depth: Depth) -> impl Iterator<Item = Text> {
+pub(super) fn notes(plan: &Plan, depth: Depth) -> impl Iterator<Item = Text> {
     let routine = plan.findings.iter().filter(|it| plan.applyable && is_routine(it, plan));
     routine.filter_map(move |Finding { code, message, details, .. }| {
         let all: Vec<_> = [message].into_iter().chain(details).map(Text::as_str).collect();
@@ -47,12 +47,12 @@ pub(super) fn notes(plan: &PlanDocument, depth: Depth) -> impl Iterator<Item = T
     })
 }
 
-pub(super) fn is_degraded(plan: &PlanDocument) -> bool {
+pub(super) fn is_degraded(plan: &Plan) -> bool {
     let standing = plan.base.standing();
     standing.healthy < standing.voters
 }
 
-fn is_routine(finding: &Finding, plan: &PlanDocument) -> bool {
+fn is_routine(finding: &Finding, plan: &Plan) -> bool {
     if finding.is(Code::NoSpareVoter) {
         return !is_degraded(plan);
     }

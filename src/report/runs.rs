@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use crate::cluster::action::Action;
 use crate::cluster::op::Op;
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 use crate::report::aligned::aligned;
 use crate::report::plan::CLUSTER;
@@ -94,8 +94,8 @@ impl PastRun {
 }
 
 /// Describes an action from a journal in one line, using the plan if it is available.
-pub(crate) fn action_line(plan: Option<&PlanDocument>, action: &Action) -> String {
-    let of_step = |plan: &PlanDocument| {
+pub(crate) fn action_line(plan: Option<&Plan>, action: &Action) -> String {
+    let of_step = |plan: &Plan| {
         let step = plan.steps.iter().find(|step| step.action.as_saved() == *action)?;
         Some(match verb(step) {
             Some(verb) if step.op().restarts() => clause(plan, verb, &[step]),
@@ -110,7 +110,7 @@ pub(crate) fn action_line(plan: Option<&PlanDocument>, action: &Action) -> Strin
 }
 
 /// Summarizes a plan's change in one line, such as `add m4; remove m1`.
-pub(crate) fn change(plan: &PlanDocument) -> String {
+pub(crate) fn change(plan: &Plan) -> String {
     match plan.purpose() {
         PlanPurpose::Bootstrap => return "create the cluster".to_owned(),
         PlanPurpose::Destroy => return "destroy the cluster".to_owned(),
@@ -157,10 +157,9 @@ fn verb(step: &Step) -> Option<&'static str> {
 }
 
 /// Describes steps that share a verb, as in `restart m1, m2 (etcd 3.5.30 to 3.6.5)`.
-fn clause(plan: &PlanDocument, verb: &str, steps: &[&Step]) -> String {
-    let is_of_cluster = |op: Op<'_>| {
-        op.controls_downgrade() || matches!(op, Op::Compact { .. } | Op::Disarm { .. })
-    };
+fn clause(plan: &Plan, verb: &str, steps: &[&Step]) -> String {
+    let is_of_cluster =
+        |op: &Op| op.controls_downgrade() || matches!(op, Op::Compact { .. } | Op::Disarm { .. });
     if steps.iter().any(|step| is_of_cluster(step.op())) {
         return verb.to_owned();
     }
@@ -183,7 +182,7 @@ fn clause(plan: &PlanDocument, verb: &str, steps: &[&Step]) -> String {
 
 /// Lists the settings and the version that a restart changes. The values are safe to print, because a plan holds no
 /// secrets.
-fn effects(plan: &PlanDocument, step: &Step) -> Vec<String> {
+fn effects(plan: &Plan, step: &Step) -> Vec<String> {
     let mut effects = Vec::new();
     let on_hosts = plan.settings().unwrap_or_default().iter();
     for change in

@@ -8,13 +8,13 @@ use crate::config::SettingName;
 use crate::evidence::given_settings::{settings_of, settings_to_record};
 use crate::evidence::hosts::{MemberChanges, SettingChange};
 use crate::evidence::secret_values::WITHHELD;
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 use crate::report::{ReportAudience, Row, Section, SectionKind, Sign, code, recorded_settings};
 use crate::topology::{DriverKind, SettingsPolicy};
 
-pub(super) fn section(plan: &PlanDocument) -> Option<Section> {
+pub(super) fn section(plan: &Plan) -> Option<Section> {
     let all = plan.settings().unwrap_or_default();
     let mut files = BTreeMap::<_, Vec<_>>::new();
     for member in all {
@@ -65,7 +65,7 @@ pub(super) fn section(plan: &PlanDocument) -> Option<Section> {
 }
 
 /// Returns a row for each file that becomes private because it holds a secret.
-fn private_files(plan: &PlanDocument) -> Vec<Row> {
+fn private_files(plan: &Plan) -> Vec<Row> {
     let mut members = BTreeMap::<_, BTreeSet<_>>::new();
     for step in plan.steps.iter().filter(|step| step.op().applies_settings()) {
         for file in private_files_at(plan, step) {
@@ -81,7 +81,7 @@ fn private_files(plan: &PlanDocument) -> Vec<Row> {
 }
 
 /// Describes the files that a start makes private. They have names only if the hosts were read.
-fn private_files_at(plan: &PlanDocument, step: &Step) -> Vec<String> {
+fn private_files_at(plan: &Plan, step: &Step) -> Vec<String> {
     let describe = |file: String, reader: &str| {
         let owner = if reader == "root" { "its owner".to_owned() } else { code(reader) };
         format!("{file} holds a secret, so only {owner} will be able to read it")
@@ -109,7 +109,7 @@ fn private_files_at(plan: &PlanDocument, step: &Step) -> Vec<String> {
 
 /// Returns rows for drift that causes a restart but appears in no diff: the member's files have a setting, but its
 /// process does not yet.
-fn other_drift(plan: &PlanDocument, is_shown: impl Fn(&Step, &SettingName) -> bool) -> Vec<Row> {
+fn other_drift(plan: &Plan, is_shown: impl Fn(&Step, &SettingName) -> bool) -> Vec<Row> {
     let drift = |step: &Step| {
         let mut drift = plan.drift_at(step)?;
         drift.from_file.retain(|key, _| !is_shown(step, key));
@@ -141,20 +141,20 @@ fn diff<'c>(whose: &str, file: &str, changes: impl Iterator<Item = &'c SettingCh
 }
 
 /// Whether reading the hosts would show a diff in place of the names of settings.
-pub(super) fn could_show_diff(plan: &PlanDocument) -> bool {
+pub(super) fn could_show_diff(plan: &Plan) -> bool {
     plan.topology.driver.capabilities().probes_hosts
         && !plan.is_recovery()
         && plan.steps.iter().any(|step| possible_change(plan, step, &BTreeSet::new()).is_some())
 }
 
 /// Describes how a start may change its member's settings, omitting those that the settings section shows.
-pub(super) fn at_step(plan: &PlanDocument, step: &Step) -> Option<String> {
+pub(super) fn at_step(plan: &Plan, step: &Step) -> Option<String> {
     let shown = plan.shown_settings(step).into_iter().map(|change| code(change.key));
     possible_change(plan, step, &shown.collect())
 }
 
 /// Describes all of a step's setting changes, for a graph, which has no settings section.
-pub(super) fn in_full(plan: &PlanDocument, step: &Step) -> Option<String> {
+pub(super) fn in_full(plan: &Plan, step: &Step) -> Option<String> {
     let all = plan.settings().unwrap_or_default().iter();
     let own = all.filter(|settings| settings.member == step.action.member && step.op().starts());
     let files = own.flat_map(|own| SettingChange::by_file(&own.changes)).map(|(file, changes)| {
@@ -169,7 +169,7 @@ pub(super) fn in_full(plan: &PlanDocument, step: &Step) -> Option<String> {
 ///
 /// Values are left out, because secrets cannot be detected reliably. The member's name and URLs are in the table of
 /// members.
-fn possible_change(plan: &PlanDocument, step: &Step, shown: &BTreeSet<String>) -> Option<String> {
+fn possible_change(plan: &Plan, step: &Step, shown: &BTreeSet<String>) -> Option<String> {
     let topology = &plan.topology;
     if !step.op().applies_settings() {
         return None;
@@ -224,7 +224,7 @@ fn possible_change(plan: &PlanDocument, step: &Step, shown: &BTreeSet<String>) -
 
 /// Whether a step drops an existing member's settings that the file lacks. The `process` driver passes only the file's
 /// settings.
-pub(super) fn drops_others(plan: &PlanDocument, step: &Step) -> bool {
+pub(super) fn drops_others(plan: &Plan, step: &Step) -> bool {
     plan.topology.driver.kind == DriverKind::Process
         && plan.purpose() != PlanPurpose::Bootstrap
         && step.op().applies_settings()
@@ -232,7 +232,7 @@ pub(super) fn drops_others(plan: &PlanDocument, step: &Step) -> bool {
 }
 
 /// Returns a note if the hosts were not read or the settings not compared, so that "No changes" does not mislead.
-pub(super) fn not_compared(plan: &PlanDocument, reader: ReportAudience) -> Option<Text> {
+pub(super) fn not_compared(plan: &Plan, reader: ReportAudience) -> Option<Text> {
     if !plan.applyable || plan.settings().is_some() || plan.leaves_file_out() {
         return None;
     }

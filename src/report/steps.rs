@@ -6,7 +6,6 @@ use crate::cluster::action::Origin;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
-use crate::plan::document::PlanDocument;
 use crate::plan::preparation::Preparation;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Performer, Plan, Step};
@@ -16,11 +15,7 @@ use crate::report::{
 };
 
 /// Builds the table of steps, and the notes below it. A remark in the table is always about the step above it.
-pub(super) fn steps(
-    plan: &PlanDocument,
-    reader: ReportAudience,
-    depth: Depth,
-) -> [Option<Section>; 2] {
+pub(super) fn steps(plan: &Plan, reader: ReportAudience, depth: Depth) -> [Option<Section>; 2] {
     let (Some(first), Some(last)) = (plan.steps.first(), plan.steps.last()) else {
         return [None, None];
     };
@@ -63,7 +58,7 @@ fn standing(step: &Step) -> Standing {
 }
 
 /// Returns the title of a step, such as `start infra3 (by hand)`.
-pub fn title(plan: &Plan, step: &Step) -> Text {
+pub(crate) fn title(plan: &Plan, step: &Step) -> Text {
     let live = step.member_id.and_then(|id| plan.base.member(id));
     let runs = |version| live.is_some_and(|live| live.version == version);
     let member = member(plan, step, live);
@@ -85,7 +80,7 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
         }
         Op::Start { .. } => format!("start {member}"),
         Op::Stop { .. } => format!("stop {member}"),
-        Op::Restart { version: Some(version), .. } if !runs(Some(version)) => {
+        Op::Restart { version: Some(version), .. } if !runs(Some(*version)) => {
             format!("restart {member} with etcd {version}")
         }
         Op::Restart { .. } => format!("restart {member}"),
@@ -108,7 +103,10 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
         Op::Backup { .. } => format!("save a backup from {member}"),
         Op::Compact { revision } => format!("compact the history to revision {revision}"),
         Op::Defragment { expected_size } => {
-            format!("defragment {member}{}", sizes(plan, live, expected_size).unwrap_or_default())
+            format!(
+                "defragment {member}{}",
+                sizes(plan, live, expected_size.clone()).unwrap_or_default()
+            )
         }
         Op::Disarm { alarm } => format!("disarm the {alarm} alarm"),
         Op::EnableDowngrade { to } => {
@@ -191,7 +189,7 @@ fn reasons(plan: &Plan, step: &Step) -> Vec<Text> {
 
 /// Returns a step's title, corrected by what was read from the hosts: a wipe that will keep the data says "rename"
 /// instead of "delete". A restart that `apply` may skip says "if needed".
-pub(crate) fn checked_title(plan: &PlanDocument, step: &Step) -> Text {
+pub(crate) fn checked_title(plan: &Plan, step: &Step) -> Text {
     if plan.may_skip(step) {
         return format!("{} if needed", title(plan, step).as_str()).into();
     }

@@ -4,7 +4,6 @@ use serde_json::Value;
 
 use crate::base::json;
 use crate::base::text::Text;
-use crate::plan::document::PlanDocument;
 use crate::plan::{Dependency, Plan, Summary};
 use crate::report::effects::SideEffectWriter;
 use crate::report::plan::{STATE, for_reader};
@@ -16,7 +15,7 @@ use crate::report::{
 /// A plan in either stored format: the current one, or format 1.
 #[derive(Clone, Debug)]
 pub(crate) enum PlanView {
-    Current(Box<PlanDocument>),
+    Current(Box<Plan>),
     Format1(Box<Format1View>),
 }
 
@@ -41,14 +40,14 @@ pub(crate) struct GraphStep {
 /// A topology file's plan, or the report of the failure to make one.
 pub(crate) type PlanOrFailure = Result<PlanView, Report>;
 
-impl From<&PlanDocument> for PlanView {
-    fn from(plan: &PlanDocument) -> Self {
+impl From<&Plan> for PlanView {
+    fn from(plan: &Plan) -> Self {
         plan.clone().into()
     }
 }
 
-impl From<PlanDocument> for PlanView {
-    fn from(plan: PlanDocument) -> Self {
+impl From<Plan> for PlanView {
+    fn from(plan: Plan) -> Self {
         Self::Current(Box::new(plan))
     }
 }
@@ -103,7 +102,7 @@ pub(crate) fn of_file(planned: &PlanOrFailure, reader: ReportAudience, depth: De
 }
 
 /// Builds a plan's report, including its changes of version and settings.
-fn whole_report(plan: &PlanDocument, reader: ReportAudience, depth: Depth) -> Report {
+fn whole_report(plan: &Plan, reader: ReportAudience, depth: Depth) -> Report {
     let mut report = for_reader(plan, reader, depth);
 
     // The change comes first. Where members join, leave or move, their settings only follow from that.
@@ -128,7 +127,7 @@ fn whole_report(plan: &PlanDocument, reader: ReportAudience, depth: Depth) -> Re
 }
 
 /// Returns a plan's graph, with each step's side effects in its title.
-fn whole_graph(plan: &PlanDocument) -> Vec<GraphStep> {
+fn whole_graph(plan: &Plan) -> Vec<GraphStep> {
     let effects = SideEffectWriter::new(plan, ReportAudience::Operator, Depth::Normal);
     let steps = graph(plan).into_iter().zip(&plan.steps).map(|(shown, step)| {
         let parts = [checked_title(plan, step).as_str().to_owned()]

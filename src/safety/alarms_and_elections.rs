@@ -9,7 +9,7 @@ use crate::cluster::op::Op;
 use crate::safety::{RuleContext, when};
 
 /// Returns the problems of a live cluster as a whole: a lost quorum first, then alarms and other disturbances.
-pub fn troubles(live: &Observation) -> Vec<Finding> {
+pub(crate) fn troubles(live: &Observation) -> Vec<Finding> {
     let mut troubles: Vec<_> =
         live.disturbances.keys().filter_map(|what| live.disturbance(*what)).collect();
     let cluster = ClusterModel::observed(live, u64::MAX, |member| member.id.to_string().into());
@@ -25,7 +25,7 @@ pub fn troubles(live: &Observation) -> Vec<Finding> {
 }
 
 /// Warns if the last apply has not finished.
-pub fn unfinished_apply(live: &Observation) -> Option<Finding> {
+pub(crate) fn unfinished_apply(live: &Observation) -> Option<Finding> {
     let LastApply { plan_id, by, .. } = live.last_apply.as_ref().filter(|last| !last.finished)?;
     let (plan, by) = (plan_id.as_str(), by.as_str());
     Code::UnfinishedApply.warning(format!("an apply has not finished: {by}, plan {plan}"))
@@ -89,7 +89,7 @@ pub(super) fn a_corrupt_member_leaves_first(case: &RuleContext<'_>) -> Option<Fi
     let comes_back = case.op.restarts()
         && health.is_some_and(|health| !health.may_run())
         && !corrupt.iter().any(|name| case.cluster.leads(name));
-    let never_started = case.op == Op::Remove && health == Some(Health::Unstarted);
+    let never_started = *case.op == Op::Remove && health == Some(Health::Unstarted);
     when(!comes_back && !never_started)?;
 
     let name = corrupt.first()?;

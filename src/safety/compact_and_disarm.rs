@@ -26,7 +26,7 @@ pub(super) fn corrupt_members_keep_their_alarm(case: &RuleContext<'_>) -> Option
 
 /// Refuses to disarm the NOSPACE alarm while a member is still full, because the first write would raise it again.
 pub(super) fn all_have_room(case: &RuleContext<'_>) -> Option<Finding> {
-    when(case.op == Op::Disarm { alarm: AlarmKind::NoSpace })?;
+    when(*case.op == Op::Disarm { alarm: AlarmKind::NoSpace })?;
     still_full(case.evidence, None)
 }
 
@@ -99,11 +99,12 @@ mod tests {
     use super::*;
     use crate::cluster::observation::Observation;
     use crate::evidence::databases::Databases;
+    use crate::shared::notation::Notation as _;
 
     #[test]
     fn an_alarm_stays_while_any_member_is_full() {
         let help = |cluster: &str, sizes: [u64; 4]| {
-            let mut live: Observation = cluster.parse().unwrap();
+            let mut live: Observation = cluster.notation();
             for (member, size) in live.members.iter_mut().zip(sizes) {
                 (member.db_size, member.quota) = (Some(Size(size << 20)), Some(Size(100 << 20)));
             }
@@ -121,7 +122,7 @@ mod tests {
     #[test]
     fn an_alarm_that_returns_shows_a_quota_that_nobody_reports() {
         let told = |sizes: [u64; 4]| {
-            let mut live: Observation = "voters=(m1* m2 m3) learners=(m4)".parse().unwrap();
+            let mut live: Observation = "voters=(m1* m2 m3) learners=(m4)".notation();
             for (member, size) in live.members.iter_mut().zip(sizes) {
                 (member.db_size, member.quota) = (Some(Size(size << 20)), None);
             }

@@ -92,10 +92,11 @@ mod tests {
     use crate::cluster::observation::Observation;
     use crate::evidence::databases::{Database, Databases};
     use crate::safety::{Limits, NamedEvidence, judge};
+    use crate::shared::notation::Notation as _;
 
     #[test]
     fn nobody_defragments_during_a_snapshot() {
-        let live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+        let live: Observation = "voters=(m1* m2 m3)".notation();
         let defragment = Op::Defragment { expected_size: None }.on(&"m2".into());
         let waits = |transfers_snapshot| {
             let database = Database {
@@ -114,13 +115,8 @@ mod tests {
                 databases: Some(databases),
                 ..NamedEvidence::default()
             };
-            judge(
-                &"voters=(m1* m2 m3)".parse().unwrap(),
-                &defragment,
-                &evidence,
-                &Limits::default(),
-            )
-            .is_err()
+            judge(&"voters=(m1* m2 m3)".notation(), &defragment, &evidence, &Limits::default())
+                .is_err()
         };
         assert!(waits(true) && !waits(false));
     }

@@ -16,33 +16,33 @@ use crate::safety::{DataTrust, NextQuota};
 
 /// The evidence that the rules use besides the cluster model. The default is empty, so that only the model is judged.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct NamedEvidence {
+pub struct NamedEvidence {
     /// The observation that the evidence belongs to.
-    pub live: Observation,
+    pub(crate) live: Observation,
     /// The plan's name for each member of `live`.
-    pub names: BTreeMap<MemberId, Name>,
-    pub trust: DataTrust,
+    pub(crate) names: BTreeMap<MemberId, Name>,
+    pub(crate) trust: DataTrust,
     /// The finding to report instead of a lost quorum if voters are only too slow. The model treats such voters as
     /// leaderless.
-    pub overload: Option<Finding>,
+    pub(crate) overload: Option<Finding>,
     /// The pairs of followers that cannot reach each other.
-    pub broken_links: Vec<[Name; 2]>,
+    pub(crate) broken_links: Vec<[Name; 2]>,
     /// The members that failed a change, and so are the last choice for leadership.
-    pub suspects: BTreeSet<Name>,
-    pub certificates: Certificates,
-    pub features: Features,
-    pub disk_with_v2_keys: Option<Name>,
+    pub(crate) suspects: BTreeSet<Name>,
+    pub(crate) certificates: Certificates,
+    pub(crate) features: Features,
+    pub(crate) disk_with_v2_keys: Option<Name>,
     /// The state of each member's database. Absent while steps are judged in advance: sizes and snapshot transfers
     /// change from one step to the next.
-    pub databases: Option<Databases>,
+    pub(crate) databases: Option<Databases>,
     /// The database quota that each member will have once the plan starts it. Unknown and disabled quotas are omitted.
-    pub next_quotas: BTreeMap<Name, NextQuota>,
+    pub(crate) next_quotas: BTreeMap<Name, NextQuota>,
     /// The members on whose host the `install` hook may have left an etcd that has not run there yet.
-    pub untried_installs: BTreeSet<Name>,
+    pub(crate) untried_installs: BTreeSet<Name>,
     /// The etcd version that the topology file asks for in `cluster.version`.
-    pub wanted_version: Option<Version>,
+    pub(crate) wanted_version: Option<Version>,
     /// Whether the driver reads the certificate files on the hosts before the first step.
-    pub probes_hosts: bool,
+    pub(crate) probes_hosts: bool,
 }
 
 impl NamedEvidence {

@@ -11,7 +11,7 @@ pub(super) fn none_has_failed(case: &RuleContext<'_>) -> Option<Finding> {
     let (Op::Restart { version, .. } | Op::Reboot { version, .. }) = case.op else { return None };
     let is_untried = |name| case.evidence.untried_installs.contains(name);
     let target = case.target().filter(|target| target.health.may_run())?;
-    when(version != target.version || is_untried(case.member))?;
+    when(*version != target.version || is_untried(case.member))?;
 
     let (name, _) =
         case.other_members().find(|(name, other)| is_untried(*name) && !other.health.may_run())?;

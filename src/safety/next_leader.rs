@@ -29,7 +29,7 @@ impl NamedEvidence {
             .members
             .retain(|name, _| name == leader || self.cut_off_by(name, cluster).next().is_none());
         let to = self.next_leader(&connected, action, &going_down).unwrap_or(among_all);
-        Some(Op::MoveLeader { to }.on(leader))
+        Some(Op::MoveLeader { to: to.clone() }.on(leader))
     }
 
     /// Chooses the voter that should lead during `action`, or returns `None` if leadership does not move.
@@ -98,16 +98,17 @@ mod tests {
     use crate::evidence::recording::Recording;
     use crate::plan::make::make;
     use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
+    use crate::shared::notation::Notation as _;
 
     /// The member that leads while m1 restarts. The members with these numbers have failed a change.
     fn successor(suspects: &[usize]) -> String {
-        let mut seen = Recording::from("voters=(m1* m2 m3)".parse::<Observation>().unwrap());
+        let mut seen = Recording::from("voters=(m1* m2 m3)".notation::<Observation>());
         seen.evidence.suspects = suspects.iter().map(|it| seen.live.members[it - 1].id).collect();
         let mut asked = ChangeRequest::default();
         asked.members.restart.insert("m1".into());
 
         let request = PlanRequest { task: PlanTask::Change(asked), ..PlanRequest::default() };
-        let plan = make(&"m1 m2 m3".parse().unwrap(), &seen, &request);
+        let plan = make(&"m1 m2 m3".notation(), &seen, &request);
         let Op::MoveLeader { to } = plan.steps[0].op() else { panic!("{:?}", plan.steps) };
         to.to_string()
     }

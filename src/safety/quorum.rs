@@ -133,7 +133,11 @@ pub(super) fn enough_can_be_lost(case: &RuleContext<'_>) -> Option<Finding> {
 }
 
 /// Refuses a plan that ends below `policy.minCanLose`, and warns if it only begins below it.
-pub fn missed_floor(now: &ClusterModel, end: &ClusterModel, limits: &Limits) -> Option<Finding> {
+pub(crate) fn missed_floor(
+    now: &ClusterModel,
+    end: &ClusterModel,
+    limits: &Limits,
+) -> Option<Finding> {
     let floor = limits.min_can_lose?;
     let now = now.standing();
     if end.standing().can_lose() >= floor {
@@ -183,7 +187,7 @@ fn refuse(case: &RuleContext<'_>, code: Code, message: String) -> Finding {
     }
 
     let finding = finding.help(Hint::bring_back(&down));
-    if case.op == Op::Remove {
+    if *case.op == Op::Remove {
         let words = format!("remove {names} instead: take it out of the file");
         return finding.help(HintTask::RemoveEntry.say(words).about(down));
     }

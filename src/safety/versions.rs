@@ -39,7 +39,7 @@ pub(super) fn restart_fits_the_cluster(case: &RuleContext<'_>) -> Option<Finding
 
     // A new cluster reports 3.0 for a few seconds.
     let cluster = case.cluster.version.filter(|cluster| *cluster > Version::new(3, 0, 0))?;
-    when(to.is_minor_before(cluster) || !cluster.is_beside(to))?;
+    when(to.is_minor_before(cluster) || !cluster.is_beside(*to))?;
 
     let Version { major, minor, .. } = cluster;
     let message = format!(
@@ -77,7 +77,7 @@ pub(super) fn all_take_part_in_a_downgrade(case: &RuleContext<'_>) -> Option<Fin
 pub(super) fn learners_fit_the_older_etcd(case: &RuleContext<'_>) -> Option<Finding> {
     let Op::EnableDowngrade { to } = case.op else { return None };
     let learners = case.cluster.learners().count();
-    when(to < Version::new(3, 6, 0) && learners > 1)?;
+    when(*to < Version::new(3, 6, 0) && learners > 1)?;
     Code::NotReadyForDowngrade.refusal(format!("etcd {to} allows one learner, and there are {learners}"))
         .help(HintTask::SetRunningVersion.say("first promote or remove the extra learners, with `cluster.version` set to the running version"))
         .into()
@@ -95,7 +95,7 @@ pub(crate) fn goes_back(cluster: Version, live: Version, wanted: Version) -> boo
 }
 
 /// Refuses a change of version that a restart cannot make: to an earlier minor version, or past the next one.
-pub fn unreachable_version(name: &Name, live: Version, wanted: Version) -> Option<Finding> {
+pub(crate) fn unreachable_version(name: &Name, live: Version, wanted: Version) -> Option<Finding> {
     if wanted.is_minor_before(live) {
         return Some(refuse_downgrade(name, live, wanted));
     }

@@ -46,9 +46,12 @@ const INHERITED_VARIABLES: [&str; 2] = ["PATH", "ETCD_UNSUPPORTED_ARCH"];
 
 /// A data directory, and the etcd that replays its log.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct WalReplay<'a> {
+pub struct WalReplay<'a> {
+    /// The member's data directory.
     pub data_dir: &'a Path,
+    /// etcd's `--wal-dir`, if it is set.
     pub wal_dir: Option<&'a Path>,
+    /// The etcd program. It must be the version that wrote the data.
     pub etcd: &'a Path,
     /// The size limit of the database, in bytes. `None` turns the limit off.
     pub quota: Option<u64>,
@@ -112,7 +115,7 @@ pub(crate) fn cause_of_failure(log: &str) -> Option<&str> {
 
 impl WalReplay<'_> {
     /// Writes the database of a stopped member to a new file, with the entries of its log applied.
-    pub(crate) async fn to_file(self, file: &Path) -> Result<Inspection, Finding> {
+    pub async fn to_file(self, file: &Path) -> Result<Inspection, Finding> {
         let (directories, found) = stopped(self.data_dir, self.wal_dir)?;
         let disk = &found.disk;
         if file.exists() {

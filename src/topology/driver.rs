@@ -4,10 +4,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::amount::TimeSpan;
-use crate::base::finding::Finding;
-use crate::cluster::action::{Action, HostTask};
 use crate::cluster::op::Op;
-use crate::topology::{extra_policy, legacy_keys};
+use crate::topology::legacy_keys;
 
 /// How etcd is started and stopped on the hosts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -69,7 +67,7 @@ pub struct Ssh {
 /// configured is done manually.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[schemars(transform = extra_policy::exec_schema, transform = legacy_keys::exec_schema)]
+#[schemars(transform = legacy_keys::exec_schema)]
 pub struct Exec {
     /// Starts a member's process.
     pub start: Option<Vec<String>>,
@@ -87,6 +85,8 @@ pub struct Exec {
     pub put_aside: Option<Vec<String>>,
     /// Restores a member's data directory from `ETCDPLAN_BACKUP`.
     pub restore: Option<Vec<String>>,
+    /// Reboots a member's host, for `--reboot`.
+    pub reboot: Option<Vec<String>>,
     /// How long a program may run, except for `moveData`, `restore` and `reboot`.
     #[serde(default = "TimeSpan::minutes::<2>")]
     pub timeout: TimeSpan,
@@ -137,14 +137,18 @@ impl Driver {
         self.exec.as_ref().is_some_and(|exec| exec.check.is_some())
     }
 
+    pub(crate) fn reboot_program(&self) -> Option<Vec<String>> {
+        self.exec.as_ref()?.reboot.clone()
+    }
+
     pub(crate) fn reads_disks(&self) -> bool {
         matches!(self.kind, DriverKind::Ssh | DriverKind::Process) || self.has_check()
     }
 
-    /// Returns the operator's program for a task, if there is one.
-    pub fn program(&self, task: &HostTask) -> Option<&[String]> {
+    /// Returns the operator's program for a op, if there is one.
+    pub fn program(&self, op: &Op) -> Option<&[String]> {
         let exec = self.exec.as_ref()?;
-        match task.op() {
+        match op {
             Op::Start { .. } => exec.start.as_deref(),
             Op::Stop { .. } => exec.stop.as_deref(),
             Op::Restart { .. } => exec.restart.as_deref(),
@@ -157,23 +161,17 @@ impl Driver {
         }
     }
 
-    /// Refuses an action that this driver cannot perform. Always `None`, because every driver performs every
-    /// action.
-    pub fn refusal(&self, _action: &Action) -> Option<Finding> {
-        None
-    }
-
-    /// Whether the operator performs this task manually.
-    pub fn is_by_hand(&self, task: &HostTask) -> bool {
+    /// Whether the operator performs this op manually.
+    pub fn is_by_hand(&self, op: &Op) -> bool {
         match self.kind {
             DriverKind::Manual => true,
-            DriverKind::Exec => self.program(task).is_none(),
+            DriverKind::Exec => self.program(op).is_none(),
             DriverKind::Ssh | DriverKind::Process => false,
         }
     }
 
     /// Whether the operator restores a backup manually. Unlike [`is_by_hand`](Self::is_by_hand), this needs no
-    /// task.
+    /// op.
     pub(crate) fn restores_by_hand(&self) -> bool {
         let has_program = self.exec.as_ref().is_some_and(|exec| exec.restore.is_some());
         self.kind == DriverKind::Manual || (self.kind == DriverKind::Exec && !has_program)
@@ -182,7 +180,7 @@ impl Driver {
 
 impl Exec {
     /// Returns the programs by their names in the file.
-    pub fn programs(&self) -> [(&'static str, Option<&[String]>); 8] {
+    pub fn programs(&self) -> [(&'static str, Option<&[String]>); 9] {
         [
             ("start", &self.start),
             ("stop", &self.stop),
@@ -192,6 +190,7 @@ impl Exec {
             ("check", &self.check),
             ("putAside", &self.put_aside),
             ("restore", &self.restore),
+            ("reboot", &self.reboot),
         ]
         .map(|(name, program)| (name, program.as_deref()))
     }

@@ -1,19 +1,11 @@
 //! The `hooks` section: the operator's programs that run around the steps of a member.
-//!
-//! The released [`Topology`](super::Topology) cannot gain fields, so this section is read separately.
 
-use schemars::{JsonSchema, Schema, schema_for};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use strum::{Display, IntoStaticStr};
 
-use crate::base::finding::Code;
-use crate::base::spelling::nearest;
-use crate::topology::findings::TopologyFindings;
-use crate::topology::{deserialize, extra_keys};
-
 /// Your own programs to run before and after a member's steps, on the machine that runs etcdplan. Each is an argument
-/// list, run without a shell. Plans store them in `requires`.
+/// list, run without a shell.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Hooks {
@@ -74,50 +66,4 @@ impl Hooks {
     pub(crate) fn only_prepare(&self) -> Self {
         Self { prepare: self.prepare.clone(), ..Self::default() }
     }
-}
-
-/// A file with only the `hooks` section, so that errors get the same paths as in the whole file.
-#[derive(Serialize, Deserialize)]
-struct Section {
-    #[serde(default)]
-    hooks: Hooks,
-}
-
-/// Removes the `hooks` section from a file's values, and validates it.
-pub(super) fn take(file: &mut Value, out: &mut TopologyFindings) -> Hooks {
-    let Some(fields) = file.as_object_mut() else { return Hooks::default() };
-    fields.retain(|key, _| {
-        let is_misspelt =
-            key != "hooks" && key != "host" && nearest(key, ["hooks", "host"]) == Some("hooks");
-        if is_misspelt {
-            out.misspelt("", key, "hooks");
-        }
-        !is_misspelt
-    });
-
-    let section =
-        fields.remove("hooks").and_then(|hooks| deserialize::read(json!({ "hooks": hooks }), out));
-    let hooks = section.map(|(Section { hooks }, _)| hooks).unwrap_or_default();
-
-    for (hook, _) in
-        hooks.programs().filter(|(_, program)| program.first().is_none_or(String::is_empty))
-    {
-        let help = format!("write a program and its arguments: `{hook}: [./{hook}.sh]`");
-        out.report(
-            Code::InconsistentDriverConfig,
-            [&format!("/hooks/{hook}/0")],
-            format!("the `{hook}` hook has no program"),
-            help,
-        );
-    }
-
-    hooks
-}
-
-/// Adds the `hooks` section to the schema of the file.
-pub(super) fn add_to_schema(schema: &mut Schema) {
-    let mut hooks = schema_for!(Hooks);
-    hooks.remove("$schema");
-    hooks.remove("title");
-    extra_keys::add_property(schema, "hooks", hooks.into());
 }

@@ -4,9 +4,9 @@ use schemars::Schema;
 use serde_json::{Value, json};
 
 use crate::base::finding::Code;
-use crate::topology::extra_keys::{add_property, remove};
 use crate::topology::findings::TopologyFindings;
 use crate::topology::identity;
+use crate::topology::schema::add_property;
 use crate::topology::yaml_positions::escaped;
 
 /// Programs of `driver.exec` that no step calls.
@@ -46,7 +46,8 @@ pub(super) fn migrate(file: &mut Value, out: &mut TopologyFindings) {
 /// Removes the `exec` programs that no step calls, with a warning for each.
 fn unused_programs(file: &mut Value, out: &mut TopologyFindings) {
     for name in UNUSED_PROGRAMS {
-        if remove(file, "/driver/exec", name).is_some() {
+        let exec = file.pointer_mut("/driver/exec").and_then(Value::as_object_mut);
+        if exec.and_then(|exec| exec.remove(name)).is_some() {
             let message = format!("the program `{name}` is no longer called");
             out.report(
                 Code::ObsoleteDriverProgram,

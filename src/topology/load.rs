@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::sha256;
+use crate::topology::api_version::ApiVersion;
 use crate::topology::extends::{self, ExtendsChain};
 use crate::topology::file::{Source, TopologyFile};
 use crate::topology::findings::TopologyFindings;
@@ -13,23 +14,13 @@ use crate::topology::parse::{self, ParsedFile};
 use crate::topology::paths::SharedFiles;
 use crate::topology::source::SourceText;
 use crate::topology::{
-    SshAccess, Topology, access, api_version, deserialize, extra_policy, hooks, legacy_keys,
-    paste_errors, uncompared_settings, validate,
+    Topology, api_version, deserialize, legacy_keys, paste_errors, uncompared_settings, validate,
 };
 
 const MAX_FINDINGS: usize = 100;
 
 /// The codes for violations of the voter policy: an even number of voters, and voters not spread over zones.
 const VOTER_POLICY: &[Code] = &[Code::EvenVoterCount, Code::ZoneSpreadRequired];
-
-/// A valid topology file, with its warnings.
-#[derive(Debug)]
-pub struct Loaded {
-    /// The desired state.
-    pub topology: Topology,
-    /// Warnings about the file.
-    pub warnings: Vec<Finding>,
-}
 
 impl TopologyFile {
     fn within_policy(self) -> Result<Self, Vec<Finding>> {
@@ -62,14 +53,12 @@ impl<C> TopologyContents<C> {
     }
 }
 
-/// Refuses to read any shared file. Callers of [`load`] may pass untrusted bytes, and rely on it to open no file.
+/// Refuses to read any shared file.
 struct NoFiles;
 
 impl SharedFiles for NoFiles {
     fn read(&mut self, _path: &Path, _limit: usize) -> Result<Vec<u8>, Finding> {
-        Err(Code::CannotReadFile
-            .error("only the command line follows `extends`")
-            .help("write the shared settings into this file"))
+        Err(Code::CannotReadFile.error("this file cannot have `extends`"))
     }
 
     fn is_link(&self, _folder: &Path) -> bool {
@@ -77,33 +66,9 @@ impl SharedFiles for NoFiles {
     }
 }
 
-/// Reads a topology file. It opens no other file, so `extends` is an error.
-///
-/// # Errors
-///
-/// Returns the problems with the file, up to 100, in the order of the text.
-pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
-    let TopologyFile { topology, extra_policy, hooks, access, mut warnings, .. } =
-        load_file(file, bytes, &mut NoFiles)?.cluster(file)?.within_policy()?;
-
-    let mut warn = |message| warnings.push(Code::UnusedFileSetting.warning(message));
-    if extra_policy.removes_failed_joins {
-        warn("`policy.onFailedJoin` takes effect only in plans that the command line makes");
-    }
-    if extra_policy.forbids_reverts {
-        warn("`policy.allowReverts` takes effect only in plans that the command line makes");
-    }
-    if extra_policy.min_healthy_time.is_some() {
-        warn("`policy.minHealthyTime` takes effect only in plans that the command line makes");
-    }
-    if hooks.programs().next().is_some() {
-        warn("`hooks` run only in plans that the command line makes");
-    }
-    if access.is_needed() {
-        warn("`connect.via`, `sshLike` and `credentials` take effect only on the command line");
-    }
-
-    Ok(Loaded { topology, warnings })
+/// Loads the file of a cluster that extends no other file.
+pub fn load(file: &str, bytes: &[u8]) -> Result<TopologyFile, Vec<Finding>> {
+    load_file(file, bytes, &mut NoFiles)?.cluster(file)?.within_policy()
 }
 
 /// Loads and validates a topology file, following `extends` through `files`. Violations of the voter policy in a
@@ -177,18 +142,12 @@ fn load_chain(
     })
 }
 
-/// Validates values that do not come from a file's text. The findings have no location.
-pub(crate) fn load_values(source: &Source, values: &Value) -> Result<TopologyFile, Vec<Finding>> {
-    let findings = TopologyFindings::without_positions(SourceText::new(&source.file, ""));
-    without_locations(validated(source.clone(), values.clone(), findings))?.within_policy()
-}
-
 /// Returns the validation errors that this topology would have as a file. An even number of voters does not count.
 pub(crate) fn errors_in(topology: &Topology) -> Vec<Finding> {
     let mut findings = TopologyFindings::without_positions(SourceText::new("", ""));
     let mut topology = topology.clone();
     topology.policy.allow_even_voters = true;
-    validate::parts(&topology, &SshAccess::default(), &mut findings);
+    validate::parts(&topology, &mut findings);
     validate::voters(&topology, &mut findings);
     findings.list.into_iter().filter(|finding| finding.severity > Severity::Warning).collect()
 }
@@ -215,24 +174,15 @@ fn validated(
     legacy_keys::migrate(&mut values, &mut findings);
     let version = api_version::take(&mut values);
     let uncompared_settings = uncompared_settings::of(&values, version, &findings);
-    let extra_policy = extra_policy::take(&mut values, version, &mut findings);
-    let hooks = hooks::take(&mut values, &mut findings);
-    let access = access::take(&mut values, &mut findings);
-    let topology = read(values, &access, &mut findings);
+    let topology = read(values, version, &mut findings);
 
     let blocks = |it: &Finding| it.severity != Severity::Warning && !it.is_any_of(VOTER_POLICY);
     let is_valid = !findings.list.iter().any(blocks);
     let list = in_order(findings.list);
     match topology {
-        Some(topology) if is_valid => Ok(TopologyFile {
-            source,
-            topology,
-            extra_policy,
-            hooks,
-            access,
-            warnings: list,
-            uncompared_settings,
-        }),
+        Some(topology) if is_valid => {
+            Ok(TopologyFile { source, topology, warnings: list, uncompared_settings })
+        }
         _ => Err(list),
     }
 }
@@ -247,10 +197,11 @@ fn in_order(mut list: Vec<Finding>) -> Vec<Finding> {
 }
 
 /// Validates the values. Returns the topology only if serde accepted them without repairs.
-fn read(values: Value, access: &SshAccess, findings: &mut TopologyFindings) -> Option<Topology> {
+fn read(values: Value, version: ApiVersion, findings: &mut TopologyFindings) -> Option<Topology> {
     let (mut topology, is_whole) = deserialize::read::<Topology>(values, findings)?;
     let is_good = findings.are_warnings();
-    validate::parts(&topology, access, findings);
+    validate::parts(&topology, findings);
+    validate::options(&topology, version, findings);
     if is_good {
         validate::voters(&topology, findings);
     }

@@ -1,17 +1,13 @@
 //! The `policy` section: safety limits and options for plans.
-//!
-//! `refresh`, `allowOutage` and the other keys that `Policy` has no field for are in `extra_policy.rs`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::amount::{Size, TimeSpan};
-use crate::topology::extra_policy;
 
 /// Safety limits and options for plans.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-#[schemars(transform = extra_policy::policy_schema)]
 pub struct Policy {
     /// How many voter failures the cluster must tolerate at every moment.
     pub min_can_lose: MinCanLose,
@@ -29,6 +25,46 @@ pub struct Policy {
     pub zone_spread: ZoneSpread,
     /// How long one step may wait for the cluster, a hook or a reboot.
     pub step_timeout: TimeSpan,
+    /// Whether a plan begins with a backup; default: if `backupDir` is set.
+    pub backup: Option<BackupPolicy>,
+    /// What happens to a learner that does not join in time.
+    pub on_failed_join: OnFailedJoin,
+    /// Allow restarts that stop all writes, if both the cluster and the file have fewer than three voters.
+    pub allow_outage: bool,
+    /// Allow a member to start with weaker TLS than it or its peers have.
+    #[serde(rename = "allowWeakerTLS")]
+    pub allow_weaker_tls: bool,
+    /// Allow a plan to revert a setting that an earlier apply wrote and this file lacks. `adopt` writes `false` if it
+    /// cannot copy every such setting.
+    pub allow_reverts: bool,
+    /// How long the first member to get a change must stay healthy before the next one gets it; default: `10s`.
+    pub min_healthy_time: Option<TimeSpan>,
+    /// Read the hosts for every plan, and restart each member whose settings differ from the file. Needs the `ssh`
+    /// driver, and is its default.
+    pub refresh: Option<bool>,
+    /// Not needed: plans always compare the settings.
+    pub sync_settings: Option<bool>,
+}
+
+/// Whether a plan begins with a backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum BackupPolicy {
+    /// No plan takes a backup, and only `etcdplan backup` uses `backupDir`.
+    None,
+    /// Each plan saves a backup in `backupDir` before its first step.
+    BeforeApply,
+}
+
+/// What happens to a learner that does not join in time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum OnFailedJoin {
+    /// It stays in the cluster, and the next apply continues with it.
+    #[default]
+    Keep,
+    /// It is stopped and removed.
+    Remove,
 }
 
 /// How many voter failures the cluster must tolerate at every moment.
@@ -66,6 +102,21 @@ impl Default for Policy {
             allow_even_voters: false,
             zone_spread: ZoneSpread::Warn,
             step_timeout: TimeSpan::minutes::<10>(),
+            backup: None,
+            on_failed_join: OnFailedJoin::Keep,
+            allow_outage: false,
+            allow_weaker_tls: false,
+            allow_reverts: true,
+            min_healthy_time: None,
+            refresh: None,
+            sync_settings: None,
         }
+    }
+}
+
+impl Policy {
+    /// Returns the directory of the backup that plans begin with, if they do.
+    pub fn backup_before_apply(&self) -> Option<&str> {
+        self.backup_dir.as_deref().filter(|_| self.backup != Some(BackupPolicy::None))
     }
 }

@@ -22,6 +22,6 @@ const IDENTITY: [(&str, &str); 13] = [
 ];
 
 /// If a setting determines member or cluster identity, returns the reason why `host.env` must not set it.
-pub fn identity(setting: &str) -> Option<&'static str> {
+pub(crate) fn identity(setting: &str) -> Option<&'static str> {
     IDENTITY.iter().find(|(name, _)| setting.starts_with(name)).map(|(_, instead)| *instead)
 }

@@ -3,16 +3,17 @@
 use schemars::{Schema, schema_for};
 use serde_json::{Value, json};
 
+use crate::topology::Topology;
 use crate::topology::api_version::{V1, V2};
-use crate::topology::{Topology, extra_keys};
 
 /// The schema locations of the mappings that `extends` merges key by key.
-const MERGED: [&str; 9] = [
+const MERGED: [&str; 10] = [
     "",
     "/$defs/Cluster",
     "/$defs/Connect",
     "/$defs/Driver",
     "/$defs/Exec",
+    "/$defs/Hooks",
     "/$defs/HostDefaults",
     "/$defs/Policy",
     "/$defs/Process",
@@ -31,11 +32,11 @@ pub fn file_schema() -> Schema {
 
     let about = "The version of this format. Write `etcdplan/v2` in new files.";
     let versions = json!({ "description": about, "type": "string", "enum": [V2, V1] });
-    extra_keys::add_property(&mut schema, "apiVersion", versions);
+    add_property(&mut schema, "apiVersion", versions);
 
     let about = "A file whose settings this file inherits; relative to this file.";
     let extends = json!({ "description": about, "type": "string", "minLength": 1 });
-    extra_keys::add_property(&mut schema, "extends", extends);
+    add_property(&mut schema, "extends", extends);
 
     let has = |key: &str| json!({ "required": [key] });
     let is_named = json!({
@@ -81,5 +82,11 @@ fn allow_null(property: &mut Value) {
     }
     if let Some(variable) = property.get_mut("additionalProperties") {
         allow_null(variable);
+    }
+}
+
+pub(super) fn add_property(schema: &mut Schema, name: &str, property: Value) {
+    if let Some(properties) = schema.get_mut("properties").and_then(Value::as_object_mut) {
+        properties.insert(name.to_owned(), property);
     }
 }

@@ -26,7 +26,7 @@ pub(crate) enum UncomparedWith {
     Hosts,
 }
 
-/// Returns `None` if the file has always had today's defaults. Call this before the policies are taken out of `file`.
+/// Returns `None` if the file has always had today's defaults.
 pub(super) fn of(
     file: &Value,
     version: ApiVersion,

@@ -1,5 +1,7 @@
 //! Validation beyond types: whether the values are consistent, and whether etcd accepts them.
 
+mod options;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -15,7 +17,9 @@ use crate::config::{SettingMistake, SettingName};
 use crate::topology::api_version::{USE_NEWEST, V1};
 use crate::topology::findings::TopologyFindings;
 use crate::topology::yaml_positions::escaped;
-use crate::topology::{DriverKind, MemberSpec, SshAccess, Topology, ZoneSpread, identity};
+use crate::topology::{DriverKind, MemberSpec, Topology, ZoneSpread, identity};
+
+pub(super) use options::options;
 
 /// Refuses a NUL in any text below `at`. No path, argument or variable can hold one.
 pub(super) fn no_nul(at: &str, value: &Value, out: &mut TopologyFindings) {
@@ -41,7 +45,7 @@ pub(super) fn no_nul(at: &str, value: &Value, out: &mut TopologyFindings) {
 }
 
 /// Validates each section of the file.
-pub(super) fn parts(file: &Topology, access: &SshAccess, out: &mut TopologyFindings) {
+pub(super) fn parts(file: &Topology, out: &mut TopologyFindings) {
     if file.members.len() > MEMBER_LIMIT {
         let message = format!("no cluster has more than {MEMBER_LIMIT} members");
         return out.report(
@@ -66,7 +70,7 @@ pub(super) fn parts(file: &Topology, access: &SshAccess, out: &mut TopologyFindi
         out.report(Code::UnknownEtcdVersion, ["/cluster/version"], message, help);
     }
 
-    driver(file, access, out);
+    driver(file, out);
     urls("/connect/endpoints", &file.connect.endpoints, UnixSocketPolicy::Never, out);
 
     // etcd allows `:` in a name. Without a `passwordFile` it is more likely etcdctl's `name:password`.
@@ -118,10 +122,10 @@ fn members(file: &Topology) -> impl Iterator<Item = (String, &MemberSpec)> {
 }
 
 /// Checks that the `driver` section is complete, and that the file has no settings for a different driver.
-fn driver(file: &Topology, access: &SshAccess, out: &mut TopologyFindings) {
+fn driver(file: &Topology, out: &mut TopologyFindings) {
     let driver = &file.driver;
     for (section, is_there, kind) in [
-        ("ssh", driver.ssh.is_some() && !access.is_needed(), DriverKind::Ssh),
+        ("ssh", driver.ssh.is_some() && !file.connect.ssh_access().is_needed(), DriverKind::Ssh),
         ("exec", driver.exec.is_some(), DriverKind::Exec),
         ("process", driver.process.is_some(), DriverKind::Process),
     ] {

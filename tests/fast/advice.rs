@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
-use etcdplan::finding::Finding;
-use etcdplan::topology::load;
+use etcdplan::internal::{Finding, load};
 use support::advice::follow;
 
 use crate::{plans, recovery, runs, sessions};

@@ -5,8 +5,7 @@ use std::net::TcpListener;
 use std::sync::Arc;
 use std::thread;
 
-use etcdplan::etcd::{Cluster, Settings};
-use etcdplan::url::Urls;
+use etcdplan::internal::{Cluster, Settings, Urls};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::sign::{CertifiedKey, Signer, SigningKey, SingleCertAndKey};

@@ -44,7 +44,7 @@ fn a_new_cluster_has_the_same_id_at_any_time() {
     let [one, other] = ["2030-01-01T00:00:00Z", "2031-01-01T00:00:00Z"].map(|time| {
         let mut new = inputs(THREE, "m1 m2 m3");
         new.request.task = PlanTask::Change(ChangeRequest { bootstrap: true, ..<_>::default() });
-        new.recording.live = etcdplan::observation::Observation::default();
+        new.recording.live = etcdplan::internal::Observation::default();
         new.recording.live.observed_at = time.into();
         new
     });
@@ -56,7 +56,7 @@ fn a_new_cluster_has_the_same_id_at_any_time() {
 fn all_that_a_reviewer_approves_counts() {
     let edits: [fn(&mut Inputs); 10] = [
         |_| {},
-        |all| all.recording.live.cluster_id = etcdplan::member::ClusterId::new(0xbad),
+        |all| all.recording.live.cluster_id = etcdplan::internal::ClusterId::new(0xbad),
         |all| all.recording.live.members[2].id.0 = 9,
         |all| *all = inputs("voters=(m1* m2 m3) learners=(m5)", "m1 m2 m4"),
         |all| *all = inputs("voters=(m1* m2 m3!)", "m1 m2 m4"),

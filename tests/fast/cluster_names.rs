@@ -1,18 +1,17 @@
 //! The `cluster.name` that an apply has recorded keeps a copied file from taking the cluster over.
 
-use etcdplan::finding::Finding;
-use etcdplan::internal::PlanDocument;
+use etcdplan::internal::{Finding, Plan};
 
 use crate::plans::inputs;
 
 const THREE: &str = "voters=(m1* m2 m3)";
 
 /// The plan of a file that calls the cluster `staging`.
-fn plan(recorded: Option<&str>, wanted: &str) -> PlanDocument {
+fn plan(recorded: Option<&str>, wanted: &str) -> Plan {
     plan_for(THREE, recorded, wanted)
 }
 
-fn plan_for(live: &str, recorded: Option<&str>, wanted: &str) -> PlanDocument {
+fn plan_for(live: &str, recorded: Option<&str>, wanted: &str) -> Plan {
     let mut inputs = inputs(live, wanted);
     inputs.topology.cluster.name = "staging".to_owned();
     inputs.recording.evidence.cluster_name = recorded.map(str::to_owned);
@@ -20,11 +19,11 @@ fn plan_for(live: &str, recorded: Option<&str>, wanted: &str) -> PlanDocument {
 }
 
 #[track_caller]
-fn assert_refused(plan: &PlanDocument, code: &str) {
+fn assert_refused(plan: &Plan, code: &str) {
     assert!(finding(plan, code).is_some() && plan.steps.is_empty(), "{:?}", plan.findings);
 }
 
-fn finding<'p>(plan: &'p PlanDocument, code: &str) -> Option<&'p Finding> {
+fn finding<'p>(plan: &'p Plan, code: &str) -> Option<&'p Finding> {
     plan.findings.iter().find(|finding| finding.code == code)
 }
 

@@ -2,15 +2,14 @@
 
 use std::fs;
 
-use etcdplan::finding::Finding;
-use etcdplan::json::{self, FORMAT_VERSION};
-use etcdplan::member::ClusterId;
-use etcdplan::observation::{LastApply, Observation};
-use etcdplan::report::{failure, markdown};
+use etcdplan::internal::{
+    ClusterId, FORMAT_VERSION, Finding, LastApply, Observation, failure, json, markdown,
+};
 use tempfile::TempDir;
 
 use crate::report::{HOSTILE, rendered, tags};
 use crate::sessions::run;
+use crate::shared::notation::Notation as _;
 
 const LIMIT: usize = 60_000;
 const THREE: &str = "voters=(m1* m2 m3)";
@@ -49,7 +48,7 @@ fn repository<'a>(domain: &str, sites: impl IntoIterator<Item = Site<'a>>) -> Te
     fs::create_dir(folder.path().join("sites")).unwrap();
     for (number, site) in (1_u64..).zip(sites) {
         let name = |member: &str| format!("{member}.s{number}{domain}");
-        let mut live: Observation = site.live.parse().unwrap();
+        let mut live: Observation = site.live.notation();
         live.format_version = FORMAT_VERSION.into();
         live.observed_at = "2026-11-24T11:55:47Z".into();
         live.cluster_id = ClusterId::new(0xa000 + number);

@@ -6,14 +6,13 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use etcdplan::finding::Finding;
-use etcdplan::machines::data::{inspect, read_backup};
-use etcdplan::member::Role;
-use etcdplan::survey::{Disk, DiskState, ListedMember};
+use etcdplan::internal::{Disk, DiskState, Finding, ListedMember, Role, read_backup};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use rustix::fs::{FlockOperation, flock};
 use tempfile::TempDir;
+
+use crate::shared::data::inspect;
 
 /// The 3.4 directory belongs to m1, and its log starts at the first entry. The 3.7 one belongs to m4, a
 /// learner that started from a snapshot. In that cluster, m1's id has a leading zero, which etcd omits.
@@ -197,6 +196,6 @@ fn a_hole_of_any_size_in_the_log_is_damage() {
         open(&path).set_len(behind).unwrap();
         assert_eq!(flaw(), None);
         open(&path).write_all_at(&records, behind).unwrap();
-        assert_eq!(flaw(), Some(etcdplan::survey::Flaw::BrokenLog), "{size}");
+        assert_eq!(flaw(), Some(etcdplan::internal::Flaw::BrokenLog), "{size}");
     }
 }

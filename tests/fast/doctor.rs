@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
 
-use etcdplan::finding::{Finding, Severity};
-use etcdplan::internal::{checkup_page, checkup_text, diagnose, members_differ};
+use etcdplan::internal::{Finding, Severity, checkup_page, checkup_text, diagnose, members_differ};
 use serde_json::{Value, json};
+
+use crate::shared::notation::Notation as _;
 
 fn recorded(name: &str) -> Value {
     serde_json::from_slice(&fs::read(format!("tests/fast/doctor/{name}.json")).unwrap()).unwrap()
@@ -210,7 +211,7 @@ fn a_name_that_two_members_have_is_noted() {
 #[test]
 fn members_that_differ_from_the_file_take_one_line() {
     let told = |live: &str, file: &str| {
-        let finding = members_differ(&file.parse().unwrap(), &live.parse().unwrap());
+        let finding = members_differ(&file.notation(), &live.notation());
         finding.map(|it| it.to_string().replace("W0742: the members differ from the file: ", ""))
     };
     assert_eq!(told("voters=(m1* m2 m3!) learners=(m4?)", "m1 m2 m3 m4/learner"), None);

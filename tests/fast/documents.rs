@@ -4,21 +4,17 @@ use std::fmt::Write as _;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 
-use etcdplan::amount::Size;
-use etcdplan::apply::known::Known;
-use etcdplan::diff::Requests;
-use etcdplan::finding::Finding;
-use etcdplan::journal::Journal;
-use etcdplan::json;
-use etcdplan::member::{ClusterId, Health, MemberId, Name};
-use etcdplan::observation::{LastApply, LiveMember, Observation};
-use etcdplan::plan::{Plan, PlanOptions, build, saved};
-use etcdplan::report::{Depth, report, status, text};
-use etcdplan::topology::{DataPolicy, Topology, load};
-use etcdplan::url::{Url, Urls};
+use etcdplan::internal::{
+    ClusterId, DataPolicy, Depth, Finding, Health, Journal, LastApply, LiveMember, MemberId, Name,
+    Observation, Plan, Progress, Requests, Size, Topology, Url, Urls, json, load, report_of_plan,
+    status, text,
+};
 use serde_json::{Value, json};
 
 use crate::plans::{planned, told};
+use crate::shared::notation::Notation as _;
+use crate::shared::planning::PlanOptions;
+use crate::shared::planning::build;
 
 fn example(file: &str, live: &str) -> Plan {
     let file = format!("examples/{file}.yaml");
@@ -53,8 +49,9 @@ fn a_saved_plan_is_the_same_plan() {
 fn signed(change: impl FnOnce(&mut Value)) -> Result<Plan, Vec<Finding>> {
     let mut plan = serde_json::to_value(example("replace", "healthy")).unwrap();
     change(&mut plan);
-    let signed: Plan = serde_json::from_value(plan.clone()).unwrap();
-    plan["planID"] = saved::digest(&signed).into();
+    let mut signed: Plan = serde_json::from_value(plan.clone()).unwrap();
+    signed.plan_id.clear();
+    plan["planID"] = json::digest(&signed).into();
     Plan::from_json(&plan.to_string())
 }
 
@@ -70,7 +67,7 @@ fn what_people_approve_follows_from_the_steps() {
             change["kind"] = json!("keep");
         }
     });
-    let told = text(&report(&plan.unwrap()), Depth::Normal);
+    let told = text(&report_of_plan(&plan.unwrap()), Depth::Normal);
     let told = anstream::adapter::strip_str(&told).to_string();
     assert!(told.contains("\n  - infra1  http://10.0.4.12:2380  leader\n"), "{told}");
     assert!(told.contains("\nPlan: 1 to add, 0 to change, 1 to destroy.\n"), "{told}");
@@ -134,12 +131,12 @@ fn an_old_plan_undoes_nothing() {
         (other, 900, true, THREE, ""),
     ] {
         let last = LastApply { plan_id: plan_id.into(), by: "bob".into(), raft_index, finished };
-        let live = live.parse().unwrap();
+        let live = live.notation();
         let seen = Observation { raft_index: Some(500), last_apply: Some(last), ..live };
-        let mut known = Known { plan: &plan, seen, done: Vec::new() };
-        let cluster = plan.observed(&known.seen);
+        let mut known = Progress::new(&plan, seen);
+        let cluster = plan.observed(&known.last_observation);
         let told = known.check_age(cluster).map_or_else(|it| it.code, |_| "".into());
-        assert_eq!(told, code, "{:?}", known.seen);
+        assert_eq!(told, code, "{:?}", known.last_observation);
     }
 }
 
@@ -147,8 +144,8 @@ fn an_old_plan_undoes_nothing() {
 fn every_plan_tells_of_an_apply_that_has_not_finished() {
     let by = "alice on bastion".into();
     let last = LastApply { plan_id: "3f2a".into(), by, raft_index: 7, finished: false };
-    let live = Observation { last_apply: Some(last), ..THREE.parse().unwrap() };
-    let plan = build(&"m1 m2 m3".parse().unwrap(), &live, &PlanOptions::default());
+    let live = Observation { last_apply: Some(last), ..THREE.notation() };
+    let plan = build(&"m1 m2 m3".notation(), &live, &PlanOptions::default());
     let told = "an apply has not finished: alice on bastion, plan 3f2a";
     assert_eq!(plan.findings[0].message.as_str(), told);
     assert_eq!(status(&live, "prod-eu").notes[0].as_str(), told);
@@ -178,9 +175,9 @@ fn refused(
     wanted: &str,
     change: impl FnOnce(&mut Topology, &mut PlanOptions),
 ) -> String {
-    let (mut wanted, mut options) = (wanted.parse().unwrap(), PlanOptions::default());
+    let (mut wanted, mut options) = (wanted.notation(), PlanOptions::default());
     change(&mut wanted, &mut options);
-    build(&wanted, &live.parse().unwrap(), &options).findings[0].to_string()
+    build(&wanted, &live.notation(), &options).findings[0].to_string()
 }
 
 const THREE: &str = "voters=(m1* m2 m3)";
@@ -226,8 +223,7 @@ fn an_id_that_is_nobodys_or_somebody_elses() {
 /// Two members share a machine, and the file sets one data directory for all members.
 #[test]
 fn a_directory_that_another_member_may_use_is_not_cleared() {
-    let (mut wanted, mut live): (Topology, Observation) =
-        ("m1 m2".parse().unwrap(), THREE.parse().unwrap());
+    let (mut wanted, mut live): (Topology, Observation) = ("m1 m2".notation(), THREE.notation());
     wanted.policy.wipe_removed = true;
     wanted.host.data_dir = Some("/var/lib/etcd".into());
     let steps = |wanted: &Topology, live: &Observation| {
@@ -243,17 +239,16 @@ fn a_directory_that_another_member_may_use_is_not_cleared() {
 /// `data: copy` stays in the file after the move.
 #[test]
 fn another_name_for_clients_is_no_move() {
-    let mut wanted: Topology = "m1 m2/copy m3".parse().unwrap();
+    let mut wanted: Topology = "m1 m2/copy m3".notation();
     wanted.members[1].client_urls = Urls::observed(&["http://m2.example:2379"]);
-    let plan = build(&wanted, &THREE.parse().unwrap(), &PlanOptions::default());
+    let plan = build(&wanted, &THREE.notation(), &PlanOptions::default());
     assert_eq!(plan.steps[0].action.to_string(), "restart m2");
 }
 
 /// Plans to replace m3 with m4, after `change` edits the topology and the observation. Returns the first
 /// finding and the steps.
 fn told_of_m4(change: impl FnOnce(&mut Topology, &mut Observation)) -> (String, String) {
-    let (mut wanted, mut live): (Topology, Observation) =
-        ("m1 m2 m4".parse().unwrap(), THREE.parse().unwrap());
+    let (mut wanted, mut live): (Topology, Observation) = ("m1 m2 m4".notation(), THREE.notation());
     change(&mut wanted, &mut live);
     let plan = build(&wanted, &live, &PlanOptions { allow_outage: true, ..PlanOptions::default() });
     let told = plan.findings.first().map(ToString::to_string).unwrap_or_default();
@@ -297,7 +292,7 @@ fn nobody_joins_at_a_machine_that_has_another_name() {
     // Switching a member between its address and its host name is not a move, even if only half applied.
     assert_eq!(named("m3", 3).1, "updatePeerURLs m3, restart m3");
     let (_, steps) = told_of_m4(|wanted, live| {
-        *wanted = "m1 m2 m3/copy".parse().unwrap();
+        *wanted = "m1 m2 m3/copy".notation();
         live.addresses = [("node.example".to_owned(), ["10.0.0.3".to_owned()].into())].into();
         live.members[2].client_urls = Urls::observed(&["http://node.example:2379"]);
     });
@@ -309,7 +304,7 @@ fn nobody_joins_at_a_machine_that_has_another_name() {
 fn a_member_that_nobody_finds_at_its_new_address_has_not_moved() {
     let back = |health| {
         told_of_m4(|wanted, live| {
-            *wanted = "m1 m2 m3".parse().unwrap();
+            *wanted = "m1 m2 m3".notation();
             live.members[2].peer_urls = Urls::observed(&["http://10.0.0.13:2380"]);
             live.members[2].health = health;
         })
@@ -323,7 +318,7 @@ fn a_member_that_nobody_finds_at_its_new_address_has_not_moved() {
 fn a_machine_that_was_renumbered_is_not_another_one() {
     let renumbered = |endpoint: &str, health| {
         told_of_m4(|wanted, live| {
-            *wanted = "m1 m2 m3@13".parse().unwrap();
+            *wanted = "m1 m2 m3@13".notation();
             live.members[2].endpoint = Some(Url::observed(endpoint));
             live.members[2].health = health;
         })
@@ -405,7 +400,7 @@ fn a_thousand_members_are_no_cluster() {
     let told = load("file.yaml", file.as_bytes()).unwrap_err();
     assert_eq!(told.iter().map(|it| &*it.code).collect::<Vec<_>>(), ["E0211"]);
 
-    let mut live: Observation = THREE.parse().unwrap();
+    let mut live: Observation = THREE.notation();
     let one = live.members[0].clone();
     live.members.extend((10..1010).map(|id| LiveMember { id: MemberId(id), ..one.clone() }));
     live.format_version = "2".to_owned();
@@ -421,7 +416,7 @@ fn a_healthy_member_is_not_replaced_at_its_own_place() {
                  addresses: &[(&str, &str)],
                  change: fn(&mut Topology, &mut PlanOptions)| {
         let (mut wanted, mut live): (Topology, Observation) =
-            ("m1 m2 m3".parse().unwrap(), THREE.parse().unwrap());
+            ("m1 m2 m3".notation(), THREE.notation());
         for (n, member) in live.members.iter_mut().enumerate() {
             let url = |port| format!("http://{}:{port}", name.replace('#', &(n + 1).to_string()));
             member.peer_urls = Urls::observed(&[url(2380)]);
@@ -481,7 +476,7 @@ fn a_healthy_member_is_not_replaced_at_its_own_place() {
 #[test]
 fn three_members_on_one_machine_stay_there() {
     let (mut wanted, mut live): (Topology, Observation) =
-        ("m1@9:2380 m2@9:3380 m3@9:4380".parse().unwrap(), THREE.parse().unwrap());
+        ("m1@9:2380 m2@9:3380 m3@9:4380".notation(), THREE.notation());
     wanted.cluster.id = Some(live.cluster_id);
     live.addresses = [("box".to_owned(), ["10.0.0.9".to_owned()].into())].into();
     for (member, wanted) in live.members.iter_mut().zip(&mut wanted.members) {

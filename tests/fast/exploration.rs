@@ -22,29 +22,21 @@ use std::hash::Hash;
 use std::mem;
 use std::time::Duration;
 
-use etcdplan::action::{Action, HostTask, Kind, MemberCall};
-use etcdplan::amount::Size;
-use etcdplan::apply::{Look, Next, RunOptions};
-use etcdplan::diff::Change;
-use etcdplan::finding::Finding;
 use etcdplan::internal::{
-    Evidence, Intent, PlanDocument, PlanTask, Progress, Recording, RestartTracker, Restarted, Run,
-    RunObservation, make,
+    Action, Change, ClusterModel, DriverKind, Evidence, Finding, Health, Intent, LiveMember, Look,
+    Member, MemberId, Name, Next, Observation, Op, Plan, PlanTask, Progress, Recording,
+    RestartTracker, Restarted, Run, RunObservation, RunOptions, Scheme, Size, Source, Step,
+    StepChannel, StepKind, Survey, Urls, make,
 };
-use etcdplan::member::{Health, MemberId, Name};
-use etcdplan::model::{ClusterModel, Member};
-use etcdplan::observation::{LiveMember, Observation};
-use etcdplan::plan::{Plan, Source, Step};
-use etcdplan::recovery::recover;
-use etcdplan::sim::{Fault, Servers};
-use etcdplan::survey::Survey;
-use etcdplan::topology::DriverKind;
-use etcdplan::url::{Scheme, Urls};
 use serde_json::json;
 
 use crate::action;
 use crate::new_clusters::{bootstrapped, roll_back};
 use crate::plans::{Inputs, LONG_AGO, databases, inputs};
+use crate::shared::notation::Notation as _;
+use crate::shared::planning::recover;
+use crate::simulated_servers::Fault;
+use crate::simulated_servers::Servers;
 
 /// The time between looks, long enough for any debounce to expire.
 pub const WHILE: Duration = Duration::from_secs(3);
@@ -94,7 +86,7 @@ enum Hazard {
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct State<'p> {
-    plan: &'p PlanDocument,
+    plan: &'p Plan,
     run: Run<'p>,
     /// The members that the run saw last, and what it has done on machines.
     seen: Option<ClusterModel>,
@@ -198,7 +190,7 @@ impl States for State<'_> {
             faults.extend([Fault::AnswerLost, Fault::RequestLost, Fault::Delayed].map(Some));
             // A script cannot fail if its work is already done.
             let can_fail = !self.servers.cluster.satisfies(&action);
-            let is_script = matches!(action.kind, Kind::Host(_));
+            let is_script = action.op.place().is_some();
             faults.extend((is_script && can_fail).then_some(Some(Fault::Failed)));
         }
         for fault in faults {
@@ -214,7 +206,7 @@ impl States for State<'_> {
 }
 
 impl<'p> State<'p> {
-    fn new(plan: &'p PlanDocument, faults_left: u8) -> Self {
+    fn new(plan: &'p Plan, faults_left: u8) -> Self {
         let (run, seen, done) = (Run::new(Cow::Borrowed(plan), TERMS), None, Vec::new());
         let (servers, dead) = (plan.stages[0].clone().into(), BTreeSet::new());
         Self {
@@ -343,14 +335,14 @@ impl<'p> State<'p> {
     }
 
     /// What a new run of a plan would still do to members.
-    fn work_left(&self, plan: &PlanDocument) -> Option<Vec<Action>> {
+    fn work_left(&self, plan: &Plan) -> Option<Vec<Action>> {
         let mut progress = Progress::new(plan, plan.base.clone());
         let recorded =
             self.recorded.clone().filter(|_| plan.base.members == self.plan.base.members);
         let mut again = Self { restarts: None, recorded, ..self.clone() };
         let done = plan.position(&again.take(Ok(self.observe()), &mut progress).ok()?)?;
         let left = plan.steps[done..].iter().map(|step| step.action.clone());
-        Some(left.filter(|it| !["moveLeader", "backup"].contains(&(&it.kind).into())).collect())
+        Some(left.filter(|it| !["moveLeader", "backup"].contains(&it.op.stored_name())).collect())
     }
 
     /// Runs `apply -f` again, as far as its plan.
@@ -366,8 +358,7 @@ impl<'p> State<'p> {
         let is_listed =
             |step: &&Step| step.member_id.is_some_and(|id| self.plan.base.member(id).is_some());
         let removed = |plan: &Plan| -> BTreeSet<_> {
-            let removals =
-                plan.steps.iter().filter(|it| it.action.kind == Kind::Member(MemberCall::Remove));
+            let removals = plan.steps.iter().filter(|it| it.action.op == Op::Remove);
             removals.filter(is_listed).map(|step| step.member_id).collect()
         };
         if !removed(&build(&now)).is_subset(&removed(self.plan)) {
@@ -421,7 +412,7 @@ impl<'p> State<'p> {
         let had_quorum = self.servers.cluster.standing().has_quorum();
         let is_over_ssh = self.plan.topology.driver.kind == DriverKind::Ssh;
         let is_alone = self.servers.cluster.standing().voters == 1;
-        if is_over_ssh && is_alone && had_quorum && action.kind.interrupts() {
+        if is_over_ssh && is_alone && had_quorum && action.op.interrupts() {
             self.outage = Some(self.servers.cluster.clone());
         }
         let answer = self.servers.act(action, fault);
@@ -429,7 +420,8 @@ impl<'p> State<'p> {
             self.defragmented.insert(action.member.clone());
         }
         // An outage that the operator allowed does not count.
-        let was_allowed = self.plan.limits.allow_outage && !matches!(action.kind, Kind::Member(_));
+        let was_allowed =
+            self.plan.limits.allow_outage && action.op.channel() != StepChannel::Membership;
         let has_quorum = self.servers.cluster.standing().has_quorum();
         self.written.retain(|name| self.servers.cluster.members[name].settled);
         self.quorum_taken |= had_quorum && !has_quorum && !was_allowed;
@@ -437,7 +429,7 @@ impl<'p> State<'p> {
     }
 
     fn on_line(&mut self, action: &Action, answer: Result<(), Finding>) {
-        if answer.is_ok() && !matches!(action.kind, Kind::Member(_)) {
+        if answer.is_ok() && action.op.channel() != StepChannel::Membership {
             self.done.push(action.clone());
         }
         self.run.record_answer(action.clone(), answer, Duration::ZERO);
@@ -522,11 +514,11 @@ impl<'p> State<'p> {
 }
 
 fn is_restart(action: &Action) -> bool {
-    matches!(action.kind, Kind::Host(HostTask::Restart { .. }))
+    matches!(action.op, Op::Restart { .. })
 }
 
 fn defragments(action: &Action) -> bool {
-    <&str>::from(&action.kind) == "defragment"
+    <&str>::from(&action.op) == "defragment"
 }
 
 fn answers(member: &Member) -> bool {
@@ -541,8 +533,10 @@ fn observe(plan: &Plan, cluster: &ClusterModel) -> Observation {
             |change: &&Change| change.member == *name && cluster.id == plan.base.cluster_id;
         let id = plan.changes.iter().find(is_its).and_then(|change| change.member_id);
         // The URLs that a process publishes stay listed after it exits.
-        let moves =
-            plan.steps.iter().any(|it| it.action.member == *name && it.action.kind.moves_data());
+        let moves = plan
+            .steps
+            .iter()
+            .any(|it| it.action.member == *name && it.action.op.kind() == StepKind::MoveData);
         let has_moved =
             !member.settled && member.data_moved == moves && plan.topology.member(name).is_some();
         let before = id.and_then(|id| plan.base.member(id)).filter(|_| !has_moved);
@@ -583,11 +577,7 @@ fn observe(plan: &Plan, cluster: &ClusterModel) -> Observation {
     }
 }
 
-fn explore_plan(
-    plan: &PlanDocument,
-    inputs: Option<&Inputs>,
-    faults_left: u8,
-) -> Result<usize, String> {
+fn explore_plan(plan: &Plan, inputs: Option<&Inputs>, faults_left: u8) -> Result<usize, String> {
     assert!(plan.applyable && !plan.steps.is_empty(), "{:#?}", plan.findings);
     let mut finished = HashSet::new();
     explore(State::new(plan, faults_left), |state| state.violation(inputs, &mut finished))
@@ -675,7 +665,7 @@ fn hosts_are_rebooted() {
 }
 
 #[track_caller]
-fn check_hazards(plan: &PlanDocument, hazards: &[Hazard]) {
+fn check_hazards(plan: &Plan, hazards: &[Hazard]) {
     assert!(plan.applyable, "{:#?}", plan.findings);
     let (mut finished, mut arisen) = (HashSet::new(), HashSet::new());
     let states = explore(State { hazards, ..State::new(plan, 1) }, |state| {
@@ -758,9 +748,9 @@ fn a_lost_cluster_is_recovered() {
         ("voters=(m1-@15 m2! m3!)", "m2 m3"),
         ("voters=(m1^@15 m2! m3!)", "m2 m3"),
     ] {
-        let mut survey: Survey = left.parse().unwrap();
+        let mut survey: Survey = left.notation();
         survey.lost = lost.split(' ').map(Into::into).collect();
-        let plan = recover(&"m1 m2 m3".parse().unwrap(), &survey, &Source::default());
+        let plan = recover(&"m1 m2 m3".notation(), &survey, &Source::default());
         let states = explore_plan(&plan.into(), None, 1).unwrap_or_else(|story| panic!("{story}"));
         println!("{left}: {states} states");
     }
@@ -773,7 +763,7 @@ fn a_cluster_is_rolled_back() {
 }
 
 /// A plan that ends a cluster counts it as one without a quorum. It still serves.
-fn check_while_it_serves(plan: &PlanDocument) {
+fn check_while_it_serves(plan: &Plan) {
     let mut start = State::new(plan, 1);
     start.servers.settle();
     assert!(start.servers.cluster.lost_quorum().is_none());
@@ -784,7 +774,7 @@ fn check_while_it_serves(plan: &PlanDocument) {
 
 #[test]
 fn a_cluster_is_bootstrapped() {
-    let plan = bootstrapped(&"m1 m2 m3".parse().unwrap());
+    let plan = bootstrapped(&"m1 m2 m3".notation());
     println!("{} states", explore_plan(&plan, None, 1).unwrap_or_else(|story| panic!("{story}")));
 }
 
@@ -836,7 +826,7 @@ fn a_move_whose_data_may_be_in_place_only_goes_forward() {
     let answer = state.act(&stop, None);
     state.on_line(&stop, answer);
     let Next::Act(copy) = state.look() else { panic!() };
-    assert!(copy.kind.moves_data());
+    assert_eq!(copy.op.kind(), StepKind::MoveData);
     state.on_line(&copy, Err(Finding::error("E0533", "m2 stays down")));
     assert!(matches!(state.look(), Next::End(Err(_))));
     assert_eq!(state.finish(), Ok(()));

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use etcdplan::topology::load;
+use etcdplan::internal::load;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -147,10 +147,7 @@ fn no_other_file_is_quoted() {
 }
 
 #[test]
-fn the_library_opens_no_file() {
+fn a_file_that_is_loaded_alone_opens_no_other() {
     let findings = load("a.yaml", format!("{HEAD}extends: examples/grow.yaml").as_bytes());
-    assert_eq!(
-        findings.unwrap_err()[0].message.as_str(),
-        "only the command line follows `extends`"
-    );
+    assert_eq!(findings.unwrap_err()[0].message.as_str(), "this file cannot have `extends`");
 }

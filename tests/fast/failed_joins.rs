@@ -3,13 +3,12 @@
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
-use etcdplan::apply::RunOptions;
-use etcdplan::internal::run_plan;
-use etcdplan::sim::Fault;
+use etcdplan::internal::{OnFailedJoin, RunOptions, run_plan};
 
 use crate::action;
 use crate::plans::inputs;
 use crate::runs::Event;
+use crate::simulated_servers::Fault;
 use crate::world::SimulatedWorld;
 
 const START_FAILS: Event = (2, |world| world.fault = Some(Fault::Failed));
@@ -17,11 +16,12 @@ const START_FAILS: Event = (2, |world| world.fault = Some(Fault::Failed));
 /// Replaces m3 by m4, and returns the last finding and the cluster afterwards.
 fn outcome(removes: bool, event: Event) -> String {
     let mut inputs = inputs("voters=(m1* m2 m3)", "m1 m2 m4");
-    inputs.topology.extra_policy.removes_failed_joins = removes;
+    inputs.topology.policy.on_failed_join =
+        if removes { OnFailedJoin::Remove } else { OnFailedJoin::Keep };
     let plan = inputs.document();
     let mut world = SimulatedWorld::new(plan.stages[0].clone(), event);
     let context = &mut Context::from_waker(Waker::noop());
-    let end = pin!(run_plan(&plan, RunOptions::from(&*plan), &mut world)).poll(context);
+    let end = pin!(run_plan(&plan, RunOptions::from(&plan), &mut world)).poll(context);
     let Poll::Ready(Err(findings)) = end else { panic!("{end:?}") };
     assert!(world.servers.cluster.leftover.is_empty(), "a removed member still runs");
     format!("{} {}", findings.last().unwrap().code, world.servers.cluster)

@@ -23,7 +23,7 @@ fn every_guess_gets_its_hint_and_every_hint_parses() {
         for command in
             hints.split('`').skip(1).step_by(2).filter(|span| span.starts_with("etcdplan "))
         {
-            let parsed = etcdplan::cli::parser().try_get_matches_from(command.split(' '));
+            let parsed = etcdplan::internal::parser().try_get_matches_from(command.split(' '));
             assert!(!parsed.is_err_and(|why| why.use_stderr()), "{command}");
         }
     }

@@ -84,7 +84,7 @@ fn row(argument: &Arg) -> String {
 #[test]
 fn shared_flags_are_listed_once() {
     let mut page = String::new();
-    describe(&etcdplan::cli::parser(), "etcdplan", &mut page);
+    describe(&etcdplan::internal::parser(), "etcdplan", &mut page);
     for flag in ["`--cacert FILE`", "`--restart NAME`"] {
         assert_eq!(page.matches(flag).count(), 1, "{flag}");
     }

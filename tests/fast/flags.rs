@@ -1,6 +1,6 @@
 //! What the less common commands and flags do, without a cluster.
 
-use etcdplan::cli::parser;
+use etcdplan::internal::parser;
 
 use crate::sessions::{desk, run};
 

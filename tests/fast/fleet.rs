@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use etcdplan::internal::PlanDocument;
+use etcdplan::internal::Plan;
 use tempfile::TempDir;
 
 use crate::extends::write;
@@ -30,14 +30,14 @@ fn sessions() {
 }
 
 /// The plans of the clusters that a list touches, after a command has edited the files.
-fn planned(edit: &str, list: &str) -> Vec<PlanDocument> {
+fn planned(edit: &str, list: &str) -> Vec<Plan> {
     let desk = fleet();
     write(&desk, "list", list);
     let plan = "etcdplan plan -f all --recursive --live seen --changed list --format json";
     let printed = run(desk.path(), &format!("{edit}\n{plan}"));
     assert!(!printed.contains("Error"), "{printed}");
     let plans = printed.lines().filter(|line| line.starts_with('{'));
-    plans.map(|line| PlanDocument::from_json(line).unwrap()).collect()
+    plans.map(|line| Plan::from_json(line).unwrap()).collect()
 }
 
 #[test]

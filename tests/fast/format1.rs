@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use etcdplan::topology::{DataPolicy, Loaded, load};
+use etcdplan::internal::{DataPolicy, TopologyFile, load};
 use serde_json::Value;
 
 use crate::released::{json, output, samples};
@@ -20,7 +20,7 @@ fn planned(topology: &str, live: &Path) -> Value {
 }
 
 /// A file with one member, followed by more lines. An error is the code of the first finding.
-fn loaded(more: &str) -> Result<Loaded, String> {
+fn loaded(more: &str) -> Result<TopologyFile, String> {
     let member = "- name: a\n  peerURLs: [http://a:1]\n  clientURLs: [http://a:2]";
     let text =
         format!("apiVersion: etcdplan/v1\ncluster: {{ name: a }}\nmembers:\n{member}\n{more}");
@@ -30,7 +30,8 @@ fn loaded(more: &str) -> Result<Loaded, String> {
 #[test]
 fn older_keys_keep_their_meaning() {
     let backup_dir = |policy| {
-        loaded(&format!("policy: {{ {policy} }}")).map(|file| file.topology.policy.backup_dir)
+        loaded(&format!("policy: {{ {policy} }}"))
+            .map(|file| file.policy.backup_before_apply().map(str::to_owned))
     };
     assert_eq!(backup_dir("backup: before-apply, backupDir: b"), Ok(Some("b".into())));
     assert_eq!(backup_dir("backup: none, backupDir: b, onFailedJoin: keep"), Ok(None));
@@ -48,7 +49,6 @@ fn what_has_no_effect_gets_a_warning_and_hides_no_error() {
         ("driver: { kind: exec, exec: { relay: [a] } }", "W0204"),
         ("host: { env: { ETCD_INITIAL_CLUSTER_TOKEN: a } }", "W0205"),
         ("  host: { env: { ETCD_DISCOVERY_SRV: a } }", "W0205"),
-        ("policy: { onFailedJoin: remove }", "W0205"),
     ] {
         let file = loaded(line).unwrap();
         assert_eq!(file.warnings[0].code, code);
@@ -95,21 +95,14 @@ fn recordings_get_the_verdicts_of_the_next_release() {
     }
 }
 
-/// `--until 99` is rejected after the plan is accepted, and before anything is contacted.
 #[test]
-fn plans_are_applied_only_with_the_same_steps() {
+fn apply_asks_for_a_new_plan() {
     for file in samples("plans").iter().filter(|file| file.starts_with(FIRST)) {
-        let saved = json(file);
-        let (exit, expected) = match saved["steps"].as_array().unwrap().len() {
-            _ if saved["applyable"] == false => (3, "[E0415]".to_owned()),
-            _ if saved["recovery"].is_object() => (4, "plan the recovery again".to_owned()),
-            _ if file.ends_with("large.json") => (4, "now: addLearner infra1".to_owned()),
-            0 => (0, "No changes.".to_owned()),
-            steps => (64, format!("the plan has {steps} ")),
-        };
-        let told = output("apply --yes --until 99", file, &[exit]);
-        assert!(told.contains(&expected), "{file:?}: {told}");
-        assert_eq!(told.contains("[W0411]"), file.ends_with("policy.json"));
+        let told = output("apply --yes", file, &[4]);
+        assert!(
+            told.contains("[E0422]") && told.contains("make the plan again"),
+            "{file:?}: {told}"
+        );
     }
 }
 

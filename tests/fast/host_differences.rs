@@ -2,8 +2,7 @@
 
 use std::fs;
 
-use etcdplan::internal::{SettingsBase, host_findings};
-use etcdplan::topology::load;
+use etcdplan::internal::{SettingsBase, host_findings, load};
 use serde_json::{Value, json};
 
 const CA: &str = "/etc/etcd/ca.crt";

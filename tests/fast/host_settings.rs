@@ -5,6 +5,8 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
+use crate::shared::notation::Notation as _;
+
 const ASKED: &str = "host:
   env: { ETCD_QUOTA_BACKEND_BYTES: '8589934592', S3_PASSWORD: hunter2, PROXY: 'http://ops:hunter2@proxy:1' }
   vars: { vault_token: hunter2 }
@@ -76,10 +78,11 @@ fn only_a_plan_that_withholds_a_value_needs_its_file() {
 /// The operator's program gets the listeners, and nothing shows etcdplan those of the host.
 #[test]
 fn a_host_name_opens_no_member_wider() {
-    use etcdplan::machines::Job;
-    use etcdplan::observation::Observation;
-    use etcdplan::plan::{PlanOptions, build};
-    use etcdplan::url::Urls;
+    use etcdplan::internal::Job;
+    use etcdplan::internal::Observation;
+    use etcdplan::internal::Urls;
+
+    use crate::shared::planning::{PlanOptions, build};
 
     // m3 has advertised the host `before`, and its entry has the host `after`.
     let planned = |driver: &str, m3: &str, [before, after]: [&str; 2], more: &str| {
@@ -89,8 +92,8 @@ fn a_host_name_opens_no_member_wider() {
              - {{ name: m2, peerURLs: ['http://10.0.0.2:2380'], clientURLs: ['http://10.0.0.2:2379'] }}\n\
              - {{ name: m3, peerURLs: ['http://10.0.0.3:2380'], clientURLs: ['http://{after}:2379'], {more} }}\n"
         );
-        let topology = etcdplan::topology::load("test.yaml", file.as_bytes()).unwrap().topology;
-        let mut live: Observation = format!("voters=(m1* m2 {m3})").parse().unwrap();
+        let topology = etcdplan::internal::load("test.yaml", file.as_bytes()).unwrap().topology;
+        let mut live: Observation = format!("voters=(m1* m2 {m3})").notation();
         live.members[2].client_urls = Urls::observed(&[format!("http://{before}:2379")]);
         live.addresses.insert("known".to_owned(), ["10.0.0.3".to_owned()].into());
 
@@ -103,7 +106,7 @@ fn a_host_name_opens_no_member_wider() {
             return codes;
         }
 
-        let mut jobs = plan.steps.iter().filter_map(|step| Job::new(&plan, step, &live));
+        let mut jobs = plan.steps.iter().filter_map(|step| Job::for_step(&plan, step, &live));
         let listeners = jobs.find_map(|job| job.settings().remove("ETCD_LISTEN_CLIENT_URLS"));
         format!("{} {codes}", listeners.unwrap())
     };

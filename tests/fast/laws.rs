@@ -5,21 +5,18 @@ use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::panic::catch_unwind;
 
-use etcdplan::action::{Action, HostTask, Kind};
-use etcdplan::finding::Finding;
-use etcdplan::member::{ClusterId, Health, MemberId, Name};
-use etcdplan::observation::{LiveMember, Observation};
-use etcdplan::plan::Source;
-use etcdplan::recovery::recover;
-use etcdplan::sim::notation::OLD;
-use etcdplan::survey::{Disk, DiskState, Flaw, ListedMember, Log, Survey};
-use etcdplan::topology::Topology;
-use etcdplan::url::Urls;
+use etcdplan::internal::{
+    Action, ClusterId, Disk, DiskState, Finding, Flaw, Health, ListedMember, LiveMember, Log,
+    MemberId, Name, Observation, Op, Source, Survey, Topology, Urls,
+};
 use proptest::prelude::*;
 
 use crate::exploration::{States, explore};
 use crate::raft::{Entry, Event, Members, Raft, SERVERS, Server, Set, all, each, event, has};
 use crate::recovery::same_as;
+use crate::shared::notation::Notation as _;
+use crate::shared::notation::OLD;
+use crate::shared::planning::recover;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Fate {
@@ -119,7 +116,7 @@ fn names(set: Set) -> String {
 
 fn list(members: Members) -> Observation {
     let Members { voters, learners } = members;
-    format!("voters=({}) learners=({})", names(voters), names(learners)).parse().unwrap()
+    format!("voters=({}) learners=({})", names(voters), names(learners)).notation()
 }
 
 fn listed(members: Members) -> Vec<ListedMember> {
@@ -253,11 +250,10 @@ impl Disaster {
 
     fn perform(&mut self, action: &Action) {
         let server = number(&action.member);
-        let Kind::Host(task) = &action.kind else { panic!("not a step of a recovery: {action}") };
-        self.fates[server] = match task {
-            HostTask::Start { .. } => Fate::Runs,
-            HostTask::Stop { .. } => Fate::Stopped,
-            HostTask::PutAside { .. } => Fate::PutAside,
+        self.fates[server] = match &action.op {
+            Op::Start { .. } => Fate::Runs,
+            Op::Stop { .. } => Fate::Stopped,
+            Op::PutAside { .. } => Fate::PutAside,
             _ => panic!("not expected: {action}"),
         };
     }
@@ -360,7 +356,7 @@ fn come_back(mut now: Disaster, plans_anew: bool) {
 
         let steps = &plan.steps;
         for step in steps.iter().take(if plans_anew { 1 } else { steps.len() }) {
-            if let Kind::Host(HostTask::Restore { .. }) = &step.action.kind {
+            if let Op::Restore { .. } = &step.action.op {
                 let restored = number(&step.action.member);
                 let source = &now.raft.servers[restored];
                 // A database does not store the terms of older entries.

@@ -14,13 +14,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use etcdplan::action::{DataLocation, HostTask};
-use etcdplan::finding::Finding;
-use etcdplan::machines::{Job, Machines};
-use etcdplan::member::{ClusterId, MemberId};
-use etcdplan::observation::LiveMember;
-use etcdplan::topology::{self, Topology};
-use etcdplan::url::Urls;
+use etcdplan::internal::{
+    ClusterId, DataLocation, Finding, Job, JobKind, LiveMember, Machines, MemberId, Op, Topology,
+    Urls, load,
+};
 use prost::encoding::encode_varint;
 use tempfile::TempDir;
 
@@ -43,7 +40,7 @@ members:
   - {{ name: m3, peerURLs: [\"http://10.0.0.3:2380\"], clientURLs: [\"http://10.0.0.3:2379\"] }}
 "
         );
-        let topology = topology::load("test.yaml", file.as_bytes()).unwrap().topology;
+        let topology = load("test.yaml", file.as_bytes()).unwrap().topology;
         Self { dir: tempfile::tempdir().unwrap(), topology }
     }
 
@@ -66,8 +63,8 @@ members:
     /// Runs a job. Returns its result and output lines.
     fn perform(&self, job: &Job) -> (Result<(), Finding>, Vec<String>) {
         let mut said = Vec::new();
-        let mut say = |line: etcdplan::text::Text| said.push(line.as_str().to_owned());
-        let done = block_on(self.machines().perform(job, &mut say));
+        let mut say = |line: etcdplan::internal::Text| said.push(line.as_str().to_owned());
+        let done = block_on(self.machines().do_job(job, &mut say));
         (done, said)
     }
 }
@@ -77,25 +74,25 @@ pub(crate) fn block_on<F: Future>(future: F) -> F::Output {
 }
 
 /// A job for `m3`, which is in the member list and has run before.
-fn job(topology: &Topology, task: HostTask) -> Job {
+fn job(topology: &Topology, op: Op) -> Job {
     let peer_urls = Urls::observed(&["http://10.0.0.3:2380"]);
     let name = Some("m3".into());
     let live =
         LiveMember { id: MEMBER, name, peer_urls: peer_urls.clone(), ..LiveMember::default() };
-    let recovery = match task {
-        HostTask::PutAside { cluster, .. } => Some((cluster, ClusterId::new(1))),
-        _ => None,
+    let kind = match op {
+        Op::PutAside { cluster, .. } => JobKind::Restore { lost: cluster, new: ClusterId::new(1) },
+        _ => JobKind::Bootstrap,
     };
     Job {
-        plan: "9f2c41d000000000".to_owned(),
-        step: 3,
-        member: "m3".into(),
-        task,
+        plan: Some("9f2c41d000000000".to_owned()),
+        step: Some(3),
         live: Some(live),
         entry: topology.member("m3").cloned(),
         members: vec![("m3".into(), peer_urls)],
         cluster: Some(CLUSTER),
-        recovery,
+        is_in_outage: kind != JobKind::Bootstrap,
+        kind,
+        ..Job::start("m3".into(), DataLocation::default()).with_op(op)
     }
 }
 
@@ -135,4 +132,15 @@ fn fill(dir: &Path, log: &[u8]) {
 /// Confirms, as an operator does, that nothing starts etcd on this data again.
 fn confirm(dir: &Path) {
     fs::write(dir.join("member/supervisor-disabled"), "").unwrap();
+}
+
+/// Returns the job as a part of a change, and not of a recovery.
+fn outside_recovery(job: Job) -> Job {
+    Job { kind: JobKind::Change, is_in_outage: false, ..job }
+}
+
+/// Returns the job as a part of a recovery that replaces the cluster `lost` by `new`.
+fn in_recovery(job: Job, lost: ClusterId, new: ClusterId) -> Job {
+    let kind = if lost == new { JobKind::InPlace(lost) } else { JobKind::Restore { lost, new } };
+    Job { kind, is_in_outage: true, ..job }
 }

@@ -69,6 +69,9 @@ mod servers;
 mod sessions;
 mod settings;
 mod shape;
+#[path = "../shared/shared.rs"]
+mod shared;
+mod simulated_servers;
 mod small_clusters;
 mod stored_texts;
 mod topology;
@@ -83,12 +86,10 @@ mod wrong_settings;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use etcdplan::action::Action;
-use etcdplan::finding::Finding;
-use etcdplan::model::ClusterModel;
-use etcdplan::plan::{Plan, Step};
-use etcdplan::safety::Limits;
+use etcdplan::internal::{Action, ClusterModel, Finding, Limits, NamedEvidence, Plan, Step, judge};
 use serde_json::json;
+
+use crate::shared::notation::Notation as _;
 
 /// Compares the current output with a story file. `BLESS=1 cargo test` updates the file.
 fn compare(file: &str, stories: &str, told: &str) {
@@ -123,7 +124,7 @@ fn sources(folder: &Path) -> Vec<(PathBuf, String)> {
 }
 
 fn cluster(text: &str) -> ClusterModel {
-    text.parse().unwrap()
+    text.notation()
 }
 
 /// Parses shorthand for a step's JSON, such as `moveLeader m1 to=m2`. m1 is on 10.0.0.1 and moves to
@@ -158,7 +159,16 @@ fn plan(before: &str, steps: &[&str]) -> Result<Plan, Vec<Finding>> {
     // Allow an outage if the cluster cannot lose a voter, or has already lost quorum.
     let allow_outage = before.standing().can_lose() < 1;
     let limits = Limits { allow_outage, ..Limits::default() };
-    let mut plan = Plan { limits, stages: vec![before], ..Plan::default() };
-    steps.iter().try_for_each(|step| plan.push(Step::new(action(step), "")))?;
+    let mut plan = Plan::default();
+    (plan.limits, plan.stages) = (limits, vec![before]);
+    for step in steps {
+        plan.push_judged(Step::new(action(step), ""), &NamedEvidence::default())?;
+    }
     Ok(plan)
+}
+
+/// Returns the findings of the safety rules about an action, without any evidence besides the cluster.
+fn assess(cluster: &ClusterModel, action: &Action, limits: &Limits) -> Vec<Finding> {
+    let (Ok(findings) | Err(findings)) = judge(cluster, action, &NamedEvidence::default(), limits);
+    findings
 }

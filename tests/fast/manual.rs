@@ -97,7 +97,7 @@ fn no_other_page_has_a_console_block() {
 #[test]
 fn the_flag_reference_comes_from_the_parser() {
     let mut page = "# Flags\n\nThis page is generated from `--help`. [Commands](commands.md) explains exit codes and variables.\n".to_owned();
-    describe(&etcdplan::cli::parser(), "etcdplan", &mut page);
+    describe(&etcdplan::internal::parser(), "etcdplan", &mut page);
     let path = "docs/reference/flags.md";
     crate::compare(&format!("../../{path}"), &fs::read_to_string(path).unwrap(), &page);
 }

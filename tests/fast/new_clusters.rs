@@ -1,20 +1,20 @@
 //! Plans that end in another cluster than they began with: roll-backs and bootstraps.
 
-use etcdplan::internal::{ChangeRequest, PlanDocument, PlanRequest, PlanTask, Recording, make};
-use etcdplan::json;
-use etcdplan::member::ClusterId;
-use etcdplan::observation::Observation;
-use etcdplan::plan::{Plan, PlanOptions, Source, build};
-use etcdplan::recovery::{check_disks, recover};
-use etcdplan::sim::notation::split_logs;
-use etcdplan::survey::{Backup, Disk, DiskState, ListedMember, Survey};
-use etcdplan::topology::{DriverKind, SettingsPolicy, Topology};
-use etcdplan::url::Urls;
+use etcdplan::internal::{
+    Backup, ChangeRequest, ClusterId, Disk, DiskState, DriverKind, ListedMember, Observation, Plan,
+    PlanRequest, PlanTask, Recording, SettingsPolicy, Source, Survey, Topology, Urls, check_disks,
+    json, make,
+};
 
 use crate::recovery::same_as;
+use crate::shared::notation::Notation as _;
+use crate::shared::notation::split_logs;
+use crate::shared::planning::PlanOptions;
+use crate::shared::planning::build;
+use crate::shared::planning::recover;
 
 /// `recover --backup FILE`, on a survey in the notation.
-pub fn roll_back(left: &str, lost: &[&str], allow_outage: bool) -> PlanDocument {
+pub fn roll_back(left: &str, lost: &[&str], allow_outage: bool) -> Plan {
     roll_back_with(left, lost, allow_outage, |_| {})
 }
 
@@ -23,9 +23,9 @@ fn roll_back_with(
     lost: &[&str],
     allow_outage: bool,
     edit: impl Fn(&mut Recording),
-) -> PlanDocument {
-    let list: Observation = split_logs(left).0.parse().unwrap();
-    let mut survey: Survey = left.parse().unwrap();
+) -> Plan {
+    let list: Observation = split_logs(left).0.notation();
+    let mut survey: Survey = left.notation();
     let members = list.members.iter().map(ListedMember::from).collect();
     survey.backup = Some(Backup { path: "c.db".into(), index: 5, members, ..Backup::default() });
     survey.lost = lost.iter().map(|name| (*name).into()).collect();
@@ -40,7 +40,7 @@ fn roll_back_with(
     )
 }
 
-pub fn bootstrapped(file: &Topology) -> PlanDocument {
+pub fn bootstrapped(file: &Topology) -> Plan {
     let nothing =
         Observation { observed_at: "2026-11-28T09:59:04Z".into(), ..Observation::default() };
     let task = PlanTask::Change(ChangeRequest { bootstrap: true, ..ChangeRequest::default() });
@@ -52,10 +52,10 @@ fn actions(plan: &Plan) -> String {
 }
 
 /// It is read back whole, and only by a program that knows what it requires.
-fn assert_is_saved(plan: &PlanDocument) {
+fn assert_is_saved(plan: &Plan) {
     let saved = json::write(plan);
-    assert_eq!(PlanDocument::from_json(&saved).as_ref(), Ok(plan));
-    assert_eq!(Plan::from_json(&saved).unwrap_err()[0].code, "E0411");
+    assert_eq!(Plan::from_json(&saved).as_ref(), Ok(plan));
+    assert_eq!(plan.format_version, "3");
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn client_urls_that_no_disk_lists_are_not_new() {
 #[test]
 fn a_roll_back_to_a_foreign_backup_needs_its_flag() {
     let plan = |backed_up: &str, has_flag: bool| {
-        let backed_up: Observation = backed_up.parse().unwrap();
+        let backed_up: Observation = backed_up.notation();
         roll_back_with("voters=(m1*@15 m2@15 m3@15)", &[], true, |seen| {
             let remains = &mut seen.evidence.remains;
             remains.survey.backup.as_mut().unwrap().members =
@@ -117,7 +117,7 @@ fn a_roll_back_to_a_foreign_backup_needs_its_flag() {
 
 #[test]
 fn a_foreign_backup_needs_its_flag_in_an_outage_too() {
-    let foreign: Observation = "voters=(m4 m5 m6)".parse().unwrap();
+    let foreign: Observation = "voters=(m4 m5 m6)".notation();
     for is_total_loss in [false, true] {
         let plan = |has_flag: bool| {
             roll_back_with("voters=(m1-@15 m2% m3%)", &["m2", "m3"], false, |seen| {
@@ -143,7 +143,7 @@ fn a_finished_restore_does_not_act_in_a_later_outage() {
     let left = "voters=(m1*@15 m2@15 m3@15)";
     let plan = roll_back(left, &[], true);
     let check = |state: DiskState, lost_disk: Option<&str>| {
-        let mut disks = left.parse::<Survey>().unwrap().disks;
+        let mut disks = left.notation::<Survey>().disks;
         for (name, disk) in &mut disks {
             let restored = |disk| Disk { cluster: plan.goal().id, state, ..disk };
             *disk = disk.take().map(restored).filter(|_| lost_disk != Some(name));
@@ -168,16 +168,16 @@ fn a_finished_restore_does_not_act_in_a_later_outage() {
 #[test]
 fn data_that_was_put_aside_is_restored_with_a_warning() {
     let left = "voters=(m1-@15 m2-@15 m3-@15)";
-    let mut survey: Survey = left.parse().unwrap();
+    let mut survey: Survey = left.notation();
     survey.disks.values_mut().flatten().for_each(|disk| disk.state = DiskState::PutAside);
-    let plan = recover(&"m1 m2 m3".parse().unwrap(), &survey, &Source::default());
+    let plan = recover(&"m1 m2 m3".notation(), &survey, &Source::default());
     assert!(plan.applyable && plan.findings.iter().any(|finding| finding.code == "W0491"));
 }
 
 #[test]
 fn the_cluster_of_another_recovery_is_left_alone() {
     let left = "voters=(m1*@15 m2@15 m3@15)";
-    let mut disks = left.parse::<Survey>().unwrap().disks;
+    let mut disks = left.notation::<Survey>().disks;
     let plan = roll_back(left, &[], true);
     assert_eq!(check_disks(&plan, disks.clone()), Ok(()));
     disks.get_mut("m2").unwrap().as_mut().unwrap().cluster = ClusterId::new(7);
@@ -188,7 +188,7 @@ fn the_cluster_of_another_recovery_is_left_alone() {
 
 #[test]
 fn a_bootstrap_starts_one_member_and_the_others_join() {
-    let plan = bootstrapped(&"m1 m2 m3/learner m4".parse().unwrap());
+    let plan = bootstrapped(&"m1 m2 m3/learner m4".notation());
     let expected = "start m1, addLearner m2, start m2, promote m2, addLearner m4, start m4, promote m4, \
                     addLearner m3, start m3";
     assert_eq!(actions(&plan), expected);
@@ -198,7 +198,7 @@ fn a_bootstrap_starts_one_member_and_the_others_join() {
 
 #[test]
 fn a_file_that_names_a_cluster_creates_none() {
-    let mut file: Topology = "m1 m2 m3".parse().unwrap();
+    let mut file: Topology = "m1 m2 m3".notation();
     file.cluster.id = Some(ClusterId::new(7));
     let plan = bootstrapped(&file);
     assert!(!plan.applyable && plan.steps.is_empty());
@@ -209,8 +209,8 @@ fn a_file_that_names_a_cluster_creates_none() {
 
 #[test]
 fn settings_that_another_tool_owns_create_no_cluster() {
-    let mut file: Topology = "m1 m2 m3".parse().unwrap();
+    let mut file: Topology = "m1 m2 m3".notation();
     (file.driver.kind, file.host.settings) = (DriverKind::Ssh, SettingsPolicy::Check);
     assert_eq!(bootstrapped(&file).findings[0].code, "E0543");
-    assert!(build(&file, &"voters=(m1*)".parse().unwrap(), &PlanOptions::default()).applyable);
+    assert!(build(&file, &"voters=(m1*)".notation(), &PlanOptions::default()).applyable);
 }

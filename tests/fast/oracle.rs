@@ -6,17 +6,15 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use etcdplan::action::Action;
-use etcdplan::finding::permit;
-use etcdplan::model::ClusterModel;
-use etcdplan::observation::Observation;
-use etcdplan::plan::recipe::sequences;
-use etcdplan::plan::{PlanOptions, build};
-use etcdplan::quorum::Standing;
-use etcdplan::safety::{Limits, assess};
-use etcdplan::topology::Topology;
+use etcdplan::internal::{
+    Action, ClusterModel, Limits, Observation, Standing, Topology, permit, sequences,
+};
 
+use crate::assess;
 use crate::plans::{cases, planned};
+use crate::shared::notation::Notation as _;
+use crate::shared::planning::PlanOptions;
+use crate::shared::planning::build;
 
 struct Search {
     /// The steps of each member, in their order.
@@ -61,8 +59,7 @@ impl Search {
 fn no_other_order_is_safer() {
     let mut proved = 0;
     for (live, wanted) in cases().step_by(7) {
-        let (mut topology, live): (Topology, Observation) =
-            (wanted.parse().unwrap(), live.parse().unwrap());
+        let (mut topology, live): (Topology, Observation) = (wanted.notation(), live.notation());
         topology.cluster.id = Some(live.cluster_id);
         let plan = build(&topology, &live, &PlanOptions::default());
         let voters = topology.voters().count();

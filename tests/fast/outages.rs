@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs;
 
-use etcdplan::internal::host_problems;
-use etcdplan::topology::load;
+use etcdplan::internal::{host_problems, load};
 use serde_json::{Value, json};
 
 fn recorded(name: &str) -> Value {

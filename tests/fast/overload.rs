@@ -1,14 +1,12 @@
 //! What is said of voters that have a leader, and are too slow to serve a read.
 
-use etcdplan::internal::UnhealthyReason;
-use etcdplan::internal::report_of_plan;
-use etcdplan::member::Health;
-use etcdplan::observation::Observation;
-use etcdplan::recovery::recover;
-use etcdplan::report::{Depth, status, text};
-use etcdplan::survey::Survey;
+use etcdplan::internal::{
+    Depth, Health, Observation, Survey, UnhealthyReason, report_of_plan, status, text,
+};
 
 use crate::plans::inputs;
+use crate::shared::notation::Notation as _;
+use crate::shared::planning::recover;
 
 /// Makes the leaderless members slow. Stored recordings have "it has a leader", so do not reword it.
 fn slow_down(live: &mut Observation, backlog: u64) {
@@ -46,9 +44,9 @@ fn no_output_blames_the_leader_or_the_network() {
 #[test]
 fn a_slow_cluster_is_recovered_only_once_it_is_stopped() {
     let codes = |left: &str| {
-        let mut survey: Survey = left.parse().unwrap();
+        let mut survey: Survey = left.notation();
         survey.live.iter_mut().for_each(|live| slow_down(live, 9000));
-        let plan = recover(&"m1 m2 m3".parse().unwrap(), &survey, &<_>::default());
+        let plan = recover(&"m1 m2 m3".notation(), &survey, &<_>::default());
         plan.findings.iter().map(|finding| finding.code.to_string()).collect::<Vec<_>>()
     };
     assert_eq!(codes("voters=(m1^@15 m2^@15 m3^@15)"), ["W0743"]);

@@ -4,9 +4,7 @@ use std::fs;
 use std::io::{Cursor, Write as _};
 use std::process::Command;
 
-use etcdplan::finding::Finding;
-use etcdplan::machines::data::read_backup;
-use etcdplan::survey::Backup;
+use etcdplan::internal::{Backup, Finding, read_backup};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use zip::ZipWriter;

@@ -4,14 +4,14 @@
 
 use std::fs;
 
-use etcdplan::machines::data::{inspect, read_backup};
-use etcdplan::url::{Scheme, Url, Urls};
+use etcdplan::internal::{Scheme, Url, Urls, read_backup};
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use proptest::test_runner::RngSeed;
 use prost::Message;
 
 use crate::data::{copy, part};
+use crate::shared::data::inspect;
 
 /// Bytes that overwrite others. Lengths, counts and page numbers go wrong at their extremes.
 fn damages() -> impl Strategy<Value = Vec<(Index, Vec<u8>)>> {

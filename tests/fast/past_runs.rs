@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use etcdplan::finding::Finding;
+use etcdplan::internal::Finding;
 
 use crate::plans::inputs;
 use crate::sessions::run;

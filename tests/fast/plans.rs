@@ -3,22 +3,17 @@
 
 use std::fmt::Write as _;
 
-use etcdplan::action::{Kind, MemberCall};
-use etcdplan::amount::Size;
-use etcdplan::diff::ChangeKind;
-use etcdplan::finding::Finding;
 use etcdplan::internal::{
-    ChangeRequest, Databases, Evidence, PlanDocument, PlanRequest, PlanTask, Recording,
-    TopologyFile, UpkeepRequest, make,
+    BackupPolicy, ChangeKind, ChangeRequest, ClusterId, Databases, DriverKind, Evidence, Finding,
+    MemberId, MemberSpec, MinCanLose, Name, Observation, Op, Plan, PlanRequest, PlanTask,
+    Recording, Scheme, Size, Step, Topology, TopologyFile, UpkeepRequest, Url, make,
 };
-use etcdplan::member::{ClusterId, MemberId, Name};
-use etcdplan::observation::Observation;
-use etcdplan::plan::{Plan, PlanOptions, Step, build};
-use etcdplan::topology::{DriverKind, MemberSpec, MinCanLose, Topology};
-use etcdplan::url::{Scheme, Url};
 use serde_json::json;
 
 use crate::runs::{NOTHING, carry_out};
+use crate::shared::notation::Notation as _;
+use crate::shared::planning::PlanOptions;
+use crate::shared::planning::build;
 use crate::world::SimulatedWorld;
 
 #[test]
@@ -55,7 +50,7 @@ impl Inputs {
         self
     }
 
-    pub(crate) fn document(&self) -> PlanDocument {
+    pub(crate) fn document(&self) -> Plan {
         make(&self.topology, &self.recording, &self.request)
     }
 }
@@ -64,8 +59,8 @@ pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
     let (mut evidence, mut change, mut upkeep) =
         (Evidence::default(), ChangeRequest::default(), None);
     let mut words = wanted.split(" --");
-    let mut topology: TopologyFile = words.next().unwrap().parse().unwrap();
-    let mut live: Observation = live.parse().unwrap();
+    let mut topology: TopologyFile = words.next().unwrap().notation();
+    let mut live: Observation = live.notation();
     live.members.iter_mut().for_each(|member| member.started_at = Some(LONG_AGO));
     evidence.cluster_name = Some(topology.cluster.name.clone());
     let (mut request, mut destroys) = (PlanRequest::default(), false);
@@ -106,7 +101,7 @@ pub(crate) fn inputs(live: &str, wanted: &str) -> Inputs {
             "version" => topology.cluster.version = Some(value.parse().unwrap()),
             "runs-as" => live.version = Some(value.parse().unwrap()),
             "backup" => topology.policy.backup_dir = Some("backups".into()),
-            "no-backup" => topology.extra_policy.declines_backup = true,
+            "no-backup" => topology.policy.backup = Some(BackupPolicy::None),
             "ssh" => topology.driver.kind = DriverKind::Ssh,
             "exec" => topology.driver.kind = DriverKind::Exec,
             "https-clients" => {
@@ -193,8 +188,8 @@ pub(crate) fn steps(plan: &Plan) -> String {
     let mut told = String::new();
     for turn in plan.steps.chunk_by(|one, next| one.action.member == next.action.member) {
         let steps = turn.iter().map(|step| {
-            let kind: &str = (&step.action.kind).into();
-            if let Kind::Member(MemberCall::MoveLeader { to }) = &step.action.kind {
+            let kind: &str = (&step.action.op).into();
+            if let Op::MoveLeader { to } = &step.action.op {
                 return format!("{kind} to {to}");
             }
             kind.to_owned()
@@ -213,8 +208,8 @@ fn build_simply(topology: &Topology, live: &Observation) -> Result<Plan, Vec<Fin
 
 #[test]
 fn nobody_guesses_who_is_who() {
-    let mut topology: Topology = "m1 m2 m3@13".parse().unwrap();
-    let mut live: Observation = "voters=(m1* m2 m3 m4)".parse().unwrap();
+    let mut topology: Topology = "m1 m2 m3@13".notation();
+    let mut live: Observation = "voters=(m1* m2 m3 m4)".notation();
     live.members[3].name = Some("m3".into());
     let told = build_simply(&topology, &live).unwrap_err()[0].to_string();
     let expected = "E0204: the name of m3 matches several members\n  in the file: m3\n  \
@@ -227,15 +222,15 @@ fn nobody_guesses_who_is_who() {
 /// m4 could never start at that address.
 #[test]
 fn another_cluster_runs_at_the_place_of_a_new_member() {
-    let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+    let mut live: Observation = "voters=(m1* m2 m3)".notation();
     let [taken, own] = ["http://10.0.0.4:2379", "http://10.0.0.1:2379"].map(Url::observed);
     let another = "a member of another cluster: 0000000000000bad";
     live.strangers = [(taken.clone(), ClusterId::new(0xbad))].into();
     for who in [another, "a process that refuses our connection"] {
-        let told = build_simply(&"m1 m2 m4".parse().unwrap(), &live).unwrap_err()[0].to_string();
+        let told = build_simply(&"m1 m2 m4".notation(), &live).unwrap_err()[0].to_string();
         let expected = format!("E0403: the address of m4 is taken\n  `{taken}` leads to {who}\n");
         assert!(told.starts_with(&expected), "{told}");
-        assert!(build_simply(&"m1 m2 m5".parse().unwrap(), &live).is_ok());
+        assert!(build_simply(&"m1 m2 m5".notation(), &live).is_ok());
         // At a member's own address, the unidentified process may be that member.
         live.strangers = [&taken, &own].map(|url| (url.clone(), ClusterId::Unknown)).into();
     }
@@ -244,9 +239,9 @@ fn another_cluster_runs_at_the_place_of_a_new_member() {
 /// The machines that a recovery gave up have come back, and the file still names one as an endpoint.
 #[test]
 fn no_changes_does_not_hide_another_cluster() {
-    let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+    let mut live: Observation = "voters=(m1* m2 m3)".notation();
     let codes = |live: &Observation| {
-        let plan = build_simply(&"m1 m2 m3".parse().unwrap(), live).unwrap();
+        let plan = build_simply(&"m1 m2 m3".notation(), live).unwrap();
         plan.findings.into_iter().map(|finding| finding.code).collect::<Vec<_>>()
     };
     assert_eq!(codes(&live), [""; 0]);
@@ -290,8 +285,7 @@ fn every_small_plan_is_safe_and_is_carried_out() {
 }
 
 fn is_carried_out(live: &str, wanted: &str) -> bool {
-    let (mut topology, mut live): (Topology, Observation) =
-        (wanted.parse().unwrap(), live.parse().unwrap());
+    let (mut topology, mut live): (Topology, Observation) = (wanted.notation(), live.notation());
     topology.cluster.id = Some(live.cluster_id);
     let plan = build_simply(&topology, &live);
     topology.members.reverse();
@@ -302,7 +296,7 @@ fn is_carried_out(live: &str, wanted: &str) -> bool {
 
     let Ok(plan) = plan else { return false };
     let (now, goal) = (plan.stages[0].standing(), plan.goal().standing());
-    let is_transfer = |step: &&Step| <&str>::from(&step.action.kind) == "moveLeader";
+    let is_transfer = |step: &&Step| <&str>::from(&step.action.op) == "moveLeader";
     assert!(plan.steps.iter().all(|step| step.lowest.has_quorum()));
     assert!(plan.steps.iter().all(|step| step.lowest.voters >= now.healthy.min(goal.voters)));
     // A leader that ends up as the only voter hands over leadership to restart, then takes it back.
@@ -327,9 +321,9 @@ fn history_is_compacted_to_the_newest_revision_of_any_voter() {
 
 #[test]
 fn the_data_of_a_silent_member_is_renamed_and_not_wiped() {
-    let mut topology: Topology = "m1 m2 m4".parse().unwrap();
+    let mut topology: Topology = "m1 m2 m4".notation();
     topology.policy.wipe_removed = true;
-    let mut live: Observation = "voters=(m1* m2 m3!)".parse().unwrap();
+    let mut live: Observation = "voters=(m1* m2 m3!)".notation();
     for (is_silent, expected) in [(false, "wipe m3"), (true, "putAside m3")] {
         live.members[2].connected = is_silent;
         let plan = make(&topology.clone().into(), &live.clone().into(), &PlanRequest::default());

@@ -41,7 +41,7 @@ fn the_parser_accepts_every_printed_command() {
     assert!(commands.len() > 30, "{commands:#?}");
     commands.retain(|command| {
         let words = shell_words::split(&format!("etcdplan {command}")).unwrap();
-        etcdplan::cli::parser().try_get_matches_from(words).is_err_and(|why| why.use_stderr())
+        etcdplan::internal::parser().try_get_matches_from(words).is_err_and(|why| why.use_stderr())
     });
     assert!(commands.is_empty(), "{commands:#?}");
 }

@@ -1,8 +1,6 @@
 //! What a plan with `--reboot` says. `tests/simulation` runs such plans.
 
-use etcdplan::internal::{PlanDocument, report_of_plan};
-use etcdplan::plan::Plan;
-use etcdplan::topology::DriverKind;
+use etcdplan::internal::{DriverKind, Plan, report_of_plan};
 
 use crate::plans::{Inputs, inputs};
 
@@ -23,8 +21,9 @@ fn a_reboot_never_passes_for_a_restart() {
         (reboot("m2").document(), inputs(THREE, "m1 m2 m3 --restart m2").document());
     assert_ne!(plan.change_id(), restart.change_id());
     let saved = serde_json::to_string(&plan).unwrap();
-    assert_eq!(PlanDocument::from_json(&saved).unwrap(), plan);
-    assert!(Plan::from_json(&saved).is_err());
+    assert_eq!(Plan::from_json(&saved).unwrap(), plan);
+    // A release that cannot reboot refuses this requirement.
+    assert!(serde_json::to_value(&plan).unwrap()["requires"]["reboot"].is_object());
     assert!(format!("{:?}", report_of_plan(&plan)).contains("reboot the host of `m2` (by hand)"));
 }
 
@@ -32,7 +31,8 @@ fn a_reboot_never_passes_for_a_restart() {
 fn the_program_is_part_of_the_change() {
     let with = |program: &str| {
         let mut inputs = reboot("m2");
-        inputs.topology.extra_policy.reboot_program = Some(vec![program.to_owned()]);
+        inputs.topology.driver.exec =
+            serde_json::from_value(serde_json::json!({ "reboot": [program] })).unwrap();
         inputs.document()
     };
     assert_eq!(with("one").summary.manual_steps, 0);

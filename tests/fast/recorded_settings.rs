@@ -1,11 +1,10 @@
 //! The record of the settings, planned from a recording.
 
-use etcdplan::amount::Size;
-use etcdplan::internal::{Job, PlanDocument, StepKind};
-use etcdplan::topology::DriverKind;
+use etcdplan::internal::{DriverKind, Job, Plan, Size, StepKind};
 use serde_json::{Value, json};
 
 use crate::plans::{Inputs, inputs};
+use crate::shared::notation::Notation as _;
 use crate::whole_truth::{says, shown};
 
 const THREE: &str = "voters=(m1* m2 m3)";
@@ -34,9 +33,9 @@ fn reverted(name: &str, given: &str, original: &str) -> Inputs {
     inputs
 }
 
-fn restarts(plan: &PlanDocument) -> usize {
+fn restarts(plan: &Plan) -> usize {
     assert!(plan.applyable, "{:?}", plan.findings);
-    plan.steps.iter().filter(|step| StepKind::of(&step.action) == StepKind::Restart).count()
+    plan.steps.iter().filter(|step| step.action.op.kind() == StepKind::Restart).count()
 }
 
 #[test]
@@ -108,7 +107,7 @@ fn adopt_does_not_repeat_a_quota_that_was_raised_by_hand() {
         let mut recording = synced(THREE, &quota, &quota).recording;
         recording.live.members[1].quota = Some(has.parse().unwrap());
         recording.live.observed_at = "2026-11-24T11:55:47Z".into();
-        recording.live.format_version = etcdplan::json::FORMAT_VERSION.into();
+        recording.live.format_version = etcdplan::internal::json::FORMAT_VERSION.into();
         let desk = tempfile::tempdir().unwrap();
         std::fs::write(desk.path().join("live.json"), recording.to_json()).unwrap();
         let told = crate::sessions::run(desk.path(), "etcdplan adopt --live live.json");
@@ -126,7 +125,7 @@ fn adopt_takes_the_recorded_name_if_it_is_usable() {
         let mut recording = inputs(THREE, "m1 m2 m3").recording;
         recording.evidence.cluster_name = Some(recorded.to_owned());
         recording.live.observed_at = "2026-11-24T11:55:47Z".into();
-        recording.live.format_version = etcdplan::json::FORMAT_VERSION.into();
+        recording.live.format_version = etcdplan::internal::json::FORMAT_VERSION.into();
         let desk = tempfile::tempdir().unwrap();
         std::fs::write(desk.path().join("live.json"), recording.to_json()).unwrap();
         let adopt = format!("etcdplan adopt --live live.json {flag}");
@@ -140,7 +139,7 @@ fn adopt_leads_to_doctor_if_there_is_no_quorum() {
     for (live, next) in [(THREE, "plan"), ("voters=(m1 m2! m3!)", "doctor --hosts")] {
         let mut recording = inputs(live, "m1 m2 m3").recording;
         recording.live.observed_at = "2026-11-24T11:55:47Z".into();
-        recording.live.format_version = etcdplan::json::FORMAT_VERSION.into();
+        recording.live.format_version = etcdplan::internal::json::FORMAT_VERSION.into();
         let desk = tempfile::tempdir().unwrap();
         std::fs::write(desk.path().join("live.json"), recording.to_json()).unwrap();
         let told = crate::sessions::run(desk.path(), "etcdplan adopt --live live.json -o new.yaml");
@@ -207,7 +206,7 @@ fn a_member_that_is_down_is_named_and_left_alone() {
     let plan = inputs.document();
     assert_eq!(restarts(&plan), 0);
     assert!(plan.findings.iter().any(|finding| finding.code == "W0515"));
-    inputs.recording.live = THREE.parse().unwrap();
+    inputs.recording.live = THREE.notation();
     assert_eq!(restarts(&inputs.document()), 1);
 }
 

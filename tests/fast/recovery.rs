@@ -3,20 +3,17 @@
 
 use std::fmt::Write as _;
 
-use etcdplan::apply::known::Known;
-use etcdplan::finding::Finding;
-use etcdplan::json;
-use etcdplan::member::{ClusterId, Health, MemberId, Role, first_member};
-use etcdplan::observation::{Disturbance, Observation};
-use etcdplan::plan::{Plan, Source};
-use etcdplan::recovery::{check_disks, recover};
-use etcdplan::sim::notation::{OLD, split_logs};
-use etcdplan::survey::{Backup, ListedMember, Survey};
-use etcdplan::topology::Topology;
-use etcdplan::url::Urls;
+use etcdplan::internal::{
+    Backup, ClusterId, Disturbance, Finding, Health, ListedMember, MemberId, Observation, Plan,
+    Progress, Role, Source, Survey, Topology, Urls, check_disks, first_member, json,
+};
 
 use crate::plans::{inputs, steps};
 use crate::runs::{Event, carry_out};
+use crate::shared::notation::Notation as _;
+use crate::shared::notation::OLD;
+use crate::shared::notation::split_logs;
+use crate::shared::planning::recover;
 use crate::world::SimulatedWorld;
 
 #[test]
@@ -35,17 +32,14 @@ pub(crate) fn tell(line: &str) -> String {
     let mut words = line.split(" --");
     let (left, file) =
         words.next().map(|left| left.split_once(" -> ").unwrap_or((left, ""))).unwrap();
-    let topology = if file.is_empty() {
-        same_as(&split_logs(left).0.parse().unwrap())
-    } else {
-        file.parse().unwrap()
-    };
-    let mut survey: Survey = left.parse().unwrap();
+    let topology =
+        if file.is_empty() { same_as(&split_logs(left).0.notation()) } else { file.notation() };
+    let mut survey: Survey = left.notation();
     for flag in words {
         match flag.split_once(' ').unwrap() {
             ("lost", names) => survey.lost = names.split(' ').map(Into::into).collect(),
             ("backup", index) => {
-                let list: Observation = split_logs(left).0.parse().unwrap();
+                let list: Observation = split_logs(left).0.notation();
                 let members = list.members.iter().map(ListedMember::from).collect();
                 let (path, index) = ("c.db".into(), index.parse().unwrap());
                 survey.backup = Some(Backup { path, index, members, ..Backup::default() });
@@ -72,7 +66,7 @@ pub(crate) fn tell(line: &str) -> String {
 /// The warnings about members that `--restart` leaves down, in an outage.
 fn left_down(left: &str, names: &str) -> String {
     let mut inputs = inputs(&split_logs(left).0, &format!("m1 m2 m3 --restart {names}"));
-    inputs.recording.evidence.remains.survey = left.parse().unwrap();
+    inputs.recording.evidence.remains.survey = left.notation();
     let plan = inputs.document();
     assert!(plan.applyable, "{:?}", plan.findings);
     plan.findings.iter().filter(|it| it.code == "W0483").map(ToString::to_string).collect()
@@ -99,7 +93,7 @@ pub fn same_as(list: &Observation) -> Topology {
         let role = if member.role == Role::Learner { "/learner" } else { "" };
         format!("{}{role} ", member.name.as_ref().unwrap())
     });
-    words.collect::<String>().parse().unwrap()
+    words.collect::<String>().notation()
 }
 
 /// A recovery reaches its goal if it is interrupted after any action and run again.
@@ -117,10 +111,10 @@ fn can_be_interrupted(plan: &Plan) {
 /// A plan that restores a new cluster from the last of three disks.
 fn restore(observed_at: &str) -> Plan {
     let left = "voters=(m1^@15 m2-- m3--)";
-    let mut survey: Survey = left.parse().unwrap();
+    let mut survey: Survey = left.notation();
     survey.observed_at = observed_at.into();
     survey.lost = ["m2", "m3"].map(Into::into).into();
-    recover(&same_as(&split_logs(left).0.parse().unwrap()), &survey, &Source::default())
+    recover(&same_as(&split_logs(left).0.notation()), &survey, &Source::default())
 }
 
 const MINE: &str = "2026-11-28T09:59:04Z";
@@ -162,9 +156,9 @@ fn a_new_cluster_with_the_old_id_ends_the_run() {
 /// Every data directory identifies its member and cluster.
 #[test]
 fn data_that_does_not_belong_here_is_told() {
-    let file = "m1 m2 m3".parse::<Topology>().unwrap();
+    let file = "m1 m2 m3".notation::<Topology>();
     let told = |file: &Topology, change: &dyn Fn(&mut Survey)| {
-        let mut survey: Survey = "voters=(m1-@15 m2-@15 m3-@15)".parse().unwrap();
+        let mut survey: Survey = "voters=(m1-@15 m2-@15 m3-@15)".notation();
         change(&mut survey);
         let findings = recover(file, &survey, &Source::default()).findings;
         findings.first().map(Finding::to_string).unwrap_or_default()
@@ -199,10 +193,10 @@ fn data_that_does_not_belong_here_is_told() {
 #[test]
 fn a_process_that_nobody_could_ask_is_not_given_up() {
     let planned = |left: &str, is_asked: bool, lost: &[&str]| {
-        let mut survey: Survey = left.parse().unwrap();
+        let mut survey: Survey = left.notation();
         survey.live.take_if(|_| !is_asked);
         survey.lost = lost.iter().map(|name| (*name).into()).collect();
-        recover(&"m1@11 m2@12 m3@13".parse().unwrap(), &survey, &Source::default())
+        recover(&"m1@11 m2@12 m3@13".notation(), &survey, &Source::default())
     };
     let alone = planned("voters=(m1^@15 m2-- m3--)", false, &["m2", "m3"]);
     assert_eq!(alone.steps[0].action.to_string(), "stop m1");
@@ -216,10 +210,10 @@ fn a_process_that_nobody_could_ask_is_not_given_up() {
 /// The hosts that have lost their data still have what the first recovery put aside.
 #[test]
 fn a_second_recovery_overlooks_the_data_of_the_first() {
-    let mut survey: Survey = "voters=(m1-@15 m2--@20 m3--@20)".parse().unwrap();
+    let mut survey: Survey = "voters=(m1-@15 m2--@20 m3--@20)".notation();
     survey.disks.get_mut("m1").unwrap().as_mut().unwrap().cluster = ClusterId::new(7);
     survey.lost = ["m2", "m3"].map(Into::into).into();
-    let plan = recover(&"m1 m2 m3".parse().unwrap(), &survey, &Source::default());
+    let plan = recover(&"m1 m2 m3".notation(), &survey, &Source::default());
     assert_eq!(plan.steps[1].action.to_string(), "restore m1");
     assert_eq!(plan.findings[0].code, "W0479");
     assert_eq!(check_disks(&plan, survey.disks.clone()), Ok(()));
@@ -240,13 +234,13 @@ fn an_unstarted_voter_keeps_nobody_from_recovering() {
 /// The last member's data directory was deleted. Its process still has all the data until it stops.
 #[test]
 fn deleted_data_is_saved_from_its_process() {
-    let mut survey: Survey = "voters=(m1^@15 m2-- m3--)".parse().unwrap();
+    let mut survey: Survey = "voters=(m1^@15 m2-- m3--)".notation();
     survey.disks.insert("m1".into(), None);
     survey.lost = ["m2", "m3"].map(Into::into).into();
-    let plan = |survey: &Survey| recover(&"m1 m2 m3".parse().unwrap(), survey, &Source::default());
+    let plan = |survey: &Survey| recover(&"m1 m2 m3".notation(), survey, &Source::default());
     let told = plan(&survey).findings[0].to_string();
     assert!(told.starts_with("E0482: `m1` is running, but its data is elsewhere"), "{told}");
-    let found: Survey = "voters=(m1^@15 m2-- m3--)".parse().unwrap();
+    let found: Survey = "voters=(m1^@15 m2-- m3--)".notation();
     assert!(plan(&Survey { lost: survey.lost.clone(), ..found }).applyable);
     let members = survey.live.take().unwrap().members;
     let members = members.iter().map(ListedMember::from).collect();
@@ -274,9 +268,9 @@ fn a_quorum_that_lives_is_not_given_up() {
 #[test]
 fn a_plan_made_without_a_disk_is_stale() {
     let plan = |left: &str, flags: &str| {
-        let mut survey: Survey = left.parse().unwrap();
+        let mut survey: Survey = left.notation();
         survey.lost = flags.split_whitespace().map(Into::into).collect();
-        recover(&"m1 m2 m3".parse().unwrap(), &survey, &Source::default())
+        recover(&"m1 m2 m3".notation(), &survey, &Source::default())
     };
     let survivor = plan("voters=(m1-@15 m2-- m3--)", "m2 m3");
     let damaged = plan("voters=(m1-@15/10 m2-@20/10d m3--)", "m3");
@@ -315,7 +309,7 @@ fn a_plan_made_without_a_disk_is_stale() {
         ),
     ] {
         assert!(plan.applyable, "{:?}", plan.findings);
-        let survey: Survey = now.parse().unwrap();
+        let survey: Survey = now.notation();
         let stale = check_disks(plan, survey.disks).err();
         assert_eq!(
             stale.map(|it| it.message.as_str().to_owned()).unwrap_or_default(),
@@ -324,7 +318,7 @@ fn a_plan_made_without_a_disk_is_stale() {
         );
     }
     // Data that belongs to the new cluster does not make the plan stale.
-    let mut survey: Survey = "voters=(m1^@15 m2-@10 m3--)".parse().unwrap();
+    let mut survey: Survey = "voters=(m1^@15 m2-@10 m3--)".notation();
     survey.disks.values_mut().flatten().for_each(|disk| disk.cluster = survivor.goal().id);
     assert_eq!(check_disks(&survivor, survey.disks), Ok(()));
 }
@@ -336,8 +330,8 @@ fn only_silence_is_expected() {
     for (finding, is_expected) in
         [(Finding::not_yet("E0402", ""), true), (Finding::error("E0407", ""), false)]
     {
-        let mut known = Known { plan: &plan, seen: plan.base.clone(), done: Vec::new() };
-        assert_eq!(known.take(Err(finding.into())).is_ok(), is_expected);
+        let mut known = Progress::new(&plan, plan.base.clone());
+        assert_eq!(known.observe(Err(finding.into())).is_ok(), is_expected);
     }
 }
 
@@ -346,27 +340,28 @@ fn only_silence_is_expected() {
 fn a_member_may_be_stopped_late() {
     let plan = restore(MINE);
     let stop = &plan.steps[0].action;
-    let mut known = Known { plan: &plan, seen: plan.base.clone(), done: vec![stop.clone()] };
+    let mut known =
+        Progress { done: vec![stop.clone()], ..Progress::new(&plan, plan.base.clone()) };
     let mut runs = plan.base.clone();
     runs.members[0].endpoint = runs.members[0].client_urls.first().cloned();
-    assert!(!known.take(Ok(runs)).unwrap().satisfies(stop));
+    assert!(!known.observe(Ok(runs)).unwrap().satisfies(stop));
     let silence = Finding::not_yet("E0402", "");
-    assert!(known.take(Err(silence.into())).unwrap().satisfies(stop));
+    assert!(known.observe(Err(silence.into())).unwrap().satisfies(stop));
 }
 
 /// etcd takes a while to load a large backup, and an operator takes a while to run the script.
 #[test]
 fn a_restored_member_may_start_late() {
-    let mut survey: Survey = "voters=(m1-- m2-- m3--)".parse().unwrap();
+    let mut survey: Survey = "voters=(m1-- m2-- m3--)".notation();
     survey.lost = ["m1", "m2", "m3"].map(Into::into).into();
-    let list: Observation = "voters=(m1 m2 m3)".parse().unwrap();
+    let list: Observation = "voters=(m1 m2 m3)".notation();
     let members = list.members.iter().map(ListedMember::from).collect();
     survey.backup = Some(Backup { members, ..Backup::default() });
     let plan = recover(&same_as(&list), &survey, &Source::default());
     let done = plan.steps.iter().take(2).map(|step| step.action.clone()).collect();
-    let mut known = Known { plan: &plan, seen: plan.base.clone(), done };
+    let mut known = Progress { done, ..Progress::new(&plan, plan.base.clone()) };
     let silence = Finding::not_yet("E0402", "");
-    assert_eq!(known.take(Err(silence.into())).unwrap().id, plan.goal().id);
+    assert_eq!(known.observe(Err(silence.into())).unwrap().id, plan.goal().id);
 }
 
 /// A NOSPACE alarm does not block recovery, and is gone afterwards.
@@ -380,14 +375,14 @@ fn a_full_cluster_comes_back() {
 /// m3 was removed, and its host is to take a new member. The survivor answers, and lists no m3.
 #[test]
 fn data_of_a_former_member_does_not_make_a_recovery_stale() {
-    let mut survey: Survey = "voters=(m1^@15[m1.m2] m2-- m3-@9)".parse().unwrap();
+    let mut survey: Survey = "voters=(m1^@15[m1.m2] m2-- m3-@9)".notation();
     survey.lost = ["m2".into()].into();
-    let plan = recover(&"m1 m2 m3".parse().unwrap(), &survey, &Source::default());
+    let plan = recover(&"m1 m2 m3".notation(), &survey, &Source::default());
     assert!(plan.applyable && plan.base.members.len() == 3, "{:?}", plan.findings);
     let mut listed = plan.base.clone();
     listed.members.retain(|member| member.id != MemberId(3));
-    let mut known = Known { plan: &plan, seen: plan.base.clone(), done: Vec::new() };
-    assert_eq!(plan.position(&known.take(Ok(listed)).unwrap()), Some(0));
+    let mut known = Progress::new(&plan, plan.base.clone());
+    assert_eq!(plan.position(&known.observe(Ok(listed)).unwrap()), Some(0));
 }
 
 /// These are the ids of any etcd started with default settings.

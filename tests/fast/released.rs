@@ -2,14 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::{Path, PathBuf};
 
-use etcdplan::internal::{OriginalsFile, RestoreMarker};
-use etcdplan::machines::{CopyProgress, Job, Machines, Script};
-use etcdplan::observation::LastApply;
-use etcdplan::plan::Plan;
-use etcdplan::survey::Disk;
+use etcdplan::internal::{Disk, LastApply, OriginalsFile, RestoreMarker};
 use serde_json::Value;
 
 use crate::sessions;
@@ -485,17 +480,4 @@ fn what_eb94a4a_stored_on_hosts_and_in_the_cluster_is_read() {
     let last: LastApply = serde_json::from_value(json(file("last-apply.json"))).unwrap();
     assert_eq!(json(file("plans/finish.json"))["planID"], last.plan_id.as_str());
     assert!(!last.finished);
-}
-
-/// The compiler does the work: callers of earlier releases rely on these traits.
-#[test]
-fn released_auto_traits_stay() {
-    fn is_shareable<T: Send + Sync + Unpin + UnwindSafe + RefUnwindSafe>() {}
-    fn is_send(_: impl Send) {}
-    is_shareable::<(Machines, Script, CopyProgress)>();
-    let _ = |machines: &mut Machines, plan: &Plan, job: &Job| {
-        is_send(machines.check(plan));
-        is_send(machines.disks(&plan.topology));
-        is_send(machines.perform(job, &mut |_| {}));
-    };
 }

@@ -2,19 +2,17 @@
 
 use std::fmt::Write as _;
 
-use etcdplan::finding::{Finding, Location};
-use etcdplan::internal::UnhealthyReason;
-use etcdplan::member::ClusterId;
-use etcdplan::observation::{Disturbance, Observation};
-use etcdplan::plan::{Plan, PlanOptions, Source, build};
-use etcdplan::recovery::recover;
-use etcdplan::report::{
-    Depth, Report, dot, failure, github, gitlab, html, markdown, report, status, text,
+use etcdplan::internal::{
+    ClusterId, Depth, Disturbance, Finding, Location, Observation, Plan, Report, Source, Survey,
+    Topology, UnhealthyReason, Url, dot, failure, github, gitlab, html, markdown, report_of_plan,
+    status, text,
 };
-use etcdplan::sim::notation::OLD;
-use etcdplan::survey::Survey;
-use etcdplan::topology::Topology;
-use etcdplan::url::Url;
+
+use crate::shared::notation::Notation as _;
+use crate::shared::notation::OLD;
+use crate::shared::planning::PlanOptions;
+use crate::shared::planning::build;
+use crate::shared::planning::recover;
 
 const THREE: &str = "voters=(m1* m2 m3)";
 const ONE_DEAD: &str = "voters=(m1* m2 m3!)";
@@ -40,17 +38,23 @@ fn reports() {
             "m1 m2 m3",
         ),
     ] {
-        tell(&format!("{title}: {live} -> {wanted}"), &normal(&report(&plan(live, wanted))));
+        tell(
+            &format!("{title}: {live} -> {wanted}"),
+            &normal(&report_of_plan(&plan(live, wanted))),
+        );
     }
-    let mut left: Survey = "voters=(m1-@15 m2% m3%)".parse().unwrap();
+    let mut left: Survey = "voters=(m1-@15 m2% m3%)".notation();
     left.lost = ["m2", "m3"].map(Into::into).into();
     let recovery = recover(&file("m1 m2 m3"), &left, &from("prod-eu.yaml").source);
-    tell("a recovery: nobody can look at two of three members", &normal(&report(&recovery)));
+    tell(
+        "a recovery: nobody can look at two of three members",
+        &normal(&report_of_plan(&recovery)),
+    );
     let grow = plan(THREE, "m1 m2 m3 m4 m5");
-    tell("with the reasons", &text(&report(&grow), Depth::Verbose));
+    tell("with the reasons", &text(&report_of_plan(&grow), Depth::Verbose));
     let replace = plan(THREE, "m2 m3 m4");
-    tell("as a comment", &markdown(&report(&replace)));
-    tell("a refusal as a comment", &markdown(&report(&plan(ONE_DEAD, "m2 m3 m4"))));
+    tell("as a comment", &markdown(&report_of_plan(&replace)));
+    tell("a refusal as a comment", &markdown(&report_of_plan(&plan(ONE_DEAD, "m2 m3 m4"))));
     tell("as a graph", &dot(&replace));
     tell("in numbers for GitLab", &gitlab(&replace));
 
@@ -79,7 +83,7 @@ fn reports() {
     let mut full = live(THREE);
     full.disturbances.insert(Disturbance::NoSpace, "raised by m1".into());
     let refused = build(&file("m2 m3 m4"), &full, &from("prod-eu.yaml"));
-    tell("refused, with the evidence", &normal(&report(&refused)));
+    tell("refused, with the evidence", &normal(&report_of_plan(&refused)));
     crate::compare("report.txt", include_str!("report.txt"), &told);
 }
 
@@ -92,16 +96,17 @@ fn normal(report: &Report) -> String {
 fn lines_fit_a_terminal() {
     let host =
         |name: &str| format!("ip-10-0-4-1{}.eu-central-1.compute.internal", &name[1..]).into();
-    let (mut topology, mut live): (Topology, _) = ("m2 m3 m4".parse().unwrap(), live(THREE));
+    let (mut topology, mut live): (Topology, _) = ("m2 m3 m4".notation(), live(THREE));
     topology.members.iter_mut().for_each(|member| member.name = host(&member.name));
     live.members.iter_mut().for_each(|member| member.name = member.name.as_deref().map(host));
-    let text = text(&report(&build(&topology, &live, &from("prod-eu.yaml"))), Depth::Verbose);
+    let text =
+        text(&report_of_plan(&build(&topology, &live, &from("prod-eu.yaml"))), Depth::Verbose);
     let text = anstream::adapter::strip_str(&text).to_string();
     assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
 }
 
 fn live(notation: &str) -> Observation {
-    let mut live: Observation = notation.parse().unwrap();
+    let mut live: Observation = notation.notation();
     live.observed_at = "2026-11-24T11:55:47Z".to_owned();
     for member in live.members.iter_mut().filter(|member| !member.health.may_run()) {
         member.reason = Some(UnhealthyReason::new("`http://10.0.0.3:2379`: connection refused"));
@@ -119,7 +124,7 @@ fn plan(before: &str, wanted: &str) -> Plan {
 }
 
 fn file(wanted: &str) -> Topology {
-    let mut topology: Topology = wanted.parse().unwrap();
+    let mut topology: Topology = wanted.notation();
     topology.cluster.name = "prod-eu".to_owned();
     topology
 }
@@ -163,7 +168,7 @@ fn shapes(name: &str) -> String {
     let mut shapes = String::new();
     for live in [THREE, ONE_DEAD] {
         let plan = named(name, live);
-        let report = report(&plan);
+        let report = report_of_plan(&plan);
         let terminal = text(&report, Depth::Verbose);
         let acts = |c: char| c != '\n' && (c.is_control() || c == '\u{202e}');
         assert!(!anstream::adapter::strip_str(&terminal).to_string().contains(acts), "{terminal}");
@@ -191,7 +196,7 @@ fn shapes(name: &str) -> String {
 }
 
 fn named(name: &str, notation: &str) -> Plan {
-    let mut topology: Topology = "m2 m3 m4".parse().unwrap();
+    let mut topology: Topology = "m2 m3 m4".notation();
     topology.cluster.name = name.to_owned();
     topology.members[2].name = name.into();
     let mut live = live(notation);
@@ -225,7 +230,7 @@ pub(crate) fn tags(html: &str) -> String {
 /// The page is accessible to screen readers, loads no external resources, and runs no scripts.
 #[test]
 fn a_page_is_whole() {
-    let page = html(&report(&plan(ONE_DEAD, "m1 m2 m4")));
+    let page = html(&report_of_plan(&plan(ONE_DEAD, "m1 m2 m4")));
     let count = |part: &str| page.matches(part).count();
     assert!(page.contains(r#"<html lang="en">"#));
     assert!(page.contains("content=\"default-src 'none'; style-src 'sha256-"));
@@ -241,7 +246,7 @@ fn a_page_is_whole() {
 /// GitHub limits a comment to 65,536 characters. The findings are never omitted.
 #[test]
 fn a_comment_has_a_limit() {
-    let mut report = report(&plan(ONE_DEAD, "m1 m2 m4"));
+    let mut report = report_of_plan(&plan(ONE_DEAD, "m1 m2 m4"));
     report.findings = (0..300).map(|number| invalid_file().detail(number)).collect();
     for section in &mut report.sections {
         section.rows = section.rows.iter().cycle().take(3000).cloned().collect();

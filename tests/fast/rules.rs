@@ -1,8 +1,8 @@
 //! The rule book. `rules.txt` lists clusters, steps on them, and the resulting findings.
 
-use etcdplan::finding::Severity;
-use etcdplan::safety::{Limits, assess};
+use etcdplan::internal::{Limits, Severity};
 
+use crate::assess;
 use crate::{action, cluster};
 
 #[test]

@@ -1,22 +1,20 @@
 //! Whole runs on simulated servers. Each case in `runs.txt` has a cluster, the steps, and an event just
 //! before a given action. The output shows the actions, the outcome and the final cluster.
 
+use std::borrow::Cow;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use etcdplan::apply::known::Known;
-use etcdplan::apply::{Look, Next, Run, RunOptions, apply};
-use etcdplan::finding::Finding;
-use etcdplan::internal::UnhealthyReason;
-use etcdplan::member::{Health, MemberId};
-use etcdplan::model::{ClusterModel, evidence, is_same_process};
-use etcdplan::observation::{LiveMember, Observation};
-use etcdplan::plan::{Plan, PlanOptions, Step, build};
-use etcdplan::sim::Fault;
-use etcdplan::topology::Topology;
-use etcdplan::url::Urls;
+use etcdplan::internal::{
+    ClusterModel, Finding, Health, LiveMember, Look, MemberId, Next, Observation, Plan, Progress,
+    Run, RunOptions, Step, Topology, UnhealthyReason, Urls, evidence, is_same_process, run_plan,
+};
 
+use crate::shared::notation::Notation as _;
+use crate::shared::planning::PlanOptions;
+use crate::shared::planning::build;
+use crate::simulated_servers::Fault;
 use crate::world::SimulatedWorld;
 use crate::{action, cluster, plan};
 
@@ -38,7 +36,7 @@ fn carry_out_until(
     options: RunOptions,
     world: &mut SimulatedWorld,
 ) -> Result<(), Vec<Finding>> {
-    let end = pin!(apply(plan, options, world)).poll(&mut Context::from_waker(Waker::noop()));
+    let end = pin!(run_plan(plan, options, world)).poll(&mut Context::from_waker(Waker::noop()));
     let Poll::Ready(end) = end else { panic!("it waits for nobody") };
     end
 }
@@ -109,9 +107,9 @@ fn watch(plan: &Plan, options: RunOptions, seen: &str, every: Duration) -> (Next
         evidence: vec!["m3 is 2500 entries behind the leader".into()],
         interrupts: 0,
     };
-    let (mut run, mut now) = (Run::new(plan, options), Duration::ZERO);
+    let (mut run, mut now) = (Run::new(Cow::Borrowed(plan), options), Duration::ZERO);
     loop {
-        match run.next(&look, every) {
+        match run.next(&look.clone().into(), every) {
             Next::Wait(..) => now += every,
             next => return (next, now),
         }
@@ -160,20 +158,23 @@ fn nobody_else_restarts_before_peers_connect() {
         cluster
     };
     let restarts = [action("restart m2"), action("restart m3")];
-    let mut plan = Plan { stages: vec![old("voters=(m1* m2 m3)")], ..Plan::default() };
+    let mut plan = Plan::default();
+    plan.stages = vec![old("voters=(m1* m2 m3)")];
     for restart in &restarts {
-        plan.push(Step::new(restart.clone(), "")).unwrap();
+        plan.push_judged(Step::new(restart.clone(), ""), &<_>::default()).unwrap();
     }
     plan.steps[0].member_id = Some(MemberId(2));
     let restarted = old("voters=(m1* m2 m3)").after(&restarts[0]).unwrap();
     let mut isolated = restarted.clone();
     isolated.members.get_mut("m2").unwrap().health = Health::Isolated;
     for (later, expected) in [(&restarted, Some(&restarts[1])), (&isolated, None)] {
-        let mut run = Run::new(&plan, TERMS);
+        let mut run = Run::new(Cow::Borrowed(&plan), TERMS);
         let mut see = |seen: &ClusterModel, elapsed| {
             let (cluster, evidence) = (Ok(seen.clone()), Vec::new());
             let look = Look { since: Duration::ZERO, cluster, evidence, interrupts: 0 };
-            let Next::Act(act) = run.next(&look, millis(elapsed)) else { return None };
+            let Next::Act(act) = run.next(&look.clone().into(), millis(elapsed)) else {
+                return None;
+            };
             run.record_answer(act.clone(), Ok(()), millis(10));
             Some(act)
         };
@@ -198,7 +199,7 @@ fn whoever_was_held_up_looks_again() {
 /// While clients write, a learner is always a few entries behind.
 #[test]
 fn what_keeps_a_learner_from_catching_up_is_told() {
-    let live: Observation = "voters=(m1*) learners=(m2~)".parse().unwrap();
+    let live: Observation = "voters=(m1*) learners=(m2~)".notation();
     let behind = LiveMember { lag: Some(7), ..live.members[1].clone() };
     let cut_off = LiveMember {
         reason: Some(UnhealthyReason::new("no peer connects to it")),
@@ -212,7 +213,7 @@ fn what_keeps_a_learner_from_catching_up_is_told() {
 #[test]
 fn a_restart_is_seen_however_soon_it_comes() {
     let started_at = |date| {
-        let live: Observation = "voters=(m1*)".parse().unwrap();
+        let live: Observation = "voters=(m1*)".notation();
         LiveMember { started_at: date, ..live.members[0].clone() }
     };
     let before = started_at(Some(1_700_000_000_120));
@@ -231,9 +232,9 @@ fn a_restart_is_seen_however_soon_it_comes() {
 /// The member came back with its old settings. Its start time alone would suggest that the restart is done.
 #[test]
 fn a_member_that_has_crashed_is_restarted_all_the_same() {
-    let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+    let mut live: Observation = "voters=(m1* m2 m3)".notation();
     live.members.iter_mut().for_each(|member| member.started_at = Some(1_700_000_000_000));
-    let wanted: Topology = "m1 m2 m3@13/inPlace".parse().unwrap();
+    let wanted: Topology = "m1 m2 m3@13/inPlace".notation();
     let plan = build(&wanted, &live, &PlanOptions::default());
     let next = |live: &Observation| {
         let step = plan.position(&plan.observed(live)).unwrap();
@@ -249,14 +250,14 @@ fn a_member_that_has_crashed_is_restarted_all_the_same() {
 /// A busy member may omit its start time from one look. A later look shows whether it restarted.
 #[test]
 fn nobody_is_asked_about_a_restart_that_will_show() {
-    let bare: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+    let bare: Observation = "voters=(m1* m2 m3)".notation();
     let mut dated = bare.clone();
     dated.members.iter_mut().for_each(|member| member.started_at = Some(1_700_000_000_000));
-    let wanted: Topology = "m1 m2 m3@13/inPlace".parse().unwrap();
+    let wanted: Topology = "m1 m2 m3@13/inPlace".notation();
     for (base, seen, shows) in [(&dated, &bare, true), (&bare, &dated, false)] {
         let plan = build(&wanted, base, &PlanOptions::default());
         let restart = &plan.steps.last().unwrap().action;
-        let known = Known { plan: &plan, seen: seen.clone(), done: Vec::new() };
+        let known = Progress::new(&plan, seen.clone());
         assert_eq!((restart.to_string(), known.shows(restart)), ("restart m3".to_owned(), shows));
     }
 }
@@ -264,12 +265,12 @@ fn nobody_is_asked_about_a_restart_that_will_show() {
 /// The advertised URLs may differ from those in the file, for example if the file uses host names.
 #[test]
 fn a_member_that_was_down_has_started_whatever_it_advertises() {
-    let before: Observation = "voters=(m1* m2 m3-)".parse().unwrap();
-    let mut wanted: Topology = "m1 m2 m3".parse().unwrap();
+    let before: Observation = "voters=(m1* m2 m3-)".notation();
+    let mut wanted: Topology = "m1 m2 m3".notation();
     wanted.members[2].client_urls = Urls::observed(&["http://m3.example:2379"]);
     let plan = build(&wanted, &before, &PlanOptions::default());
     assert_eq!(plan.steps[0].action.to_string(), "start m3");
-    let now = "voters=(m1* m2 m3)".parse().unwrap();
+    let now = "voters=(m1* m2 m3)".notation();
     assert_eq!(plan.position(&plan.observed(&now)), Some(1));
 }
 
@@ -277,8 +278,8 @@ fn a_member_that_was_down_has_started_whatever_it_advertises() {
 fn a_dead_member_that_comes_back_under_its_old_name_is_not_renamed() {
     let plan = crate::plans::planned("voters=(m1* m2 m3!)", "m1 m2 r3");
     assert_eq!(plan.steps[0].action.to_string(), "start r3");
-    let mut known = Known { plan: &plan, seen: plan.base.clone(), done: Vec::new() };
-    assert_eq!(known.take(Ok("voters=(m1* m2 m3)".parse().unwrap())).unwrap_err()[0].code, "E0422");
-    let renamed = known.take(Ok("voters=(m1* m2 r3)".parse().unwrap())).unwrap();
+    let mut known = Progress::new(&plan, plan.base.clone());
+    assert_eq!(known.observe(Ok("voters=(m1* m2 m3)".notation())).unwrap_err()[0].code, "E0422");
+    let renamed = known.observe(Ok("voters=(m1* m2 r3)".notation())).unwrap();
     assert_eq!(plan.position(&renamed), Some(1));
 }

@@ -2,8 +2,7 @@
 
 use std::fs;
 
-use etcdplan::json;
-use etcdplan::plan::Plan;
+use etcdplan::internal::{Plan, json};
 use serde_yaml::Value;
 use sha2::{Digest as _, Sha256};
 

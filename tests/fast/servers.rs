@@ -1,9 +1,9 @@
 //! etcd's responses to membership calls, in `servers.txt`. This test checks the simulated servers, and
 //! `tests/live/refusals.rs` checks real ones.
 
-use etcdplan::finding::Severity;
-use etcdplan::sim::Servers;
+use etcdplan::internal::Severity;
 
+use crate::simulated_servers::Servers;
 use crate::{action, cluster};
 
 #[test]

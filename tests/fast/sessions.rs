@@ -6,10 +6,10 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::{env, fs};
 
-use etcdplan::json;
-use etcdplan::json::FORMAT_VERSION;
-use etcdplan::observation::Observation;
+use etcdplan::internal::{FORMAT_VERSION, Observation, json};
 use tempfile::TempDir;
+
+use crate::shared::notation::Notation as _;
 
 #[test]
 fn sessions() {
@@ -40,7 +40,7 @@ pub(crate) fn desk() -> TempDir {
     );
     write("even.yaml", &topology(&[1, 2]));
     for (name, cluster) in [("live", "voters=(m1* m2 m3)"), ("down", "voters=(m1* m2! m3)")] {
-        let live: Observation = cluster.parse().unwrap();
+        let live: Observation = cluster.notation();
         let (format_version, observed_at) = (FORMAT_VERSION.into(), "2026-11-24T11:55:47Z".into());
         let recorded = Observation { format_version, observed_at, ..live };
         write(&format!("{name}.json"), &json::write(&recorded));

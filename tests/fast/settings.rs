@@ -7,8 +7,7 @@ use std::path::PathBuf;
 use std::sync::mpsc::channel;
 use std::thread;
 
-use etcdplan::etcd::{Cluster, Password, Settings};
-use etcdplan::url::Urls;
+use etcdplan::internal::{Cluster, Password, Settings, Urls};
 use rcgen::{CertificateParams, KeyPair};
 use support::Tls;
 

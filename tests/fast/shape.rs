@@ -1,6 +1,6 @@
 //! The JSON format of plans.
 
-use etcdplan::action::Action;
+use etcdplan::internal::Action;
 
 use crate::plans::planned;
 use crate::{action, plan};
@@ -22,7 +22,7 @@ fn a_step_is_flat_json() {
 fn an_unknown_kind_is_refused() {
     let step = r#"{ "member": "m2", "kind": "explode" }"#;
     let error = serde_json::from_str::<Action>(step).unwrap_err().to_string();
-    assert!(error.starts_with("unknown `kind` of step, or one of its fields is missing"));
+    assert!(error.starts_with("unknown variant `explode`"), "{error}");
 }
 
 /// Other programs read these fields.

@@ -1,13 +1,13 @@
 //! `policy.allowOutage` waives one refusal, for restarts in a cluster that stays below three voters.
 
-use etcdplan::internal::{PlanDocument, report_of_plan};
+use etcdplan::internal::{Plan, report_of_plan};
 use serde_json::json;
 
 use crate::plans::{Inputs, inputs};
 
 fn with_policy(live: &str, wanted: &str) -> Inputs {
     let mut all = inputs(live, wanted);
-    all.topology.extra_policy.allows_restart_outage = true;
+    all.topology.policy.allow_outage = true;
     all
 }
 
@@ -22,7 +22,7 @@ fn a_restart_is_allowed_and_shown() {
         assert!(plan.findings.iter().any(|finding| finding.code == "W0302"));
         assert!(report_of_plan(&plan).headline.as_str().ends_with("Stops all writes for a while."));
         assert_eq!(json!(plan)["requires"]["restartOutage"], true);
-        assert_eq!(PlanDocument::from_json(&serde_json::to_string(&plan).unwrap()), Ok(plan));
+        assert_eq!(Plan::from_json(&serde_json::to_string(&plan).unwrap()), Ok(plan));
     }
 }
 

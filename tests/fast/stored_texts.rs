@@ -6,7 +6,7 @@
 use std::fs;
 use std::path::Path;
 
-use etcdplan::internal::{PlanDocument, PullRequestComment, RolloutStop};
+use etcdplan::internal::{Plan, PullRequestComment, RolloutStop};
 use serde_json::json;
 
 use crate::{released, sessions};
@@ -46,7 +46,7 @@ fn a_lower_quota_for_a_new_member_keeps_its_change_id() {
     assert!(output.contains(r#""changeID": "51a698e92dac1eed8779ff80dab8204e""#), "{output}");
 }
 
-/// The plan id covers the change id, so a plan that lacks its change id only opens if the same one is computed again.
+/// Both ids were computed by an earlier release.
 #[test]
 fn lost_members_api_servers_and_restored_settings_keep_their_change_id() {
     let api_servers =
@@ -60,9 +60,10 @@ fn lost_members_api_servers_and_restored_settings_keep_their_change_id() {
         "originals": { "892caafaea15ef98": { "ETCD_MAX_SNAPSHOTS": "7" } },
     });
     plan["planID"] = json!("84168f366cb796c7");
-    plan.as_object_mut().unwrap().remove("changeID");
+    plan["changeID"] = json!("XXX");
 
-    PlanDocument::from_json(&plan.to_string()).expect("the change id is unchanged");
+    let plan = Plan::from_json(&plan.to_string()).unwrap();
+    assert_eq!(plan.clone().with_change_id(), plan);
 }
 
 #[test]

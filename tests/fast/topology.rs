@@ -3,14 +3,13 @@
 use std::fs;
 use std::path::PathBuf;
 
-use etcdplan::adopt::adopt;
-use etcdplan::finding::Finding;
-use etcdplan::member::Name;
-use etcdplan::observation::Observation;
-use etcdplan::plan::{PlanOptions, build};
-use etcdplan::spelling::nearest;
-use etcdplan::topology::{Connect, Loaded, load};
-use etcdplan::url::Url;
+use etcdplan::internal::{
+    Connect, Finding, Name, Observation, TopologyFile, Url, load, nearest, topology_file,
+};
+
+use crate::shared::notation::Notation as _;
+use crate::shared::planning::PlanOptions;
+use crate::shared::planning::build;
 
 /// Every file in `bad/`, with all its findings.
 #[test]
@@ -20,7 +19,7 @@ fn bad_files() {
     files.sort();
     let told = files.iter().map(|path| {
         let findings = match load("file.yaml", &fs::read(path).unwrap()) {
-            Ok(Loaded { warnings, .. }) => warnings,
+            Ok(TopologyFile { warnings, .. }) => warnings,
             Err(findings) => findings,
         };
         let name = path.file_stem().unwrap().to_str().unwrap();
@@ -92,7 +91,7 @@ fn an_adopted_cluster_has_no_changes() {
         "voters=(m1* m2 m3) learners=(m4)",
         "voters=(m1* m2! m3)",
     ] {
-        let live: Observation = live.parse().unwrap();
+        let live: Observation = live.notation();
         let (text, warnings) = adopt(&live, Some("prod: eu"), &connect);
         assert_eq!(warnings, []);
         let file =
@@ -106,7 +105,7 @@ fn an_adopted_cluster_has_no_changes() {
 /// Kubernetes charts make every member also advertise the shared service URL.
 #[test]
 fn members_behind_a_service() {
-    let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+    let mut live: Observation = "voters=(m1* m2 m3)".notation();
     let service = Url::observed("http://10.0.0.99:2379");
     for member in &mut live.members {
         member.client_urls = [&service].into_iter().chain(&member.client_urls).cloned().collect();
@@ -128,7 +127,7 @@ fn members_behind_a_service() {
 /// An invalid name, a duplicate name, and a member that never started.
 #[test]
 fn what_a_file_cannot_say_is_made_up_and_told() {
-    let mut live: Observation = "voters=(m1* m2 m3 m4?)".parse().unwrap();
+    let mut live: Observation = "voters=(m1* m2 m3 m4?)".notation();
     live.members[1].name = Some("a=b\n# ".into());
     live.members[2].name = Some(Name::from("m1"));
     let (text, warnings) = adopt(&live, None, &Connect::default());
@@ -142,9 +141,9 @@ fn what_a_file_cannot_say_is_made_up_and_told() {
 fn schemas() {
     let schemas = [
         ("topology.v1", etcdplan::internal::file_schema()),
-        ("plan.v2", schemars::schema_for!(etcdplan::internal::PlanDocument)),
+        ("plan.v2", schemars::schema_for!(etcdplan::internal::Plan)),
         ("observation.v2", schemars::schema_for!(etcdplan::internal::Recording)),
-        ("result.v1", etcdplan::cli::result_schema()),
+        ("result.v1", etcdplan::internal::result_schema()),
     ];
     for (name, schema) in schemas {
         let file = format!("../../schemas/{name}.json");
@@ -175,9 +174,9 @@ fn unquoted_variables_are_taken_as_written() {
 
 #[test]
 fn a_wrong_value_refuses_even_a_plan_that_starts_no_member() {
-    let live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+    let live: Observation = "voters=(m1* m2 m3)".notation();
     for members in ["m1 m2 m3", "m1 m2 m4"] {
-        let mut file: etcdplan::topology::Topology = members.parse().unwrap();
+        let mut file: etcdplan::internal::Topology = members.notation();
         file.members[2].host.env.insert("ETCD_QUOTA_BACKEND_BYTES".into(), "8GB".into());
         let plan = build(&file, &live, &PlanOptions::default());
         assert!(!plan.applyable && plan.findings.iter().any(|found| found.code == "E0528"));
@@ -188,8 +187,8 @@ fn a_wrong_value_refuses_even_a_plan_that_starts_no_member() {
 fn settings_must_fit_each_other() {
     const PERSIST: &str = "EXPERIMENTAL_ENABLE_LEASE_CHECKPOINT_PERSIST=true";
     let codes = |driver: &str, version: &str, settings: &str| {
-        let live = format!("voters=(m1*@{version} m2@{version} m3@{version})").parse().unwrap();
-        let mut file: etcdplan::topology::Topology = "m1 m2 m4".parse().unwrap();
+        let live = format!("voters=(m1*@{version} m2@{version} m3@{version})").notation();
+        let mut file: etcdplan::internal::Topology = "m1 m2 m4".notation();
         file.driver = serde_yaml::from_str(&format!("kind: {driver}")).unwrap();
         for (name, value) in settings.split(' ').filter_map(|setting| setting.split_once('=')) {
             file.members[2].host.env.insert(format!("ETCD_{name}"), value.into());
@@ -274,4 +273,8 @@ fn refresh_accepts_the_ssh_driver_in_upper_case() {
     let without_driver = include_str!("bad/E0124-refresh-without-ssh.yaml");
     let file = format!("{without_driver}driver: {{ kind: SSH }}\n");
     assert!(load("t.yaml", file.as_bytes()).is_ok());
+}
+
+fn adopt(live: &Observation, name: Option<&str>, connect: &Connect) -> (String, Vec<Finding>) {
+    topology_file(live, Some(&<_>::default()), name, connect, &<_>::default(), None)
 }

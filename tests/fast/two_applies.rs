@@ -1,15 +1,15 @@
 //! Two applies with different files, each of which can stall at any point for any length of time. If each
 //! alone keeps quorum, they also keep it together. A request may arrive at any time within the call timeout.
 
+use std::borrow::Cow;
 use std::fmt::{self, Display};
 use std::time::Duration;
 
-use etcdplan::action::Action;
-use etcdplan::apply::{Look, Next, Run};
-use etcdplan::sim::Servers;
+use etcdplan::internal::{Action, Look, Next, Run};
 
 use crate::exploration::{States, TERMS, WHILE, explore, look};
 use crate::plan;
+use crate::simulated_servers::Servers;
 
 /// The unit of simulated time.
 const TICK: Duration = Duration::from_secs(5);
@@ -96,7 +96,7 @@ impl State<'_> {
 
     fn look(&mut self, it: usize) {
         if let Next::Act(action) =
-            self.applies[it].run.next(&look(Ok(self.servers.cluster.clone())), WHILE)
+            self.applies[it].run.next(&look(Ok(self.servers.cluster.clone())).into(), WHILE)
         {
             self.applies[it].decided = Some((action, Duration::ZERO));
         }
@@ -133,8 +133,12 @@ const FIVE: &str = "voters=(m1*@3.6.0 m2@3.5.0 m3@3.5.0 m4@3.6.0 m5!)";
 
 fn both(before: &str, files: [&str; 2], rule: Rule) -> Result<usize, String> {
     let plans = files.map(|steps| plan(before, &steps.split(", ").collect::<Vec<_>>()).unwrap());
-    let apply =
-        |plan| Apply { run: Run::new(plan, TERMS), renewed: None, decided: None, sent: None };
+    let apply = |plan| Apply {
+        run: Run::new(Cow::Borrowed(plan), TERMS),
+        renewed: None,
+        decided: None,
+        sent: None,
+    };
     let start = State {
         servers: crate::cluster(before).into(),
         holder: None,

@@ -2,12 +2,11 @@
 
 use std::fs;
 
-use etcdplan::finding::Finding;
-use etcdplan::machines::data::inspect;
-use etcdplan::topology::load;
+use etcdplan::internal::{Finding, load};
 
 use crate::data;
 use crate::plans::inputs;
+use crate::shared::data::inspect;
 
 fn warnings(findings: &[Finding]) -> Vec<String> {
     findings.iter().filter(|it| it.code == "W0599").map(ToString::to_string).collect()

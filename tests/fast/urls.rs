@@ -1,6 +1,6 @@
 //! URLs: which ones etcd accepts, and which ones name the same address.
 
-use etcdplan::url::{Scheme, Url, Urls};
+use etcdplan::internal::{Scheme, Url, Urls};
 
 #[test]
 fn judges_as_etcd_does() {

@@ -3,9 +3,9 @@
 use std::fs;
 use std::time::Duration;
 
-use etcdplan::internal::{Hook, HookCall, HostOperations, Job, PlanDocument, PrepareInputs};
-use etcdplan::machines::Machines;
-use etcdplan::text::Text;
+use etcdplan::internal::{
+    Hook, HookCall, HostOperations, Job, Machines, Plan, PrepareInputs, Text,
+};
 use serde_json::json;
 
 use crate::machines::block_on;
@@ -80,7 +80,7 @@ fn a_hook_receives_its_variables() {
     let machines = Machines::new(&plan.topology, folder.path()).unwrap();
 
     let recovery = include_str!("../released/2985948c/plans/recovery-backup.json");
-    for start in Job::all(&PlanDocument::from_json(recovery).unwrap()) {
+    for start in Job::all(&Plan::from_json(recovery).unwrap()) {
         let version = "3.6.0".parse().ok();
         let prepare = Some(PrepareInputs::default());
         let call = HookCall { hook: Hook::AfterStart, version, start, prepare };

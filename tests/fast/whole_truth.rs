@@ -2,12 +2,12 @@
 
 use std::fs;
 
-use etcdplan::json;
-use etcdplan::topology::{DriverKind, SettingsPolicy};
+use etcdplan::internal::{DriverKind, SettingsPolicy, json};
 use serde_json::json;
 
 use crate::plans::{Inputs, inputs};
 use crate::sessions;
+use crate::shared::notation::Notation as _;
 
 const THREE: &str = "voters=(m1* m2 m3)";
 
@@ -172,13 +172,13 @@ fn notes_about_the_whole_plan_are_outside_the_table() {
 
 #[test]
 fn a_cluster_that_serves_reads_is_not_called_down() {
-    let live = "voters=(m1* m2% m3%)".parse().unwrap();
-    let plan = etcdplan::plan::build(
-        &"m1 m2 m3".parse().unwrap(),
+    let live = "voters=(m1* m2% m3%)".notation();
+    let plan = crate::shared::planning::build(
+        &"m1 m2 m3".notation(),
         &live,
-        &etcdplan::plan::PlanOptions::default(),
+        &crate::shared::planning::PlanOptions::default(),
     );
-    let text = etcdplan::report::markdown(&etcdplan::report::report(&plan));
+    let text = etcdplan::internal::markdown(&etcdplan::internal::report_of_plan(&plan));
     assert!(text.contains("from here") && !text.contains("no quorum"), "{text}");
 }
 

@@ -3,11 +3,12 @@
 use std::mem;
 use std::time::Duration;
 
-use etcdplan::action::Action;
-use etcdplan::apply::{Event, Look, World};
-use etcdplan::finding::Finding;
-use etcdplan::model::ClusterModel;
-use etcdplan::sim::{Fault, Servers};
+use etcdplan::internal::{
+    Action, AfterAuxiliaryTasks, ClusterModel, Event, Finding, Look, RunEnvironment, RunObservation,
+};
+
+use crate::simulated_servers::Fault;
+use crate::simulated_servers::Servers;
 
 pub struct SimulatedWorld {
     /// The servers.
@@ -47,11 +48,15 @@ impl SimulatedWorld {
     }
 }
 
-impl World for SimulatedWorld {
-    async fn look(&mut self) -> Look {
+impl RunEnvironment for SimulatedWorld {
+    async fn observe(&mut self) -> RunObservation {
         let (since, interrupts) = (self.clock, self.interrupts);
         let cluster = Ok(self.servers.cluster.clone());
-        Look { since, cluster, evidence: Vec::new(), interrupts }
+        Look { since, cluster, evidence: Vec::new(), interrupts }.into()
+    }
+
+    async fn get_ready(&mut self, _: &Action) -> Result<AfterAuxiliaryTasks, Finding> {
+        Ok(AfterAuxiliaryTasks::Ready)
     }
 
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {

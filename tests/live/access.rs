@@ -5,11 +5,7 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcdplan::action::MemberCall;
-use etcdplan::etcd::{Cluster, Lock, Password, Settings};
-use etcdplan::observation::Observation;
-use etcdplan::url::Urls;
-use etcdplan::version::Version;
+use etcdplan::internal::{Cluster, Lock, Observation, Op, Password, Settings, Urls, Version};
 use support::{Program, Servers, Tls};
 use tokio::time::{Instant, sleep};
 
@@ -47,7 +43,7 @@ async fn attempts(servers: &Servers, settings: Settings) -> [String; 4] {
         }
         Err(finding) => finding.code.to_string(),
     };
-    let update = MemberCall::UpdatePeerUrls { peer_urls: Urls::observed(&[servers.peer_url(1)]) };
+    let update = Op::UpdatePeerUrls { peer_urls: Urls::observed(&[servers.peer_url(1)]) };
     let call = match cluster.call(&live, &"m1".into(), &update, name).await {
         Ok(()) => String::new(),
         Err(refused) => refused.help[0].text().as_str().to_owned(),
@@ -177,8 +173,7 @@ async fn a_login_outlives_its_token() {
         let _ = cluster.look().await;
         (2..=3).for_each(|i| servers.restart(i));
         until(&cluster, HEALTHY).await;
-        let update =
-            MemberCall::UpdatePeerUrls { peer_urls: Urls::observed(&[servers.peer_url(1)]) };
+        let update = Op::UpdatePeerUrls { peer_urls: Urls::observed(&[servers.peer_url(1)]) };
         // The next login is 3 s after the failed one. Until then, the answer is "not yet".
         assert_eq!(insist(&cluster, "m1", &update).await, Ok(()));
     }

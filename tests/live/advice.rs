@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{env, fs, thread};
 
-use etcdplan::version::Version;
+use etcdplan::internal::Version;
 use support::{Network, PASSWORD, Program, Servers, Tls, advice};
 use tempfile::TempDir;
 

@@ -6,8 +6,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, ConnectOptions};
-use etcdplan::etcd::Cluster;
-use etcdplan::url::Urls;
+use etcdplan::internal::{Cluster, Urls};
 use serde_json::{Value, json};
 use support::{Fault, PASSWORD, Program, Relay, Servers};
 
@@ -48,7 +47,8 @@ async fn a_backup_is_whole_or_not_there() {
         let door = format!("{}:2379", servers.address(9));
         let relay = Relay::open(&door, &format!("{}:2379", servers.address(1)));
         let endpoints = Urls::observed(&[format!("http://{door}")]);
-        let cluster = Cluster::new(etcdplan::etcd::Settings { endpoints, ..settings(&servers) });
+        let cluster =
+            Cluster::new(etcdplan::internal::Settings { endpoints, ..settings(&servers) });
         let cluster = cluster.unwrap();
         let mut live = until(&cluster, "voters=(m1)").await;
         live.members[0].endpoint =

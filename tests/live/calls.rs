@@ -3,10 +3,7 @@
 use std::io::Read as _;
 use std::net::TcpListener;
 
-use etcdplan::action::MemberCall;
-use etcdplan::etcd::{Cluster, Settings};
-use etcdplan::finding::{Finding, Severity};
-use etcdplan::url::Urls;
+use etcdplan::internal::{Cluster, Finding, Op, Settings, Severity, Urls};
 use socket2::{SockFilter, Socket};
 use support::{Program, Servers};
 use tokio::time::{Duration, Instant, sleep};
@@ -14,17 +11,13 @@ use tokio::time::{Duration, Instant, sleep};
 use crate::{PATIENCE, connect, find, name, number, until};
 
 /// Retries a call until etcd accepts it or refuses it for good. For 5 s after a change, it does neither.
-pub(crate) async fn insist(
-    cluster: &Cluster,
-    member: &str,
-    call: &MemberCall,
-) -> Result<(), Finding> {
+pub(crate) async fn insist(cluster: &Cluster, member: &str, call: &Op) -> Result<(), Finding> {
     let began = Instant::now();
     let mut was_sent = false;
     loop {
         let live = cluster.look().await.unwrap();
         let is_listed = live.members.iter().any(|it| &*name(it) == member);
-        if was_sent && *call == MemberCall::Remove && !is_listed {
+        if was_sent && *call == Op::Remove && !is_listed {
             return Ok(());
         }
         was_sent = true;
@@ -51,39 +44,39 @@ async fn a_member_joins_leads_and_leaves() {
         until(&cluster, "voters=(m1)").await;
         let peer_urls = |i| Urls::observed(&[servers.peer_url(i)]);
         let [first, second, third] = [1, 2, 3].map(peer_urls);
-        let add = |peer_urls: &Urls| MemberCall::AddLearner { peer_urls: peer_urls.clone() };
+        let add = |peer_urls: &Urls| Op::AddLearner { peer_urls: peer_urls.clone() };
         assert_eq!(insist(&cluster, "m2", &add(&second)).await, Ok(()));
         refused(&insist(&cluster, "m3", &add(&third)).await, "too many learner members");
         let added = cluster.look().await.unwrap();
         let learner = name(find(&added, false));
         until(&cluster, &format!("voters=(m1) learners=({learner}?)")).await;
         // The learner has not started yet, so the error is transient.
-        let early = cluster.call(&added, &learner, &MemberCall::Promote, name).await;
+        let early = cluster.call(&added, &learner, &Op::Promote, name).await;
         assert_eq!(early.unwrap_err().code, "E0427");
 
         servers.join();
         until(&cluster, "voters=(m1) learners=(m2)").await;
-        refused(&insist(&cluster, "m3", &MemberCall::Promote).await, "no such member");
-        assert_eq!(insist(&cluster, "m2", &MemberCall::Promote).await, Ok(()));
+        refused(&insist(&cluster, "m3", &Op::Promote).await, "no such member");
+        assert_eq!(insist(&cluster, "m2", &Op::Promote).await, Ok(()));
         until(&cluster, "voters=(m1 m2)").await;
-        refused(&insist(&cluster, "m2", &MemberCall::Promote).await, "can only promote a learner");
+        refused(&insist(&cluster, "m2", &Op::Promote).await, "can only promote a learner");
 
-        let to_second = MemberCall::MoveLeader { to: "m2".into() };
+        let to_second = Op::MoveLeader { to: "m2".into() };
         assert_eq!(insist(&cluster, "m1", &to_second).await, Ok(()));
         let seen = until(&cluster, "voters=(m1 m2)").await;
         assert_eq!(number(find(&seen, true)), 2);
-        let update = |peer_urls| MemberCall::UpdatePeerUrls { peer_urls };
+        let update = |peer_urls| Op::UpdatePeerUrls { peer_urls };
         assert_eq!(insist(&cluster, "m2", &update(second)).await, Ok(()));
         refused(&insist(&cluster, "m2", &update(first)).await, "Peer URLs already exists");
         refused(&insist(&cluster, "m2", &update(Urls::default())).await, "no peer URL");
 
         // A removed member panics and exits with 2 if it is asked for its status.
-        assert_eq!(insist(&cluster, "m1", &MemberCall::Remove).await, Ok(()));
+        assert_eq!(insist(&cluster, "m1", &Op::Remove).await, Ok(()));
         while servers.exit_code(1).is_none() {
             until(&cluster, "voters=(m2)").await;
         }
         assert_ne!(servers.exit_code(1), Some(2), "{}", servers.log(1));
-        refused(&insist(&cluster, "m2", &MemberCall::Remove).await, "not enough started members");
+        refused(&insist(&cluster, "m2", &Op::Remove).await, "not enough started members");
     }
 }
 
@@ -98,7 +91,7 @@ async fn nothing_is_certain_without_a_quorum() {
         others.for_each(|other| servers.freeze(other));
         // The caller has not noticed the quorum loss, and etcd does not time out the call.
         let peer_urls = leader.peer_urls.clone();
-        let update = MemberCall::UpdatePeerUrls { peer_urls };
+        let update = Op::UpdatePeerUrls { peer_urls };
         let answer = cluster.call(&healthy, &name(leader), &update, name).await;
         assert_eq!(answer.unwrap_err().code, "E0427");
     }
@@ -114,7 +107,7 @@ async fn whoever_cannot_lead_is_asked_once() {
         let mut others = [1, 2, 3].into_iter().filter(|other| *other != number(leader));
         let (silent, other) = (others.next().unwrap(), others.next().unwrap());
         servers.freeze(silent);
-        let to = |next: usize| MemberCall::MoveLeader { to: format!("m{next}").into() };
+        let to = |next: usize| Op::MoveLeader { to: format!("m{next}").into() };
         let answer = cluster.call(&healthy, &name(leader), &to(silent), name).await;
         let told = answer.unwrap_err();
         assert_eq!((&*told.code, told.severity), ("E0322", Severity::Refusal), "{told}");
@@ -131,15 +124,15 @@ async fn another_member_serves_what_the_leader_refuses() {
         until(&cluster, "voters=(m1 m2)").await;
         // m1 can no longer reach m2, but m2 still connects to m1.
         let peer_urls = Urls::observed(&["http://127.0.0.1:1"]);
-        let update = MemberCall::UpdatePeerUrls { peer_urls };
+        let update = Op::UpdatePeerUrls { peer_urls };
         assert_eq!(insist(&cluster, "m2", &update).await, Ok(()));
         servers.restart(2);
         let seen = until(&cluster, "voters=(m1 m2)").await;
         if number(find(&seen, true)) == 2 {
-            let to_first = MemberCall::MoveLeader { to: "m1".into() };
+            let to_first = Op::MoveLeader { to: "m1".into() };
             assert_eq!(insist(&cluster, "m2", &to_first).await, Ok(()));
         }
-        let add = MemberCall::AddLearner { peer_urls: Urls::observed(&[servers.peer_url(3)]) };
+        let add = Op::AddLearner { peer_urls: Urls::observed(&[servers.peer_url(3)]) };
         assert_eq!(insist(&cluster, "m3", &add).await, Ok(()));
     }
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::TcpListener;
 
-use etcdplan::etcd::{Cluster, Settings};
+use etcdplan::internal::{Cluster, Settings};
 use serde_json::Value;
 use support::{Order, Pki, Program, Servers, Tls};
 use tempfile::TempDir;

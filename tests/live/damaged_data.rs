@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use etcd_client::{Client, Compare, CompareOp, GetOptions, MemberAddOptions, Txn, TxnOp};
-use etcdplan::machines::data::{inspect, read_backup, salvage};
-use etcdplan::survey::Flaw;
+use etcdplan::internal::{Flaw, read_backup};
 use support::{Program, Servers};
 
 use crate::changes::Stage;
@@ -17,6 +16,9 @@ use Damage::{
     OnlyOldSnapshots, SentDatabase, TornRecord,
 };
 use Outcome::{DatabaseAlone, NeedsBackup, Replayed};
+
+use crate::shared::data::inspect;
+use crate::shared::data::salvage;
 
 /// The history has writes 1 to 20 in the first WAL file, which is gone, 21 to 40 in the second, and the rest in
 /// the third.

@@ -4,9 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use etcd_client::GetOptions;
-use etcdplan::etcd::{Cluster, Settings};
-use etcdplan::machines::Job;
-use etcdplan::topology::load;
+use etcdplan::internal::{Cluster, Job, Settings, load};
 use support::{PASSWORD, Program, Servers};
 use tempfile::TempDir;
 

@@ -7,9 +7,7 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use etcdplan::etcd::{Cluster, Settings};
-use etcdplan::finding::Finding;
-use etcdplan::url::Urls;
+use etcdplan::internal::{Cluster, Finding, Settings, Urls};
 use support::{Order, Pki, Program, Relay, Servers, Tls};
 
 use crate::changes::Stage;

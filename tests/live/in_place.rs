@@ -7,12 +7,12 @@ use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use etcdplan::machines::data::inspect;
-use etcdplan::survey::{Disk, DiskState};
+use etcdplan::internal::{Disk, DiskState};
 use support::{Program, Servers};
 
 use crate::PATIENCE;
 use crate::changes::Stage;
+use crate::shared::data::inspect;
 
 fn has_v2(program: &Program) -> bool {
     ["3.4.", "3.5."].iter().any(|minor| program.version.starts_with(minor))

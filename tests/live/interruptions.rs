@@ -3,10 +3,7 @@
 use std::fs;
 use std::process::{Command, Stdio};
 
-use etcdplan::amount::Size;
-use etcdplan::internal::PlanDocument;
-use etcdplan::member::Health;
-use etcdplan::observation::{LiveMember, Observation};
+use etcdplan::internal::{Health, LiveMember, Observation, Plan, Size};
 use support::Program;
 use tokio::time::Instant;
 
@@ -66,8 +63,8 @@ fn a_crash_is_not_the_planned_restart() {
 /// The number of the first step of this kind, in the plan that these flags give.
 fn step(stage: &Stage, flags: &str, kind: &str) -> usize {
     let plan = stage.run(&format!("plan -f test.yaml --format json {flags}"), 0);
-    let plan = PlanDocument::from_json(&plan).unwrap();
-    plan.steps.iter().find(|step| <&str>::from(&step.action.kind) == kind).unwrap().id
+    let plan = Plan::from_json(&plan).unwrap();
+    plan.steps.iter().find(|step| <&str>::from(&step.action.op) == kind).unwrap().id
 }
 
 fn apply_until(stage: &Stage, flags: &str, kind: &str) {

@@ -6,10 +6,9 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcdplan::etcd::{Cluster, Lock, Settings, lock_machine};
-use etcdplan::internal::{Etcd, Keys, LOCK_IS_LOST};
-use etcdplan::member::ClusterId;
-use etcdplan::url::Urls;
+use etcdplan::internal::{
+    Cluster, ClusterId, Etcd, Keys, LOCK_IS_LOST, Lock, Settings, Urls, lock_machine,
+};
 use support::{Program, Servers};
 use tokio::time::{Instant, sleep};
 

@@ -5,10 +5,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use etcd_client::{AlarmAction, AlarmType};
-use etcdplan::action::MemberCall;
-use etcdplan::etcd::{Cluster, Settings};
-use etcdplan::observation::{Disturbance, Observation};
-use etcdplan::url::Urls;
+use etcdplan::internal::{Cluster, Disturbance, Observation, Op, Settings, Urls};
 use support::{Program, Relay, Servers};
 use tokio::time::{Instant, sleep};
 
@@ -165,10 +162,10 @@ async fn alarms_and_downgrades() {
         // Removing m3 must also clear its alarm, which etcd would keep. Move leadership first, as a plan
         // does.
         if full.leader == Some(member.id) {
-            let to = MemberCall::MoveLeader { to: "m1".into() };
+            let to = Op::MoveLeader { to: "m1".into() };
             insist(&cluster, "m3", &to).await.unwrap();
         }
-        insist(&cluster, "m3", &MemberCall::Remove).await.unwrap();
+        insist(&cluster, "m3", &Op::Remove).await.unwrap();
         until(&cluster, "voters=(m1 m2)").await;
     }
 }

@@ -6,13 +6,10 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 use std::{env, fs};
 
-use etcdplan::action::{DataLocation, HostTask, Origin};
-use etcdplan::etcd::{Cluster, Settings};
-use etcdplan::machines::{Job, Machines, Script};
-use etcdplan::member::{ClusterId, MemberId};
-use etcdplan::observation::{LiveMember, Observation};
-use etcdplan::sandbox::{Sandbox, down, up};
-use etcdplan::topology::{self, Topology};
+use etcdplan::internal::{
+    Cluster, ClusterId, DataLocation, Job, LiveMember, Machines, MemberId, Observation, Op, Origin,
+    Sandbox, Script, Settings, Topology, down, load, up,
+};
 use sha1::{Digest as _, Sha1};
 use support::{Program, Servers};
 use tokio::time::{Instant, sleep};
@@ -28,7 +25,7 @@ async fn sandbox(program: &Program, folder: &Path) -> Topology {
         first_address: None,
     };
     let file = up(&wanted).await.unwrap();
-    topology::load("topology.yaml", &fs::read(file).unwrap()).unwrap().topology
+    load("topology.yaml", &fs::read(file).unwrap()).unwrap().topology
 }
 
 fn cluster(topology: &Topology) -> Cluster {
@@ -40,7 +37,7 @@ fn on_member(
     topology: &Topology,
     live: &Observation,
     i: usize,
-    task: fn(DataLocation) -> HostTask,
+    task: fn(DataLocation) -> Op,
 ) -> Job {
     let entry = &topology.members[i];
     let listed = live.members.iter().find(|it| it.peer_urls == entry.peer_urls);
@@ -62,8 +59,8 @@ async fn a_voter_that_lost_its_disk_never_starts_again() {
         let topology = sandbox(&program, &folder).await;
         let live = until(&cluster(&topology), "voters=(infra0 infra1 infra2)").await;
         let machines = Machines::new(&topology, &folder).unwrap();
-        let stop = on_member(&topology, &live, 2, |at| HostTask::Stop { at });
-        machines.perform(&stop, &mut |_| {}).await.unwrap();
+        let stop = on_member(&topology, &live, 2, |at| Op::Stop { at });
+        machines.do_job(&stop, &mut |_| {}).await.unwrap();
 
         let entry = &topology.members[2];
         let place = folder.join("members/infra2").join(entry.address());
@@ -87,10 +84,9 @@ async fn a_voter_that_lost_its_disk_never_starts_again() {
             assert!(place.join("data/member").exists(), "etcd has written nothing");
             let _ = etcd.kill();
             etcd.wait().unwrap();
-            for task in [|at| HostTask::Start { at }, |at| HostTask::Restart { at, version: None }]
-            {
+            for task in [|at| Op::Start { at }, |at| Op::Restart { at, version: None }] {
                 let start = on_member(&topology, &live, 2, task);
-                let refused = machines.perform(&start, &mut |_| {}).await.unwrap_err().to_string();
+                let refused = machines.do_job(&start, &mut |_| {}).await.unwrap_err().to_string();
                 assert!(refused.contains("etcdplan plan --replace infra2"), "{state}: {refused}");
             }
         }
@@ -115,7 +111,7 @@ async fn a_cluster_is_restored_by_hand() {
              - {{ name: m1, peerURLs: [\"{peer}\"], clientURLs: [\"{client}\"], host: {{ dataDir: {} }} }}\n",
             dir.display()
         );
-        let topology = topology::load("test.yaml", file.as_bytes()).unwrap().topology;
+        let topology = load("test.yaml", file.as_bytes()).unwrap().topology;
         let entry = &topology.members[0];
         let (at, peer_urls) = (entry.place(), entry.peer_urls.clone());
         // Derive the ids as etcd does.
@@ -124,10 +120,10 @@ async fn a_cluster_is_restored_by_hand() {
             (live.cluster_id, ClusterId::new(digest(&new_member.0.to_be_bytes())));
 
         fs::write(dir.join("member/supervisor-disabled"), "").unwrap();
-        let aside = HostTask::PutAside { at: at.clone(), cluster: lost };
+        let aside = Op::PutAside { at: at.clone(), cluster: lost };
         let (from, raise_revisions) = (Origin::Log, 1000);
         let at_home = at.clone();
-        let restore = HostTask::Restore {
+        let restore = Op::Restore {
             at: at_home,
             cluster,
             new_member,
@@ -138,11 +134,12 @@ async fn a_cluster_is_restored_by_hand() {
         };
         let restored = LiveMember { id: new_member, ..live.members[0].clone() };
         let machines = Machines::new(&topology, Path::new(".")).unwrap();
-        for task in [aside, restore, HostTask::Start { at: at.clone() }, HostTask::Stop { at }] {
-            let is_stop = matches!(task, HostTask::Stop { .. });
+        for task in [aside, restore, Op::Start { at: at.clone() }, Op::Stop { at }] {
+            let is_stop = matches!(task, Op::Stop { .. });
             let (live, cluster) = (Some(restored.clone()), Some(cluster));
-            let script =
-                machines.by_hand(&Job { task, live, cluster, ..Job::at_home(entry) }).unwrap();
+            let script = machines
+                .script_for_operator(&Job { task, live, cluster, ..Job::at_home(entry) })
+                .unwrap();
             if is_stop {
                 let seen = until(&connect(&servers), "voters=(m1)").await;
                 assert_eq!((Some(seen.cluster_id), seen.members[0].id), (cluster, new_member));

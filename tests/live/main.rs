@@ -52,6 +52,8 @@ mod reviews;
 mod rollouts;
 mod runs;
 mod secrets;
+#[path = "../shared/shared.rs"]
+mod shared;
 mod soak;
 mod stalled_learners;
 mod starts;
@@ -62,11 +64,9 @@ mod upkeep;
 
 use std::time::Duration;
 
-use etcdplan::etcd::{Cluster, Password, Settings};
-use etcdplan::member::Name;
-use etcdplan::model::ClusterModel;
-use etcdplan::observation::{LiveMember, Observation};
-use etcdplan::url::Urls;
+use etcdplan::internal::{
+    Cluster, ClusterModel, LiveMember, Name, Observation, Password, Settings, Urls,
+};
 use support::{PASSWORD, Servers, writers};
 use tokio::time::{Instant, sleep};
 

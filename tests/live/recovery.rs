@@ -6,16 +6,14 @@ use std::process::Command;
 use std::time::Duration;
 
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client};
-use etcdplan::action::{HostTask, Kind};
-use etcdplan::machines::data::{inspect, salvage};
-use etcdplan::plan::Source;
-use etcdplan::recovery::recover;
-use etcdplan::survey::{Disk, DiskState, Survey};
-use etcdplan::topology::{MemberSpec, Topology};
+use etcdplan::internal::{Disk, DiskState, MemberSpec, Op, Source, Survey, Topology};
 use support::{Program, Servers};
 use tokio::time::sleep;
 
 use crate::changes::Stage;
+use crate::shared::data::inspect;
+use crate::shared::data::salvage;
+use crate::shared::planning::recover;
 
 fn disk(servers: &Servers, i: usize) -> Option<Disk> {
     inspect(&servers.data_dir(i), None).unwrap()
@@ -201,8 +199,8 @@ async fn restore(servers: &Servers, left: usize) {
     survey.lost = survey.disks.keys().filter(|it| ***it != *name).cloned().collect();
     let plan = recover(&topology, &survey, &Source::default());
     let step = plan.steps.iter().find(|step| step.action.to_string() == format!("restore {name}"));
-    let Kind::Host(HostTask::Restore { cluster, new_member, token, peer_urls, .. }) =
-        &step.unwrap_or_else(|| panic!("{:?}", plan.findings)).action.kind
+    let Op::Restore { cluster, new_member, token, peer_urls, .. } =
+        &step.unwrap_or_else(|| panic!("{:?}", plan.findings)).action.op
     else {
         unreachable!("it restores")
     };

@@ -1,11 +1,8 @@
 //! Checks that real servers match `tests/fast/servers.txt`, and therefore the simulated servers.
 
-use etcdplan::action::MemberCall;
-use etcdplan::etcd::Cluster;
-use etcdplan::finding::{Finding, Severity};
-use etcdplan::member::{Health, Name};
-use etcdplan::observation::{LiveMember, Observation};
-use etcdplan::url::{Url, Urls};
+use etcdplan::internal::{
+    Cluster, Finding, Health, LiveMember, Name, Observation, Op, Severity, Url, Urls,
+};
 use support::{Program, Servers};
 use tokio::time::{Duration, Instant, sleep};
 
@@ -44,7 +41,7 @@ impl Stage {
         let cluster = connect(&servers);
         let mut stage = Self { servers, cluster };
         stage.until(|live| live.standing().healthy == voters.len()).await;
-        let to_first = MemberCall::MoveLeader { to: "m1".into() };
+        let to_first = Op::MoveLeader { to: "m1".into() };
         stage.until(|live| live.leader.is_some()).await;
         let live = stage.cluster.look().await.unwrap();
         let leader = stage.name(live.member(live.leader.unwrap()).unwrap());
@@ -72,11 +69,11 @@ impl Stage {
                 let joined = |it: &LiveMember| it.health == Health::Healthy;
                 return self.until(|live| live.members.iter().all(joined)).await;
             }
-            "addLearner" => MemberCall::AddLearner { peer_urls: peer_urls() },
-            "promote" => MemberCall::Promote,
-            "remove" => MemberCall::Remove,
-            "updatePeerURLs" => MemberCall::UpdatePeerUrls { peer_urls: peer_urls() },
-            _ => MemberCall::MoveLeader { to: words[2].trim_start_matches("to=").into() },
+            "addLearner" => Op::AddLearner { peer_urls: peer_urls() },
+            "promote" => Op::Promote,
+            "remove" => Op::Remove,
+            "updatePeerURLs" => Op::UpdatePeerUrls { peer_urls: peer_urls() },
+            _ => Op::MoveLeader { to: words[2].trim_start_matches("to=").into() },
         };
         let told = match self.call(&member, &call).await {
             Ok(()) => "done".to_owned(),
@@ -97,7 +94,7 @@ impl Stage {
         }
     }
 
-    async fn call(&self, member: &Name, call: &MemberCall) -> Result<(), Finding> {
+    async fn call(&self, member: &Name, call: &Op) -> Result<(), Finding> {
         let live = self.cluster.look().await.unwrap();
         self.cluster.call(&live, member, call, |it| self.name(it)).await
     }

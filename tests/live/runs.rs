@@ -5,22 +5,18 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use etcdplan::apply::live::{Access, Operator, perform};
-use etcdplan::apply::{Event, RunOptions};
-use etcdplan::diff::Requests;
-use etcdplan::etcd::{Cluster, Settings};
-use etcdplan::finding::Finding;
-use etcdplan::journal::{Fact, Journal, JournalEntry};
-use etcdplan::machines::Machines;
-use etcdplan::member::Health;
-use etcdplan::observation::Observation;
-use etcdplan::plan::{Plan, PlanOptions, Source, build};
-use etcdplan::topology::{Topology, load};
+use etcdplan::internal::{
+    Access, Cluster, Event, Fact, Finding, Health, Journal, JournalEntry, Machines, Observation,
+    Operator, Plan, Requests, RunOptions, SessionFlags, Settings, Source, Topology, load,
+    run_session,
+};
 use support::{Program, Servers};
 use tempfile::TempDir;
 use tokio::sync::watch;
 
 use crate::changes::entries;
+use crate::shared::planning::PlanOptions;
+use crate::shared::planning::build;
 
 /// A cluster that starts with one member. etcdplan starts all others, in a temporary folder.
 struct Stage {
@@ -142,14 +138,14 @@ async fn apply(
     person: &mut (impl Operator + Send),
 ) -> Result<(), Vec<Finding>> {
     let (_sender, interrupts) = watch::channel(0);
-    let access = Access {
+    let mut access = Access {
         cluster: cluster.into(),
         machines: Machines::new(&plan.topology, folder).unwrap(),
-        lock: Some(Duration::from_secs(30)),
         journal: Journal::open(folder, &plan).unwrap(),
         interrupts,
     };
-    perform(&plan, RunOptions::from(&plan), access, person).await
+    let flags = SessionFlags { lock_timeout: Some(Duration::from_secs(30)), ..<_>::default() };
+    run_session(&plan, RunOptions::from(&plan), &flags, &mut access, person).await.result
 }
 
 impl Drop for Stage {

@@ -2,13 +2,13 @@
 
 use std::fs;
 
-use etcdplan::internal::PlanDocument;
-use etcdplan::observation::Observation;
-use etcdplan::plan::{PlanOptions, build};
+use etcdplan::internal::{Observation, Plan};
 use support::Program;
 use support::writers::Writers;
 
 use crate::desk::Desk;
+use crate::shared::planning::PlanOptions;
+use crate::shared::planning::build;
 
 const FILE: &str = "-f sandbox/topology.yaml";
 
@@ -35,7 +35,7 @@ async fn the_data_agrees_after_the_restart() {
         let live = Observation::from_json(&desk.run(&format!("observe {FILE}"), 0)).unwrap();
         desk.run(&format!("plan {FILE} -o plan.json"), 0);
         let saved = desk.folder.path().join("plan.json");
-        let today = PlanDocument::from_json(&fs::read_to_string(&saved).unwrap()).unwrap();
+        let today = Plan::from_json(&fs::read_to_string(&saved).unwrap()).unwrap();
         let mut options = PlanOptions { source: today.source.clone(), ..PlanOptions::default() };
         options.requests.replace.insert("infra2".into());
         let older = build(&today.topology, &live, &options);

@@ -2,9 +2,7 @@
 
 use std::fs;
 
-use etcdplan::action::{Kind, MemberCall};
-use etcdplan::internal::PlanDocument;
-use etcdplan::machines::{Job, Machines};
+use etcdplan::internal::{Job, Machines, Op, Plan};
 
 use crate::bed::{self, address, wait_for, write};
 use crate::cluster::{await_health, endpoint, leader, process, processes, quota, status};
@@ -103,15 +101,14 @@ pub(crate) fn by_hand(layout: &Layout) {
     bed::run(3, "install -D -m 600 ~ops/.ssh/authorized_keys /root/.ssh/authorized_keys");
     send(3, 4);
     plan("-o move.json", 0);
-    let plan =
-        PlanDocument::from_json(&fs::read_to_string(desk().join("move.json")).unwrap()).unwrap();
+    let plan = Plan::from_json(&fs::read_to_string(desk().join("move.json")).unwrap()).unwrap();
     let machines = Machines::new(&plan.topology, &desk()).unwrap();
     for step in &plan.steps {
-        if let Some(job) = Job::new(&plan, step, &plan.base) {
+        if let Some(job) = Job::for_step(&plan, step, &plan.base) {
             let script = machines.by_hand(&job).unwrap();
             let host = (1..=5).find(|&host| address(host) == script.host).unwrap();
             bed::run(host, &script.to_string());
-        } else if let Kind::Member(MemberCall::UpdatePeerUrls { peer_urls }) = &step.action.kind {
+        } else if let Op::UpdatePeerUrls { peer_urls } = &step.action.op {
             let urls = [peer_urls.to_string()];
             let update = async || connect(1).await.member_update(id, urls.clone()).await.ok();
             wait_for("the update", || runtime().block_on(update()));

@@ -2,12 +2,11 @@
 
 use std::fs;
 
-use etcdplan::machines::{Job, Machines};
-use etcdplan::observation::Observation;
-use etcdplan::plan::{self, PlanOptions};
-use etcdplan::topology::DriverKind;
+use etcdplan::internal::{DriverKind, Job, Machines, Observation};
 
 use crate::bed::{folder, run, static_pods, write};
+use crate::shared::planning::PlanOptions;
+use crate::shared::planning::build;
 use crate::stories::{apply, edit, etcdplan, members, topology};
 
 const DATA: &str = "/var/lib/etcd/default";
@@ -177,11 +176,11 @@ fn by_hand() -> String {
     let file = topology().display().to_string();
     let (live, _) = etcdplan(&["observe", "-f", &file], 0);
     let live = Observation::from_json(&live).unwrap();
-    let mut wanted = etcdplan::topology::load(&file, &fs::read(&file).unwrap()).unwrap().topology;
+    let mut wanted = etcdplan::internal::load(&file, &fs::read(&file).unwrap()).unwrap().topology;
     wanted.driver.kind = DriverKind::Manual;
-    let plan = plan::build(&wanted, &live, &PlanOptions::default());
+    let plan = build(&wanted, &live, &PlanOptions::default());
     let machines = Machines::new(&wanted, &folder()).unwrap();
-    let jobs = plan.steps.iter().filter_map(|step| Job::new(&plan, step, &live));
+    let jobs = plan.steps.iter().filter_map(|step| Job::for_step(&plan, step, &live));
     let scripts: Vec<_> = jobs.map(|job| machines.by_hand(&job).unwrap().to_string()).collect();
     assert_eq!(scripts.len(), 2, "stop and wipe: {:?}", plan.findings);
     run(5, &format!("exec 2>&1\n{}true", scripts.concat()))

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use etcdplan::finding::Finding;
+use etcdplan::internal::Finding;
 
 use crate::generator::HANDOVERS;
 use crate::guards::last_output;

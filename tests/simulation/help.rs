@@ -15,8 +15,7 @@ mod tasks;
 use std::collections::BTreeSet;
 use std::fmt;
 
-use etcdplan::finding::Finding;
-use etcdplan::internal::{Exit, HintTask};
+use etcdplan::internal::{Exit, Finding, HintTask};
 
 use crate::laws::Law;
 use crate::operator::{Life, Output};

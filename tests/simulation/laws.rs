@@ -16,10 +16,7 @@ use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 
-use etcdplan::action::Action;
-use etcdplan::internal::{Hook, HookCall, Job, PlanDocument};
-use etcdplan::member::{Health, MemberId, Name};
-use etcdplan::survey::ListedMember;
+use etcdplan::internal::{Action, Health, Hook, HookCall, Job, ListedMember, MemberId, Name, Plan};
 use strum::Display;
 
 use crate::coverage::Coverage;
@@ -142,7 +139,7 @@ struct CommandRecord {
 }
 
 /// Whether a plan says that acknowledged writes are lost, or may be.
-pub fn warns_of_lost_writes(plan: &PlanDocument) -> bool {
+pub fn warns_of_lost_writes(plan: &Plan) -> bool {
     plan.findings
         .iter()
         .any(|finding| ["W0480", "W0481", "W0482", "W0491", "W0495"].contains(&&*finding.code))
@@ -240,7 +237,7 @@ impl Judge {
     }
 
     /// Judges a plan that was just made for the live cluster.
-    pub fn plan_is_made(&mut self, plan: &PlanDocument, world: &World) {
+    pub fn plan_is_made(&mut self, plan: &Plan, world: &World) {
         self.command.plan_made_at = world.now;
         self.plan_ids.push(plan.plan_id.clone());
         let Some(replica) = world.leading().filter(|_| plan.applyable) else { return };
@@ -249,7 +246,7 @@ impl Judge {
                 && world
                     .home(replica.cluster, member.id)
                     .is_none_or(|(_, host)| host.process.is_none());
-            let is_named = |finding: &&etcdplan::finding::Finding| {
+            let is_named = |finding: &&etcdplan::internal::Finding| {
                 finding
                     .details
                     .iter()

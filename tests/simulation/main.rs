@@ -34,6 +34,8 @@ mod reboots;
 mod repairs;
 mod reverts;
 mod scene;
+#[path = "../shared/shared.rs"]
+mod shared;
 mod shrink;
 mod stalled_learners;
 mod story;

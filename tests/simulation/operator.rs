@@ -14,21 +14,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcdplan::action::Action;
-use etcdplan::amount::TimeSpan;
-use etcdplan::apply::RunOptions;
-use etcdplan::finding::Finding;
 use etcdplan::internal::{
-    ApplyEnding, Backend, DriftMode, EvidenceFlags, Exit, ExtraPolicy, FileRequest, JournalLine,
-    Notices as _, PlanAge, PlanDocument, PlanPurpose, PlanRequest, PlanTask, Recording,
-    SessionFlags, StepKind, TopologyFile, check_before_first_step, client_for, end_without_run,
-    host_problems, look, make, plan_live, plan_recovery, prepare_recovery, report_of_plan,
-    run_session, status_findings, survey,
+    Action, ApplyEnding, Backend, ClusterId, DriftMode, EvidenceFlags, Exit, Fact, FileRequest,
+    Finding, JournalLine, Name, Notices as _, Observation, OnFailedJoin, Plan, PlanAge,
+    PlanPurpose, PlanRequest, PlanTask, Recording, RunOptions, SessionFlags, StepKind, TimeSpan,
+    Topology, TopologyFile, check_before_first_step, client_for, end_without_run, host_problems,
+    look, make, plan_live, plan_recovery, prepare_recovery, report_of_plan, run_session,
+    status_findings, survey,
 };
-use etcdplan::journal::Fact;
-use etcdplan::member::{ClusterId, Name};
-use etcdplan::observation::Observation;
-use etcdplan::topology::Topology;
 use serde_json::json;
 use tokio::sync::watch;
 
@@ -62,7 +55,7 @@ pub struct Life {
     pub transcript: Option<Vec<String>>,
     topology: Rc<Topology>,
     /// Each with the time at which it was made.
-    saved: Vec<(Rc<PlanDocument>, Duration)>,
+    saved: Vec<(Rc<Plan>, Duration)>,
     /// The last change that `plan` has shown.
     review: Option<Rc<review::Review>>,
     before_edit: Option<revert::Snapshot>,
@@ -245,11 +238,7 @@ impl Life {
     }
 
     /// Returns the plan that `apply` has shown, if it has come that far.
-    fn play(
-        &mut self,
-        command: &Command,
-        mishap: Option<Mishap>,
-    ) -> (Option<Rc<PlanDocument>>, Output) {
+    fn play(&mut self, command: &Command, mishap: Option<Mishap>) -> (Option<Rc<Plan>>, Output) {
         let world = std::mem::take(&mut self.world);
         let scene = Scene::new(world, std::mem::take(&mut self.judge), &self.site, mishap);
         scene.with(|state| state.second_operator = self.second_operator(mishap));
@@ -343,7 +332,7 @@ impl Life {
         flags: &Flags,
         is_for_apply: bool,
         scene: &Scene,
-    ) -> Result<(PlanDocument, PlanRequest), Vec<Finding>> {
+    ) -> Result<(Plan, PlanRequest), Vec<Finding>> {
         let request = self.request(task(flags, &self.topology), flags);
         let newest = scene.with(|state| state.world.newest().map(|replica| replica.cluster));
         let topology =
@@ -362,11 +351,7 @@ impl Life {
         Ok((plan, request))
     }
 
-    async fn plan_recovery(
-        &self,
-        flags: &Flags,
-        scene: &Scene,
-    ) -> Result<PlanDocument, Vec<Finding>> {
+    async fn plan_recovery(&self, flags: &Flags, scene: &Scene) -> Result<Plan, Vec<Finding>> {
         let mut remains = scene.with(|state| named_remains(flags, &state.world))?;
         remains.survey.lost.extend(flags.lost.iter().map(|name| Name::from(name.as_str())));
         let topology = self.topology_with(self.cluster_id);
@@ -394,14 +379,14 @@ impl Life {
     }
 
     /// The plan goes through its file, so it must mean the same afterwards.
-    fn save(&mut self, plan: &PlanDocument, scene: &Scene, output: &mut Output) -> Exit {
+    fn save(&mut self, plan: &Plan, scene: &Scene, output: &mut Output) -> Exit {
         output.findings.extend(plan.findings.iter().cloned());
         (output.is_plan_refused, output.is_saved) = (!plan.applyable, plan.applyable);
         if !plan.applyable {
             output.findings = report_of_plan(plan).findings;
             return Exit::after(&plan.findings);
         }
-        let read = PlanDocument::from_json(&serde_json::to_string(plan).unwrap());
+        let read = Plan::from_json(&serde_json::to_string(plan).unwrap());
         scene.with(|state| {
             let is_same = read.as_ref().is_ok_and(|read| read == plan);
             state.judge.require(
@@ -433,7 +418,7 @@ impl Life {
 
     async fn apply(
         &mut self,
-        plan: Rc<PlanDocument>,
+        plan: Rc<Plan>,
         request: Option<&PlanRequest>,
         until: Option<usize>,
         scene: &Scene,
@@ -460,7 +445,7 @@ impl Life {
             return Ok(exit);
         }
         let until = until.filter(|until| *until <= plan.steps.len());
-        let mut options = RunOptions { until, ..RunOptions::from(&**plan) };
+        let mut options = RunOptions { until, ..RunOptions::from(&*plan) };
         options.step_timeout += 2 * scene.with(|state| state.world.database_opens_in);
         let age = if task.is_some() { PlanAge::Fresh } else { PlanAge::Saved };
         check_before_first_step(&plan, age, &*cluster, &mut hosts, output).await?;
@@ -532,20 +517,20 @@ impl Life {
             (program(self.site.installs()), program(self.site.has(HookKind::Drain)));
         let hooks = json!({ "install": install, "beforeStop": drain,
             "beforeReboot": install, "afterStart": drain, "prepare": program(self.site.prepares()) });
-        let extra_policy = ExtraPolicy {
-            removes_failed_joins: self.site.policies.contains(&Policy::RemoveFailedJoins),
-            allows_restart_outage: self.site.policies.contains(&Policy::AllowOutage),
-            refreshes: self.site.refreshes(),
-            // A short watch keeps the other lives quick.
-            min_healthy_time: self.site.poison.is_none().then_some(TimeSpan(SECOND)),
-            reboot_program: Some(vec!["reboot".to_owned()]),
-            ..ExtraPolicy::default()
-        };
-        TopologyFile {
-            extra_policy,
-            hooks: serde_json::from_value(hooks).unwrap(),
-            ..topology.clone().into()
+        let mut topology =
+            Topology { hooks: serde_json::from_value(hooks).unwrap(), ..topology.clone() };
+        let policy = &mut topology.policy;
+        if self.site.policies.contains(&Policy::RemoveFailedJoins) {
+            policy.on_failed_join = OnFailedJoin::Remove;
         }
+        policy.allow_outage = self.site.policies.contains(&Policy::AllowOutage);
+        policy.refresh = Some(self.site.refreshes());
+        // A short watch keeps the other lives quick.
+        policy.min_healthy_time = self.site.poison.is_none().then_some(TimeSpan(SECOND));
+        if let Some(exec) = &mut topology.driver.exec {
+            exec.reboot = Some(vec!["reboot".to_owned()]);
+        }
+        topology.into()
     }
 }
 
@@ -584,7 +569,7 @@ impl Backend for Workstation<'_> {
         };
         match (fact, &self.journals.last_action) {
             (Fact::Act(action), _) => self.journals.last_action = Some(action),
-            (Fact::Answer(None), Some(action)) if StepKind::of(action) == StepKind::Stop => {
+            (Fact::Answer(None), Some(action)) if action.op.kind() == StepKind::Stop => {
                 self.journals.stops.entry(plan).or_default().insert(action.member.clone());
             }
             (Fact::End(left), _) if left.is_empty() => _ = self.journals.finished.insert(plan),

@@ -8,9 +8,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use etcdplan::internal::{HostSection, PlanDocument};
-use etcdplan::topology::Topology;
-use etcdplan::url::Url;
+use etcdplan::internal::{HostSection, Plan, Topology, Url};
 use tokio::sync::watch;
 
 use crate::laws::{Effect, Judge};
@@ -33,7 +31,7 @@ pub struct State {
     pub judge: Judge,
     pub site: Site,
     /// The plan that was shown.
-    pub shown: Option<Rc<PlanDocument>>,
+    pub shown: Option<Rc<Plan>>,
     /// The file that is planned, if its driver probes the hosts.
     pub probed_file: Option<Rc<Topology>>,
     /// What the last check of the hosts has found, in the lives that read new hosts.

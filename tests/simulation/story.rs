@@ -11,7 +11,7 @@
 
 mod notation;
 
-use etcdplan::version::Version;
+use etcdplan::internal::Version;
 use strum::{Display, EnumIter, EnumString};
 
 /// The minor versions of etcd 3 that a life uses.

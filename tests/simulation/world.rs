@@ -17,12 +17,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use etcdplan::internal::RestoreMarker;
-use etcdplan::internal::{LocalSettings, OriginalsFile};
-use etcdplan::member::{ClusterId, MemberId, Name, Role};
-use etcdplan::survey::ListedMember;
-use etcdplan::topology::Topology;
-use etcdplan::url::Urls;
+use etcdplan::internal::{
+    ClusterId, ListedMember, LocalSettings, MemberId, Name, OriginalsFile, RestoreMarker, Role,
+    Topology, Urls,
+};
 
 use crate::costs::Costs;
 use crate::story::{Fault, FaultKind, File, Misdeed, Poison};

@@ -82,7 +82,7 @@ impl Run<'_> {
 
         let at = self.plan.topology.member(&learner)?.place();
         Some(FailedJoin {
-            stop: Op::Stop { at: &at }.on(&learner),
+            stop: Op::Stop { at: at.clone() }.on(&learner),
             learner,
             why: why.to_vec(),
             stopped: None,
@@ -164,7 +164,7 @@ impl FailedJoin {
     /// Describes the result of stopping the learner's process, if that was tried.
     fn process(&self, plan: &Plan) -> Option<String> {
         let driver = &plan.topology.driver;
-        let is_by_hand = self.stop.host_task().is_some_and(|task| driver.is_by_hand(&task));
+        let is_by_hand = driver.is_by_hand(self.stop.op());
         Some(match self.stopped.as_ref()? {
             Ok(()) if is_by_hand => "to stop its process, run the script above".to_owned(),
             Ok(()) => "its process was stopped".to_owned(),

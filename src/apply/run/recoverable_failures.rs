@@ -114,8 +114,8 @@ impl Run<'_> {
         let member = &step.action.member;
         let base = self.plan.stages.first().and_then(|base| base.members.get(member));
         let peer_urls = &base.map(|base| base.peer_urls.clone()).unwrap_or_default();
-        let start = Op::Start { at: from };
-        let update = Op::UpdatePeerUrls { peer_urls };
+        let start = Op::Start { at: from.clone() };
+        let update = Op::UpdatePeerUrls { peer_urls: peer_urls.clone() };
 
         // An isolated member is already running: only its peer URLs are wrong.
         let runs =

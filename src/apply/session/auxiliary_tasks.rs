@@ -27,9 +27,9 @@ use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId, Role};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
+use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::api_servers::PausedApiServer;
-use crate::plan::document::PlanDocument;
 use crate::plan::hooks::takes_out_of_service;
 use crate::plan::preparation::{CompletedPreparations, Preparation};
 use crate::plan::progress::Progress;
@@ -161,7 +161,7 @@ pub(super) fn next<'p>(
 
 /// The inputs that decide which auxiliary task is due. Each method listed in `next` returns its task only if it is due.
 struct AuxiliaryTaskContext<'a, 'p> {
-    plan: &'p PlanDocument,
+    plan: &'p Plan,
     progress: &'a Progress<'p>,
     state: &'a AuxiliaryTaskState,
     action: Option<&'a Action>,
@@ -300,7 +300,7 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
         }
 
         let (plan, cluster) = (self.plan, self.progress.cluster());
-        let promotion = self.action.filter(|action| action.op() == Op::Promote);
+        let promotion = self.action.filter(|action| action.op() == &Op::Promote);
         let refusal = match promotion {
             Some(promotion) => plan.check_promotion(&cluster, &promotion.member),
             None => {
@@ -336,7 +336,7 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
     /// Requests the end of a downgrade in a recovered cluster, where it would keep members from joining. etcd 3.5 does
     /// not report a downgrade, so the step that cancels it seems done.
     fn end_unseen_downgrade(&self) -> Option<AuxiliaryTask<'p>> {
-        let step = self.plan.steps.iter().find(|step| step.op() == Op::CancelDowngrade)?;
+        let step = self.plan.steps.iter().find(|step| step.op() == &Op::CancelDowngrade)?;
         let newest = self
             .progress
             .last_observation

@@ -197,7 +197,7 @@ impl<'a> CanaryGate<'a, '_> {
         let name = plan.name(member);
         let mut pending = plan.steps.iter().skip(self.steps_done);
         pending.find(|step| {
-            step.action.member == name && (step.op().starts() || step.op() == Op::Remove)
+            step.action.member == name && (step.op().starts() || step.op() == &Op::Remove)
         })
     }
 

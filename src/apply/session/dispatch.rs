@@ -6,7 +6,7 @@ use crate::apply::operator::Operator;
 use crate::apply::run_loop::AfterAuxiliaryTasks;
 use crate::backend::{Backend, Etcd as _, EtcdCall};
 use crate::base::finding::Finding;
-use crate::cluster::action::{Action, MemberCall};
+use crate::cluster::action::Action;
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
 
@@ -93,19 +93,11 @@ impl<'p, B: Backend, O: Operator + Send> ApplySession<'p, B, O> {
 
     pub(super) async fn perform(&mut self, action: &Action) -> Result<(), Finding> {
         match action.op() {
-            Op::AddLearner { peer_urls } => {
-                let call = MemberCall::AddLearner { peer_urls: peer_urls.clone() };
-                self.change_members(action, &call).await
-            }
-            Op::UpdatePeerUrls { peer_urls } => {
-                let call = MemberCall::UpdatePeerUrls { peer_urls: peer_urls.clone() };
-                self.change_members(action, &call).await
-            }
-            Op::MoveLeader { to } => {
-                self.change_members(action, &MemberCall::MoveLeader { to: to.clone() }).await
-            }
-            Op::Promote => self.change_members(action, &MemberCall::Promote).await,
-            Op::Remove => self.change_members(action, &MemberCall::Remove).await,
+            Op::AddLearner { .. }
+            | Op::UpdatePeerUrls { .. }
+            | Op::MoveLeader { .. }
+            | Op::Promote
+            | Op::Remove => self.change_members(action).await,
             Op::Reboot { .. } => Box::pin(self.reboot(action)).await,
             Op::Start { .. }
             | Op::Stop { .. }
@@ -116,10 +108,10 @@ impl<'p, B: Backend, O: Operator + Send> ApplySession<'p, B, O> {
             | Op::Restore { .. }
             | Op::ForceNewCluster { .. } => self.work_on_host(action).await,
             Op::Backup { dir } => self.back_up(action, dir).await,
-            Op::Compact { revision } => self.compact(action, revision).await,
+            Op::Compact { revision } => self.compact(action, *revision).await,
             Op::Defragment { .. } => self.defragment(action).await,
-            Op::Disarm { alarm } => self.call(action, EtcdCall::Disarm(alarm)).await,
-            Op::EnableDowngrade { to } => self.call(action, EtcdCall::EnableDowngrade(to)).await,
+            Op::Disarm { alarm } => self.call(action, EtcdCall::Disarm(*alarm)).await,
+            Op::EnableDowngrade { to } => self.call(action, EtcdCall::EnableDowngrade(*to)).await,
             Op::CancelDowngrade => self.call(action, EtcdCall::CancelDowngrade).await,
         }
     }
@@ -134,16 +126,12 @@ impl<'p, B: Backend, O: Operator + Send> ApplySession<'p, B, O> {
     }
 
     /// Sends a call of etcd's membership API.
-    pub(super) async fn change_members(
-        &mut self,
-        action: &Action,
-        call: &MemberCall,
-    ) -> Result<(), Finding> {
+    pub(super) async fn change_members(&mut self, action: &Action) -> Result<(), Finding> {
         let mut observation = self.progress.last_observation.clone();
         // A removal also disarms the CORRUPT alarm if it sees one, unless the plan has a step for that.
         if self.plan.disarms_corruption() {
             observation.disturbances.remove(&Disturbance::Corrupt);
         }
-        self.etcd.call(action, EtcdCall::Members(call, self.plan), &observation).await
+        self.etcd.call(action, EtcdCall::Members(self.plan), &observation).await
     }
 }

@@ -34,7 +34,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             self.show_and_journal(format!(
                 "{member} {why}, so its data is renamed instead of deleted"
             ))?;
-            job.task = self.plan.put_aside_instead_of(&job);
+            job.op = self.plan.put_aside_instead_of(&job);
         }
 
         self.record_outage(action).await?;

@@ -195,7 +195,7 @@ pub(crate) async fn intent_or_restore(
         serde_json::from_slice::<IntentPart>(&read(etcd, observation).await.ok()??).ok()?.intent?;
 
     let creates_it =
-        |op| matches!(op, Op::Restore { cluster, .. } if cluster == observation.cluster_id);
+        |op: &Op| matches!(op, Op::Restore { cluster, .. } if *cluster == observation.cluster_id);
     let is_own = intent.base.cluster_id == observation.cluster_id
         || intent.steps.iter().any(|step| creates_it(step.op()));
     is_own.then_some(intent)

@@ -195,8 +195,8 @@ impl Etcd for Cluster {
         live: &Observation,
     ) -> Result<(), Finding> {
         match call {
-            EtcdCall::Members(call, plan) => {
-                self.call(live, &action.member, call, |member| plan.name(member)).await
+            EtcdCall::Members(plan) => {
+                self.call(live, &action.member, action.op(), |member| plan.name(member)).await
             }
             EtcdCall::Backup(file) if file.exists() => Ok(()),
             EtcdCall::Backup(file) => self.backup(live, file).await.map(drop),

@@ -18,7 +18,7 @@ use crate::evidence::reboots::BootId;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
 use crate::machines::{Machines, Script};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
 use crate::plan::wipe_or_keep_data::ObstacleToKeeping;
@@ -57,7 +57,7 @@ impl HostOperations for Machines {
         self.find_lost_member(job, wait).await
     }
 
-    async fn check(&mut self, plan: &PlanDocument) -> Result<Vec<Finding>, Vec<Finding>> {
+    async fn check(&mut self, plan: &Plan) -> Result<Vec<Finding>, Vec<Finding>> {
         self.check_hosts(plan, plan.settings()).await
     }
 
@@ -73,11 +73,7 @@ impl HostOperations for Machines {
         self.next_quotas.clone()
     }
 
-    async fn obstacle_to_keeping(
-        &self,
-        plan: &PlanDocument,
-        wipe: &Job,
-    ) -> Option<ObstacleToKeeping> {
+    async fn obstacle_to_keeping(&self, plan: &Plan, wipe: &Job) -> Option<ObstacleToKeeping> {
         self.obstacle_to_keeping(plan, wipe).await
     }
 
@@ -152,7 +148,7 @@ impl HostOperations for Machines {
 
     async fn run_hook(
         &self,
-        plan: &PlanDocument,
+        plan: &Plan,
         call: &HookCall,
         limit: Duration,
         say: &mut Say<'_>,
@@ -160,7 +156,7 @@ impl HostOperations for Machines {
         Box::pin(self.run_hook(plan, call, limit, say)).await
     }
 
-    async fn check_reboots(&self, plan: &PlanDocument) -> Result<(), Finding> {
+    async fn check_reboots(&self, plan: &Plan) -> Result<(), Finding> {
         Box::pin(self.check_reboots(plan)).await
     }
 
@@ -170,7 +166,7 @@ impl HostOperations for Machines {
 
     async fn reboot(
         &self,
-        plan: &PlanDocument,
+        plan: &Plan,
         job: &Job,
         boot: Option<&BootId>,
         limit: Duration,
@@ -198,11 +194,11 @@ impl HostOperations for Machines {
         Box::pin(self.recorded_outage()).await
     }
 
-    async fn prepare_restore(&self, plan: &PlanDocument, say: &mut Say<'_>) -> Result<(), Finding> {
+    async fn prepare_restore(&self, plan: &Plan, say: &mut Say<'_>) -> Result<(), Finding> {
         self.prepare_restore(plan, say).await
     }
 
-    async fn delete_uploaded_backup(&self, plan: &PlanDocument) -> Result<(), Finding> {
+    async fn delete_uploaded_backup(&self, plan: &Plan) -> Result<(), Finding> {
         self.delete_uploaded_backup(plan).await
     }
 }

@@ -12,7 +12,7 @@ use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::machines::Machines;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::way_back::reach::ChangeExtent;
@@ -22,7 +22,7 @@ pub(super) const DIFFERENT_DATA: &str = "the members hold different data";
 
 /// Reports how the run has ended.
 pub(super) fn conclude(
-    plan: &PlanDocument,
+    plan: &Plan,
     ending: &ApplyEnding,
     progress: &ProgressView,
     machines: &Machines,
@@ -66,7 +66,7 @@ pub(super) fn conclude(
 
 /// Reports a run that stopped early or failed after its last step: why, and how to continue or back out.
 fn report_stop(
-    plan: &PlanDocument,
+    plan: &Plan,
     ending: &ApplyEnding,
     findings: &[Finding],
     progress: &ProgressView,
@@ -95,7 +95,7 @@ fn report_stop(
 }
 
 /// Describes the cluster's voters and fault tolerance. A plan that destroys the cluster uses `if_destroyed` instead.
-fn state(plan: &PlanDocument, standing: Option<Standing>, if_destroyed: &str) -> String {
+fn state(plan: &Plan, standing: Option<Standing>, if_destroyed: &str) -> String {
     let cluster = &plan.topology.cluster.name;
     match standing {
         _ if plan.purpose() == PlanPurpose::Destroy => format!("`{cluster}` {if_destroyed}"),
@@ -109,7 +109,7 @@ fn state(plan: &PlanDocument, standing: Option<Standing>, if_destroyed: &str) ->
 
 /// Prints the result of a complete run: its findings, its verification, the summary line, and any remaining problem.
 fn print_outcome(
-    plan: &PlanDocument,
+    plan: &Plan,
     outcome: &ClusterAfterApply,
     ending: &ApplyEnding,
     console: Console,
@@ -120,7 +120,7 @@ fn print_outcome(
     let Summary { add, change, destroy, .. } = plan.summary;
     let skipped = &ending.aftermath.not_restarted;
     // A learner whose restart is skipped may still be promoted.
-    let is_promoted = |name| plan.steps_of(name).any(|step| step.op() == Op::Promote);
+    let is_promoted = |name| plan.steps_of(name).any(|step| step.op() == &Op::Promote);
     let change = change.saturating_sub(skipped.iter().filter(|name| !is_promoted(*name)).count());
     let skips = skipped_restarts(&ending.aftermath).map(|line| line + "\n").unwrap_or_default();
 
@@ -157,7 +157,7 @@ pub(super) fn reservation(outcome: &ClusterAfterApply) -> Option<&'static str> {
 
 /// Prints the cluster's standing, the steps that are left, and the command that continues.
 fn say_how_to_continue(
-    plan: &PlanDocument,
+    plan: &Plan,
     progress: &ProgressView,
     ending: &ApplyEnding,
     args: &ApplyArgs,
@@ -188,7 +188,7 @@ fn say_how_to_continue(
 }
 
 /// Prints the alternatives for a recovery in which `step` cannot start its member.
-fn say_what_to_do_if_start_fails(plan: &PlanDocument, step: &Step, console: Console) {
+fn say_what_to_do_if_start_fails(plan: &Plan, step: &Step, console: Console) {
     let file = &plan.source.file;
     let member = &step.action.member;
     if let Some(edit) = plan.way_back_from_start(step) {
@@ -215,7 +215,7 @@ fn say_what_to_do_if_start_fails(plan: &PlanDocument, step: &Step, console: Cons
 }
 
 /// Prints which members have the change, and how to undo it.
-fn say_how_to_back_out(plan: &PlanDocument, aftermath: &Aftermath, console: Console) {
+fn say_how_to_back_out(plan: &Plan, aftermath: &Aftermath, console: Console) {
     let Some(change) = &aftermath.change else { return };
     let groups = [
         ("Changed", ChangeExtent::Changed),
@@ -241,7 +241,7 @@ fn say_how_to_back_out(plan: &PlanDocument, aftermath: &Aftermath, console: Cons
 }
 
 /// Builds the command that continues a run that stopped after `done` steps.
-fn next_command(plan: &PlanDocument, done: usize, args: &ApplyArgs, console: Console) -> String {
+fn next_command(plan: &Plan, done: usize, args: &ApplyArgs, console: Console) -> String {
     // Once the quorum is back, `--restart` would restart the members that this run has started.
     if plan.is_recovery() && !args.requests.restart.is_empty() {
         let left = plan.steps.iter().skip(done).flat_map(|step| ["--restart", &step.action.member]);
@@ -255,7 +255,7 @@ fn next_command(plan: &PlanDocument, done: usize, args: &ApplyArgs, console: Con
 
 /// After a recovery that changed the cluster id, warns never to start the lost members: they may still have the old
 /// cluster's data and settings.
-fn warn_of_the_lost(plan: &PlanDocument, console: Console) {
+fn warn_of_the_lost(plan: &Plan, console: Console) {
     let names: Vec<&str> = plan.confirm_lost.iter().map(|name| &**name).collect();
     if !names.is_empty() && plan.goal().id != plan.base.cluster_id {
         let names = names.join(", ");
@@ -266,7 +266,7 @@ fn warn_of_the_lost(plan: &PlanDocument, console: Console) {
 }
 
 /// Names the directories that a destroyed cluster leaves behind.
-fn name_data_left(plan: &PlanDocument, machines: &Machines, console: Console) {
+fn name_data_left(plan: &Plan, machines: &Machines, console: Console) {
     console.note("");
     for job in Job::all(plan) {
         let dir = machines
@@ -281,7 +281,7 @@ fn name_data_left(plan: &PlanDocument, machines: &Machines, console: Console) {
 }
 
 /// Prints the id of a new cluster, which the file does not contain yet.
-pub(super) fn print_new_cluster_id(plan: &PlanDocument, args: &ApplyArgs, console: Console) {
+pub(super) fn print_new_cluster_id(plan: &Plan, args: &ApplyArgs, console: Console) {
     let is_unnamed = args.requests.bootstrap && plan.topology.cluster.id.is_none();
     let id = match plan.new_cluster() {
         Some(id) => id,

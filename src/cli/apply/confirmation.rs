@@ -11,9 +11,9 @@ use crate::cli::args::ApplyArgs;
 use crate::cli::console::{Console, cancelled};
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
+use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::caveats::Caveat;
-use crate::plan::document::PlanDocument;
 use crate::plan::outline::{outline, restores_backup};
 use crate::plan::purpose::PlanPurpose;
 use crate::report::concerns_data_or_tls;
@@ -35,7 +35,7 @@ pub(super) fn check_can_ask(args: &ApplyArgs, console: Console) -> Result<(), Fi
 
 /// Gets every confirmation that a plan needs, from the flags or from prompts.
 pub(super) fn confirm(
-    plan: &PlanDocument,
+    plan: &Plan,
     cluster_check: ClusterCheck,
     args: &ApplyArgs,
     console: Console,
@@ -66,7 +66,7 @@ pub(super) fn confirm(
 
 /// Confirms the plans of several clusters with one prompt. That prompt does not cover an unverified cluster.
 pub(super) fn confirm_all<'p>(
-    plans: impl Iterator<Item = &'p PlanDocument>,
+    plans: impl Iterator<Item = &'p Plan>,
     args: &ApplyArgs,
     console: Console,
 ) -> Result<(), Finding> {
@@ -79,16 +79,12 @@ pub(super) fn confirm_all<'p>(
 
 /// Shows one prompt for all plans, unless `--yes` is given. If any cluster loses a member, data or writes, the operator
 /// must type the name of the last such cluster instead of `yes`.
-fn ask_once<'p>(
-    plans: &[&'p PlanDocument],
-    args: &ApplyArgs,
-    console: Console,
-) -> Result<(), Finding> {
+fn ask_once<'p>(plans: &[&'p Plan], args: &ApplyArgs, console: Console) -> Result<(), Finding> {
     if args.yes || plans.is_empty() {
         return Ok(());
     }
 
-    let name = |plan: &&'p PlanDocument| plan.topology.cluster.name.as_str();
+    let name = |plan: &&'p Plan| plan.topology.cluster.name.as_str();
     let answers = match plans.iter().rfind(|plan| needs_name(plan)) {
         Some(plan) => vec![name(plan)],
         None => ["yes"].into_iter().chain(plans.iter().map(name)).collect(),
@@ -117,10 +113,7 @@ pub(super) fn agrees(to: Consent<'_>, args: &ApplyArgs, console: Console) -> boo
 
 /// Refuses a plan with a warning about data or TLS that is not among the `confirmed` findings. The single prompt for
 /// several clusters does not cover a danger that appeared after it.
-pub(super) fn check_was_confirmed(
-    plan: &PlanDocument,
-    confirmed: &[Finding],
-) -> Result<(), Finding> {
+pub(super) fn check_was_confirmed(plan: &Plan, confirmed: &[Finding]) -> Result<(), Finding> {
     let is_new = |finding: &&Finding| !finding.is_among(confirmed);
     let grave = plan.findings.iter().filter(|finding| concerns_data_or_tls(finding));
 
@@ -132,7 +125,7 @@ pub(super) fn check_was_confirmed(
 }
 
 /// Summarizes a plan for the prompt: its changes, and any loss of data, writes or fault tolerance.
-fn summary(plan: &PlanDocument) -> String {
+fn summary(plan: &Plan) -> String {
     let cluster = &plan.topology.cluster.name;
     let changes = format!("In `{cluster}`, this will {}.", outline(plan));
     if let Some(loss) = loss(plan) {
@@ -147,12 +140,12 @@ fn summary(plan: &PlanDocument) -> String {
 }
 
 /// Whether the operator must confirm this plan by typing the cluster's name.
-fn needs_name(plan: &PlanDocument) -> bool {
+fn needs_name(plan: &Plan) -> bool {
     loss(plan).is_some() || !plan.turnover().leaving.is_empty()
 }
 
 /// Describes the data loss and the write outage that a plan causes, if any.
-fn loss(plan: &PlanDocument) -> Option<String> {
+fn loss(plan: &Plan) -> Option<String> {
     let stops_writes =
         plan.summary.min_can_lose < 0 && (plan.base.serves() || plan.base.standing().has_quorum());
     let deletes = |step: &Step| {
@@ -187,7 +180,7 @@ fn loss(plan: &PlanDocument) -> Option<String> {
 
 /// Requires a person to confirm the cluster. `--yes` is not enough, because a script would pass it for a copied file too.
 fn confirm_unverified_cluster(
-    plan: &PlanDocument,
+    plan: &Plan,
     args: &ApplyArgs,
     console: Console,
 ) -> Result<(), Finding> {
@@ -202,7 +195,7 @@ fn confirm_unverified_cluster(
     ask(&[summary(plan), doubt], "If that is the right cluster,", &[name], console)
 }
 
-fn needs_person(plan: &PlanDocument) -> Finding {
+fn needs_person(plan: &Plan) -> Finding {
     let name = &plan.topology.cluster.name;
     Code::ClusterNeedsConfirmation
         .refusal(format!("a person must confirm that the cluster that answers is `{name}`"))

@@ -16,7 +16,7 @@ use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::AlarmKind;
 use crate::cluster::quorum::Standing;
 use crate::evidence::last_change::RecordedFailure;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 use crate::report::rollout::ClusterApplyResult;
 use crate::report::{OUTPUT_VERSION, bare, checked_title};
@@ -60,7 +60,7 @@ pub(in crate::cli) struct ApplyResult {
     cluster: Option<ClusterHealth>,
     /// The plan of this apply. A rollout uses it and `live`, the final observation, to decide whether to continue.
     #[serde(skip)]
-    pub(super) plan: Option<PlanDocument>,
+    pub(super) plan: Option<Plan>,
     #[serde(skip)]
     pub(super) live: Option<Observation>,
     /// The member that failed in this run. The cluster may have been unable to record that.
@@ -137,7 +137,7 @@ impl ApplyResult {
     }
 
     /// Creates the result of a cluster that the rollout has not reached yet.
-    pub(super) fn not_reached(file: &Path, plan: &Result<PlanDocument, Vec<Finding>>) -> Self {
+    pub(super) fn not_reached(file: &Path, plan: &Result<Plan, Vec<Finding>>) -> Self {
         let file = Some(file.to_string_lossy().into_owned());
         let mut result = Self { outcome: ApplyResultOutcome::NotReached, file, ..Self::new(None) };
         match plan {
@@ -209,7 +209,7 @@ impl ApplyResult {
         }
     }
 
-    pub(super) fn set_plan(&mut self, plan: &PlanDocument) {
+    pub(super) fn set_plan(&mut self, plan: &Plan) {
         self.file = Some(plan.source.file.clone());
         self.cluster_name = Some(plan.topology.cluster.name.clone());
         self.cluster_id = plan.new_cluster().or(plan.base.cluster_id.known());
@@ -228,7 +228,7 @@ impl ApplyResult {
     }
 
     /// Records the outcome of a plan that needs no run: unchanged, unless the members hold different data.
-    pub(super) fn set_unchanged(&mut self, plan: &PlanDocument, exit: Exit) {
+    pub(super) fn set_unchanged(&mut self, plan: &Plan, exit: Exit) {
         self.outcome = ApplyResultOutcome::Unchanged;
         if plan.requires().divergence.is_some() {
             self.outcome = ApplyResultOutcome::FellShort;
@@ -238,7 +238,7 @@ impl ApplyResult {
     }
 
     /// Records how the run ended. If it stopped early, `done` is the number of completed steps.
-    pub(super) fn set_ending(&mut self, plan: &PlanDocument, ending: &ApplyEnding, done: usize) {
+    pub(super) fn set_ending(&mut self, plan: &Plan, ending: &ApplyEnding, done: usize) {
         let all = self.steps_left.len();
         let done = if ending.result.is_ok() { all } else { done.min(all) };
         self.steps_done = self.steps_left.drain(..done).collect();

@@ -17,8 +17,8 @@ use crate::cli::planning::{plan_file, request};
 use crate::cli::{Exit, block_on};
 use crate::evidence::last_change::LastChange;
 use crate::evidence::reviewed_scope::ReviewedScope;
+use crate::plan::Plan;
 use crate::plan::decision::EvidenceFlags;
-use crate::plan::document::PlanDocument;
 use crate::report;
 use crate::report::rollout::{ClusterApplyResult, RolloutResultRow};
 use crate::rollout::decision::{
@@ -31,7 +31,7 @@ use crate::safety::unfinished_apply;
 pub(in crate::cli) struct RolloutStage<'f> {
     pub file: &'f FleetFile,
     /// The cluster's initial plan, made before any cluster was changed.
-    pub plan: Result<PlanDocument, Vec<Finding>>,
+    pub plan: Result<Plan, Vec<Finding>>,
     pub target: RolloutCluster,
     /// A token that identifies the cluster's last change ([`LastChange::stamp`]), or `None` if it was not read.
     stamp: Option<String>,
@@ -43,7 +43,7 @@ pub(in crate::cli) struct RolloutStage<'f> {
 
 /// A cluster's plan, with the cluster's record of earlier applies.
 pub(in crate::cli) struct SurveyedCluster {
-    plan: PlanDocument,
+    plan: Plan,
     last_change: Option<LastChange>,
     stamp: Option<String>,
     /// The ids of the interrupted changes that this plan continues.
@@ -385,7 +385,7 @@ impl SurveyedCluster {
     }
 
     /// Wraps a plan that was made from a recording, without any record of earlier applies.
-    pub(in crate::cli) const fn recorded(plan: PlanDocument) -> Self {
+    pub(in crate::cli) const fn recorded(plan: Plan) -> Self {
         Self {
             plan,
             last_change: None,
@@ -398,7 +398,7 @@ impl SurveyedCluster {
 
     /// Converts to the cluster state that the rollout decides on. `plan` is the same plan, with an added finding if a
     /// second file describes this cluster.
-    fn into_state(self, plan: &PlanDocument) -> LiveClusterState {
+    fn into_state(self, plan: &Plan) -> LiveClusterState {
         let scope = plan.scope();
         let is_unfinished = unfinished_apply(&plan.base).is_some() || !self.continued.is_empty();
         let need = match plan.change_id() {

@@ -10,12 +10,12 @@ use tempfile::NamedTempFile;
 use super::{is_descriptor, is_plan, read, unwritable};
 use crate::base::finding::{Code, Finding};
 use crate::base::json;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 
 /// Saves a plan atomically, readable only by its owner.
 ///
 /// It overwrites only an earlier plan or an empty file.
-pub(in crate::cli) fn save(plan: &PlanDocument, path: &Path) -> Result<(), Finding> {
+pub(in crate::cli) fn save(plan: &Plan, path: &Path) -> Result<(), Finding> {
     read_back(plan)?;
     let folder = path.parent().filter(|folder| *folder != Path::new(""));
     let exists = path.exists();
@@ -39,8 +39,8 @@ pub(in crate::cli) fn save(plan: &PlanDocument, path: &Path) -> Result<(), Findi
 }
 
 /// Checks that `apply` will be able to read a plan that is about to be written as JSON.
-pub(in crate::cli) fn read_back(plan: &PlanDocument) -> Result<(), Finding> {
-    let Err(findings) = PlanDocument::from_json(&json::write(plan)) else { return Ok(()) };
+pub(in crate::cli) fn read_back(plan: &Plan) -> Result<(), Finding> {
+    let Err(findings) = Plan::from_json(&json::write(plan)) else { return Ok(()) };
     let reasons = findings.into_iter().flat_map(|why| [why.message].into_iter().chain(why.details));
     Err(Code::CannotSavePlan
         .error("this plan is not saved, because `apply` could not read it")
@@ -75,11 +75,12 @@ fn is_replaceable(path: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::{PlanOptions, build};
+    use crate::shared::notation::Notation as _;
+    use crate::shared::planning::{PlanOptions, build};
 
     #[test]
     fn a_plan_that_cannot_be_read_is_not_saved() {
-        let (topology, live) = ("m1".parse().unwrap(), "voters=(m1*)".parse().unwrap());
+        let (topology, live) = ("m1".notation(), "voters=(m1*)".notation());
         let mut plan = build(&topology, &live, &PlanOptions::default());
         let folder = tempfile::tempdir().unwrap();
         assert_eq!(save(&plan.clone().into(), &folder.path().join("good.json")), Ok(()));

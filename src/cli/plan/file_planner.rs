@@ -11,10 +11,10 @@ use crate::cli::file::{self, LoadedTopology};
 use crate::cli::fleet::{self, FileNames, FleetFile};
 use crate::cli::output::{fail, print};
 use crate::cli::planning::{plan_file, request};
+use crate::plan::Plan;
 use crate::plan::advice::make_with_advice;
 use crate::plan::caveats::Caveat;
 use crate::plan::decision::EvidenceFlags;
-use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::request::PlanRequest;
 use crate::report::{self, outage};
@@ -48,7 +48,7 @@ impl<'a> FilePlanner<'a> {
         Self { file, names, args, is_one: !fleet::is_many(&args.file, args.recursive) }
     }
 
-    pub(in crate::cli) async fn plan(self, console: Console) -> Result<PlanDocument, Vec<Finding>> {
+    pub(in crate::cli) async fn plan(self, console: Console) -> Result<Plan, Vec<Finding>> {
         let args = self.args;
         let wanted = self.file.wanted()?;
         let request = request(wanted, &args.requests, args.hosts);
@@ -69,7 +69,7 @@ impl<'a> FilePlanner<'a> {
         wanted: &LoadedTopology,
         request: &PlanRequest,
         recording: &Path,
-    ) -> Result<PlanDocument, Vec<Finding>> {
+    ) -> Result<Plan, Vec<Finding>> {
         let recording = if self.is_folder(recording) {
             self.names.recording(recording, self.file)
         } else {
@@ -90,11 +90,7 @@ impl<'a> FilePlanner<'a> {
     }
 
     /// Prints and saves the plan, and suggests the next command.
-    pub(super) fn finish(
-        self,
-        plan: &PlanDocument,
-        console: Console,
-    ) -> Result<Exit, Vec<Finding>> {
+    pub(super) fn finish(self, plan: &Plan, console: Console) -> Result<Exit, Vec<Finding>> {
         let args = self.args;
         if args.output.has_json() {
             file::read_back(plan)?;
@@ -144,7 +140,7 @@ impl<'a> FilePlanner<'a> {
     }
 
     /// Names what `apply` checks before its first step, and this command has not.
-    fn left_to_apply(self, plan: &PlanDocument) -> Vec<&'static str> {
+    fn left_to_apply(self, plan: &Plan) -> Vec<&'static str> {
         let (Ok(wanted), None) = (self.file.wanted(), &self.args.live) else { return Vec::new() };
         let request = request(wanted, &self.args.requests, self.args.hosts);
         let is_checked = request.drift.reads_hosts() || plan.purpose() == PlanPurpose::Bootstrap;

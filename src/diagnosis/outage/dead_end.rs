@@ -157,6 +157,7 @@ impl RunningStart<'_> {
 mod tests {
     use super::*;
     use crate::evidence::hosts::RunningEtcd;
+    use crate::shared::notation::Notation as _;
 
     /// m3 has just been started, and does not answer.
     struct Scene {
@@ -168,7 +169,7 @@ mod tests {
 
     impl Scene {
         fn new() -> Self {
-            let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+            let mut live: Observation = "voters=(m1* m2 m3)".notation();
             for member in &mut live.members {
                 member.endpoint = member.client_urls.first().cloned();
             }
@@ -180,7 +181,7 @@ mod tests {
                 is_supervised: true,
                 has_deleted_database: false,
             };
-            let mut topology: Topology = "m1 m2 m3".parse().unwrap();
+            let mut topology: Topology = "m1 m2 m3".notation();
             let MemberSpec { host, peer_urls, client_urls, .. } = &mut topology.members[2];
             (host.listen_peer_urls, host.listen_client_urls) =
                 (peer_urls.clone(), client_urls.clone());

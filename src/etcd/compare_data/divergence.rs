@@ -260,11 +260,12 @@ impl<'a> Replica<'a> {
 mod tests {
     use super::*;
     use crate::cluster::observation::Observation;
+    use crate::shared::notation::Notation as _;
 
     /// Returns the ids of three members, grouped by their data. Each answer has samples `revision@index`, and
     /// optionally a hash `#value/compacted`.
     fn grouped(answers: [&str; 3]) -> Vec<Vec<u64>> {
-        let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+        let mut live: Observation = "voters=(m1* m2 m3)".notation();
         live.members
             .iter_mut()
             .for_each(|member| member.endpoint = member.client_urls.first().cloned());

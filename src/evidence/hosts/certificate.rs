@@ -70,13 +70,6 @@ impl CertificateParty {
 }
 
 impl Certificate {
-    /// Parses the Base64 body of a PEM file. `None`: it is not a certificate.
-    pub(crate) fn parse(base64: &str) -> Option<Self> {
-        Self::from_pem(&format!(
-            "-----BEGIN CERTIFICATE-----\n{base64}\n-----END CERTIFICATE-----\n"
-        ))
-    }
-
     /// Parses all certificates of a PEM file.
     pub(crate) fn from_pem(text: &str) -> Option<Self> {
         let blocks = Pem::iter_from_buffer(text.as_bytes()).map_while(Result::ok);

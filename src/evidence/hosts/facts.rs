@@ -345,7 +345,7 @@ impl WalOwner {
 
 impl HostFacts {
     /// Predicts the facts of this site after a step has run at `target`, which may be this site or any other.
-    pub(crate) fn after(&self, op: Op<'_>, target: &Self) -> Self {
+    pub(crate) fn after(&self, op: &Op, target: &Self) -> Self {
         let mut after = self.clone();
         if self.machine != target.machine {
             return after;
@@ -358,7 +358,7 @@ impl HostFacts {
 
         match op {
             Op::PutAside { cluster, .. }
-                if self.data.owner.is_some_and(|owner| owner.cluster != cluster) => {}
+                if self.data.owner.is_some_and(|owner| owner.cluster != *cluster) => {}
             Op::Stop { .. } => after.stop(target, is_same_data),
             Op::Wipe { .. } | Op::PutAside { .. } if is_same_data => {
                 after.readiness.wal_kib = 0;
@@ -371,7 +371,7 @@ impl HostFacts {
                 if is_same_data =>
             {
                 after.data.state = DataState::Whole;
-                after.data.owner = Some(WalOwner { member: new_member, cluster });
+                after.data.owner = Some(WalOwner { member: *new_member, cluster: *cluster });
             }
             _ => {}
         }

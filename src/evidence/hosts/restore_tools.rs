@@ -30,11 +30,11 @@ pub(crate) struct RestorePrograms {
 
 impl RestoreNeeds {
     /// Returns what a step needs on this data. Returns `None` for other kinds of step, and for a restore that is done.
-    pub(crate) fn of(op: Op<'_>, data: &DataDirectory) -> Option<Self> {
+    pub(crate) fn of(op: &Op, data: &DataDirectory) -> Option<Self> {
         match op {
             Op::Restore { cluster, new_member: member, from, .. } => {
                 let is_done = data.state == DataState::Whole
-                    && data.owner == Some(WalOwner { member, cluster });
+                    && data.owner == Some(WalOwner { member: *member, cluster: *cluster });
                 (!is_done).then_some(Self { restorer: true, etcd: *from == Origin::Log })
             }
             Op::ForceNewCluster { .. } => Some(Self { restorer: false, etcd: true }),

@@ -81,10 +81,11 @@ fn is_plain(url: &Url) -> bool {
 mod tests {
     use super::*;
     use crate::cluster::observation::Observation;
+    use crate::shared::notation::Notation as _;
 
     /// Returns the name, client URLs and guessed URL for a new member of a TLS cluster, given its host's name and URL.
     fn found(name: &str, url: &str) -> (Option<Name>, Option<Urls>, String) {
-        let mut live: Observation = "voters=(m1* m2) learners=(m3?)".parse().unwrap();
+        let mut live: Observation = "voters=(m1* m2) learners=(m3?)".notation();
         for member in &mut live.members {
             member.client_urls =
                 member.client_urls.iter().map(|it| it.with_scheme(Scheme::Https)).collect();

@@ -32,7 +32,7 @@ type ScriptVariables = Vec<(&'static str, String)>;
 pub(super) fn all(job: &Job, host: &ScriptInputs) -> ScriptVariables {
     let ids: Vec<_> = job.ids().iter().map(|byte| format!("{byte:02x}")).collect();
     let settings = host.settings.iter().map(|(name, value)| format!("{name}={value}"));
-    let version = if let Op::Restart { version, .. } = job.op() { version } else { None };
+    let version = if let Op::Restart { version, .. } = job.op() { *version } else { None };
     let starter = host.other_starter.as_ref();
 
     let mut all = vec![
@@ -207,7 +207,7 @@ fn recovery_variables(job: &Job, host: &ScriptInputs) -> ScriptVariables {
             let suffix = host.aside_suffix.clone().or_else(|| job.quarantine_suffix());
             vec![("CLUSTER", cluster.to_string()), ("SUFFIX", suffix.unwrap_or_default())]
         }
-        Op::ForceNewCluster { dropped, .. } => vec![("TOKEN", force_new_cluster_token(dropped))],
+        Op::ForceNewCluster { dropped, .. } => vec![("TOKEN", force_new_cluster_token(*dropped))],
         Op::Restore { token, peer_urls, from, raise_revisions, .. } => {
             let (backup, sha256) = match from {
                 action::Origin::Backup { path, sha256 } => (path.clone(), sha256.clone()),

@@ -18,7 +18,7 @@ use crate::machines::ssh::login::SshLogin;
 use crate::machines::ssh::probe::{CredentialProbe, EtcdOnHost, kubeadm_certificates};
 use crate::machines::ssh::script_runner::SshClient;
 use crate::machines::ssh::tunnels::SshTunnels;
-use crate::topology::{Hook, Topology, TopologyFile};
+use crate::topology::{Hook, Topology};
 
 pub(crate) use discovery::{DiscoveredCluster, DiscoveredRoute};
 
@@ -70,11 +70,12 @@ impl CredentialSource for HostCredentials {
 impl SshGateway {
     /// Creates a client for the cluster of a topology file. `folder` is the directory of that file.
     pub(crate) async fn connect(
-        TopologyFile { topology, access, hooks, .. }: &TopologyFile,
+        topology: &Topology,
         folder: &Path,
         settings: Settings,
         terminal: Arc<dyn LoginTerminal>,
     ) -> Result<Cluster, Finding> {
+        let access = topology.connect.ssh_access();
         let mut login = SshLogin::new(topology.driver.ssh.clone().unwrap_or_default(), folder);
         (login.terminal, login.sibling) = (Some(terminal), access.like.clone());
         let gateway = Self::new(login, access.tunnels);
@@ -91,7 +92,9 @@ impl SshGateway {
         let source = HostCredentials { gateway, topology: topology.clone(), settings };
         let cluster = match source.read().await {
             // The hosts of a new cluster get their certificates from the hook, and the run then reads them.
-            Err(NoCredentials::AllHostsAreBare(_)) if hooks.program(Hook::Prepare).is_some() => {
+            Err(NoCredentials::AllHostsAreBare(_))
+                if topology.hooks.program(Hook::Prepare).is_some() =>
+            {
                 source.gateway.client(source.settings.clone(), PemFiles::default())?
             }
             read => read?,

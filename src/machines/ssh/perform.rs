@@ -7,7 +7,6 @@ use tokio::time::{sleep, timeout};
 
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Say;
-use crate::cluster::action::HostTask;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, HostFacts, SettingChange, WalOwner};
@@ -44,8 +43,7 @@ impl SshDriver {
             && let Some((live, cluster)) = job.live.as_ref().zip(job.cluster)
         {
             let owner = WalOwner { member: live.id, cluster };
-            let task = HostTask::PutAside { at: at.clone(), cluster: owner.cluster };
-            let job = &Job { task, ..job.clone() };
+            let job = &job.with_op(Op::PutAside { at: at.clone(), cluster: owner.cluster });
             let host = ScriptInputs::probed(job, &self.probe(job).await?.facts);
             let host = ScriptInputs { aside_suffix: Some(owner.removed_suffix()), ..host };
             return self

@@ -13,7 +13,7 @@ mod batch;
 mod contents;
 mod only_voter;
 mod pass;
-mod progress;
+pub(crate) mod progress;
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -35,7 +35,7 @@ use batch::BLOCK;
 use contents::DirectoryDigests;
 use progress::CopyMeter;
 
-pub use progress::CopyProgress;
+pub(crate) use progress::CopyProgress;
 
 /// The size in bytes above which a copy pass over a running member's data is repeated, because much will have changed
 /// in the meantime.

@@ -12,8 +12,8 @@ use crate::base::help::{
     HintSubcommand, HintTask,
 };
 use crate::base::text::listed;
+use crate::plan::Plan;
 use crate::plan::diff::ChangeKind;
-use crate::plan::document::PlanDocument;
 
 /// How many levels of remedies are followed, since the remedy for a refusal may be refused too. Deeper commands are
 /// omitted.
@@ -35,7 +35,7 @@ pub(super) struct RemedyWriter<'a> {
 struct RefusedHint<'a> {
     hint: &'a Hint,
     command: &'a HintCommand,
-    plan: &'a PlanDocument,
+    plan: &'a Plan,
     obstacles: Vec<Finding>,
 }
 
@@ -176,7 +176,7 @@ impl<'a> RemedyWriter<'a> {
     }
 
     /// Marks a hint as planned or unchecked. A command that shares a refusal with an outer one is not accepted yet.
-    fn marked(self, hint: Hint, plan: &PlanDocument) -> Hint {
+    fn marked(self, hint: Hint, plan: &Plan) -> Hint {
         if self.checker.refusals(plan).iter().any(|refusal| refusal.is_among(self.pending)) {
             return hint.unchecked_with_flags();
         }
@@ -260,7 +260,7 @@ fn named_as_lost(command: &HintCommand) -> Vec<String> {
 
 /// Describes the effects of an accepted command that its hint does not mention: other changes in the file, and weaker
 /// TLS.
-fn surprises(plan: &PlanDocument, command: &HintCommand, offer: &HintRequest) -> Vec<String> {
+fn surprises(plan: &Plan, command: &HintCommand, offer: &HintRequest) -> Vec<String> {
     let named = offer.request.change().map(|asked| &asked.members.restart | &asked.members.replace);
     let named = named.filter(|named| !named.is_empty() && command.verb.is_some());
     let unasked = plan.changes.iter().filter(|change| {

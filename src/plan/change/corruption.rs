@@ -51,7 +51,7 @@ fn first_chance(steps: &[Step], plan: &Plan, former: &BTreeSet<MemberId>) -> Opt
     let mut suspects = plan.base.members.iter().filter(is_suspect);
     suspects.try_fold(0, |at, member| {
         let removes =
-            |step: &Step| step.op() == Op::Remove && step.action.member == plan.name(member);
+            |step: &Step| step.op() == &Op::Remove && step.action.member == plan.name(member);
         Some(at.max(steps.iter().position(removes)? + 1))
     })
 }
@@ -60,6 +60,6 @@ impl Plan {
     /// Whether the plan has a step that disarms the CORRUPT alarm. Otherwise, a removal disarms the alarms of its
     /// member.
     pub(crate) fn disarms_corruption(&self) -> bool {
-        self.has_step(|op| op == Op::Disarm { alarm: AlarmKind::Corrupt })
+        self.has_step(|op| *op == Op::Disarm { alarm: AlarmKind::Corrupt })
     }
 }

@@ -20,7 +20,7 @@ use crate::plan::{Plan, Step};
 use crate::safety::can_downgrade;
 
 /// Returns the step that enables or cancels a downgrade, if the plan needs one. `may_enable` is `--downgrade`.
-pub(super) fn first_step(plan: &Plan, may_enable: bool) -> Option<Op<'static>> {
+pub(super) fn first_step(plan: &Plan, may_enable: bool) -> Option<Op> {
     let wanted = plan.topology.cluster.version?;
     let is_enabled = plan.base.disturbances.contains_key(&Disturbance::Downgrade);
     let newest = plan.base.members.iter().filter_map(|member| member.version).max()?;
@@ -34,9 +34,9 @@ pub(super) fn first_step(plan: &Plan, may_enable: bool) -> Option<Op<'static>> {
 }
 
 /// Returns the cluster as it will be after the step `first`. The other steps are planned against that state.
-pub(super) fn cluster_after(plan: &Plan, first: Op<'_>) -> Observation {
+pub(super) fn cluster_after(plan: &Plan, first: &Op) -> Observation {
     let mut live = plan.base.clone();
-    let model = plan.base_model().after(&first.on(&"".into())).unwrap_or_default();
+    let model = plan.base_model().after(&first.clone().on(&"".into())).unwrap_or_default();
     live.version = model.version;
     live.disturbances.remove(&Disturbance::Downgrade);
     if model.disturbances.contains(&Disturbance::Downgrade) {
@@ -112,10 +112,10 @@ pub(super) fn reinstall_first(graph: &mut Graph<'_>, untried: &InstallRecords) {
 /// plan that removes a member is exempt.
 pub(super) fn check_moves(
     plan: &Plan,
-    first: Op<'_>,
+    first: &Op,
     untried: &InstallRecords,
 ) -> Result<(), Finding> {
-    if first != Op::CancelDowngrade || plan.changes.iter().any(|change| change.kind.removes()) {
+    if *first != Op::CancelDowngrade || plan.changes.iter().any(|change| change.kind.removes()) {
         return Ok(());
     }
 
@@ -132,7 +132,7 @@ pub(super) fn check_moves(
 /// It normally comes first, after the backup, which must capture the unchanged cluster. After a cancellation, the older
 /// etcd may no longer start. So where the `install` hook may have left it, the restarts that reinstall the newer etcd
 /// come first.
-pub(super) fn insert(steps: &mut Vec<Step>, plan: &Plan, first: Op<'_>, untried: &InstallRecords) {
+pub(super) fn insert(steps: &mut Vec<Step>, plan: &Plan, first: &Op, untried: &InstallRecords) {
     let leader = plan.base_model().leader;
     let Some(member) = leader.or_else(|| Some(plan.changes.first()?.member.clone())) else {
         return;
@@ -142,13 +142,13 @@ pub(super) fn insert(steps: &mut Vec<Step>, plan: &Plan, first: Op<'_>, untried:
         Op::CancelDowngrade => "the file has the newer version",
         _ => "the older etcd cannot start on data in the newer format",
     };
-    let step = Step::new(first.on(&member), reason);
+    let step = Step::new(first.clone().on(&member), reason);
 
     let reinstalls = |step: &Step| {
         // The steps do not have their members' ids yet.
         let change = plan.changes.iter().find(|change| change.member == step.action.member);
         let member = change.and_then(|change| plan.live(change));
-        first == Op::CancelDowngrade
+        *first == Op::CancelDowngrade
             && step.op().restarts()
             && member.and_then(|member| untried.of(member)).is_some()
     };

@@ -12,9 +12,9 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::intent::{Intent, Restarted};
 use crate::evidence::recording::Recording;
+use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::diff::pair::fits;
-use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
 use crate::plan::planner::BegunRestarts;
 use crate::plan::progress::Progress;
@@ -129,7 +129,7 @@ impl InterruptedPlan {
     }
 
     /// Whether a `new` plan does the work that is left, in the same order.
-    pub(super) fn has_same_rest_as(&self, new: &PlanDocument) -> bool {
+    pub(super) fn has_same_rest_as(&self, new: &Plan) -> bool {
         work(&new.steps).eq(work(self.rest()))
     }
 
@@ -169,7 +169,7 @@ impl InterruptedPlan {
     ///
     /// This happens if the run ended before it recorded the member's settings, or if kubeadm started a new member with
     /// its own settings and version.
-    pub(super) fn has_unrecorded_start(&self, fresh: &PlanDocument, asked: &ChangeRequest) -> bool {
+    pub(super) fn has_unrecorded_start(&self, fresh: &Plan, asked: &ChangeRequest) -> bool {
         // In an upgrade, a new member may start with its host's old etcd. The reviewed steps continue, and the run
         // reports that member at the end.
         let mut versions = self.plan.base.members.iter().filter_map(|member| member.version);
@@ -183,7 +183,7 @@ impl InterruptedPlan {
         let done = self.plan.steps.iter().take(self.done);
         // A promotion makes the learner's restart count as done, even if the member then failed its checks.
         let is_promoted = |name: &Name| {
-            done.clone().any(|step| step.op() == Op::Promote && step.action.member == *name)
+            done.clone().any(|step| step.op() == &Op::Promote && step.action.member == *name)
         };
         let is_start = |step: &&Step| {
             matches!(step.op(), Op::Start { .. })
@@ -213,7 +213,7 @@ impl InterruptedPlan {
     /// Whether a member has died, been cut off or come back meanwhile, so that another order may be needed.
     fn has_other_health(&self) -> bool {
         // A step that is under way may have changed the health of its member. A removal has not.
-        let current = self.rest().first().filter(|step| step.op() != Op::Remove);
+        let current = self.rest().first().filter(|step| step.op() != &Op::Remove);
         let current = current.map(|step| &step.action.member);
         let planned = self.plan.stages.get(self.done).into_iter().flat_map(|stage| &stage.members);
         let state = |health: Health| (health.may_run(), health == Health::Isolated);
@@ -312,7 +312,7 @@ fn work(steps: &[Step]) -> impl Iterator<Item = &Action> {
 ///
 /// The rest of the plan would not correct that. Any completed restart counts, because it applies settings that etcd
 /// does not report.
-fn has_started_otherwise(plan: &PlanDocument, done: usize, now: &Recording) -> bool {
+fn has_started_otherwise(plan: &Plan, done: usize, now: &Recording) -> bool {
     let started = plan.steps.iter().take(done).filter(|step| step.op().starts());
     if started.clone().any(|step| step.op().restarts()) {
         return true;

@@ -6,13 +6,13 @@ use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Recording;
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::plan::progress::done::earlier_restarts::{PlainRestart, ProcessComparison};
 
 /// Warns about work that the unfinished apply has left undone, if neither the members nor this plan show it.
 pub(super) fn work_left(
-    plan: &PlanDocument,
+    plan: &Plan,
     intent: &Intent,
     recording: &Recording,
     seen: &ProcessComparison,
@@ -36,7 +36,7 @@ pub(super) fn work_left(
         let is_planned = plan.reboot_of(old.id).is_none() && plan.steps.iter().any(takes_it_down);
         // The file has withdrawn that upgrade: it has the old version, or none while no member has the new one.
         let is_withdrawn = matches!(step.op(), Op::Restart { version: Some(to), .. }
-            if Some(to) != old.version && (plan.topology.cluster.version == old.version || has_old_versions));
+            if Some(*to) != old.version && (plan.topology.cluster.version == old.version || has_old_versions));
         // The record of the settings shows whether that restart is still needed.
         let is_compared =
             plan.settings_base().is_some() && intent.with_new_settings.contains(&old.id);

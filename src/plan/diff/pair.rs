@@ -10,7 +10,7 @@ use crate::topology::{MemberSpec, Topology};
 
 /// The result of matching the file's entries to the live members.
 #[derive(Clone, Debug, Default)]
-pub struct Pairing<'a> {
+pub(crate) struct Pairing<'a> {
     /// The entries that match a live member, each with that member.
     pub kept: Vec<(&'a MemberSpec, &'a LiveMember)>,
     /// Entries without a live member.
@@ -32,7 +32,7 @@ const CRITERIA: [(&str, MatchCriterion); 5] = [
 ];
 
 /// Whether the entry matches this live member by any criterion.
-pub fn fits(wanted: &MemberSpec, live: &LiveMember) -> bool {
+pub(crate) fn fits(wanted: &MemberSpec, live: &LiveMember) -> bool {
     CRITERIA.iter().any(|(_, fits)| fits(wanted, live))
 }
 
@@ -51,7 +51,7 @@ pub(crate) fn kept<'a>(
 }
 
 /// Pairs entries with live members regardless of their order, or reports every ambiguity.
-pub fn pair<'a>(
+pub(crate) fn pair<'a>(
     topology: &'a Topology,
     live: &'a Observation,
 ) -> Result<Pairing<'a>, Vec<Finding>> {

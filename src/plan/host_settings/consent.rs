@@ -17,9 +17,9 @@ use crate::cluster::observation::LiveMember;
 use crate::config::SettingName;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
+use crate::plan::Plan;
 use crate::plan::diff::pair::kept;
 use crate::plan::diff::untouched;
-use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::sync::HostComparison;
 use crate::plan::planner::Planner;
 use crate::plan::request::ChangeRequest;
@@ -30,14 +30,14 @@ type MembersBySetting<'a> = BTreeMap<SettingName, Vec<&'a Name>>;
 
 /// Refuses to give the file's settings to the `drifted` members, if the file has not asked for that.
 pub(in crate::plan) fn check(
-    plan: &PlanDocument,
+    plan: &Plan,
     planner: Planner<'_>,
     asked: &ChangeRequest,
     drifted: &BTreeSet<Name>,
     on_hosts: &HostComparison,
 ) -> Result<(), Finding> {
     let Planner { file, recording, .. } = planner;
-    if file.uncompared_settings.is_none() && !file.extra_policy.forbids_reverts {
+    if file.uncompared_settings.is_none() && file.policy.allow_reverts {
         return Ok(());
     }
 
@@ -54,9 +54,8 @@ pub(in crate::plan) fn check(
 
         let is_untouched = untouched.contains(&live.id);
         // The `process` driver has always started a v1 file's members with only that file's settings.
-        let has_always_reverted = !is_untouched
-            && file.driver.capabilities().runs_locally
-            && !file.extra_policy.forbids_reverts;
+        let has_always_reverted =
+            !is_untouched && file.driver.capabilities().runs_locally && file.policy.allow_reverts;
         if !may_revert(file, recording, live.id) && !has_always_reverted {
             for key in base.dropped(live.id, entry) {
                 reverts.entry(key).or_default().push(name);
@@ -78,7 +77,7 @@ pub(in crate::plan) fn check(
     restarts.retain(|key, _| !reverts.contains_key(key));
     let reverts = lines(&reverts, "is not in the file, but is set on");
     let restarts = lines(&restarts, "is not known to match the file on");
-    if file.extra_policy.forbids_reverts && !reverts.is_empty() {
+    if !file.policy.allow_reverts && !reverts.is_empty() {
         return Err(forbidden_reverts(reverts));
     }
     match &file.uncompared_settings {
@@ -109,7 +108,7 @@ pub(in crate::plan) fn keep_dropped(base: &mut SettingsBase, planner: Planner<'_
 
 /// Whether a plan may revert the settings that a member was given and the file lacks.
 pub(super) fn may_revert(file: &TopologyFile, recording: &Recording, member: MemberId) -> bool {
-    !file.extra_policy.forbids_reverts
+    file.policy.allow_reverts
         && (!file.has_never_compared() || has_unfinished_change(recording, member))
 }
 

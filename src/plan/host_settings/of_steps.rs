@@ -8,12 +8,12 @@ use crate::evidence::given_settings::{ChangedSetting, GivenSettings, settings_of
 use crate::evidence::hosts::{HostFacts, MemberDrift};
 use crate::evidence::originals::ManagedSettings;
 use crate::evidence::settings_record::{SettingsBase, SettingsRecord, is_listener, is_named};
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::whole_lists;
 use crate::topology::{MemberSpec, identity};
 
-impl PlanDocument {
+impl Plan {
     /// Returns the recorded settings that the plan compares the file with, or `None` if it makes no such comparison.
     pub(crate) const fn settings_base(&self) -> Option<&SettingsBase> {
         self.requires.sync_settings.as_ref()

@@ -11,10 +11,10 @@ use crate::evidence::given_settings::ChangedSetting;
 use crate::evidence::originals::WhyLeftAlone;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
+use crate::plan::Plan;
 use crate::plan::continuation::manual_restarts;
 use crate::plan::diff::ChangeKind;
 use crate::plan::diff::pair::{fits, kept, pair};
-use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
 use crate::plan::host_settings::resolution::{ProcessSettings, ReportedQuota, SettingsEvidence};
 use crate::plan::host_settings::reverts::probed_settings;
@@ -235,7 +235,7 @@ fn is_seen_with(changes: &[ChangedSetting], member: &LiveMember, recording: &Rec
 }
 
 /// Returns a warning for each member that does not get the file's settings because it is down.
-pub(crate) fn left_out(plan: &PlanDocument) -> Vec<Finding> {
+pub(crate) fn left_out(plan: &Plan) -> Vec<Finding> {
     if plan.is_recovery() {
         return Vec::new();
     }

@@ -14,8 +14,8 @@ use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::originals::{HostSettings, WhyLeftAlone, is_placeholder};
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::{SettingsBase, is_listener};
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::plan::draft::PlanDraft;
 use crate::plan::host_settings::consent::may_revert;
 use crate::plan::host_settings::resolution::{ProcessSettings, SettingsEvidence};
@@ -113,7 +113,7 @@ pub(crate) fn on_host(
 
 /// Returns jobs that clean up obsolete original values on the hosts. A member needs one if the plan resolves one of its
 /// settings without starting it.
-pub(crate) fn cleanup_jobs(plan: &PlanDocument) -> Vec<Job> {
+pub(crate) fn cleanup_jobs(plan: &Plan) -> Vec<Job> {
     let Some(base) = plan.settings_base() else { return Vec::new() };
     let has_read_hosts = plan.sites().is_some() || plan.topology.driver.capabilities().runs_locally;
     if !has_read_hosts || !keeps_originals(&plan.topology) {
@@ -141,7 +141,7 @@ pub(crate) fn cleanup_jobs(plan: &PlanDocument) -> Vec<Job> {
 /// Reports the dropped settings that stay in effect, because their hosts have lost the originals. That refuses any plan
 /// but a repair.
 pub(in crate::plan) fn lost_originals(
-    plan: &PlanDocument,
+    plan: &Plan,
     recording: &Recording,
     is_repair: bool,
 ) -> Option<Finding> {
@@ -151,7 +151,7 @@ pub(in crate::plan) fn lost_originals(
         let Some(member) = plan.base.member(*id) else { continue };
         for (key, _) in settings.iter().filter(|(_, why)| **why == WhyLeftAlone::Lost) {
             let copy = recording.evidence.originals.get(*id, key).filter(|it| !is_placeholder(it));
-            originals.entry(key.clone()).or_insert(copy.map(ToString::to_string));
+            originals.entry(key.to_string()).or_insert(copy.map(ToString::to_string));
             let copy =
                 copy.map(|value| format!("; the cluster has recorded `{value}` as its original"));
             lines.push(format!("`{key}` stays on {member}{}", copy.unwrap_or_default()));
@@ -175,7 +175,7 @@ pub(super) fn probed_settings(sites: &MemberSites, id: MemberId) -> Option<HostS
 
 /// Refuses a plan whose reverts contradict what the hosts have. This can happen to a saved plan, or to one made only
 /// from the record.
-pub(in crate::plan) fn check_hosts(plan: &PlanDocument, sites: &MemberSites) -> Option<Finding> {
+pub(in crate::plan) fn check_hosts(plan: &Plan, sites: &MemberSites) -> Option<Finding> {
     if !keeps_originals(&plan.topology) {
         return None;
     }
@@ -225,7 +225,7 @@ pub(crate) fn refresh_hint() -> Hint {
 
 /// Warns if the plan restores original TLS settings. They may name a retired CA, or allow what has since been
 /// forbidden.
-pub(in crate::plan) fn tls_warning(plan: &PlanDocument) -> Option<Finding> {
+pub(in crate::plan) fn tls_warning(plan: &Plan) -> Option<Finding> {
     let lines_of = |step: &Step| {
         let restored =
             plan.restored_settings(step).into_iter().filter(|(key, _)| is_about_tls(key));

@@ -11,16 +11,16 @@ use crate::evidence::given_settings::{ChangedSetting, GivenSettings};
 use crate::evidence::originals::HostSettings;
 use crate::evidence::recording::Recording;
 use crate::evidence::secret_values::WITHHELD;
+use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
-use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::sync::HostComparison;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::request::ChangeRequest;
 
 /// Returns the members that restart only for unrecorded settings, and are not known to differ from the file.
 pub(in crate::plan) fn restarts(
-    plan: &PlanDocument,
+    plan: &Plan,
     recording: &Recording,
     asked: &ChangeRequest,
     on_hosts: &HostComparison,
@@ -60,7 +60,7 @@ pub(in crate::plan) fn are_unrecorded(
 }
 
 /// Whether a step is the plain restart of a healthy member, which no flag asks for.
-fn has_no_other_reason(plan: &PlanDocument, step: &Step, asked: &ChangeRequest) -> bool {
+fn has_no_other_reason(plan: &Plan, step: &Step, asked: &ChangeRequest) -> bool {
     let name = &step.action.member;
     let change = plan.changes.iter().find(|change| change.member_id == step.member_id);
     matches!(step.op(), Op::Restart { .. })
@@ -80,7 +80,7 @@ fn contradicts(local: &HostSettings, changes: &[ChangedSetting]) -> bool {
     !local.current.is_empty() && changes.iter().any(is_lacking)
 }
 
-impl PlanDocument {
+impl Plan {
     /// Whether `apply` skips this step if its member already runs with the file's settings. A restart that also tries
     /// what the `install` hook has left is never skipped.
     pub(crate) fn may_skip(&self, step: &Step) -> bool {

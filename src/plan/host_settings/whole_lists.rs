@@ -11,14 +11,14 @@ use crate::config::{SettingName, SettingValues};
 use crate::evidence::closed_listeners::{is_left_out, lists_of};
 use crate::evidence::hosts::{HostFacts, MemberSites, covers};
 use crate::evidence::settings_record::{SettingsBase, SettingsRecord};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::host_settings::urls;
 use crate::plan::listening::Traffic;
 use crate::plan::purpose::PlanPurpose;
 use crate::topology::{MemberSpec, Topology};
 
 /// Refuses a change if a member has a listener that its unchanged list leaves out. A repair only gets a warning.
-pub(in crate::plan) fn check_hosts(plan: &PlanDocument, hosts: &MemberSites) -> Vec<Finding> {
+pub(in crate::plan) fn check_hosts(plan: &Plan, hosts: &MemberSites) -> Vec<Finding> {
     let base = plan.settings_base().filter(|_| plan.purpose() == PlanPurpose::Change);
     let Some(base) = base else { return Vec::new() };
 
@@ -80,11 +80,7 @@ pub(super) fn assume_applied(base: &mut SettingsBase, entry: &MemberSpec, member
 }
 
 /// Completes the record of a release before 0.8 with the lists that the plan took to be as last applied.
-pub(super) fn complete_record(
-    plan: &PlanDocument,
-    base: &SettingsBase,
-    record: &mut SettingsRecord,
-) {
+pub(super) fn complete_record(plan: &Plan, base: &SettingsBase, record: &mut SettingsRecord) {
     if !std::mem::take(&mut record.lacks_listed_defaults) {
         return;
     }
@@ -114,12 +110,7 @@ pub(in crate::plan) fn unlisted(list: &Urls, open: &Urls) -> Urls {
     open.iter().filter(is_beyond).cloned().collect()
 }
 
-fn finding(
-    plan: &PlanDocument,
-    entry: &MemberSpec,
-    traffic: Traffic,
-    open: &Urls,
-) -> Option<Finding> {
+fn finding(plan: &Plan, entry: &MemberSpec, traffic: Traffic, open: &Urls) -> Option<Finding> {
     let list = traffic.listeners_in_file(entry);
     let unlisted = unlisted(list, open);
     if unlisted.is_empty() {
@@ -151,7 +142,7 @@ fn describe(entry: &MemberSpec, traffic: Traffic, unlisted: &Urls) -> String {
 
 /// Whether the plan has work that must not wait: the cluster is in trouble, an apply is unfinished, or a member is
 /// rebuilt on its own host.
-fn is_repair(plan: &PlanDocument) -> bool {
+fn is_repair(plan: &Plan) -> bool {
     let cluster = &plan.base;
     let rebuilds = plan.changes.iter().any(|change| {
         let both = plan.wanted(change).zip(plan.live(change));

@@ -6,7 +6,7 @@ use super::template::{self, AnsibleVariables, MEMBER_NAME};
 use crate::config::{SettingName, SettingValues};
 use crate::evidence::hosts::{KubesprayFile, MemberCertificate, MemberChanges, MemberSites};
 use crate::evidence::originals::is_placeholder;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::topology::MemberSpec;
 
 /// A member's host in the inventory.
@@ -20,7 +20,7 @@ struct InventoryHost<'a> {
 
 /// Returns the lines of YAML to merge into kubespray's inventory: the shared variables, and then those of each host.
 pub(super) fn snippet(
-    plan: &PlanDocument,
+    plan: &Plan,
     sites: &MemberSites,
     written: &[MemberChanges],
     file: KubesprayFile,

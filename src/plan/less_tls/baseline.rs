@@ -7,7 +7,7 @@ use crate::base::url::Urls;
 use crate::cluster::observation::LiveMember;
 use crate::config::SettingValues;
 use crate::evidence::given_settings::settings_of;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::host_settings::{LISTENERS, urls};
 use crate::plan::job::Job;
 use crate::plan::listening::Traffic;
@@ -23,7 +23,7 @@ pub(super) enum Certainty {
 
 /// The members that a start must be no weaker than.
 pub(super) struct Baseline<'a> {
-    plan: &'a PlanDocument,
+    plan: &'a Plan,
     job: &'a Job,
     /// Each member, with its settings if they were read.
     members: Vec<(&'a LiveMember, Option<SettingValues>)>,
@@ -35,7 +35,7 @@ impl<'a> Baseline<'a> {
     /// Chooses the member itself. One that is new on its host is compared with its predecessor of the same name if that
     /// was `read`, or else with all members that were read, or else with all members.
     pub(super) fn new(
-        plan: &'a PlanDocument,
+        plan: &'a Plan,
         job: &'a Job,
         read: impl Fn(&LiveMember) -> Option<SettingValues>,
     ) -> Self {
@@ -56,7 +56,7 @@ impl<'a> Baseline<'a> {
     /// Chooses the peers whose `running` settings were read. Returns `None` if there are none, or if the member itself
     /// runs and is not replaced.
     pub(super) fn of_peers(
-        plan: &'a PlanDocument,
+        plan: &'a Plan,
         job: &'a Job,
         running: impl Fn(&LiveMember) -> Option<SettingValues>,
     ) -> Option<Self> {
@@ -174,7 +174,7 @@ impl<'a> Baseline<'a> {
 
 /// Returns the file's settings that the member is on record as having, which may make it differ from its peers. An
 /// outage may hide the record, so then all of them count.
-fn applied_settings(plan: &PlanDocument, job: &Job, own: &[&LiveMember]) -> SettingValues {
+fn applied_settings(plan: &Plan, job: &Job, own: &[&LiveMember]) -> SettingValues {
     let mut named = job.entry.as_ref().map(settings_of).unwrap_or_default();
     if let Some(base) = plan.settings_base().filter(|_| !plan.is_recovery()) {
         named.retain(|key, value| {

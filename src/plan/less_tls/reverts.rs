@@ -10,8 +10,7 @@ use crate::config::SettingName;
 use crate::evidence::given_settings::settings_of;
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::{Evidence, Recording};
-use crate::plan::change_id::file_digest;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::host_settings::LISTENERS;
 use crate::plan::host_settings::reverts::is_about_tls;
 use crate::topology::{MemberSpec, TopologyFile};
@@ -19,7 +18,7 @@ use crate::topology::{MemberSpec, TopologyFile};
 /// Returns the members that the plan starts with the TLS that they had before an unfinished change. Empty for a cluster
 /// without TLS.
 pub(super) fn members(
-    plan: &PlanDocument,
+    plan: &Plan,
     file: &TopologyFile,
     Recording { live, evidence }: &Recording,
 ) -> BTreeSet<Name> {
@@ -28,7 +27,7 @@ pub(super) fn members(
         return BTreeSet::new();
     }
 
-    let digest = file_digest(file, file.extras_digest().as_deref());
+    let digest = file.digest_in_ids();
     let mut reverted = BTreeSet::new();
     for step in plan.steps.iter().filter(|step| step.op().applies_settings()) {
         if let Some(member) = step.member_id.and_then(|id| live.member(id))

@@ -56,8 +56,8 @@ impl Sequence<'_> {
 }
 
 fn join(new: &MemberSpec) -> Vec<Step> {
-    let add = Op::AddLearner { peer_urls: &new.peer_urls };
-    let start = Op::Start { at: &new.place() };
+    let add = Op::AddLearner { peer_urls: new.peer_urls.clone() };
+    let start = Op::Start { at: new.place() };
     steps(
         &new.name,
         [
@@ -88,8 +88,8 @@ fn leave(change: &Change, old: &LiveMember, plan: &Plan) -> Vec<Step> {
         &change.member,
         [
             (true, Op::Remove, change.reason.clone()),
-            (wipes || old.health.may_run(), Op::Stop { at }, why_it_stops.into()),
-            (wipes, Op::Wipe { at }, "its data must not be reused".into()),
+            (wipes || old.health.may_run(), Op::Stop { at: at.clone() }, why_it_stops.into()),
+            (wipes, Op::Wipe { at: at.clone() }, "its data must not be reused".into()),
         ],
     )
 }
@@ -107,21 +107,21 @@ fn stay(change: &Change, new: &MemberSpec, old: &LiveMember, topology: &Topology
     let restarts = !starts && matches!(change.kind, Readdress | Rename | Upgrade | Restart);
     let promotes = old.role == Role::Learner && new.role == Role::Voter;
 
-    let update = Op::UpdatePeerUrls { peer_urls: &new.peer_urls };
+    let update = Op::UpdatePeerUrls { peer_urls: new.peer_urls.clone() };
     let from =
         &if moves && !readdressed { topology.last_place_of(old) } else { topology.place_of(old) };
     let to = &new.place();
     let version = topology.cluster.version.or(old.version);
-    let stop = Op::Stop { at: from };
-    let move_data = Op::MoveData { from, to };
-    let start = Op::Start { at: to };
-    let restart = Op::Restart { at: to, version };
+    let stop = Op::Stop { at: from.clone() };
+    let move_data = Op::MoveData { from: from.clone(), to: to.clone() };
+    let start = Op::Start { at: to.clone() };
+    let restart = Op::Restart { at: to.clone(), version };
     let known = "the other members must know the new address before this member uses it";
     let reason = || change.reason.clone();
     steps(
         &change.member,
         [
-            (readdressed && update_first, update, known.into()),
+            (readdressed && update_first, update.clone(), known.into()),
             (moves, stop, "its data is copied while nothing writes to it".into()),
             (moves, move_data, reason()),
             (
@@ -137,11 +137,8 @@ fn stay(change: &Change, new: &MemberSpec, old: &LiveMember, topology: &Topology
 }
 
 /// Builds the steps whose condition is true.
-fn steps<const N: usize>(
-    member: &Name,
-    steps: [(bool, Op<'_>, Cow<'static, str>); N],
-) -> Vec<Step> {
+fn steps<const N: usize>(member: &Name, steps: [(bool, Op, Cow<'static, str>); N]) -> Vec<Step> {
     let needed = steps.into_iter().filter(|(is_needed, ..)| *is_needed);
-    let step = |(_, op, reason): (_, Op<'_>, _)| Step::new(op.on(member), reason);
+    let step = |(_, op, reason): (_, Op, _)| Step::new(op.on(member), reason);
     needed.map(step).collect()
 }

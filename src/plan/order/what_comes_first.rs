@@ -23,10 +23,10 @@ use crate::plan::{Dependency, Plan, Step};
 use crate::topology::Topology;
 
 /// The dependency graph. A node holds one member's steps, and an edge holds the reason why its source comes first.
-pub type Graph<'a> = DiGraph<Sequence<'a>, &'static str>;
+pub(crate) type Graph<'a> = DiGraph<Sequence<'a>, &'static str>;
 
 /// The nodes of the dependency graph in execution order, each with its steps.
-pub type Order = Vec<(NodeIndex, Vec<Step>)>;
+pub(crate) type Order = Vec<(NodeIndex, Vec<Step>)>;
 
 /// The preferred order of changes. Each string says why its phase follows the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
@@ -43,11 +43,6 @@ enum ChangePhase {
     Shrink,
     #[strum(serialize = "restarts come last: a restarted voter delays an addition by 5 s")]
     Restart,
-}
-
-/// Builds the dependency graph of all changes, with its nodes in the preferred order. Refuses a cycle.
-pub fn required(plan: &Plan) -> Result<Graph<'_>, Finding> {
-    with_first_restarts(plan, &[])
 }
 
 /// Builds the dependency graph of all changes, preferring to restart the members in `first` before the others, in that
@@ -202,7 +197,7 @@ fn may_be_listed_wrongly(sequence: &Sequence<'_>, plan: &Plan) -> bool {
 }
 
 /// The steps in the chosen order, each with its dependencies and their reasons.
-pub fn explain(mut graph: Graph<'_>, mut order: Order, plan: &Plan) -> Vec<Step> {
+pub(crate) fn explain(mut graph: Graph<'_>, mut order: Order, plan: &Plan) -> Vec<Step> {
     clean_up_last(&mut graph, &mut order, &plan.topology);
     for ((before, _), (after, _)) in order.iter().zip(order.iter().skip(1)) {
         if !graph.contains_edge(*before, *after) {
@@ -255,10 +250,10 @@ fn clean_up_last(graph: &mut Graph<'_>, order: &mut Order, topology: &Topology) 
 
 /// The backup that the policy requires, preferably from a follower to spare the leader.
 pub(crate) fn backup(plan: &Plan) -> Option<Step> {
-    let dir = plan.topology.policy.backup_dir.as_ref()?;
+    let dir = plan.topology.policy.backup_before_apply()?;
     let base = plan.base_model();
     let member = base.healthy_voters().min_by_key(|voter| base.leads(voter))?.clone();
-    let action = Op::Backup { dir }.on(&member);
+    let action = Op::Backup { dir: dir.to_owned() }.on(&member);
     Some(Step::new(action, "`policy.backupDir` requires a backup before any change"))
 }
 

@@ -61,7 +61,7 @@ impl PreflightChecker<'_> {
         ));
 
         let earlier = self.plan.steps.iter().filter(|step| Some(step.id) < job.step);
-        for removal in earlier.filter(|step| step.op() == Op::Remove) {
+        for removal in earlier.filter(|step| step.op() == &Op::Remove) {
             let old = removal.member_id.and_then(|id| self.plan.base.member(id)?.name.as_ref());
             let delete = old.map(|name| shell_words::join(["kubectl", "delete", "node", name]));
             finding.help.extend(delete.map(|it| format!("delete the old Node: `{it}`").into()));
@@ -177,7 +177,7 @@ impl PreflightChecker<'_> {
             && !self.jobs.iter().any(|job| job.starts() && job.place().host == host)
     }
 
-    fn has_step_for<'s>(&'s self, member: &LiveMember, is_meant: impl Fn(Op<'s>) -> bool) -> bool {
+    fn has_step_for(&self, member: &LiveMember, is_meant: impl Fn(&Op) -> bool) -> bool {
         self.plan.steps.iter().any(|step| step.member_id == Some(member.id) && is_meant(step.op()))
     }
 

@@ -16,11 +16,12 @@ use crate::evidence::hosts::{
     Supervisor, WalOwner,
 };
 use crate::evidence::recording::Recording;
+use crate::plan::Plan;
 use crate::plan::diff::Requests;
-use crate::plan::document::PlanDocument;
 use crate::plan::make::make;
 use crate::plan::request::{ChangeRequest, DriftMode, PlanRequest, PlanTask};
-use crate::plan::{self, PlanOptions};
+use crate::shared::notation::Notation as _;
+use crate::shared::planning::{PlanOptions, build};
 use crate::topology::{DriverKind, TopologyFile};
 
 pub(super) const FILE: &str = "/etc/etcd.env";
@@ -57,8 +58,8 @@ impl Bed {
 
     /// Has a host for each live member, and one more.
     pub(super) fn of(wanted: &str, live: &str) -> Self {
-        let mut topology: TopologyFile = wanted.parse().unwrap();
-        let mut live: Observation = live.parse().unwrap();
+        let mut topology: TopologyFile = wanted.notation();
+        let mut live: Observation = live.notation();
         topology.driver.kind = DriverKind::Ssh;
         let secure = |urls: &mut Urls| {
             *urls = urls.iter().map(|url| url.with_scheme(Scheme::Https)).collect();
@@ -157,15 +158,15 @@ impl Bed {
         }
     }
 
-    pub(super) fn plan(&self) -> PlanDocument {
+    pub(super) fn plan(&self) -> Plan {
         let options = PlanOptions { requests: self.requests.clone(), ..PlanOptions::default() };
-        let plan = plan::build(&self.topology, &self.live, &options);
+        let plan = build(&self.topology, &self.live, &options);
         assert!(plan.applyable, "{:?}", plan.findings);
-        plan.into()
+        plan
     }
 
     /// The plan that reboots the hosts of the members to restart, made without the facts of those hosts.
-    pub(super) fn reboots(&self) -> PlanDocument {
+    pub(super) fn reboots(&self) -> Plan {
         let change =
             ChangeRequest { members: self.requests.clone(), reboots: true, ..<_>::default() };
         let request = PlanRequest { task: PlanTask::Change(change), ..<_>::default() };
@@ -173,7 +174,7 @@ impl Bed {
     }
 
     /// The plan of a file with `policy.refresh`, for a cluster with this record.
-    pub(super) fn refreshed(&self, record: &GivenSettings) -> PlanDocument {
+    pub(super) fn refreshed(&self, record: &GivenSettings) -> Plan {
         let task =
             PlanTask::Change(ChangeRequest { members: self.requests.clone(), ..<_>::default() });
         let mut seen = self.recording();

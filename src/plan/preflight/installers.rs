@@ -9,7 +9,7 @@ use crate::base::url::{Url, Urls};
 use crate::config::SettingName;
 use crate::evidence::hosts::{HostFacts, MemberChanges, MemberSite};
 use crate::evidence::settings_record::is_listener;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::kubespray;
 use crate::plan::preflight::PreflightChecker;
 
@@ -160,7 +160,7 @@ impl PreflightChecker<'_> {
 }
 
 /// Whether a warning only concerns the `--etcd-servers` of API servers that leave together with their members.
-pub(crate) fn is_about_departing_api_server(warning: &Finding, plan: &PlanDocument) -> bool {
+pub(crate) fn is_about_departing_api_server(warning: &Finding, plan: &Plan) -> bool {
     let (kept, sites) = (client_urls(plan), plan.sites().into_iter().flat_map(|sites| &sites.0));
     let staying = sites.filter(|site| site.entry.is_some()).filter_map(MemberSite::api_server);
     warning.help == [etcd_servers_hint(plan).into()]
@@ -169,14 +169,14 @@ pub(crate) fn is_about_departing_api_server(warning: &Finding, plan: &PlanDocume
             .all(|url| url.is_localhost() || kept.contains(url))
 }
 
-fn etcd_servers_hint(plan: &PlanDocument) -> String {
+fn etcd_servers_hint(plan: &Plan) -> String {
     let urls = client_urls(plan).to_strings().join(",");
     format!(
         "if you change `--etcd-servers`, also put into `apiServer.extraArgs`: `{{name: etcd-servers, value: {urls:?}}}`"
     )
 }
 
-fn client_urls(plan: &PlanDocument) -> Urls {
+fn client_urls(plan: &Plan) -> Urls {
     let all = plan.topology.members.iter().flat_map(|entry| entry.client_urls.to_vec());
     all.filter(|url| !url.is_localhost() && !url.is_socket()).collect()
 }

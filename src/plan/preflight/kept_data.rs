@@ -3,7 +3,7 @@
 use crate::base::finding::Finding;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{HostFacts, MemberSites};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::preflight::{PreflightChecker, moves};
 use crate::plan::purpose::PlanPurpose;
@@ -12,7 +12,7 @@ use crate::plan::wipe_or_keep_data::{ObstacleToKeeping, WhyUnverified};
 
 /// Returns the lack of room that results if a `wipe` job renames the data instead.
 pub(crate) fn lack_of_room(
-    plan: &PlanDocument,
+    plan: &Plan,
     hosts: &MemberSites,
     wipe: &Job,
 ) -> Option<ObstacleToKeeping> {
@@ -54,12 +54,12 @@ impl PreflightChecker<'_> {
         let (old, new) = (self.facts(clears).ok()?, self.facts(start).ok()?);
         let (peers, at) = (self.readiness_of_peers(), clears.place());
         let shortage = |facts: HostFacts| shortages_for_new_member(&facts, &peers).pop();
-        if shortage(new.after(Op::Wipe { at }, old)).is_some() {
+        if shortage(new.after(&Op::Wipe { at: at.clone() }, old)).is_some() {
             return None;
         }
 
         let cluster = self.plan.base.cluster_id;
-        let shortage = shortage(new.after(Op::PutAside { at, cluster }, old))?;
+        let shortage = shortage(new.after(&Op::PutAside { at: at.clone(), cluster }, old))?;
         Some(ObstacleToKeeping::NoRoom {
             data_dir: old.data.path.clone(),
             free_kib: shortage.free_kib,

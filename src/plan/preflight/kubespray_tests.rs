@@ -9,7 +9,7 @@ use crate::config::SettingName;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::recording::Recording;
 use crate::evidence::secret_values;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::make::make;
 use crate::plan::request::PlanRequest;
 
@@ -32,7 +32,7 @@ fn managed(mut bed: Bed) -> Bed {
     bed
 }
 
-fn warning(plan: &PlanDocument) -> Option<Finding> {
+fn warning(plan: &Plan) -> Option<Finding> {
     plan.findings.iter().find(|finding| finding.is(Code::KubesprayMayUndoChange)).cloned()
 }
 

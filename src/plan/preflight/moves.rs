@@ -8,7 +8,6 @@ use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, HostFacts};
 use crate::plan::Plan;
 use crate::plan::diff::ChangeKind;
-use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
 use crate::plan::preflight::{PreflightChecker, PreflightResult};
 
@@ -19,7 +18,7 @@ pub(super) fn moved<'a>(plan: &'a Plan, name: &Name) -> Option<&'a LiveMember> {
 }
 
 /// Returns the plan's jobs, treating the start of a moved member as the start of a new member.
-pub(super) fn jobs(plan: &PlanDocument) -> Vec<Job> {
+pub(super) fn jobs(plan: &Plan) -> Vec<Job> {
     let mut jobs = Job::all(plan);
     for job in jobs.iter_mut().filter(|job| job.starts() && moved(plan, &job.member).is_some()) {
         job.live = None;

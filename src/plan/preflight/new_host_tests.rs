@@ -10,7 +10,7 @@ use crate::evidence::hosts::{
     Certificate, DataState, FileState, GeneratedFile, ListeningSocket, PeerReachability,
     Supervisor, WalOwner,
 };
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::make::make;
 use crate::plan::progress::stale::prepare_hook::check_authorities;
 use crate::plan::request::PlanRequest;
@@ -27,12 +27,12 @@ impl Bed {
         bed
     }
 
-    fn made(&self) -> PlanDocument {
+    fn made(&self) -> Plan {
         self.refreshed(&GivenSettings::default())
     }
 }
 
-fn unprepared(plan: &PlanDocument) -> Vec<&Name> {
+fn unprepared(plan: &Plan) -> Vec<&Name> {
     plan.unprepared_hosts().iter().map(|host| &host.member).collect()
 }
 

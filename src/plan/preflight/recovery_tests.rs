@@ -5,8 +5,8 @@ use crate::cluster::member::Health;
 use crate::evidence::hosts::{ApiServer, EtcdTool, EtcdTools, ManifestState, Supervisor};
 use crate::evidence::recording::Recording;
 use crate::evidence::remains::RecoveryEvidence;
+use crate::plan::Plan;
 use crate::plan::advice::assumed_remains;
-use crate::plan::document::PlanDocument;
 use crate::plan::make::make;
 use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
 
@@ -21,7 +21,7 @@ fn outage() -> Bed {
     bed
 }
 
-fn recover(bed: &Bed, in_place: bool, edit: impl FnOnce(&mut RecoveryEvidence)) -> PlanDocument {
+fn recover(bed: &Bed, in_place: bool, edit: impl FnOnce(&mut RecoveryEvidence)) -> Plan {
     let mut remains = assumed_remains(&bed.topology, &bed.live, Some(&bed.hosts), &[]);
     for lost in ["m2", "m3"] {
         remains.survey.disks.remove(lost);

@@ -9,7 +9,7 @@ use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::SiteProbeResult;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::topology::SettingsPolicy;
 
 /// The file, the record and all hosts have `GOGC=50`.
@@ -21,12 +21,12 @@ fn settled(wanted: &str) -> (Bed, GivenSettings) {
     (bed, serde_json::from_value(json!({ "1": given, "2": given, "3": given })).unwrap())
 }
 
-fn restarts(plan: &PlanDocument) -> Vec<&str> {
+fn restarts(plan: &Plan) -> Vec<&str> {
     assert!(plan.applyable, "{:?}", plan.findings);
     plan.steps.iter().filter(|step| step.op().restarts()).map(|step| &*step.action.member).collect()
 }
 
-fn refusals(plan: &PlanDocument) -> String {
+fn refusals(plan: &Plan) -> String {
     let all = plan.findings.iter().filter(|finding| finding.severity > Severity::Warning);
     codes(&all.cloned().collect::<Vec<_>>())
 }
@@ -90,7 +90,7 @@ fn drift_is_corrected_only_after_a_dead_member_is_replaced() {
         (bed.live.members[2].health, bed.host(3).process) = (Health::Dead, None);
         let plan = bed.refreshed(&record);
         assert_eq!(refusals(&plan), refused);
-        let promoted = plan.steps.iter().skip_while(|step| step.op() != Op::Promote);
+        let promoted = plan.steps.iter().skip_while(|step| step.op() != &Op::Promote);
         let afterwards = promoted.filter(|step| step.op().restarts()).map(|it| &*it.action.member);
         assert_eq!(afterwards.collect::<Vec<_>>(), Vec::from_iter(last));
         let all_restarts = plan.steps.iter().filter(|step| step.op().restarts());
@@ -134,7 +134,7 @@ fn a_dropped_listener_is_closed_also_after_an_interruption_or_in_a_successor() {
         .get_mut(&id)
         .unwrap()
         .insert(crate::config::SettingName::named(KEY), Some(listed.to_owned()));
-    let written = |plan: PlanDocument| {
+    let written = |plan: Plan| {
         let changes = plan.settings().unwrap().iter().flat_map(|own| &own.changes);
         changes
             .filter(|change| change.key.as_str() == KEY)

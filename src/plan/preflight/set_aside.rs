@@ -5,14 +5,14 @@ use crate::base::help::Hint;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{MemberSite, MemberSites};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 
 /// Warns of each host whose data the plan renames or deletes, if that data may have writes that the cluster lacks.
 ///
 /// Only ordinary changes are checked: a recovery compares the logs themselves, and has its own warnings.
-pub(crate) fn warnings(plan: &PlanDocument, jobs: &[Job], hosts: &MemberSites) -> Vec<Finding> {
+pub(crate) fn warnings(plan: &Plan, jobs: &[Job], hosts: &MemberSites) -> Vec<Finding> {
     if plan.purpose() != PlanPurpose::Change {
         return Vec::new();
     }

@@ -11,7 +11,7 @@ use crate::config::SettingName;
 use crate::evidence::intent::Restarted;
 use crate::evidence::peer_certificates::PeerCertificateDefect;
 use crate::evidence::recording::Recording;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::less_tls;
 use crate::plan::make::make;
 use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
@@ -35,7 +35,7 @@ fn secured(mut bed: Bed) -> Bed {
 }
 
 /// Plans from the record in `seen`, without the hosts.
-fn planned(bed: &Bed, seen: &Recording) -> PlanDocument {
+fn planned(bed: &Bed, seen: &Recording) -> Plan {
     let task = PlanTask::Change(ChangeRequest { members: bed.requests.clone(), ..<_>::default() });
     make(&bed.topology, seen, &PlanRequest { task, ..PlanRequest::default() })
 }
@@ -72,7 +72,7 @@ fn a_member_that_joins_without_tls_needs_consent() {
     for code in ["E0347", "W0347"] {
         let expected = [format!("{code} {message}")];
         assert_eq!([on_hosts(&bed), without_hosts(&bed)], [expected.clone(), expected]);
-        bed.topology.extra_policy.allows_weaker_tls = true;
+        bed.topology.policy.allow_weaker_tls = true;
     }
 }
 
@@ -81,9 +81,8 @@ fn the_consent_is_saved_and_reviewed_only_with_a_start() {
     for (mut bed, starts) in [(Bed::restart(), true), (Bed::new("m1 m2 m3"), false)] {
         let seen = bed.live.clone().into();
         let strict = planned(&bed, &seen);
-        bed.topology.extra_policy.allows_weaker_tls = true;
-        let saved =
-            PlanDocument::from_json(&crate::base::json::write(&planned(&bed, &seen))).unwrap();
+        bed.topology.policy.allow_weaker_tls = true;
+        let saved = Plan::from_json(&crate::base::json::write(&planned(&bed, &seen))).unwrap();
         assert_eq!(saved.requires.weaker_tls, starts);
         assert_eq!(saved.change_id() != strict.change_id(), starts);
     }
@@ -155,7 +154,7 @@ fn a_start_opens_no_plain_listener_that_its_list_leaves_out() {
 
     let findings = review(&planned(&bed, &seen), &bed.hosts, None).findings;
     let refusal = findings.iter().find(|it| it.is(Code::WeakerTlsNotAllowed)).unwrap();
-    assert!(refusal.help[0].as_str().starts_with("delete that listener"), "{refusal}");
+    assert!(refusal.help[0].text().as_str().starts_with("delete that listener"), "{refusal}");
 
     bed.topology.members[2].host.listen_client_urls = Urls::from_setting(WITH_PLAIN);
     assert_eq!(about_tls(&review(&planned(&bed, &seen), &bed.hosts, None).findings), [""; 0]);
@@ -242,8 +241,7 @@ fn a_local_member_without_a_record_is_compared_with_the_entries_of_its_peers() {
 #[test]
 fn a_saved_plan_without_the_consent_is_refused() {
     let mut bed = secured(Bed::restart());
-    (bed.topology.driver.kind, bed.topology.extra_policy.allows_weaker_tls) =
-        (DriverKind::Exec, true);
+    (bed.topology.driver.kind, bed.topology.policy.allow_weaker_tls) = (DriverKind::Exec, true);
     bed.ask_for(CA, "");
     let mut plan = planned(&bed, &bed.live.clone().into());
     assert!(plan.check_safe_now().is_ok());

@@ -86,7 +86,7 @@ fn a_variable_of_the_file_must_keep_its_effect() {
         for (name, value) in env {
             bed.ask_for(name, value);
         }
-        let findings = make(&bed.topology, &bed.recording(), &PlanRequest::default()).plan.findings;
+        let findings = make(&bed.topology, &bed.recording(), &PlanRequest::default()).findings;
         let codes = findings.into_iter().map(|finding| finding.code.to_string());
         codes.filter(|code| code.ends_with("0526")).collect::<Vec<_>>()
     };

@@ -6,7 +6,7 @@ use crate::base::url::Urls;
 use crate::cluster::member::Health;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::settings_record::SettingsRecord;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::left_undone;
 use crate::plan::make::make;
@@ -33,7 +33,7 @@ fn applied(bed: &Bed) -> GivenSettings {
     record
 }
 
-fn written(plan: &PlanDocument, key: &str) -> String {
+fn written(plan: &Plan, key: &str) -> String {
     assert!(plan.applyable, "{:?}", plan.findings);
     let changes = plan.settings().unwrap().iter().flat_map(|own| &own.changes);
     changes.filter(|change| change.key.as_str() == key).filter_map(|it| it.to.clone()).collect()
@@ -47,7 +47,7 @@ fn a_new_list_closes_all_but_the_local_listeners() {
         let plan = bed.refreshed(&GivenSettings::default());
         assert_eq!(written(&plan, CLIENT), format!("{OWN},{local}"));
 
-        let saved = PlanDocument::from_json(&json::write(&plan)).unwrap();
+        let saved = Plan::from_json(&json::write(&plan)).unwrap();
         assert!(Job::all(&saved)[0].closes.new_lists.contains_key(CLIENT));
     }
 }

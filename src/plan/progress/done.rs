@@ -48,7 +48,7 @@ enum ProcessOrigin {
 
 impl Progress<'_> {
     /// Whether etcd would show that this action is done. If not, the driver or operator must confirm it.
-    pub(crate) fn shows(&self, action: &Action) -> bool {
+    pub fn shows(&self, action: &Action) -> bool {
         let member = self.member(action);
         // A new process has a new start time, but a busy member may not report it in every observation.
         let before = member.and_then(|live| self.plan.base.member(live.id));
@@ -137,7 +137,7 @@ impl Progress<'_> {
         }
     }
 
-    pub(super) fn has_done<'s>(&'s self, member: &Name, is_meant: fn(Op<'s>) -> bool) -> bool {
+    pub(super) fn has_done(&self, member: &Name, is_meant: fn(&Op) -> bool) -> bool {
         self.done.iter().any(|action| action.member == *member && is_meant(action.op()))
     }
 

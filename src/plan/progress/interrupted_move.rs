@@ -19,7 +19,6 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::intent::Restarted;
 use crate::evidence::recording::{Evidence, Recording};
-use crate::plan::document::PlanDocument;
 use crate::plan::job::Job;
 use crate::plan::{Plan, assumed_health};
 use crate::topology::Topology;
@@ -49,7 +48,7 @@ pub(crate) fn is_between_hosts(plan: &Plan, done: usize) -> bool {
         && own().any(|step| step.id <= done && matches!(step.op(), Op::UpdatePeerUrls { .. }))
 }
 
-impl PlanDocument {
+impl Plan {
     /// Whether this plan moves the data of a job's member, which may then be on either of two hosts.
     pub fn moves_data_of(&self, job: &Job) -> bool {
         self.steps_of(&job.member).any(|step| matches!(step.op(), Op::MoveData { .. }))
@@ -173,7 +172,7 @@ pub(crate) fn moves_only_voter(plan: &Plan) -> bool {
 
 /// Builds the record that lets the next run resume a move of the only voter while etcd is down. It holds the last
 /// observation and the intent, and is kept on the new host.
-pub(crate) fn outage_record(plan: &PlanDocument, observation: &Observation) -> Recording {
+pub(crate) fn outage_record(plan: &Plan, observation: &Observation) -> Recording {
     let intent = Some(plan.intent(Restarted::default()));
     let live = Observation { last_apply: None, ..observation.clone() };
     // The run has recorded the name with its intent, and the plan that moves the member back needs it.

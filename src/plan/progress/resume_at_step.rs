@@ -4,7 +4,6 @@ use crate::cluster::member::Health;
 use crate::cluster::model::{ClusterModel, Member};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::plan::document::PlanDocument;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step, assumed_health};
 
@@ -38,7 +37,7 @@ impl Plan {
     }
 }
 
-impl PlanDocument {
+impl Plan {
     /// Returns the part of the plan that follows the last membership change that the cluster shows.
     ///
     /// Hosts and certificates are checked against this part only. A check of the whole plan would report a new member's
@@ -63,7 +62,7 @@ impl PlanDocument {
             return self.clone();
         };
 
-        let mut rest = self.plan.clone();
+        let mut rest = self.clone();
         for member in &mut rest.base.members {
             member.health = assumed_health::stopped_if_removed(member.id, now);
         }
@@ -80,7 +79,6 @@ impl PlanDocument {
         let has_begun = self.purpose == PlanPurpose::Bootstrap
             && rest.base.members.iter().any(|member| member.health != Health::Unstarted);
         let purpose = if has_begun { PlanPurpose::Change } else { self.purpose };
-        let purpose = purpose.for_cluster(&rest.base);
-        Self { plan: rest, purpose, ..self.clone() }
+        Self { purpose: purpose.for_cluster(&rest.base), ..rest }
     }
 }

@@ -34,10 +34,10 @@ pub(super) fn beginning(
     let dropped = dropped.ok_or_else(|| refusal("it is the only member already"))?;
 
     let restore = Op::ForceNewCluster {
-        at: &spec.place(),
+        at: spec.place(),
         cluster: disk.cluster,
         survivor: disk.member,
-        peer_urls: &spec.peer_urls,
+        peer_urls: spec.peer_urls.clone(),
         dropped: dropped.id,
     }
     .on(&seed.name);

@@ -82,11 +82,12 @@ mod tests {
     use crate::base::amount::Size;
     use crate::cluster::observation::Observation;
     use crate::cluster::survey::Backup;
+    use crate::shared::notation::Notation as _;
 
     #[test]
     fn revisions_are_not_counted_across_a_restore() {
         let lost = |revision, shared| {
-            let live: Observation = "voters=(m1*)".parse().unwrap();
+            let live: Observation = "voters=(m1*)".notation();
             let members = live.members.iter().take(shared).map(Into::into).collect();
             let facts = BackupFacts {
                 revision: 5,

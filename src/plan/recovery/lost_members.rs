@@ -9,12 +9,12 @@ use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::evidence::lost_members::{LostMemberTraces, OldHost, PeerPort, RemainingEtcd};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::draft::PlanDraft;
 use crate::plan::recovery::roster::Roster;
 
 /// The members that a plan leaves out of its new cluster without having seen their disks.
-pub(crate) fn given_up(plan: &PlanDocument) -> impl Iterator<Item = &LiveMember> {
+pub(crate) fn given_up(plan: &Plan) -> impl Iterator<Item = &LiveMember> {
     let replaces_cluster = plan.has_step(Op::replaces_cluster);
     let members = plan.base.members.iter();
     members.filter(move |it| replaces_cluster && plan.confirm_lost.contains(&plan.name(it)))
@@ -22,7 +22,7 @@ pub(crate) fn given_up(plan: &PlanDocument) -> impl Iterator<Item = &LiveMember>
 
 /// Judges what was found at the old address of a lost member.
 pub(crate) fn refusal(
-    plan: &PlanDocument,
+    plan: &Plan,
     member: &LiveMember,
     found: &LostMemberTraces,
 ) -> Option<Finding> {
@@ -89,7 +89,7 @@ fn answers_its_peers(name: &Name, url: &Url) -> Finding {
         )
 }
 
-fn may_hang(plan: &PlanDocument, member: &LiveMember, host: &OldHost, url: &Url) -> Finding {
+fn may_hang(plan: &Plan, member: &LiveMember, host: &OldHost, url: &Url) -> Finding {
     let name = plan.name(member);
     let unread =
         if let OldHost::Unread(why) = host { why.as_str() } else { "its host was not read" };

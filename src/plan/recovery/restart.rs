@@ -33,7 +33,7 @@ pub(super) fn propose(
     let stopped =
         |entry: &&&RosterEntry<'_>| entry.disk.is_some_and(|disk| disk.state == DiskState::Stopped);
     let starts = members.iter().filter(stopped).filter_map(|entry| {
-        let start = Op::Start { at: &entry.spec?.place() };
+        let start = Op::Start { at: entry.spec?.place() };
         Some(step(
             entry,
             start,
@@ -47,7 +47,7 @@ pub(super) fn propose(
         return Err(kept_apart().into());
     }
 
-    draft.plan.changes = changes(roster, |entry| match entry.health() {
+    draft.changes = changes(roster, |entry| match entry.health() {
         Health::Stopped if has_part(entry) => (ChangeKind::Restart, "its data still exists"),
         _ => (ChangeKind::Keep, "unchanged"),
     });

@@ -39,7 +39,7 @@ pub(super) fn propose(
     let Survivor { member: seed, spec, from } =
         choose_survivor::choose(roster, continued.map(|it| it.member), in_place)?;
 
-    let plan = &mut draft.plan;
+    let plan = draft;
     plan.base = roster.observation(true);
     let may_return = |entry: &RosterEntry<'_>| {
         entry.listed.is_some()
@@ -76,7 +76,7 @@ pub(super) fn propose(
             disk.map(|disk| disk.cluster).or(may_return(entry).then_some(plan.base.cluster_id))?;
         Some(step(
             entry,
-            Op::PutAside { at: &entry.spec?.place(), cluster },
+            Op::PutAside { at: entry.spec?.place(), cluster },
             "the old data is kept, not deleted",
         ))
     });
@@ -86,7 +86,7 @@ pub(super) fn propose(
     } else {
         new_cluster(plan, spec, &from, remains, continued)
     };
-    let start = Op::Start { at: &spec.place() };
+    let start = Op::Start { at: spec.place() };
     let begin = [restore, start.on(&seed.name)]
         .map(|action| Step::new(action, "it is the first member of the new cluster"));
     let begin: Vec<_> =
@@ -158,8 +158,16 @@ fn new_cluster(
     let (new_member, cluster) = first_member(&spec.peer_urls, &token);
 
     let (at, peer_urls, token) = (&spec.place(), &spec.peer_urls, &token);
-    let restore = Op::Restore { at, cluster, new_member, token, peer_urls, from, raise_revisions }
-        .on(&spec.name);
+    let restore = Op::Restore {
+        at: at.clone(),
+        cluster,
+        new_member,
+        token: token.clone(),
+        peer_urls: peer_urls.clone(),
+        from: from.clone(),
+        raise_revisions,
+    }
+    .on(&spec.name);
 
     let message = format!("the new cluster will have a different id: {cluster}");
     let help = HintPremise::Later
@@ -223,14 +231,15 @@ mod tests {
     use crate::evidence::disks::HostStates;
     use crate::evidence::recording::Recording;
     use crate::evidence::remains::RecoveryEvidence;
-    use crate::plan::document::PlanDocument;
+    use crate::plan::Plan;
     use crate::plan::make::make;
     use crate::plan::request::{PlanRequest, PlanTask};
+    use crate::shared::notation::Notation as _;
     use crate::topology::Topology;
 
     #[test]
     fn a_backup_is_restored_where_units_are_enabled_and_no_data_is_left() {
-        let lost: Observation = "voters=(m1 m2 m3)".parse().unwrap();
+        let lost: Observation = "voters=(m1 m2 m3)".notation();
         let members = lost.members.iter().map(ListedMember::from).collect();
         let names = ["m1", "m2", "m3"].map(Into::into);
         let survey = Survey {
@@ -245,11 +254,11 @@ mod tests {
         let request =
             PlanRequest { task: PlanTask::Recover { in_place: false }, ..PlanRequest::default() };
         for id in [None, Some(ClusterId::new(7))] {
-            let mut topology: Topology = "m1 m2 m3".parse().unwrap();
+            let mut topology: Topology = "m1 m2 m3".notation();
             topology.cluster.id = id;
             let plan = make(&topology.into(), &seen, &request);
             assert_eq!(plan.steps[3].action.to_string(), "putAside m1");
-            assert_eq!(PlanDocument::from_json(&json::write(&plan)), Ok(plan));
+            assert_eq!(Plan::from_json(&json::write(&plan)), Ok(plan));
         }
     }
 }

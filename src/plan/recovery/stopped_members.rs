@@ -118,9 +118,9 @@ pub(super) fn propose(
 /// Plans the restart that reverts a running member's unfinished change, and records the change in `draft`.
 fn revert(draft: &mut PlanDraft, entry: &RosterEntry<'_>) -> Option<Step> {
     let reason = "it still has the settings of the unfinished change";
-    let restart = Op::Restart { at: &entry.spec?.place(), version: None };
+    let restart = Op::Restart { at: entry.spec?.place(), version: None };
 
-    let change = draft.plan.changes.iter_mut().find(|change| change.member == entry.name)?;
+    let change = draft.changes.iter_mut().find(|change| change.member == entry.name)?;
     (change.kind, change.reason) = (ChangeKind::Restart, reason.into());
     Some(recovery::step(entry, restart, reason))
 }

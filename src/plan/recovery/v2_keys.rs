@@ -50,13 +50,14 @@ mod tests {
     use crate::evidence::v2::{V2Keys, V2KeysReport};
     use crate::plan::make::make;
     use crate::plan::request::{PlanRequest, PlanTask};
+    use crate::shared::notation::Notation as _;
     use crate::topology::Topology;
 
     /// What is left after m2 and m3 were lost.
     fn left(keys: V2Keys) -> Recording {
         let mut seen = Recording::default();
         let remains = &mut seen.evidence.remains;
-        remains.survey = "voters=(m1-@15 m2-- m3--)".parse().unwrap();
+        remains.survey = "voters=(m1-@15 m2-- m3--)".notation();
         remains.survey.lost = ["m2", "m3"].map(Into::into).into();
         remains.v2_keys = vec![V2KeysReport { name: "m1".to_owned(), keys }];
         seen
@@ -64,7 +65,7 @@ mod tests {
 
     /// Returns whether the recovery can be applied, and its finding about v2 keys.
     fn recover(file: &str, seen: &Recording, in_place: bool) -> (bool, String) {
-        let topology: Topology = file.parse().unwrap();
+        let topology: Topology = file.notation();
         let request = PlanRequest { task: PlanTask::Recover { in_place }, ..<_>::default() };
         let plan = make(&topology.into(), seen, &request);
         let found = plan.findings.iter().find(|it| ["E0596", "W0489"].contains(&&*it.code));

@@ -342,7 +342,7 @@ pub(super) fn next_version(start: &StartContext<'_>) -> Option<Version> {
 }
 
 fn planned_version(start: &StartContext<'_>) -> Option<Version> {
-    if let Op::Restart { version, .. } = start.job.op() { version } else { None }
+    if let Op::Restart { version, .. } = start.job.op() { *version } else { None }
 }
 
 pub(super) fn installed_version(start: &StartContext<'_>) -> Option<Version> {

@@ -70,7 +70,7 @@ impl UnfinishedWork {
             .plan(&previous, &command)
             .ok_or("a plan for the previous file would be refused now")?;
 
-        let removed = plan.steps.iter().filter(|step| step.op() == Op::Remove);
+        let removed = plan.steps.iter().filter(|step| step.op() == &Op::Remove);
         let mut old = removed.filter_map(|step| intent.base.member(step.member_id?));
         let title = match old.find(|member| member.name.is_some()) {
             Some(member) => format!("to back out, which replaces {member} with a new member"),

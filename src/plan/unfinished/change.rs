@@ -1,7 +1,6 @@
 //! The command that continues an unfinished change, planned for the cluster as it is now.
 
 use std::collections::BTreeSet;
-use std::mem;
 
 use super::remaining::RemainingStep;
 use super::{UnfinishedWork, is_down};
@@ -13,8 +12,8 @@ use crate::cluster::op::Op;
 use crate::evidence::hosts::MemberSites;
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::{Evidence, Recording};
+use crate::plan::Plan;
 use crate::plan::advice::HintChecker;
-use crate::plan::document::PlanDocument;
 use crate::plan::request::PlanRequest;
 use crate::topology::TopologyFile;
 
@@ -83,7 +82,7 @@ impl UnfinishedWork {
                 }
                 // Once the old member is gone, the flag would mean the new one.
                 Op::AddLearner { peer_urls } => {
-                    let mut leaving = remaining.iter().filter(|it| it.action.op() == Op::Remove);
+                    let mut leaving = remaining.iter().filter(|it| it.action.op() == &Op::Remove);
                     if leaving.any(|it| it.now.is_some_and(|old| old.peer_urls == *peer_urls)) {
                         replace.insert(name);
                     }
@@ -161,7 +160,7 @@ impl UnfinishedWork {
     }
 
     /// Plans a command. Returns `None` if the planner does not accept it, or if there is no observation.
-    pub(super) fn plan(&self, file: &TopologyFile, command: &HintCommand) -> Option<PlanDocument> {
+    pub(super) fn plan(&self, file: &TopologyFile, command: &HintCommand) -> Option<Plan> {
         self.ask_planner(file, self.live.as_ref()?, None, |advisor| advisor.accepted_plan(command))
     }
 
@@ -172,12 +171,11 @@ impl UnfinishedWork {
         hosts: Option<&MemberSites>,
         question: impl FnOnce(HintChecker<'_>) -> T,
     ) -> T {
-        let mut file = file.clone();
+        let (refreshes, mut file) = (file.refreshes(), file.clone());
+        file.policy.refresh = Some(false);
         let mut evidence = Evidence { hosts: hosts.cloned(), ..self.evidence.clone() };
         // With `policy.refresh` the hosts decide, so the record stands in for them only if the apply changes settings.
-        if mem::take(&mut file.extra_policy.refreshes)
-            && self.intent().is_none_or(|it| it.with_new_settings.is_empty())
-        {
+        if refreshes && self.intent().is_none_or(|it| it.with_new_settings.is_empty()) {
             evidence = evidence.without_record();
         }
 

@@ -52,7 +52,7 @@ impl Intent {
                 Op::Start { .. } | Op::Promote
                     if change.joining.iter().all(|new| new.name != name) =>
                 {
-                    let added = old.filter(|old| old.name.is_none() || step.op() == Op::Promote);
+                    let added = old.filter(|old| old.name.is_none() || step.op() == &Op::Promote);
                     change.joining.extend(added.map(|old| joins(&old.peer_urls, old.role)));
                 }
                 _ => {}

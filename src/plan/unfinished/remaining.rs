@@ -107,7 +107,7 @@ impl Intent {
             |is_done: &dyn Fn(&LiveMember) -> bool| now.map_or(before.is_some(), is_done);
 
         let is_done = match action.op() {
-            Op::Disarm { alarm } => !live.disturbances.contains_key(&alarm.into()),
+            Op::Disarm { alarm } => !live.disturbances.contains_key(&(*alarm).into()),
             Op::CancelDowngrade => !live.disturbances.contains_key(&Disturbance::Downgrade),
             Op::EnableDowngrade { to } => live.version.is_some_and(|it| !to.is_minor_before(it)),
             Op::AddLearner { .. } => now.is_some(),
@@ -187,8 +187,8 @@ impl fmt::Display for RemainingStep<'_> {
             }
             Op::Restart { .. } if self.is_reboot => write!(f, "rebooting the host of {member}"),
             Op::Restart { version: Some(to), .. }
-                if self.before.is_some_and(|it| it.version != Some(to))
-                    && self.now.is_none_or(|it| it.version != Some(to)) =>
+                if self.before.is_some_and(|it| it.version != Some(*to))
+                    && self.now.is_none_or(|it| it.version != Some(*to)) =>
             {
                 write!(f, "restarting {member} with etcd {to}")
             }
@@ -203,7 +203,7 @@ impl fmt::Display for RemainingStep<'_> {
             {
                 write!(f, "restarting {member} with the file's settings")
             }
-            op => f.write_str(&op.on(member).doing()),
+            op => f.write_str(&op.clone().on(member).doing()),
         }
     }
 }

@@ -5,15 +5,15 @@ use crate::config::SettingName;
 use crate::evidence::given_settings::{settings_of, settings_to_record};
 use crate::evidence::intent::{FileUndo, Intent, SettingsUndo};
 use crate::evidence::secret_values::WITHHELD;
+use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::document::PlanDocument;
 use crate::plan::host_settings::keeps_originals;
 
 /// The instruction for undoing new settings whose original values were not saved.
 pub(super) const NAME_OLD_VALUES: &str =
     "put the previous settings into the file, with an empty value for each that was not set";
 
-impl PlanDocument {
+impl Plan {
     /// Returns what it takes to undo this plan in the file. `is_file_unchanged` says whether this same file was
     /// applied to the end before, so that the plan only corrects drift.
     pub(crate) fn file_undo(&self, is_file_unchanged: bool) -> FileUndo {

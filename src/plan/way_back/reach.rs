@@ -108,17 +108,18 @@ mod tests {
     use super::*;
     use crate::cluster::member::Health;
     use crate::evidence::intent::Restarted;
-    use crate::plan::document::PlanDocument;
-    use crate::plan::{self, PlanOptions};
+
+    use crate::shared::notation::Notation as _;
+    use crate::shared::planning::{PlanOptions, build};
     use crate::topology::Topology;
 
     #[test]
     fn only_an_answer_of_the_old_process_shows_that_a_member_was_not_restarted() {
-        let mut live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+        let mut live: Observation = "voters=(m1* m2 m3)".notation();
         live.members[1].started_at = Some(5000);
         live.members[1].endpoint = live.members[1].client_urls.first().cloned();
-        let topology: Topology = "m1 m2 m3".parse().unwrap();
-        let plan = PlanDocument::from(plan::build(&topology, &live, &PlanOptions::default()));
+        let topology: Topology = "m1 m2 m3".notation();
+        let plan = build(&topology, &live, &PlanOptions::default());
         let intent = plan.intent(Restarted::default());
 
         let old = &live.members[1];

@@ -11,7 +11,7 @@ use crate::topology::Ssh;
 
 /// The ssh options with which `adopt` reached the hosts, and the facts that it collected there.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ReachedHosts<'a> {
+pub struct ReachedHosts<'a> {
     pub ssh: &'a Ssh,
     pub hosts: &'a MemberSites,
 }

@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::cluster::op::Op;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::report::{Report, Row, Section, SectionKind, Sign, explanation, label};
 
 /// The names that are specific to one cluster. In equal plans, names at the same index play the same role.
@@ -40,7 +40,7 @@ enum PatternPiece {
 }
 
 impl ClusterSpecificNames {
-    pub(super) fn new(file: &str, plan: Option<&PlanDocument>) -> Self {
+    pub(super) fn new(file: &str, plan: Option<&Plan>) -> Self {
         let mut names = Self { file: file.to_owned(), numbered: Vec::new() };
         let Some(plan) = plan else { return names };
 

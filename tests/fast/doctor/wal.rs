@@ -1,7 +1,6 @@
 //! The verdict on the size of the WAL.
 
-use etcdplan::finding::{Finding, Severity};
-use etcdplan::internal::large_wal;
+use etcdplan::internal::{Finding, Severity, large_wal};
 use serde_json::{Value, json};
 
 use super::changed;

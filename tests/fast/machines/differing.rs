@@ -3,14 +3,13 @@
 use std::fs;
 use std::process::Command;
 
-use etcdplan::action::{DataLocation, HostTask};
-use etcdplan::machines::{Job, data};
-use etcdplan::member::MemberId;
+use etcdplan::internal::{DataLocation, Job, MemberId, Op};
 
 use crate::machines::{CLUSTER, Folder, MEMBER, at, confirm, fill, job, log};
+use crate::shared::data::inspect;
 
 fn put_aside(folder: &Folder, at: DataLocation) -> Job {
-    Job { recovery: None, ..job(&folder.topology, HostTask::PutAside { at, cluster: CLUSTER }) }
+    super::outside_recovery(job(&folder.topology, Op::PutAside { at, cluster: CLUSTER }))
 }
 
 #[test]
@@ -30,7 +29,7 @@ fn each_member_keeps_its_own_and_no_recovery_finds_it() {
             assert_eq!(folder.perform(&job), (Ok(()), vec![said.clone()]));
         }
         assert!(aside.join("snap/db").exists());
-        assert_eq!(data::inspect(&dir, None), Ok(None));
+        assert_eq!(inspect(&dir, None), Ok(None));
     }
 }
 
@@ -43,7 +42,7 @@ fn a_separate_log_is_kept_too() {
     confirm(&folder.path("data"));
     fs::rename(folder.path("data/member/wal"), folder.path("wal")).unwrap();
     let job = put_aside(&folder, DataLocation { data_dir, wal_dir, ..at("10.0.0.3") });
-    let script = folder.machines().by_hand(&job).unwrap().to_string();
+    let script = folder.machines().script_for_operator(&job).unwrap().to_string();
     assert!(Command::new("sh").args(["-c", &script]).output().unwrap().status.success());
     for name in ["data/member", "wal"] {
         assert!(!folder.path(name).exists());

@@ -4,9 +4,7 @@ use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
 
-use etcdplan::action::{DataLocation, HostTask, Origin};
-use etcdplan::machines::Job;
-use etcdplan::member::{ClusterId, MemberId};
+use etcdplan::internal::{ClusterId, DataLocation, HostOperations as _, Job, MemberId, Op, Origin};
 
 use crate::machines::{CLUSTER, Folder, MEMBER, at, block_on, job};
 use crate::plans::{inputs, planned};
@@ -20,7 +18,7 @@ fn folder(program: &str) -> Folder {
 }
 
 fn start(folder: &Folder) -> Job {
-    job(&folder.topology, HostTask::Start { at: at("10.0.0.3") })
+    job(&folder.topology, Op::Start { at: at("10.0.0.3") })
 }
 
 /// The variables that the driver adds to a program's environment.
@@ -38,7 +36,7 @@ fn the_environment_is_complete() {
     let folder = folder("");
     let place = |host: &str, dir: &str| DataLocation { data_dir: Some(dir.to_owned()), ..at(host) };
     let (from, to) = (place("10.0.0.2", "/old/etcd"), place("10.0.0.3", "/var/lib/etcd"));
-    let mut moves = job(&folder.topology, HostTask::MoveData { from, to });
+    let mut moves = job(&folder.topology, Op::MoveData { from, to });
     let host = &mut moves.entry.as_mut().unwrap().host;
     host.env = [("ETCD_CERT_FILE".to_owned(), "/pki/${name}-${address}.crt".to_owned())].into();
     host.vars = [("rack".to_owned(), "b7".to_owned())].into();
@@ -49,7 +47,7 @@ fn the_environment_is_complete() {
 fn a_restore_learns_what_was_and_what_will_be() {
     let folder = folder("");
     let backup = Origin::Backup { path: "/backups/a.db".to_owned(), sha256: String::new() };
-    let restore = HostTask::Restore {
+    let restore = Op::Restore {
         at: DataLocation { data_dir: Some("/var/lib/etcd".to_owned()), ..at("10.0.0.3") },
         cluster: CLUSTER,
         new_member: MEMBER,
@@ -58,8 +56,8 @@ fn a_restore_learns_what_was_and_what_will_be() {
         from: backup,
         raise_revisions: 1000,
     };
-    let recovery = Some((ClusterId::new(0xcdf8), CLUSTER));
-    let restore = Job { recovery, ..job(&folder.topology, restore) };
+    let restore =
+        super::in_recovery(job(&folder.topology, restore), ClusterId::new(0xcdf8), CLUSTER);
     let told = variables(&folder, &restore);
     let added = ["_CLUSTER_ID", "ASIDE", "BACKUP", "REVISION", "TOKEN"];
     let added = told.lines().filter(|line| added.iter().any(|name| line.contains(name)));
@@ -134,10 +132,10 @@ fn the_timeout_ends_the_whole_group() {
 #[test]
 fn what_is_not_configured_is_left_to_hand() {
     let folder = folder("");
-    let stop = job(&folder.topology, HostTask::Stop { at: at("10.0.0.3") });
-    let script = folder.machines().by_hand(&stop).unwrap();
+    let stop = job(&folder.topology, Op::Stop { at: at("10.0.0.3") });
+    let script = folder.machines().script_for_operator(&stop).unwrap();
     assert_eq!((&*script.purpose, &*script.host), ("stop m3", "10.0.0.3"));
-    assert_eq!(folder.machines().by_hand(&start(&folder)), None);
+    assert_eq!(folder.machines().script_for_operator(&start(&folder)), None);
 }
 
 #[test]
@@ -146,7 +144,10 @@ fn the_program_check_looks_at_disks() {
         "log": { "terms": {"1": 1}, "last": 7, "committed": 5 }, "lists": [[], []] }"#;
     let mut folder = folder(&format!("echo looking >&2; echo '{disk}'"));
     folder.topology.driver.exec.as_mut().unwrap().check = Some(vec!["./start".to_owned()]);
-    let look = || block_on(folder.machines().disks(&folder.topology));
+    let look = || {
+        let inspected = block_on(folder.machines().inspect_disks(&folder.topology));
+        (inspected.disks(), inspected.failures.into_values().collect::<Vec<_>>())
+    };
     let (disks, findings) = look();
     assert_eq!((disks["m3"].as_ref().unwrap().member, findings), (MemberId(1), vec![]));
     folder.program("start", "echo null");
@@ -185,9 +186,8 @@ fn the_program_check_looks_before_each_start() {
     }
     // The restore program used its own token, so the ids do not match the plan.
     folder.program("check", &format!("echo '{}'", disk(MEMBER, "")));
-    let mut restored = start(&folder);
-    (restored.cluster, restored.recovery) =
-        (Some(ClusterId::new(7)), Some((CLUSTER, ClusterId::new(7))));
+    let mut restored = super::in_recovery(start(&folder), CLUSTER, ClusterId::new(7));
+    restored.cluster = Some(ClusterId::new(7));
     let refusal = folder.perform(&restored).0.unwrap_err().to_string();
     assert!(refusal.contains(&format!("of cluster {CLUSTER}")), "{refusal}");
     assert!(refusal.contains("ETCD_INITIAL_CLUSTER_TOKEN"), "{refusal}");
@@ -245,7 +245,7 @@ fn another_member_is_neither_stopped_nor_wiped() {
             "log": {{ "terms": {{"1": 1}}, "last": 7, "committed": 5 }}, "lists": [[], []] }}'"#
         )
     };
-    for task in [HostTask::Stop { at: at("10.0.0.3") }, HostTask::Wipe { at: at("10.0.0.3") }] {
+    for task in [Op::Stop { at: at("10.0.0.3") }, Op::Wipe { at: at("10.0.0.3") }] {
         let job = job(&folder.topology, task);
         folder.program("check", &owned_by(MemberId(7)));
         assert_eq!(folder.perform(&job).0.unwrap_err().code, "E0344");
@@ -255,7 +255,7 @@ fn another_member_is_neither_stopped_nor_wiped() {
         fs::remove_file(folder.path("acted")).unwrap();
     }
 
-    let wipe = job(&folder.topology, HostTask::Wipe { at: at("10.0.0.3") });
+    let wipe = job(&folder.topology, Op::Wipe { at: at("10.0.0.3") });
     folder.program("check", "exit 1");
     assert!(
         folder.perform(&wipe).0.unwrap_err().to_string().contains("the data was left in place")
@@ -284,7 +284,7 @@ fn a_program_may_fail_to_remove_data_that_is_gone() {
     );
     let renamed = stopped.replace("stopped", "putAside");
     let at = at("10.0.0.3");
-    for task in [HostTask::Wipe { at: at.clone() }, HostTask::PutAside { at, cluster: CLUSTER }] {
+    for task in [Op::Wipe { at: at.clone() }, Op::PutAside { at, cluster: CLUSTER }] {
         let job = job(&folder.topology, task);
         for (found, is_done) in [("null", true), (&renamed, true), (&stopped, false), ("?", false)]
         {

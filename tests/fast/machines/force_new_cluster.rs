@@ -3,9 +3,8 @@
 use std::fs;
 use std::process::Command;
 
-use etcdplan::action::HostTask;
-
 use crate::machines::{Folder, MEMBER, at, fill, job, log};
+use etcdplan::internal::Op;
 
 #[test]
 fn the_file_that_a_wrapper_reads_is_named() {
@@ -14,7 +13,7 @@ fn the_file_that_a_wrapper_reads_is_named() {
     let file = folder.path("etcd.yaml").display().to_string();
     fs::write(&file, "force-new-cluster: true\n").unwrap();
     folder.program("etcd", &format!("exec false --config-file={file}"));
-    let start = job(&folder.topology, HostTask::Start { at: at("10.0.0.3") });
+    let start = job(&folder.topology, Op::Start { at: at("10.0.0.3") });
     let refusal = folder.perform(&start).0.unwrap_err().to_string();
     assert!(refusal.contains(&format!("force-new-cluster is set in {file}\n")), "{refusal}");
 }

@@ -4,9 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use etcdplan::action::{DataLocation, HostTask, Origin};
-use etcdplan::machines::Job;
-use etcdplan::member::{ClusterId, MemberId};
+use etcdplan::internal::{ClusterId, DataLocation, Job, MemberId, Op, Origin};
 
 use crate::machines::{CLUSTER, Folder, MEMBER, at, confirm, fill, job, log};
 
@@ -36,12 +34,12 @@ fn starts(folder: &Folder, host: &str) -> usize {
 fn on(folder: &Folder, task: &str) -> Job {
     let (at, from) = (at("10.0.0.3"), at("10.0.0.2"));
     let task = match task {
-        "start" => HostTask::Start { at },
-        "restart" => HostTask::Restart { at, version: None },
-        "stop" => HostTask::Stop { at },
-        "wipe" => HostTask::Wipe { at },
-        "putAside" => HostTask::PutAside { at, cluster: CLUSTER },
-        _ => HostTask::MoveData { from, to: at },
+        "start" => Op::Start { at },
+        "restart" => Op::Restart { at, version: None },
+        "stop" => Op::Stop { at },
+        "wipe" => Op::Wipe { at },
+        "putAside" => Op::PutAside { at, cluster: CLUSTER },
+        _ => Op::MoveData { from, to: at },
     };
     job(&folder.topology, task)
 }
@@ -64,8 +62,9 @@ fn refused(folder: &Folder, job: &Job, why: &str) -> String {
 }
 
 /// Runs the script as an operator would, with the folder on `PATH`. Returns its success and standard error.
-fn run_by_hand(folder: &Folder, task: HostTask) -> (bool, String) {
-    let script = folder.machines().by_hand(&job(&folder.topology, task)).unwrap().to_string();
+fn run_by_hand(folder: &Folder, task: Op) -> (bool, String) {
+    let script =
+        folder.machines().script_for_operator(&job(&folder.topology, task)).unwrap().to_string();
     let path = format!("{}:{}", folder.path("").display(), std::env::var("PATH").unwrap());
     let output = Command::new("sh").args(["-c", &script]).env("PATH", path).output().unwrap();
     (output.status.success(), String::from_utf8(output.stderr).unwrap())
@@ -178,8 +177,7 @@ fn the_data_of_another_member_is_left_alone() {
 fn a_restored_member_starts_only_on_restored_data() {
     let folder = folder();
     fill(&data(&folder, "10.0.0.3"), &log(MemberId(7), true));
-    let recovery = Some((ClusterId::new(7), CLUSTER));
-    let start = Job { recovery, ..on(&folder, "start") };
+    let start = super::in_recovery(on(&folder, "start"), ClusterId::new(7), CLUSTER);
     refused(&folder, &start, "run etcdplan apply again, and run each script that it shows");
 }
 
@@ -190,7 +188,7 @@ fn a_process_whose_data_lies_below_is_not_the_members() {
     done(&folder, &first_start(&folder));
     let above = data(&folder, "10.0.0.3").parent().unwrap().display().to_string();
     let at = DataLocation { data_dir: Some(above), ..at("10.0.0.3") };
-    assert_eq!(run_by_hand(&by_hand, HostTask::Wipe { at }), (true, String::new()));
+    assert_eq!(run_by_hand(&by_hand, Op::Wipe { at }), (true, String::new()));
     assert!(runs(&folder));
     done(&folder, &on(&folder, "stop"));
 }
@@ -259,10 +257,10 @@ fn data_that_cannot_be_copied_stays_where_it_was() {
     refused(&folder, &moves, "there is no data");
     fill(&from, &log(MEMBER, true));
     let mut start = on(&folder, "start");
-    start.task = HostTask::Start { at: at("10.0.0.2") };
+    start = start.with_op(Op::Start { at: at("10.0.0.2") });
     done(&folder, &start);
     refused(&folder, &moves, "is still using the data");
-    start.task = HostTask::Stop { at: at("10.0.0.2") };
+    start = start.with_op(Op::Stop { at: at("10.0.0.2") });
     done(&folder, &start);
     // A file blocks the destination directory.
     let to = data(&folder, "10.0.0.3");
@@ -282,7 +280,7 @@ fn a_host_that_lets_nobody_in_is_not_without_data() {
         DataLocation { data_dir, ..at(host) }
     };
     let (from, to) = (place("10.0.0.2", "old"), place("10.0.0.3", "new"));
-    let (_, refusal) = run_by_hand(&folder, HostTask::MoveData { from, to });
+    let (_, refusal) = run_by_hand(&folder, Op::MoveData { from, to });
     assert!(refusal.starts_with("cannot log in to 10.0.0.2"), "{refusal}");
 }
 
@@ -292,10 +290,10 @@ fn a_member_takes_its_data_along() {
     let folder = folder();
     done(&folder, &first_start(&folder));
     let mut renamed = on(&folder, "restart");
-    renamed.task = HostTask::Restart { at: at("10.0.0.9"), version: None };
+    renamed = renamed.with_op(Op::Restart { at: at("10.0.0.9"), version: None });
     renamed.entry.as_mut().unwrap().name = "m9".into();
     done(&folder, &renamed);
-    renamed.task = HostTask::Stop { at: at("10.0.0.9") };
+    renamed = renamed.with_op(Op::Stop { at: at("10.0.0.9") });
     done(&folder, &renamed);
     let place = folder.path("members/m9/10.0.0.9/data");
     let database = fs::read_to_string(place.join("member/snap/db")).unwrap();
@@ -338,7 +336,7 @@ fn the_data_of_a_lost_cluster_is_put_aside_once() {
     }
     // Data that appears there afterwards belongs to the new cluster.
     fill(&place, &log(MemberId(7), true));
-    let new = HostTask::PutAside { at: at("10.0.0.3"), cluster: ClusterId::new(u64::MAX) };
+    let new = Op::PutAside { at: at("10.0.0.3"), cluster: ClusterId::new(u64::MAX) };
     done(&folder, &job(&folder.topology, new));
     assert!(place.join("member").exists());
 }
@@ -348,8 +346,8 @@ fn a_start_by_hand_knows_where_the_log_is() {
     let folder = Folder::new("{ kind: manual }");
     let place =
         DataLocation { data_dir: Some("/data".into()), wal_dir: Some("/log".into()), ..at("m3") };
-    let start = job(&folder.topology, HostTask::Start { at: place });
-    let script = folder.machines().by_hand(&start).unwrap().to_string();
+    let start = job(&folder.topology, Op::Start { at: place });
+    let script = folder.machines().script_for_operator(&start).unwrap().to_string();
     assert!(script.contains("\nWAL_DIR='/log'\n"), "{script}");
 }
 
@@ -365,7 +363,7 @@ fn an_interrupted_recovery_leaves_no_half_of_the_data() {
     fill(&data, &log(MEMBER, true));
     confirm(&data);
     fs::rename(data.join("member/wal"), folder.path(&format!("wal.{CLUSTER}"))).unwrap();
-    let aside = HostTask::PutAside { at: at.clone(), cluster: CLUSTER };
+    let aside = Op::PutAside { at: at.clone(), cluster: CLUSTER };
     assert_eq!(run(aside), (true, String::new()));
     assert!(data.join(format!("member.{CLUSTER}/snap/db")).exists());
 
@@ -375,7 +373,7 @@ fn an_interrupted_recovery_leaves_no_half_of_the_data() {
     fill(&folder.path("new"), &restored);
     fs::create_dir(&wal).unwrap();
     fs::write(wal.join("0000000000000000-0000000000000000.wal"), restored).unwrap();
-    let (_, refusal) = run(HostTask::Start { at: at.clone() });
+    let (_, refusal) = run(Op::Start { at: at.clone() });
     assert!(refusal.contains("has a log without a database"), "{refusal}");
 
     folder.program("etcdplan", "");
@@ -385,7 +383,7 @@ fn an_interrupted_recovery_leaves_no_half_of_the_data() {
     let (cluster, new_member, from) = (CLUSTER, MEMBER, Origin::Log);
     let (token, peer_urls) = ("once".to_owned(), folder.topology.members[0].peer_urls.clone());
     let restore =
-        HostTask::Restore { at, cluster, new_member, token, peer_urls, from, raise_revisions: 1 };
+        Op::Restore { at, cluster, new_member, token, peer_urls, from, raise_revisions: 1 };
     for _ in 0..2 {
         let (is_done, told) = run(restore.clone());
         assert!(is_done, "{told}");
@@ -403,7 +401,7 @@ fn a_lost_database_is_noticed_without_snapshot_files() {
     fs::remove_file(data.join("member/snap/db")).unwrap();
 
     let at = DataLocation { data_dir: Some(data.display().to_string()), ..at("10.0.0.3") };
-    let (_, refusal) = run_by_hand(&folder, HostTask::Start { at });
+    let (_, refusal) = run_by_hand(&folder, Op::Start { at });
     assert!(refusal.contains("has a log without a database"), "{refusal}");
 }
 
@@ -417,7 +415,7 @@ fn data_stays_if_a_check_lacks_its_program() {
         confirm(&folder.path("old"));
         let dirs = ["old", "new"].map(|name| Some(folder.path(name).display().to_string()));
         let [from, to] = dirs.map(|data_dir| DataLocation { data_dir, ..at("10.0.0.3") });
-        let (_, refusal) = run_by_hand(&folder, HostTask::MoveData { from, to });
+        let (_, refusal) = run_by_hand(&folder, Op::MoveData { from, to });
         assert!(refusal.contains(why) && folder.path("old/member").exists(), "{refusal}");
     }
 }
@@ -432,7 +430,7 @@ fn data_whose_log_cannot_be_read_stays() {
     folder.program("od", "exit 1");
     let at = DataLocation { data_dir: Some(dir.display().to_string()), ..at("10.0.0.3") };
     let cluster = CLUSTER;
-    for task in [HostTask::Wipe { at: at.clone() }, HostTask::PutAside { at, cluster }] {
+    for task in [Op::Wipe { at: at.clone() }, Op::PutAside { at, cluster }] {
         let (is_done, told) = run_by_hand(&folder, task);
         assert!(!is_done && told.contains("has a log that cannot be read"), "{told}");
         assert!(dir.join("member/snap/db").exists());

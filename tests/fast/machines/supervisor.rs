@@ -3,8 +3,7 @@
 use std::fs;
 use std::process::{Command, Output};
 
-use etcdplan::action::{DataLocation, HostTask};
-use etcdplan::machines::Job;
+use etcdplan::internal::{DataLocation, Job, Op};
 
 use crate::machines::{CLUSTER, Folder, MEMBER, at, fill, job, log};
 
@@ -16,11 +15,11 @@ fn place(folder: &Folder, name: &str) -> DataLocation {
 
 fn jobs_that_take_data(folder: &Folder) -> [Job; 4] {
     let at = || place(folder, DATA);
-    let aside = job(&folder.topology, HostTask::PutAside { at: at(), cluster: CLUSTER });
+    let aside = job(&folder.topology, Op::PutAside { at: at(), cluster: CLUSTER });
     [
-        job(&folder.topology, HostTask::Wipe { at: at() }),
-        job(&folder.topology, HostTask::MoveData { from: at(), to: place(folder, "new") }),
-        Job { recovery: None, ..aside.clone() },
+        job(&folder.topology, Op::Wipe { at: at() }),
+        job(&folder.topology, Op::MoveData { from: at(), to: place(folder, "new") }),
+        super::outside_recovery(aside.clone()),
         aside,
     ]
 }
@@ -32,8 +31,8 @@ fn sh(script: &str) -> Output {
 #[test]
 fn an_unknown_supervisor_needs_a_confirmation() {
     let folder = Folder::new("{ kind: manual }");
-    let run = |job: &Job| sh(&folder.machines().by_hand(job).unwrap().to_string());
-    let stop = job(&folder.topology, HostTask::Stop { at: place(&folder, DATA) });
+    let run = |job: &Job| sh(&folder.machines().script_for_operator(job).unwrap().to_string());
+    let stop = job(&folder.topology, Op::Stop { at: place(&folder, DATA) });
     for job in jobs_that_take_data(&folder) {
         fill(&folder.path(DATA), &log(MEMBER, true));
         assert!(run(&stop).stdout.starts_with(b"m3 may be started again: "));

@@ -4,8 +4,7 @@ use std::fs;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-use etcdplan::action::{DataLocation, HostTask, Origin};
-use etcdplan::machines::Script;
+use etcdplan::internal::{DataLocation, Op, Origin, Script};
 
 use crate::machines::{CLUSTER, Folder, MEMBER, at, confirm, fill, job, log};
 
@@ -18,7 +17,7 @@ fn scripts() -> Vec<Script> {
         let peer_urls = folder.topology.members[0].peer_urls.clone();
         let (to, from, cluster) =
             (at.clone(), DataLocation { host: "h2".to_owned(), ..at.clone() }, CLUSTER);
-        let restore = |token: &str| HostTask::Restore {
+        let restore = |token: &str| Op::Restore {
             at: at.clone(),
             cluster,
             new_member: MEMBER,
@@ -28,18 +27,24 @@ fn scripts() -> Vec<Script> {
             raise_revisions: 1,
         };
         [
-            HostTask::Start { at: at.clone() },
-            HostTask::Restart { at: at.clone(), version: None },
-            HostTask::Stop { at: at.clone() },
-            HostTask::Wipe { at: at.clone() },
-            HostTask::MoveData { from, to },
-            HostTask::PutAside { at: at.clone(), cluster },
+            Op::Start { at: at.clone() },
+            Op::Restart { at: at.clone(), version: None },
+            Op::Stop { at: at.clone() },
+            Op::Wipe { at: at.clone() },
+            Op::MoveData { from, to },
+            Op::PutAside { at: at.clone(), cluster },
             restore("once"),
-            restore("in-place-without-00000000000000a2"),
+            Op::ForceNewCluster {
+                at: at.clone(),
+                cluster,
+                survivor: MEMBER,
+                peer_urls: peer_urls.clone(),
+                dropped: MEMBER,
+            },
         ]
     });
     let machines = folder.machines();
-    tasks.map(|task| machines.by_hand(&job(&folder.topology, task)).unwrap()).collect()
+    tasks.map(|task| machines.script_for_operator(&job(&folder.topology, task)).unwrap()).collect()
 }
 
 /// Runs a program with `text` as its input. Returns its output and whether it succeeded.
@@ -78,7 +83,7 @@ fn scripts_pass_shellcheck() {
 fn a_script_is_shown_as_it_is() {
     for script in scripts() {
         for line in script.to_string().lines() {
-            assert_eq!(etcdplan::text::Text::from(line).as_str(), line);
+            assert_eq!(etcdplan::internal::Text::from(line).as_str(), line);
         }
     }
 }
@@ -152,8 +157,9 @@ fn data_comes_from_another_host() {
         .map(|name| DataLocation { data_dir: Some(place(name)), ..at(name) });
     fill(&folder.path("it's old"), &log(MEMBER, true));
     confirm(&folder.path("it's old"));
-    let moves = HostTask::MoveData { from: DataLocation { host: "h2".to_owned(), ..from }, to };
-    let script = folder.machines().by_hand(&job(&folder.topology, moves)).unwrap().to_string();
+    let moves = Op::MoveData { from: DataLocation { host: "h2".to_owned(), ..from }, to };
+    let script =
+        folder.machines().script_for_operator(&job(&folder.topology, moves)).unwrap().to_string();
     let script = format!("PATH='{}':$PATH\n{script}", folder.dir.path().display());
     for _ in 0..2 {
         assert_eq!(run("sh", &["-s"], &script), (String::new(), true));

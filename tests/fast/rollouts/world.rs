@@ -5,9 +5,8 @@ use std::hash::{BuildHasherDefault, Hasher};
 use std::ops::Range;
 
 use etcdplan::internal::{
-    Footprint, LastChange, LiveClusterState, PlanStatus, ReviewedPlan, RolloutStop,
+    Footprint, LastChange, LiveClusterState, MemberId, PlanStatus, ReviewedPlan, RolloutStop,
 };
-use etcdplan::member::MemberId;
 
 use super::job::{Judge, Rule};
 use super::knowledge::resumed_by_last_commit;

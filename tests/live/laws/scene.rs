@@ -7,9 +7,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{LazyLock, OnceLock};
 
-use etcdplan::internal::PlanDocument;
-use etcdplan::machines::Job;
-use etcdplan::topology::load;
+use etcdplan::internal::{Job, Plan, load};
 use support::{Program, Relay, Servers};
 use tempfile::TempDir;
 
@@ -135,8 +133,7 @@ impl Scene {
     /// Saves the plan, and returns what was printed.
     pub(super) fn plan(&self, code: i32) -> String {
         let told = self.stage.run(&self.kind.planning(), code);
-        let plan =
-            PlanDocument::from_json(&fs::read_to_string(self.path("plan.json")).unwrap()).unwrap();
+        let plan = Plan::from_json(&fs::read_to_string(self.path("plan.json")).unwrap()).unwrap();
         assert!(code != 0 || Kind::all_for(plan.purpose()).contains(&self.kind), "{told}");
         told
     }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use etcdplan::machines::Machines;
+use etcdplan::internal::Machines;
 use serde_json::Value;
 
 use crate::bed::{folder, run};
@@ -34,7 +34,7 @@ pub(super) fn disks_are_found_for_a_recovery() {
     run(1, "echo 'ETCD_DATA_DIR=/var/lib/etcd/default ' >>/etc/default/etcd");
     let disks = |more: &str| {
         let file = variant(more);
-        let wanted = etcdplan::topology::load(&file, &fs::read(&file).unwrap()).unwrap().topology;
+        let wanted = etcdplan::internal::load(&file, &fs::read(&file).unwrap()).unwrap().topology;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let (disks, findings) =
             runtime.block_on(Machines::new(&wanted, &folder()).unwrap().disks(&wanted));

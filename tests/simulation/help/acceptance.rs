@@ -4,8 +4,9 @@
 
 use std::collections::BTreeSet;
 
-use etcdplan::finding::{Finding, Severity};
-use etcdplan::internal::{Hint, HintCheckStatus, HintFlag, HintOrder, HintPremise, HintSubcommand};
+use etcdplan::internal::{
+    Finding, Hint, HintCheckStatus, HintFlag, HintOrder, HintPremise, HintSubcommand, Severity,
+};
 
 use crate::help::Advice;
 use crate::help::conditions::is_conditional;

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use etcdplan::internal::{HintPremise, HintTask};
-use etcdplan::member::ClusterId;
-use etcdplan::url::Urls;
+use etcdplan::internal::{ClusterId, HintPremise, HintTask, Urls};
 
 use crate::help::reading::Reader;
 use crate::operator::Life;

@@ -1,7 +1,6 @@
 //! Whether the premise of a hint holds. The operator judges by the world, as a person who looks at the hosts would.
 
-use etcdplan::internal::{Hint, HintFlag, HintOrder, HintPremise, HintTask};
-use etcdplan::survey::ListedMember;
+use etcdplan::internal::{Hint, HintFlag, HintOrder, HintPremise, HintTask, ListedMember};
 
 use crate::help::commands::{is_change, names};
 use crate::help::reading::Reader;

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use etcdplan::finding::Finding;
-use etcdplan::internal::{Exit, HintOrder};
+use etcdplan::internal::{Exit, Finding, HintOrder};
 
 use crate::help::chores::Chore;
 use crate::help::conditions::is_conditional;

@@ -1,8 +1,6 @@
 //! The edits of the topology file that a help asks for.
 
-use etcdplan::member::Role;
-use etcdplan::survey::ListedMember;
-use etcdplan::url::Urls;
+use etcdplan::internal::{ListedMember, Role, Urls};
 
 use crate::help::reading::Reader;
 use crate::story::{Entry, File};

@@ -2,10 +2,9 @@
 
 use std::fmt;
 
-use etcdplan::finding::Finding;
-use etcdplan::internal::{Hint, HintOrder, HintPremise, HintStep, HintTask};
-use etcdplan::survey::ListedMember;
-use etcdplan::text::Text;
+use etcdplan::internal::{
+    Finding, Hint, HintOrder, HintPremise, HintStep, HintTask, ListedMember, Text,
+};
 
 use crate::help::Advice;
 use crate::help::commands::members_in;

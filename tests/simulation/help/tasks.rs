@@ -1,7 +1,6 @@
 //! What the operator does for each task of a hint.
 
-use etcdplan::internal::HintTask;
-use etcdplan::member::ClusterId;
+use etcdplan::internal::{ClusterId, HintTask};
 
 use crate::help::chores::Chore;
 use crate::help::commands::{map_flags, members_in};

@@ -1,9 +1,8 @@
 //! What must hold for Kubernetes' API servers.
 
-use etcdplan::internal::{Exit, PlanDocument, PlanPurpose, StepKind, report_of_plan};
-use etcdplan::member::Role;
-use etcdplan::plan::Step;
-use etcdplan::report::{Depth, text};
+use etcdplan::internal::{
+    Depth, Exit, Plan, PlanPurpose, Role, Step, StepKind, report_of_plan, text,
+};
 
 use crate::laws::{Judge, Law, members};
 use crate::operator::Output;
@@ -11,21 +10,16 @@ use crate::story::Blow;
 use crate::world::{World, host_number};
 
 impl Judge {
-    pub(super) fn check_api_server_is_shown(&mut self, host: &str, plan: &PlanDocument) {
+    pub(super) fn check_api_server_is_shown(&mut self, host: &str, plan: &Plan) {
         let how = "an API server is stopped or started, and the plan does not say so";
         self.require(pauses(plan, host), Law::ThePlanIsTheWholeTruth, how);
     }
 
-    pub(super) fn before_api_server_starts(
-        &mut self,
-        host: &str,
-        plan: &PlanDocument,
-        world: &World,
-    ) {
+    pub(super) fn before_api_server_starts(&mut self, host: &str, plan: &Plan, world: &World) {
         self.check_api_server_is_shown(host, plan);
         let own = &world.hosts[&host_number(host)];
         let restores = |step: &Step| {
-            matches!(StepKind::of(&step.action), StepKind::Restore | StepKind::ForceNewCluster)
+            matches!(step.action.op.kind(), StepKind::Restore | StepKind::ForceNewCluster)
         };
         if !plan.steps.iter().any(restores) {
             let serves = serves_as_voter(host_number(host), world) || self.command.blow.is_some();
@@ -41,13 +35,8 @@ impl Judge {
         self.require(own.process.is_none() || !has_old_data, Law::RightTarget, how);
     }
 
-    pub(super) fn check_api_servers_before(
-        &mut self,
-        step: &Step,
-        plan: &PlanDocument,
-        world: &World,
-    ) {
-        match StepKind::of(&step.action) {
+    pub(super) fn check_api_servers_before(&mut self, step: &Step, plan: &Plan, world: &World) {
+        match step.action.op.kind() {
             // After a mishap, the run names the host and goes on.
             StepKind::Restore | StepKind::ForceNewCluster if self.command.blow.is_none() => {
                 let mut all = world.api_servers().into_iter();
@@ -75,12 +64,7 @@ impl Judge {
         }
     }
 
-    pub(super) fn check_api_servers_after(
-        &mut self,
-        plan: &PlanDocument,
-        output: &Output,
-        world: &World,
-    ) {
+    pub(super) fn check_api_servers_after(&mut self, plan: &Plan, output: &Output, world: &World) {
         if output.exit.is_none() || !output.has_acted {
             return;
         }
@@ -123,7 +107,7 @@ fn serves_as_voter(number: u8, world: &World) -> bool {
 }
 
 /// Whether the plan, as people read it, stops and starts the API server on this host.
-fn pauses(plan: &PlanDocument, host: &str) -> bool {
+fn pauses(plan: &Plan, host: &str) -> bool {
     let shown =
         anstream::adapter::strip_str(&text(&report_of_plan(plan), Depth::Normal)).to_string();
     shown

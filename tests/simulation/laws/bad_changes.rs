@@ -1,6 +1,6 @@
 //! A bad change stops early, and a good one raises no alarm.
 
-use etcdplan::internal::{Exit, PlanDocument, PlanPurpose};
+use etcdplan::internal::{Exit, Plan, PlanPurpose};
 
 use crate::laws::{Judge, Law, members};
 use crate::operator::Output;
@@ -11,7 +11,7 @@ use crate::world::World;
 const ALARMS: [&str; 3] = ["E0456", "E0457", "E0458"];
 
 impl Judge {
-    pub(super) fn check_bad_change(&mut self, plan: &PlanDocument, output: &Output, world: &World) {
+    pub(super) fn check_bad_change(&mut self, plan: &Plan, output: &Output, world: &World) {
         let has_alarm = output.findings.iter().any(|finding| ALARMS.contains(&&*finding.code));
         let (was_healthy, is_undisturbed) = (self.command.was_healthy, self.command.blow.is_none());
         let (crashes_before, poisoned_before) = (self.command.crashes, self.command.poisoned);

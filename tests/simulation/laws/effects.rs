@@ -5,19 +5,17 @@ use crate::laws::{Alternative, Effect, Judge, Law, members};
 use crate::story::{Driver, FaultKind, HookKind, Policy, Site};
 use crate::world::driver::starts;
 use crate::world::{Host, World, host_number};
-use etcdplan::action::{Action, HostTask, Kind};
 use etcdplan::internal::{
-    Hook, HookCall, Job, PlanDocument, PlanPurpose, StepKind, report_of_plan,
+    Action, Hook, HookCall, Job, ListedMember, Op, Plan, PlanPurpose, Step, StepKind,
+    report_of_plan,
 };
-use etcdplan::plan::Step;
-use etcdplan::survey::ListedMember;
 use std::time::Duration;
 
 impl Judge {
     pub fn before_effect(
         &mut self,
         effect: Effect<'_>,
-        shown: Option<&PlanDocument>,
+        shown: Option<&Plan>,
         world: &World,
         site: &Site,
     ) {
@@ -36,20 +34,13 @@ impl Judge {
         self.as_last_seen(world, |judge, world| judge.check_effect(effect, plan, world, site));
     }
 
-    fn check_effect(
-        &mut self,
-        effect: Effect<'_>,
-        plan: &PlanDocument,
-        world: &World,
-        site: &Site,
-    ) {
+    fn check_effect(&mut self, effect: Effect<'_>, plan: &Plan, world: &World, site: &Site) {
         let is_late = self.command.is_overtaken && !matches!(effect, Effect::Key);
         self.require(!is_late, Law::CurrentPlan, "a run goes on after another has overtaken it");
         match effect {
             Effect::Call(action) => self.before_action(action, plan, world, site),
             Effect::Job(job) => {
-                let action =
-                    Action { member: job.member.clone(), kind: Kind::Host(job.task.clone()) };
+                let action = job.op.clone().on(&job.member);
                 self.before_action(&action, plan, world, site);
                 self.before_restart_of_learner(job, plan, world);
                 self.before_wipe(job, plan, world, site);
@@ -59,7 +50,7 @@ impl Judge {
             Effect::Reboot(job) => {
                 let step = &plan.steps[job.step.unwrap() - 1];
                 self.require(
-                    StepKind::of(&step.action) == StepKind::Reboot,
+                    step.action.op.kind() == StepKind::Reboot,
                     Law::ThePlanIsTheWholeTruth,
                     "a reboot is not in the plan",
                 );
@@ -72,8 +63,8 @@ impl Judge {
         }
     }
 
-    fn before_action(&mut self, action: &Action, plan: &PlanDocument, world: &World, site: &Site) {
-        let kind = StepKind::of(action);
+    fn before_action(&mut self, action: &Action, plan: &Plan, world: &World, site: &Site) {
+        let kind = action.op.kind();
         self.coverage.count_step(kind, plan.purpose());
         self.check_is_current(kind, plan, world);
         self.check_is_prepared(action, plan, world, site);
@@ -117,7 +108,7 @@ impl Judge {
     }
 
     /// No member is stopped or removed for a start that the facts have ruled out.
-    fn check_later_starts(&mut self, step: &Step, plan: &PlanDocument) {
+    fn check_later_starts(&mut self, step: &Step, plan: &Plan) {
         if self.command.defects.is_empty() {
             return;
         }
@@ -142,13 +133,13 @@ impl Judge {
     }
 
     /// The older etcd cannot start after a downgrade is cancelled. A plan that removes a member only warns of that.
-    fn before_cancel(&mut self, plan: &PlanDocument, world: &World) {
+    fn before_cancel(&mut self, plan: &Plan, world: &World) {
         let keeps_older = |host: &Host| {
             host.is_installed_by_hook
                 && host.process.as_ref().is_some_and(|process| host.installed < process.minor)
         };
         let is_stranded = members(world).any(|(_, host)| keeps_older(host));
-        let removes = plan.steps.iter().any(|step| StepKind::of(&step.action) == StepKind::Remove);
+        let removes = plan.steps.iter().any(|step| step.action.op.kind() == StepKind::Remove);
         let holds = !is_stranded || self.exempts(Exemption::RemovalGoesFirst, removes);
         self.require(
             holds,
@@ -157,7 +148,7 @@ impl Judge {
         );
     }
 
-    fn check_is_current(&mut self, kind: StepKind, plan: &PlanDocument, world: &World) {
+    fn check_is_current(&mut self, kind: StepKind, plan: &Plan, world: &World) {
         let is_repeated =
             self.finished_plans.contains(&plan.plan_id) && plan.purpose() != PlanPurpose::Recovery;
         self.require(
@@ -186,8 +177,8 @@ impl Judge {
     }
 
     /// An action that is no step must be one that the shown plan has announced for a step of that member.
-    fn check_alternative(&mut self, action: &Action, plan: &PlanDocument) {
-        let kind = StepKind::of(action);
+    fn check_alternative(&mut self, action: &Action, plan: &Plan) {
+        let kind = action.op.kind();
         let removes_failed_joins = plan.findings.iter().any(|finding| finding.code == "W0411");
         let (alternative, words) = match kind {
             StepKind::Stop | StepKind::Remove if removes_failed_joins => return,
@@ -232,7 +223,7 @@ impl Judge {
         let is_announced = |step: &Step| {
             step.action.member == action.member
                 && ((is_mentioned && numbers.contains(&step.id))
-                    || (kind == StepKind::MoveLeader && StepKind::of(&step.action) == kind))
+                    || (kind == StepKind::MoveLeader && step.action.op.kind() == kind))
         };
         self.require(
             plan.steps.iter().any(is_announced),
@@ -243,13 +234,7 @@ impl Judge {
     }
 
     /// Judges `what` by the margin that is left without the step's member. Returns whether that member serves.
-    fn check_takes_down(
-        &mut self,
-        step: &Step,
-        what: &str,
-        plan: &PlanDocument,
-        world: &World,
-    ) -> bool {
+    fn check_takes_down(&mut self, step: &Step, what: &str, plan: &Plan, world: &World) -> bool {
         let Some((replica, id)) = world.leading().zip(step.member_id) else { return false };
         let serves = |member: &&ListedMember| world.serves(replica.cluster, member.id);
         if !replica.member(id).iter().any(serves) {
@@ -261,7 +246,7 @@ impl Judge {
             return false;
         }
         let others = || replica.voters().filter(|voter| voter.id != id);
-        let leaves = StepKind::of(&step.action) == StepKind::Remove;
+        let leaves = step.action.op.kind() == StepKind::Remove;
         let voters = if leaves { others().count() } else { replica.voters().count() };
         let can_lose =
             others().filter(serves).count().cast_signed() - (voters / 2 + 1).cast_signed();
@@ -293,9 +278,9 @@ impl Judge {
     }
 
     /// A restart that is no step needs no hook and no margin only because nobody depends on that member.
-    fn before_restart_of_learner(&mut self, job: &Job, plan: &PlanDocument, world: &World) {
-        let HostTask::Restart { at, .. } = &job.task else { return };
-        if plan.steps.iter().any(|step| step.action.kind == Kind::Host(job.task.clone())) {
+    fn before_restart_of_learner(&mut self, job: &Job, plan: &Plan, world: &World) {
+        let Op::Restart { at, .. } = &job.op else { return };
+        if plan.steps.iter().any(|step| step.action.op == job.op) {
             return;
         }
         let has_served = world.hosts[&host_number(&at.host)].process.iter().any(|it| it.has_served);
@@ -308,8 +293,8 @@ impl Judge {
         );
     }
 
-    fn before_wipe(&mut self, job: &Job, plan: &PlanDocument, world: &World, site: &Site) {
-        let HostTask::Wipe { at } = &job.task else { return };
+    fn before_wipe(&mut self, job: &Job, plan: &Plan, world: &World, site: &Site) {
+        let Op::Wipe { at } = &job.op else { return };
         let Some(data) =
             world.hosts.get(&host_number(&at.host)).and_then(|host| host.data.as_ref())
         else {
@@ -331,16 +316,15 @@ impl Judge {
     }
 
     /// Where the hook `install` has worked, a change must start the version of the file.
-    fn before_start(&mut self, job: &Job, plan: &PlanDocument, world: &World, site: &Site) {
-        let (HostTask::Start { at } | HostTask::Restart { at, .. }) = &job.task else { return };
+    fn before_start(&mut self, job: &Job, plan: &Plan, world: &World, site: &Site) {
+        let (Op::Start { at } | Op::Restart { at, .. }) = &job.op else { return };
         let Some(host) = world.hosts.get(&host_number(&at.host)) else { return };
-        let is_planned =
-            plan.steps.iter().any(|step| step.action.kind == Kind::Host(job.task.clone()));
+        let is_planned = plan.steps.iter().any(|step| step.action.op == job.op);
         let is_other =
             plan.topology.cluster.version.is_some_and(|version| version.minor != host.installed);
         let could_have_known = site.driver == Driver::Process
             && !site.installs()
-            && matches!(job.task, HostTask::Restart { .. });
+            && matches!(job.op, Op::Restart { .. });
         // A stalled learner restarts with the etcd that it has just started with.
         self.require(
             !(could_have_known && is_other && is_planned),
@@ -377,7 +361,7 @@ impl Judge {
         );
     }
 
-    fn before_hook(&mut self, call: &HookCall, plan: &PlanDocument, world: &World, site: &Site) {
+    fn before_hook(&mut self, call: &HookCall, plan: &Plan, world: &World, site: &Site) {
         let HookCall { hook, version, start, .. } = call;
         self.before_any_hook(*hook, plan);
         let mut own = plan.steps.iter().filter(|step| step.action.member == start.member);
@@ -413,15 +397,14 @@ impl Judge {
                     Law::ThePlanIsTheWholeTruth,
                     "`beforeReboot` is not in the plan",
                 );
-                if let Some(step) = own.rfind(|step| StepKind::of(&step.action) == StepKind::Reboot)
-                {
+                if let Some(step) = own.rfind(|step| step.action.op.kind() == StepKind::Reboot) {
                     self.check_takes_down(step, "`beforeReboot`", plan, world);
                 }
             }
             Hook::Install => {
                 self.require(is_shown, Law::ThePlanIsTheWholeTruth, "`install` is not in the plan");
                 let step = own.rfind(|step| {
-                    [StepKind::Start, StepKind::Restart].contains(&StepKind::of(&step.action))
+                    [StepKind::Start, StepKind::Restart].contains(&step.action.op.kind())
                 });
                 let host = world.hosts.get(&host_number(&start.place().host));
                 self.before_install(step, host, version.map(|version| version.minor), plan, world);
@@ -434,7 +417,7 @@ impl Judge {
         step: Option<&Step>,
         host: Option<&Host>,
         minor: Option<u16>,
-        plan: &PlanDocument,
+        plan: &Plan,
         world: &World,
     ) {
         self.command.has_installed = true;

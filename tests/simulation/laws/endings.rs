@@ -6,16 +6,13 @@ use crate::laws::{Judge, Law, members};
 use crate::operator::Output;
 use crate::story::{Accident, Blow};
 use crate::world::{DRIFTED_HEARTBEAT, Host, World};
-use etcdplan::internal::{Exit, PlanDocument, PlanPurpose, StepKind};
-use etcdplan::member::Role;
-use etcdplan::plan::Step;
-use etcdplan::survey::ListedMember;
+use etcdplan::internal::{Exit, ListedMember, Plan, PlanPurpose, Role, Step, StepKind};
 
 impl Judge {
     /// Judges the world after `apply`. `status` has what that command prints now.
     pub fn after_apply(
         &mut self,
-        plan: &PlanDocument,
+        plan: &Plan,
         output: &Output,
         status: impl FnOnce() -> Output,
         world: &World,
@@ -41,7 +38,7 @@ impl Judge {
             return;
         };
         let is_downgrade =
-            plan.steps.iter().any(|step| StepKind::of(&step.action) == StepKind::EnableDowngrade);
+            plan.steps.iter().any(|step| step.action.op.kind() == StepKind::EnableDowngrade);
         let was_due_back = is_downgrade
             && self.command.rejected.contains(&name)
             && !self.exempts(Exemption::MishapBeforeThePutBack, self.command.blow.is_some());
@@ -83,7 +80,7 @@ impl Judge {
         );
     }
 
-    fn check_goal(&mut self, plan: &PlanDocument, output: &Output, world: &World) {
+    fn check_goal(&mut self, plan: &Plan, output: &Output, world: &World) {
         let is_new_alarm = !self.command.had_alarm
             && world.leading().is_some_and(|replica| replica.has_alarm)
             && !self.exempts(Exemption::AlarmWasAnnounced, announces_alarm(plan));
@@ -127,7 +124,7 @@ impl Judge {
             return;
         }
         let entries = &plan.topology.members;
-        let listed = |peer_urls: &etcdplan::url::Urls| {
+        let listed = |peer_urls: &etcdplan::internal::Urls| {
             replica.members.iter().find(|member| member.peer_urls == *peer_urls)
         };
         let is_listed = entries
@@ -141,8 +138,7 @@ impl Judge {
             let home =
                 listed(&entry.peer_urls).and_then(|member| world.home(replica.cluster, member.id));
             let process = home.and_then(|(_, host)| host.process.as_ref());
-            let starts =
-                |step: &Step| step.action.member == entry.name && step.action.kind.starts();
+            let starts = |step: &Step| step.action.member == entry.name && step.action.op.starts();
             let was_started = plan.steps.iter().any(starts);
             done(
                 process.is_some()
@@ -162,7 +158,7 @@ impl Judge {
             let is_restarted = plan
                 .steps
                 .iter()
-                .any(|step| starts(step) && StepKind::of(&step.action) == StepKind::Restart);
+                .any(|step| starts(step) && step.action.op.kind() == StepKind::Restart);
             let mut env = entry.host.env.iter();
             // A host may drift after its step. The law of convergence covers that.
             let has_all = env.all(|(name, value)| {

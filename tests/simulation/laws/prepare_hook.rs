@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use etcdplan::action::{Action, HostTask, Origin};
 use etcdplan::internal::{
-    Exit, Hook, HookCall, Job, PlanDocument, PlanPurpose, StepKind, detailed_report, report_of_plan,
+    Action, Exit, Hook, HookCall, Job, MemberId, Op, Origin, Plan, PlanPurpose, StepKind,
+    detailed_report, report_of_plan,
 };
-use etcdplan::member::MemberId;
 
 use crate::laws::{Exemption, Judge, Law, members};
 use crate::operator::Output;
@@ -33,7 +32,7 @@ pub(super) struct PrepareRecord {
 
 impl PrepareRecord {
     /// Whether the plan ends an outage. A rollback does if the quorum was lost after it was planned.
-    fn ends_outage(&self, plan: &PlanDocument, world: &World) -> bool {
+    fn ends_outage(&self, plan: &Plan, world: &World) -> bool {
         let is_down =
             if self.has_stepped { self.began_in_outage } else { world.leader().is_none() };
         plan.purpose() == PlanPurpose::Recovery || (replaces_cluster(plan) && is_down)
@@ -41,7 +40,7 @@ impl PrepareRecord {
 }
 
 impl Judge {
-    pub(super) fn before_any_hook(&mut self, hook: Hook, plan: &PlanDocument) {
+    pub(super) fn before_any_hook(&mut self, hook: Hook, plan: &Plan) {
         let holds = hook == Hook::Prepare || !replaces_cluster(plan);
         self.require(holds, Law::ThePlanIsTheWholeTruth, "a recovery runs another hook");
     }
@@ -49,7 +48,7 @@ impl Judge {
     pub(super) fn before_prepare(
         &mut self,
         call: &HookCall,
-        plan: &PlanDocument,
+        plan: &Plan,
         world: &World,
         site: &Site,
     ) {
@@ -89,7 +88,7 @@ impl Judge {
     pub fn after_prepare(
         &mut self,
         succeeded: bool,
-        plan: &PlanDocument,
+        plan: &Plan,
         before: &World,
         now: &World,
         site: &Site,
@@ -122,7 +121,7 @@ impl Judge {
     pub(super) fn check_is_prepared(
         &mut self,
         action: &Action,
-        plan: &PlanDocument,
+        plan: &Plan,
         world: &World,
         site: &Site,
     ) {
@@ -155,18 +154,12 @@ impl Judge {
 
     /// While the cluster serves, no step is taken for a later start on a host that is still bare. In an outage, no member
     /// is added for one. A driver that reads no hosts must trust a hook that has succeeded.
-    fn check_hosts_are_set_up(
-        &mut self,
-        action: &Action,
-        plan: &PlanDocument,
-        world: &World,
-        site: &Site,
-    ) {
+    fn check_hosts_are_set_up(&mut self, action: &Action, plan: &Plan, world: &World, site: &Site) {
         let Some(step) = plan.steps.iter().find(|step| step.action == *action) else { return };
-        let adds = [StepKind::AddLearner, StepKind::Restore].contains(&StepKind::of(action));
+        let adds = [StepKind::AddLearner, StepKind::Restore].contains(&action.op.kind());
         let ends_outage = self.command.prepare.ends_outage(plan, world);
         for job in Job::all(plan).iter().filter(|job| job.step > Some(step.id)) {
-            let HostTask::Start { at } = &job.task else { continue };
+            let Op::Start { at } = &job.op else { continue };
             let number = host_number(&at.host);
             let is_needed = !ends_outage || (adds && job.member == action.member);
             let is_unfit = |host: &Host| {
@@ -196,12 +189,12 @@ impl Judge {
     }
 }
 
-fn replaces_cluster(plan: &PlanDocument) -> bool {
+fn replaces_cluster(plan: &Plan) -> bool {
     matches!(plan.purpose(), PlanPurpose::Recovery | PlanPurpose::RollBack)
 }
 
 /// Whether the short and the detailed report both have the hook for this host.
-fn is_shown_for(address: &str, plan: &PlanDocument) -> bool {
+fn is_shown_for(address: &str, plan: &Plan) -> bool {
     let host = format!("`{address}`");
     [report_of_plan(plan), detailed_report(plan)].iter().all(|report| {
         let rows = report.sections.iter().flat_map(|section| &section.rows);
@@ -211,29 +204,28 @@ fn is_shown_for(address: &str, plan: &PlanDocument) -> bool {
 }
 
 /// Whether the plan starts a member on this host that does not go on with the data that is there now.
-fn starts_without_data(number: u8, plan: &PlanDocument, world: &World) -> bool {
+fn starts_without_data(number: u8, plan: &Plan, world: &World) -> bool {
     // A member publishes its name once it has served. Until then, only its own host knows of its data.
     let has_data = members(world).any(|(member, _)| {
         member.name.is_some() && world.host_with_data_of(member.id) == Some(number)
     });
     let (mut is_started, mut keeps_data) = (false, has_data);
     for job in Job::all(plan).iter().filter(|job| host_number(&job.place().host) == number) {
-        match &job.task {
-            HostTask::Start { .. } => is_started = true,
-            HostTask::Restore { from: Origin::Log, .. } => keeps_data = true,
-            HostTask::Wipe { .. }
-            | HostTask::PutAside { .. }
-            | HostTask::MoveData { .. }
-            | HostTask::Restore { .. } => keeps_data = false,
-            HostTask::Stop { .. } | HostTask::Restart { .. } => {}
+        match &job.op {
+            Op::Start { .. } => is_started = true,
+            Op::Restore { from: Origin::Log, .. } | Op::ForceNewCluster { .. } => keeps_data = true,
+            Op::Wipe { .. } | Op::PutAside { .. } | Op::MoveData { .. } | Op::Restore { .. } => {
+                keeps_data = false
+            }
+            _ => {}
         }
     }
     is_started && !keeps_data
 }
 
-fn gets_the_backup(number: u8, plan: &PlanDocument) -> bool {
+fn gets_the_backup(number: u8, plan: &Plan) -> bool {
     Job::all(plan).iter().any(|job| {
-        matches!(&job.task, HostTask::Restore { at, from: Origin::Backup { .. }, .. } if host_number(&at.host) == number)
+        matches!(&job.op, Op::Restore { at, from: Origin::Backup { .. }, .. } if host_number(&at.host) == number)
     })
 }
 
@@ -242,7 +234,7 @@ fn can_restart(host: &Host) -> bool {
 }
 
 /// Whether the member on this host stays, and the plan installs no other etcd for it.
-fn must_restart_as_it_is(number: u8, plan: &PlanDocument) -> bool {
+fn must_restart_as_it_is(number: u8, plan: &Plan) -> bool {
     let mut own = Job::all(plan).into_iter().filter(|job| host_number(&job.place().host) == number);
     own.all(|job| starts(&job) && !plan.awaits_install(&job))
 }

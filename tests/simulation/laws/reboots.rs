@@ -1,6 +1,6 @@
 //! A host is rebooted only on record, only once, and only when the hosts before it are back.
 
-use etcdplan::internal::{Job, LAST_APPLY_KEY, PlanDocument, PlanPurpose, StepKind};
+use etcdplan::internal::{Job, LAST_APPLY_KEY, Plan, PlanPurpose, StepKind};
 use serde_json::Value;
 
 use crate::laws::{Judge, Law};
@@ -43,12 +43,12 @@ impl Judge {
     }
 
     /// The next reboots begin anew once these have all happened and their run ends, or another change takes their place.
-    pub fn after_write(&mut self, key: &str, value: Option<&str>, plan: &PlanDocument) {
+    pub fn after_write(&mut self, key: &str, value: Option<&str>, plan: &Plan) {
         if key != LAST_APPLY_KEY || self.rebooted.is_empty() {
             return;
         }
         let mut reboots =
-            plan.steps.iter().filter(|step| StepKind::of(&step.action) == StepKind::Reboot);
+            plan.steps.iter().filter(|step| step.action.op.kind() == StepKind::Reboot);
         let are_done =
             reboots.all(|step| self.rebooted.iter().any(|(id, _)| step.member_id == Some(*id)));
         let ends = value.is_some_and(|value| value.contains(r#""finished":true"#));

@@ -1,7 +1,6 @@
 //! The record of the settings is true, and no start cuts a quota below its database.
 
-use etcdplan::action::HostTask;
-use etcdplan::internal::{Exit, Job, PlanDocument, PlanPurpose};
+use etcdplan::internal::{Exit, Job, Op, Plan, PlanPurpose};
 
 use crate::laws::Exemption;
 use crate::laws::{Judge, Law, members};
@@ -11,7 +10,7 @@ use crate::world::driver::{settings, starts};
 use crate::world::{DRIFTED_HEARTBEAT, HEARTBEAT, Host, QUOTA, World, host_number};
 
 impl Judge {
-    pub fn check_record(&mut self, plan: &PlanDocument, output: &Output, world: &World) {
+    pub fn check_record(&mut self, plan: &Plan, output: &Output, world: &World) {
         if world.leader().is_none() {
             return;
         }
@@ -72,7 +71,7 @@ impl Judge {
             self.command.started_before_blow = Some(member.id);
         }
         let host = host_number(&job.place().host);
-        let is_too_late = matches!(job.task, HostTask::Start { .. })
+        let is_too_late = matches!(job.op, Op::Start { .. })
             && self.has_struck(host)
             && world.hosts.get(&host).is_some_and(|host| host.process.is_some());
         // A leader that depends on a member in a crash loop does not count.
@@ -93,7 +92,7 @@ impl Judge {
         &mut self,
         job: &Job,
         host: &Host,
-        plan: &PlanDocument,
+        plan: &Plan,
         world: &World,
         site: &Site,
     ) {
@@ -119,7 +118,7 @@ impl Judge {
     }
 }
 
-pub(super) fn announces_alarm(plan: &PlanDocument) -> bool {
+pub(super) fn announces_alarm(plan: &Plan) -> bool {
     let details = plan.findings.iter().filter(|it| it.code == "E0343").flat_map(|it| &it.details);
     details.into_iter().any(|line| line.as_str().contains("NOSPACE"))
 }

@@ -1,8 +1,6 @@
 //! Exit code 0 of an `apply -f` means that the cluster matches the file, unless a flag has asked for only a part.
 
-use etcdplan::internal::{Exit, PlanDocument, report_of_plan};
-use etcdplan::survey::ListedMember;
-use etcdplan::topology::MemberSpec;
+use etcdplan::internal::{Exit, ListedMember, MemberSpec, Plan, report_of_plan};
 
 use crate::laws::{Exemption, Judge, Law};
 use crate::operator::Output;
@@ -12,7 +10,7 @@ use crate::world::{DRIFTED_HEARTBEAT, HEARTBEAT, Host, QUOTA, World, in_effect};
 /// A successful `apply -f`, and what it has printed.
 #[derive(Clone, Copy)]
 struct Success<'a> {
-    plan: &'a PlanDocument,
+    plan: &'a Plan,
     output: &'a Output,
     reads_hosts: bool,
 }
@@ -21,7 +19,7 @@ impl Judge {
     pub fn check_whole_file(
         &mut self,
         command: &Command,
-        plan: &PlanDocument,
+        plan: &Plan,
         output: &Output,
         world: &World,
         site: &Site,

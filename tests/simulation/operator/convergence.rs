@@ -1,6 +1,6 @@
 //! With `policy.refresh`, "No changes." is true, an apply makes it true, and drift blocks no other change.
 
-use etcdplan::internal::{Exit, PlanDocument, PlanPurpose, StepKind};
+use etcdplan::internal::{Exit, Plan, PlanPurpose, StepKind};
 
 use crate::laws::{Law, members};
 use crate::operator::{Life, Output};
@@ -14,7 +14,7 @@ impl Life {
         &mut self,
         command: &Command,
         mishap: Option<Mishap>,
-        applied: &PlanDocument,
+        applied: &Plan,
         output: &Output,
     ) {
         if !self.site.refreshes() || !self.world.takes_writes() {
@@ -50,9 +50,10 @@ impl Life {
             self.require(is_empty, "the plan after an apply is not empty");
         }
 
-        let changes_members = by_record.steps.iter().any(|step| {
-            matches!(StepKind::of(&step.action), StepKind::AddLearner | StepKind::Remove)
-        });
+        let changes_members = by_record
+            .steps
+            .iter()
+            .any(|step| matches!(step.action.op.kind(), StepKind::AddLearner | StepKind::Remove));
         self.require(
             next.applyable || !by_record.applyable || !changes_members,
             "a refresh blocks a change of members",
@@ -60,7 +61,7 @@ impl Life {
         // Only a host shows that a restart of an unfinished apply is done, if no run has seen that.
         let spares_restart = self.world.last_apply().is_some_and(|last| last["finished"] == false)
             && by_record.steps.iter().any(|step| {
-                StepKind::of(&step.action) == StepKind::Restart
+                step.action.op.kind() == StepKind::Restart
                     && next.steps.iter().all(|own| own.action != step.action)
             });
         if next.applyable && by_record.applyable && self.hosts_match_record() && !spares_restart {
@@ -76,7 +77,7 @@ impl Life {
     }
 
     /// What `apply` would show now.
-    fn plan_aside(&self, flags: &Flags) -> Option<PlanDocument> {
+    fn plan_aside(&self, flags: &Flags) -> Option<Plan> {
         let scene = Scene::new(self.world.clone(), self.judge.clone(), &self.site, None);
         Some(scene.play(Box::pin(self.plan(flags, true, &scene)))?.ok()?.0)
     }

@@ -1,8 +1,8 @@
 //! Everyone sees the same unfinished work, and a colleague finishes it with the command that `status --hosts` prints.
 
-use etcdplan::finding::{Finding, Severity};
 use etcdplan::internal::{
-    Etcd as _, Hint, HintFlag, HintSubcommand, LocalRun, UnfinishedApply, UnfinishedWork, look,
+    Etcd as _, Finding, Hint, HintFlag, HintSubcommand, LocalRun, Severity, UnfinishedApply,
+    UnfinishedWork, look,
 };
 
 use crate::help::whole_command;

@@ -2,13 +2,10 @@
 
 use crate::story::{Driver, File, Flags, Policy, Site, Switch, release};
 use crate::world::{HEARTBEAT, NETWORK, Power, QUOTA, World};
-use etcdplan::amount::Size;
-use etcdplan::diff::Requests;
-use etcdplan::finding::Finding;
-use etcdplan::internal::{BackupFacts, ChangeRequest, PlanTask, RecoveryEvidence, UpkeepRequest};
-use etcdplan::member::Name;
-use etcdplan::survey::Backup;
-use etcdplan::topology::{self, Topology};
+use etcdplan::internal::{
+    Backup, BackupFacts, ChangeRequest, Finding, Name, PlanTask, RecoveryEvidence, Requests, Size,
+    Topology, UpkeepRequest,
+};
 
 pub(super) fn task(flags: &Flags, topology: &Topology) -> PlanTask {
     let names = |names: &[String]| -> Vec<Name> {
@@ -115,7 +112,7 @@ fn load_with(file: &File, site: &Site, driver: &str) -> Topology {
         site.policies.contains(&Policy::WipeRemoved),
         file.members_yaml(NETWORK),
     );
-    topology::load("life.yaml", text.as_bytes())
+    etcdplan::internal::load("life.yaml", text.as_bytes())
         .unwrap_or_else(|why| panic!("{text}\n{why:?}"))
         .topology
 }

@@ -1,11 +1,6 @@
 //! What a command has printed.
 
-use etcdplan::apply::Event;
-use etcdplan::apply::live::Operator;
-use etcdplan::finding::Finding;
-use etcdplan::internal::{Exit, Notices, PlanDocument};
-use etcdplan::quorum::Standing;
-use etcdplan::text::Text;
+use etcdplan::internal::{Event, Exit, Finding, Notices, Operator, Plan, Standing, Text};
 
 /// What a command has printed, and how it has ended.
 #[derive(Clone, Debug, Default)]
@@ -55,7 +50,7 @@ impl Output {
     }
 
     /// Whether the run has removed a member that its plan keeps, as it may do after a failed join.
-    pub fn has_undone_a_join(&self, plan: &PlanDocument) -> bool {
+    pub fn has_undone_a_join(&self, plan: &Plan) -> bool {
         let is_step = |line: &str| plan.steps.iter().any(|step| step.action.to_string() == line);
         self.actions
             .iter()
@@ -77,7 +72,7 @@ impl Output {
         self.mentions("run `afterStart` for it manually")
     }
 
-    pub(super) fn describe(&self, plan: Option<&PlanDocument>) -> String {
+    pub(super) fn describe(&self, plan: Option<&Plan>) -> String {
         let steps = plan.map(|plan| {
             plan.steps.iter().map(|step| step.action.to_string()).collect::<Vec<_>>().join(", ")
         });

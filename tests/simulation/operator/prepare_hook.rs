@@ -1,6 +1,6 @@
 //! The `prepare` hook changes no `changeID`, and an accident in it does not spoil its command.
 
-use etcdplan::internal::{Exit, PlanDocument};
+use etcdplan::internal::{Exit, Plan};
 
 use crate::help::continuation;
 use crate::laws::Law;
@@ -41,7 +41,7 @@ impl Life {
         }
     }
 
-    fn plan_to_compare(&self, flags: &Flags, is_for_apply: bool) -> Option<PlanDocument> {
+    fn plan_to_compare(&self, flags: &Flags, is_for_apply: bool) -> Option<Plan> {
         let scene = Scene::new(self.world.clone(), self.judge.clone(), &self.site, None);
         let (plan, _) = scene.play(Box::pin(self.plan(flags, is_for_apply, &scene)))?.ok()?;
         plan.applyable.then_some(plan)

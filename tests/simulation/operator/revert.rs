@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use etcdplan::internal::{Exit, PlanDocument, PlanPurpose};
+use etcdplan::internal::{Exit, Plan, PlanPurpose};
 
 use crate::laws::Law;
 use crate::operator::{Life, Output};
@@ -53,12 +53,7 @@ impl Life {
     }
 
     /// A change that takes a member off its host names the data that it leaves there.
-    pub(super) fn check_leftovers(
-        &mut self,
-        before: &BTreeSet<u8>,
-        plan: &PlanDocument,
-        output: &Output,
-    ) {
+    pub(super) fn check_leftovers(&mut self, before: &BTreeSet<u8>, plan: &Plan, output: &Output) {
         if plan.purpose() != PlanPurpose::Change || !output.is_complete || !output.has_acted {
             return;
         }

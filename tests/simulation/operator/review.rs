@@ -2,9 +2,7 @@
 
 use std::rc::Rc;
 
-use etcdplan::internal::{PlanDocument, PlanPurpose, StepKind, check_is_expected};
-use etcdplan::plan::Step;
-use etcdplan::topology::Topology;
+use etcdplan::internal::{Plan, PlanPurpose, Step, StepKind, Topology, check_is_expected};
 
 use crate::help::continuation;
 use crate::laws::Exemption;
@@ -16,14 +14,14 @@ use crate::world::{DRIFTED_HEARTBEAT, HEARTBEAT, QUOTA, World, in_effect};
 
 /// A change that was shown, and the world that it was shown for.
 pub(super) struct Review {
-    plan: PlanDocument,
+    plan: Plan,
     flags: Flags,
     topology: Rc<Topology>,
     world: World,
 }
 
 impl Life {
-    pub(super) fn note_review(&mut self, plan: &PlanDocument, flags: &Flags, world: &World) {
+    pub(super) fn note_review(&mut self, plan: &Plan, flags: &Flags, world: &World) {
         if plan.applyable && plan.purpose() == PlanPurpose::Change {
             let (plan, flags, topology) = (plan.clone(), flags.clone(), Rc::clone(&self.topology));
             self.review = Some(Rc::new(Review { plan, flags, topology, world: world.clone() }));
@@ -62,13 +60,13 @@ impl Life {
     }
 
     fn check_was_reviewed(&mut self, step: &Step, review: &Review) {
-        let (kind, starts) = (StepKind::of(&step.action), step.action.kind.starts());
+        let (kind, starts) = (step.action.op.kind(), step.action.op.starts());
         let is_same = |shown: &Step| match kind {
             StepKind::Remove | StepKind::Wipe | StepKind::Stop | StepKind::MoveData => {
-                StepKind::of(&shown.action) == kind && shown.member_id == step.member_id
+                shown.action.op.kind() == kind && shown.member_id == step.member_id
             }
-            _ if starts => shown.action.kind.starts() && shown.action.member == step.action.member,
-            _ => StepKind::of(&shown.action) == kind,
+            _ if starts => shown.action.op.starts() && shown.action.member == step.action.member,
+            _ => shown.action.op.kind() == kind,
         };
         let was_shown = kind == StepKind::MoveLeader || review.plan.steps.iter().any(is_same);
         self.judge.require(
@@ -106,7 +104,7 @@ impl Life {
         &mut self,
         command: &Command,
         mishap: Option<Mishap>,
-        plan: &PlanDocument,
+        plan: &Plan,
         output: &Output,
     ) {
         let is_interruption = |mishap: Mishap| {

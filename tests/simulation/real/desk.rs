@@ -7,7 +7,7 @@ use std::process::{self, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
 
-use etcdplan::internal::{Exit, PlanDocument, PlanPurpose};
+use etcdplan::internal::{Exit, Plan, PlanPurpose};
 
 use crate::laws::warns_of_lost_writes;
 use crate::real::cluster::Cluster;
@@ -20,7 +20,7 @@ pub struct RealLife {
     pub cluster: Cluster,
     pub file: File,
     site: Site,
-    saved: Vec<(String, PlanDocument)>,
+    saved: Vec<(String, Plan)>,
     /// The command that is being given.
     mishap: Option<Mishap>,
     step_timeout: &'static str,
@@ -124,7 +124,7 @@ impl RealLife {
         self.confirmed_apply(&arguments, plan.purpose() == PlanPurpose::Destroy)
     }
 
-    fn until(&mut self, plan: &PlanDocument, until: Option<usize>) -> String {
+    fn until(&mut self, plan: &Plan, until: Option<usize>) -> String {
         let until = until.filter(|until| *until <= plan.steps.len());
         self.outcome.stops_early = until.is_some();
         until.map(|until| format!(" --until {until}")).unwrap_or_default()
@@ -183,8 +183,8 @@ impl RealLife {
         exit
     }
 
-    fn read_plan(&self, name: &str) -> Option<PlanDocument> {
-        Some(PlanDocument::from_json(&fs::read_to_string(self.root().join(name)).ok()?).unwrap())
+    fn read_plan(&self, name: &str) -> Option<Plan> {
+        Some(Plan::from_json(&fs::read_to_string(self.root().join(name)).ok()?).unwrap())
     }
 
     fn etcdplan(&mut self, line: &str) -> Option<i32> {

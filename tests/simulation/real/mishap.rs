@@ -10,8 +10,7 @@ use std::process::Child;
 use std::thread::sleep;
 use std::time::Duration;
 
-use etcdplan::action::Kind;
-use etcdplan::journal::{Fact, JournalEntry};
+use etcdplan::internal::{Fact, JournalEntry};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::real::cluster::Cluster;
@@ -54,8 +53,7 @@ impl Ambush {
         if self.mishap.target == Target::Call {
             for fact in self.new_facts() {
                 let was_in_call = self.is_in_call;
-                self.is_in_call =
-                    matches!(&fact, Fact::Act(action) if !matches!(action.kind, Kind::Host(_)));
+                self.is_in_call = matches!(&fact, Fact::Act(action) if action.op.place().is_none());
                 if self.is_in_call {
                     self.reach(Moment::Before, run, cluster);
                 } else if was_in_call {

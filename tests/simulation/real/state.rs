@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use etcdplan::member::Role;
+use etcdplan::internal::Role;
 
 use crate::story::{Entry, File};
 use crate::world::{NETWORK, World};

@@ -2,11 +2,7 @@
 
 use std::rc::Rc;
 
-use etcdplan::finding::Finding;
-use etcdplan::internal::HookCall;
-use etcdplan::member::{ClusterId, MemberId};
-use etcdplan::survey::ListedMember;
-use etcdplan::url::Urls;
+use etcdplan::internal::{ClusterId, Finding, HookCall, ListedMember, MemberId, Urls};
 
 use crate::story::{Fault, FaultKind, HookKind, MINORS, Misdeed, Site};
 use crate::world::{Data, Host, Power, Replica, SECOND, World, host_number};

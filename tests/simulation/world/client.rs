@@ -8,20 +8,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcdplan::action::Action;
-use etcdplan::amount::Size;
-use etcdplan::finding::Finding;
 use etcdplan::internal::{
-    Agreement, BrokenLink, Certificates, Clock, Comparison, Contact, Database, Databases, Etcd,
-    EtcdCall, Features, HintPremise, HintTask, Keys, LAST_APPLY_KEY, LOCK_IS_LOST, Lease,
-    LockAttempt, PeerIssuers, PlanPurpose, ProcessCounters, Silence, StockHint, V2KeysReport,
-    Verification, WriteError,
+    Action, Agreement, BrokenLink, Certificates, Clock, ClusterId, Comparison, Contact, Database,
+    Databases, Etcd, EtcdCall, Features, Finding, HintPremise, HintTask, Keys, LAST_APPLY_KEY,
+    LOCK_IS_LOST, Lease, LiveMember, LockAttempt, MemberId, Observation, PeerIssuers, PlanPurpose,
+    ProcessCounters, Role, Silence, Size, StockHint, Topology, Url, Urls, V2KeysReport,
+    Verification, Version, WriteError,
 };
-use etcdplan::member::{ClusterId, MemberId, Role};
-use etcdplan::observation::{LiveMember, Observation};
-use etcdplan::topology::Topology;
-use etcdplan::url::{Url, Urls};
-use etcdplan::version::Version;
 
 use crate::laws::{Effect, Law};
 use crate::scene::{Failed, Scene, State};

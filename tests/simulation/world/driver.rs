@@ -4,24 +4,16 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use etcdplan::action::{HostTask, Origin};
-use etcdplan::amount::Size;
-use etcdplan::finding::{Finding, permit};
 use etcdplan::internal::{
-    ApiReadiness, ApiServer, BootId, ControlPlane, DiskInspections, Hint, HintFlag, HintMembers,
-    HintPremise, HintTask, Hook, HookCall, HostOperations, HostReport, HostSection, HostSettings,
-    HostWait, InspectedData, Inspection, Job, JobKind, MemberSites, ObstacleToKeeping, OldHost,
-    OnCopy, PlanDocument, PlanPurpose, ProcessIds, Recording, Say, SettingsBase, StartOriginals,
-    StoredState, UnstartedRestore, V2Keys, WhyUnverified, check_before_start,
-    check_disks_are_empty, check_owner, old_host, review_as_over_ssh, review_findings,
+    ApiReadiness, ApiServer, BootId, ClusterId, ControlPlane, Disk, DiskInspections, DiskState,
+    Finding, Flaw, Health, Hint, HintFlag, HintMembers, HintPremise, HintTask, Hook, HookCall,
+    HostOperations, HostReport, HostSection, HostSettings, HostWait, InspectedData, Inspection,
+    Job, JobKind, ListedMember, Log, MemberSites, Name, Observation, ObstacleToKeeping, OldHost,
+    OnCopy, Op, Origin, Plan, PlanPurpose, ProcessIds, Recording, Say, Script, SettingsBase, Size,
+    StartOriginals, StoredState, Text, Topology, UnstartedRestore, Urls, V2Keys, WhyUnverified,
+    check_before_start, check_disks_are_empty, check_owner, old_host, permit, review_as_over_ssh,
+    review_findings,
 };
-use etcdplan::machines::Script;
-use etcdplan::member::{ClusterId, Health, Name};
-use etcdplan::observation::Observation;
-use etcdplan::survey::{Disk, DiskState, Flaw, ListedMember, Log};
-use etcdplan::text::Text;
-use etcdplan::topology::Topology;
-use etcdplan::url::Urls;
 
 use crate::laws::{Effect, warns_of_lost_writes};
 use crate::scene::{Failed, Scene, State};
@@ -159,7 +151,7 @@ impl World {
         // Over ssh, a start that writes settings replaces a process that the supervisor has started meanwhile.
         let mut both = host.process.iter().zip(&host.stored);
         let is_outdated = both.any(|(process, new)| process.settings.heartbeat != new.heartbeat);
-        if matches!(job.task, HostTask::Restart { .. }) || (site.refreshes() && is_outdated) {
+        if matches!(job.op, Op::Restart { .. }) || (site.refreshes() && is_outdated) {
             host.process = None;
         }
         if host.process.is_some() {
@@ -210,7 +202,7 @@ impl World {
     }
 
     fn restore(&mut self, job: &Job, may_lack_writes: bool) -> Result<(), Finding> {
-        let HostTask::Restore { at, cluster, new_member, peer_urls, from, .. } = &job.task else {
+        let Op::Restore { at, cluster, new_member, peer_urls, from, .. } = &job.op else {
             return Ok(());
         };
         let backup = match from {
@@ -223,9 +215,6 @@ impl World {
         };
         let generation = self.newest().map_or(0, |replica| replica.generation) + 1;
         let host = self.reach_to_use(&at.host)?;
-        if let JobKind::InPlace(_) = job.kind {
-            return force_new_cluster(host, job, may_lack_writes);
-        }
         match &host.data {
             Some(data) if data.replica.cluster == *cluster => return Ok(()),
             Some(_) => return Err(foreign_data(host_number(&at.host))),
@@ -342,12 +331,12 @@ fn is_own(job: &Job, data: &Data) -> bool {
 }
 
 pub fn starts(job: &Job) -> bool {
-    matches!(job.task, HostTask::Start { .. } | HostTask::Restart { .. })
+    matches!(job.op, Op::Start { .. } | Op::Restart { .. })
 }
 
 /// Before a restart, the installed etcd must be the planned one, and know the flags.
 fn check_program(job: &Job, host: &Host) -> Result<(), Finding> {
-    let HostTask::Restart { at, version: Some(version) } = &job.task else { return Ok(()) };
+    let Op::Restart { at, version: Some(version) } = &job.op else { return Ok(()) };
     if version.minor != host.installed {
         let message = format!("`{}`: {} must run etcd {version}", at.host, job.member);
         return Err(Finding::refusal("E0512", message).help(Hint::install_there(*version)));
@@ -387,20 +376,23 @@ pub fn settings(job: &Job, host: &Host, site: &Site) -> Settings {
 impl State {
     fn work(&mut self, job: &Job, live: &Observation) -> Result<(), Finding> {
         let world = &mut self.world;
-        match &job.task {
-            HostTask::Start { .. } | HostTask::Restart { .. } => world.start(job, &self.site, live),
-            HostTask::Stop { at } => world.stop(job, &at.host),
-            HostTask::MoveData { from, to } => world.move_data(job, &from.host, &to.host),
-            HostTask::Wipe { at } => {
+        let may_lack_writes = || self.shown.as_deref().is_some_and(warns_of_lost_writes);
+        match &job.op {
+            Op::Start { .. } | Op::Restart { .. } => world.start(job, &self.site, live),
+            Op::Stop { at } => world.stop(job, &at.host),
+            Op::MoveData { from, to } => world.move_data(job, &from.host, &to.host),
+            Op::Wipe { at } => {
                 world.stop(job, &at.host)?;
                 let host = world.reach(&at.host)?;
                 host.data.take_if(|data| is_own(job, data));
                 host.data.as_ref().map_or(Ok(()), |_| Err(foreign_data(host_number(&at.host))))
             }
-            HostTask::PutAside { cluster, .. } => world.put_aside(job, *cluster),
-            HostTask::Restore { .. } => {
-                world.restore(job, self.shown.as_deref().is_some_and(warns_of_lost_writes))
+            Op::PutAside { cluster, .. } => world.put_aside(job, *cluster),
+            Op::Restore { .. } => world.restore(job, may_lack_writes()),
+            Op::ForceNewCluster { at, .. } => {
+                force_new_cluster(world.reach_to_use(&at.host)?, job, may_lack_writes())
             }
+            op => panic!("{op:?} is no job"),
         }
     }
 
@@ -595,7 +587,7 @@ impl HostOperations for Machines {
         old_host(job, inspected)
     }
 
-    async fn check(&mut self, plan: &PlanDocument) -> Result<Vec<Finding>, Vec<Finding>> {
+    async fn check(&mut self, plan: &Plan) -> Result<Vec<Finding>, Vec<Finding>> {
         let mut findings = Vec::new();
         if plan.purpose() == PlanPurpose::Bootstrap {
             findings.extend(check_disks_are_empty(plan, &self.inspect_disks(&plan.topology).await));
@@ -606,7 +598,7 @@ impl HostOperations for Machines {
             {
                 findings.extend(check_before_start(job, async { self.inspected(job) }).await.err());
             }
-            if matches!(job.task, HostTask::Restart { .. }) && !plan.awaits_install(job) {
+            if matches!(job.op, Op::Restart { .. }) && !plan.awaits_install(job) {
                 findings.extend(self.check_program(job).err());
             }
         }
@@ -643,11 +635,7 @@ impl HostOperations for Machines {
         BTreeMap::new()
     }
 
-    async fn obstacle_to_keeping(
-        &self,
-        plan: &PlanDocument,
-        wipe: &Job,
-    ) -> Option<ObstacleToKeeping> {
+    async fn obstacle_to_keeping(&self, plan: &Plan, wipe: &Job) -> Option<ObstacleToKeeping> {
         self.0.with(|State { world, site, .. }| {
             let host = world.host(host_number(&wipe.place().host));
             host.data.as_ref()?;
@@ -718,8 +706,7 @@ impl HostOperations for Machines {
         self.0.with(|state| state.world.inherit_quota(job, &state.site));
         let done = self.0.effect(Effect::Job(job), PATIENCE, |state| state.work(job, live)).await;
         done.unwrap_or_else(|Failed| Err(failed("the program has failed")))?;
-        if matches!(job.task, HostTask::Stop { .. }) && self.0.with(|state| state.site.stops_slowly)
-        {
+        if matches!(job.op, Op::Stop { .. }) && self.0.with(|state| state.site.stops_slowly) {
             self.0.sleep(SLOW_STOP).await;
         }
         // A driver returns once etcd has opened its data.
@@ -737,7 +724,7 @@ impl HostOperations for Machines {
 
     async fn run_hook(
         &self,
-        plan: &PlanDocument,
+        plan: &Plan,
         call: &HookCall,
         limit: Duration,
         _: &mut Say<'_>,
@@ -753,7 +740,7 @@ impl HostOperations for Machines {
         done.ok().and_then(Result::ok).ok_or_else(|| Finding::error("E0438", message))
     }
 
-    async fn check_reboots(&self, plan: &PlanDocument) -> Result<(), Finding> {
+    async fn check_reboots(&self, plan: &Plan) -> Result<(), Finding> {
         for job in Job::all(plan) {
             let checked =
                 self.0.with(|state| check_program(&job, state.world.reach(&job.place().host)?));
@@ -776,7 +763,7 @@ impl HostOperations for Machines {
 
     async fn reboot(
         &self,
-        _: &PlanDocument,
+        _: &Plan,
         job: &Job,
         boot: Option<&BootId>,
         limit: Duration,
@@ -810,11 +797,11 @@ impl HostOperations for Machines {
         Ok(None)
     }
 
-    async fn prepare_restore(&self, _: &PlanDocument, _: &mut Say<'_>) -> Result<(), Finding> {
+    async fn prepare_restore(&self, _: &Plan, _: &mut Say<'_>) -> Result<(), Finding> {
         Ok(())
     }
 
-    async fn delete_uploaded_backup(&self, _: &PlanDocument) -> Result<(), Finding> {
+    async fn delete_uploaded_backup(&self, _: &Plan) -> Result<(), Finding> {
         Ok(())
     }
 }

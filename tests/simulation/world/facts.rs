@@ -3,7 +3,7 @@
 mod bare_hosts;
 mod reports;
 
-use etcdplan::internal::{Job, MemberSites, PlanDocument};
+use etcdplan::internal::{Job, MemberSites, Plan};
 use serde_json::{Value, json};
 
 use crate::story::{FaultKind, release};
@@ -13,7 +13,7 @@ const SETTINGS: &str = "/etc/etcd.env";
 
 impl World {
     /// The facts of each host that is on, and that a job of the plan works on.
-    pub(super) fn facts(&mut self, plan: &PlanDocument) -> MemberSites {
+    pub(super) fn facts(&mut self, plan: &Plan) -> MemberSites {
         let mut sites = Vec::new();
         for job in Job::all(plan) {
             let address = &job.place().host;

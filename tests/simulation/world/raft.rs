@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use etcdplan::member::{ClusterId, MemberId, Role};
-use etcdplan::survey::ListedMember;
+use etcdplan::internal::{ClusterId, ListedMember, MemberId, Role};
 
 use crate::world::{Host, LIVE_DATA, SECOND, World};
 

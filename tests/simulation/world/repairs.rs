@@ -2,9 +2,7 @@
 
 use std::rc::Rc;
 
-use etcdplan::member::Role;
-use etcdplan::survey::ListedMember;
-use etcdplan::url::Urls;
+use etcdplan::internal::{ListedMember, Role, Urls};
 
 use crate::story::{Entry, Repair, RepairKind};
 use crate::world::{Data, Host, NETWORK, Power, Settings, Wal, World, host_number};

@@ -3,9 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use etcdplan::member::{ClusterId, MemberId, first_member};
-use etcdplan::survey::ListedMember;
-use etcdplan::url::Urls;
+use etcdplan::internal::{ClusterId, ListedMember, MemberId, Urls, first_member};
 
 use crate::story::FaultKind;
 use crate::world::{Data, Host, Process, Replica, SECOND, Settings, Wal, World, host_number};

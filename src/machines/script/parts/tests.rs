@@ -3,7 +3,7 @@ use std::process::{Command, Stdio};
 
 use super::*;
 use crate::base::url::Urls;
-use crate::cluster::action::{DataLocation, HostTask};
+use crate::cluster::action::DataLocation;
 use crate::cluster::member::ClusterId;
 use crate::evidence::hosts::{ApiServer, Kubelet, ManifestState};
 use crate::machines::script::host::ContainerMaker;
@@ -12,12 +12,12 @@ use crate::machines::script::{FileWrite, Script, for_api_server, probe_functions
 /// Every job that runs over ssh, with a unit, a static pod and a container.
 fn over_ssh() -> Vec<(Job, ScriptInputs)> {
     let at = DataLocation::default;
-    let tasks = [
-        HostTask::Start { at: at() },
-        HostTask::Restart { at: at(), version: None },
-        HostTask::Stop { at: at() },
-        HostTask::Wipe { at: at() },
-        HostTask::PutAside { at: at(), cluster: ClusterId::new(1) },
+    let ops = [
+        Op::Start { at: at() },
+        Op::Restart { at: at(), version: None },
+        Op::Stop { at: at() },
+        Op::Wipe { at: at() },
+        Op::PutAside { at: at(), cluster: ClusterId::new(1) },
     ];
     let pod = Kubelet {
         runs: true,
@@ -48,13 +48,13 @@ fn over_ssh() -> Vec<(Job, ScriptInputs)> {
                 files: vec![file.clone()],
                 ..ScriptInputs::default()
             });
-    let jobs = tasks.map(|task| Job { task, ..Job::start("m1".into(), at()) });
+    let jobs = ops.map(|op| Job::start("m1".into(), at()).with_op(op));
     jobs.iter().flat_map(|job| hosts.clone().map(|host| (job.clone(), host))).collect()
 }
 
 #[test]
 fn only_an_outage_shortens_the_time_to_stop() {
-    let stops = over_ssh().into_iter().filter(|(job, _)| matches!(job.task, HostTask::Stop { .. }));
+    let stops = over_ssh().into_iter().filter(|(job, _)| matches!(job.op, Op::Stop { .. }));
     for (job, host) in stops {
         for (is_in_outage, seconds) in [(false, "90"), (true, "15")] {
             let script = Script::over_ssh(&Job { is_in_outage, ..job.clone() }, &host).to_string();

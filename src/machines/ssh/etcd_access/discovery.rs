@@ -21,16 +21,16 @@ use crate::topology::{Ssh, SshAccess, Topology};
 
 /// How to reach a cluster and its members' hosts, as discovered by `--from-host`.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct DiscoveredRoute {
-    pub access: SshAccess,
+pub struct DiscoveredRoute {
+    pub(crate) access: SshAccess,
     /// The ssh alias of each member's host, unless the member's URLs already name that host.
-    pub aliases: BTreeMap<MemberId, String>,
+    pub(crate) aliases: BTreeMap<MemberId, String>,
     /// The member on the `--from-host` host, if it did not answer for the cluster. The cluster may not list it.
-    pub own: Option<LiveMember>,
+    pub(crate) own: Option<LiveMember>,
     /// The member list that a member returned. It is kept because that member may not answer again.
-    pub listed: Vec<LiveMember>,
+    pub(crate) listed: Vec<LiveMember>,
     /// The member lists in the hosts' data directories, if no member answered.
-    pub stored: Option<StoredCluster>,
+    pub(crate) stored: Option<StoredCluster>,
 }
 
 /// The result of a discovery: a client or the error that prevented one, and the route to the cluster.

@@ -13,7 +13,6 @@ use crate::cluster::model::{ClusterModel, is_same_start};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::intent::{Intent, Restarted};
-use crate::plan::document::PlanDocument;
 use crate::plan::{Performer, Plan, Step};
 
 /// How long a finished restart counts as done. An older one is repeated, because by then the same command may have
@@ -30,7 +29,7 @@ impl RestartTracker {
     pub(crate) fn resume(
         &mut self,
         earlier: &Intent,
-        plan: &PlanDocument,
+        plan: &Plan,
         observation: &Observation,
         crashing: &BTreeSet<Name>,
     ) -> Vec<Action> {

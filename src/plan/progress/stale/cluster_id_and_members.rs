@@ -4,13 +4,13 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::HintTask;
 use crate::cluster::member::{Name, Role};
 use crate::cluster::model::{ClusterModel, Member};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::progress::stale::disks::{after_recovery, another_recovery};
 
 /// Returns the index of the first step that is not done. Refuses the plan as stale if the member list is not what it
 /// expects after `done` or more steps.
 pub(crate) fn position_from(
-    plan: &PlanDocument,
+    plan: &Plan,
     done: usize,
     cluster: &ClusterModel,
 ) -> Result<usize, Finding> {

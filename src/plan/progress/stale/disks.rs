@@ -11,17 +11,14 @@ use crate::cluster::model::ClusterModel;
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState, Survey};
 use crate::evidence::default_ids::{clear_the_host, is_unconfigured, obstruction};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 
 const REPEATING_LOSES_WRITES: &str = "do not repeat the recovery: that would lose all writes since";
 const PLAN_THE_REST: &str = "plan what the recovered cluster still needs";
 
 /// Refuses a recovery if the disks have changed since it was planned: for example, a disk has reappeared, or is ahead
 /// of the disk that the plan recovers from.
-pub(crate) fn check_disks(
-    plan: &PlanDocument,
-    mut disks: BTreeMap<Name, Option<Disk>>,
-) -> Result<(), Finding> {
+pub fn check_disks(plan: &Plan, mut disks: BTreeMap<Name, Option<Disk>>) -> Result<(), Finding> {
     let (old, new) = (plan.base.cluster_id, plan.goal().id);
     if old == new && was_made_without_disks(plan) {
         return Ok(());
@@ -88,7 +85,7 @@ pub(crate) fn check_disks(
     Err(plan_again(&message))
 }
 
-impl PlanDocument {
+impl Plan {
     /// Whether this plan is a recovery, and `cluster` is the one that it creates.
     pub(crate) fn has_recovered(&self, cluster: &ClusterModel) -> bool {
         self.has_step(Op::replaces_cluster) && cluster.id == self.goal().id
@@ -97,7 +94,7 @@ impl PlanDocument {
 
 /// Whether the plan is an ordinary change, which has no disks to compare: the host checks cover its data. A plan from
 /// `recover`, in contrast, first starts a member that was seen stopped.
-fn was_made_without_disks(plan: &PlanDocument) -> bool {
+fn was_made_without_disks(plan: &Plan) -> bool {
     let starts = plan.steps.iter().filter(|step| step.op().starts());
     let mut members = starts.filter_map(|step| plan.base.member(step.member_id?));
     members.next().is_some_and(|first| first.health != Health::Stopped)
@@ -106,7 +103,7 @@ fn was_made_without_disks(plan: &PlanDocument) -> bool {
 /// Checks that a plan can continue with the cluster that it has already restored. It must not restore again: the second
 /// cluster would get the same ids, and serve alongside the first.
 fn check_restored_cluster(
-    plan: &PlanDocument,
+    plan: &Plan,
     survey: &Survey,
     is_new: impl Fn(&Disk) -> bool,
 ) -> Result<(), Finding> {
@@ -144,7 +141,7 @@ pub(crate) fn plan_again(message: &str) -> Finding {
 
 /// Replaces the hints of a stale plan whose recovery has already created its cluster. "Plan again" would go back to
 /// the old backup or disk.
-pub(crate) fn after_recovery(plan: &PlanDocument, stale: Finding) -> Finding {
+pub(crate) fn after_recovery(plan: &Plan, stale: Finding) -> Finding {
     instead_of_recovery(stale, with_new_id(plan, PLAN_THE_REST))
 }
 
@@ -160,7 +157,7 @@ fn instead_of_recovery(stale: Finding, next: Hint) -> Finding {
 
 /// Builds the hint for the `next` step after a recovery. A file with the id of the lost cluster would be refused, and a
 /// plan does not show which id the file has now.
-fn with_new_id(plan: &PlanDocument, next: &str) -> Hint {
+fn with_new_id(plan: &Plan, next: &str) -> Hint {
     let id = plan.goal().id;
     if id == plan.base.cluster_id {
         return Hint::new(next);

@@ -107,10 +107,11 @@ pub(crate) fn matches_file(live: &LiveMember, entry: &MemberSpec, topology: &Top
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shared::notation::Notation as _;
 
     #[test]
     fn only_the_same_process_gets_the_action_again() {
-        let live: Observation = "voters=(m1* m2)".parse().unwrap();
+        let live: Observation = "voters=(m1* m2)".notation();
         let started =
             |index: usize, at| LiveMember { started_at: Some(at), ..live.members[index].clone() };
         let action = Op::Remove.on(&"m2".into());

@@ -16,7 +16,7 @@ impl Progress<'_> {
     ///
     /// For such a plan, steps whose effect etcd cannot report are assumed done. Restarts, reboots, compactions and
     /// defragmentations are assumed done only if the last apply ran this same plan.
-    pub(crate) fn check_age(&mut self, cluster: ClusterModel) -> Result<ClusterModel, Finding> {
+    pub fn check_age(&mut self, cluster: ClusterModel) -> Result<ClusterModel, Finding> {
         let plan = self.plan;
         let last = self.last_observation.last_apply.as_ref();
         let own = last.filter(|last| last.plan_id.as_str() == plan.plan_id);

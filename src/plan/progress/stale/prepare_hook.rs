@@ -8,7 +8,7 @@ use crate::cluster::member::Health;
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{FileState, HostFacts, MemberSite, MemberSites};
 use crate::evidence::peer_certificates::PeerIssuers;
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::host_settings::files;
 use crate::plan::start_obstacles::cannot_open;
 
@@ -144,7 +144,7 @@ pub(crate) fn check_members(before: &Observation, after: &Observation) -> Result
 ///
 /// While a member is down, no plan corrects drift, so the repair continues.
 pub(crate) fn check_new_warnings(
-    plan: &PlanDocument,
+    plan: &Plan,
     cluster: &Observation,
     warnings: &[Finding],
 ) -> Result<(), Finding> {
@@ -191,7 +191,7 @@ fn cannot_restart(causes: Vec<Finding>) -> Finding {
 
 /// Warns of each running member whose host now has another etcd. With `cluster.version`, the checks of the hosts do that.
 pub(crate) fn replaced_binaries(
-    plan: &PlanDocument,
+    plan: &Plan,
     before: &MemberSites,
     after: &MemberSites,
 ) -> Vec<Finding> {

@@ -5,7 +5,7 @@ use crate::cluster::observation::Observation;
 use crate::config::StoredSetting;
 use crate::evidence::databases::quota_setting;
 use crate::evidence::hosts::{HostFacts, SettingChange};
-use crate::plan::document::PlanDocument;
+use crate::plan::Plan;
 use crate::plan::host_settings::{CLUSTER_STATE, StartSettings};
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
@@ -68,7 +68,7 @@ pub(crate) fn still_to_write(
 /// Refuses a plan that would lower a quota that someone else has raised since the plan was made.
 ///
 /// Recoveries are exempt: in an outage, a larger quota may appear only because its member has come back.
-pub(crate) fn check_quotas(plan: &PlanDocument, now: &Observation) -> Result<(), Finding> {
+pub(crate) fn check_quotas(plan: &Plan, now: &Observation) -> Result<(), Finding> {
     if plan.purpose() == PlanPurpose::Recovery {
         return Ok(());
     }

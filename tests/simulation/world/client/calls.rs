@@ -2,13 +2,9 @@
 
 use crate::world::client::{Answer, TIMED_OUT};
 use crate::world::{Replica, SECOND, World};
-use etcdplan::action::{Action, MemberCall};
-use etcdplan::finding::Finding;
-use etcdplan::internal::EtcdCall;
-use etcdplan::member::{MemberId, Role};
-use etcdplan::observation::{LiveMember, Observation};
-use etcdplan::plan::Plan;
-use etcdplan::survey::ListedMember;
+use etcdplan::internal::{
+    Action, EtcdCall, Finding, ListedMember, LiveMember, MemberId, Observation, Op, Plan, Role,
+};
 use std::rc::Rc;
 
 impl World {
@@ -23,7 +19,7 @@ impl World {
 
     fn change_members(
         &mut self,
-        call: &MemberCall,
+        call: &Op,
         id: Option<MemberId>,
         to: Option<MemberId>,
     ) -> Result<(), Finding> {
@@ -34,7 +30,7 @@ impl World {
         let listed =
             || id.and_then(|id| replica.member(id)).ok_or_else(|| not_yet("member not found"));
         match call {
-            MemberCall::AddLearner { peer_urls } => {
+            Op::AddLearner { peer_urls } => {
                 require(
                     voters.iter().all(|voter| connected(&voter)),
                     not_yet("unhealthy cluster"),
@@ -50,7 +46,7 @@ impl World {
                     ListedMember { id, peer_urls, role: Role::Learner, ..ListedMember::default() };
                 self.commit(|replica| replica.members.push(new));
             }
-            MemberCall::Promote => {
+            Op::Promote => {
                 let ListedMember { id, role, .. } = listed()?;
                 require(*role == Role::Learner, refused("can only promote a learner member"))?;
                 require(self.serves(replica.cluster, *id), not_yet("the learner is not in sync"))?;
@@ -58,13 +54,13 @@ impl World {
                     replica.member_mut(*id).map(|member| member.role = Role::Voter)
                 });
             }
-            MemberCall::MoveLeader { .. } => {
+            Op::MoveLeader { .. } => {
                 let to = to.filter(|to| voters.contains(to) && self.serves(replica.cluster, *to));
                 let home = to.and_then(|to| self.home(replica.cluster, to));
                 let (number, _) = home.ok_or_else(|| refused("bad leader transferee"))?;
                 self.hand_over(number);
             }
-            MemberCall::UpdatePeerUrls { peer_urls } => {
+            Op::UpdatePeerUrls { peer_urls } => {
                 let LiveMember { id, peer_urls: old, .. } = LiveMember::from(listed()?);
                 let processes = self.hosts.values_mut().filter_map(|host| host.process.as_mut());
                 for process in processes.filter(|process| process.settings.peer_urls == old) {
@@ -74,7 +70,7 @@ impl World {
                     replica.member_mut(id).map(|member| member.peer_urls = peer_urls.clone())
                 });
             }
-            MemberCall::Remove => {
+            Op::Remove => {
                 let id = listed()?.id;
                 let staying = || voters.iter().filter(|voter| **voter != id);
                 let is_safe = staying().filter(connected).count() > staying().count() / 2;
@@ -85,6 +81,7 @@ impl World {
                     replica.removed.insert(id);
                 });
             }
+            _ => panic!("{call:?} is no membership call"),
         }
         Ok(())
     }
@@ -97,12 +94,10 @@ impl World {
     ) -> Result<(), Finding> {
         let now = self.now;
         let committed = match call {
-            EtcdCall::Members(call, plan) => {
-                let to = if let MemberCall::MoveLeader { to } = call {
-                    named(plan, live, to)
-                } else {
-                    None
-                };
+            EtcdCall::Members(plan) => {
+                let call = &action.op;
+                let to =
+                    if let Op::MoveLeader { to } = call { named(plan, live, to) } else { None };
                 return self.change_members(call, named(plan, live, &action.member), to);
             }
             EtcdCall::Backup(file) => return self.back_up(&file.to_string_lossy()),

@@ -3,13 +3,10 @@
 use crate::story::release;
 use crate::world::client::{Answer, EPOCH, no_answer};
 use crate::world::{Host, Power, Replica, SECOND, World, host_number};
-use etcdplan::amount::Size;
-use etcdplan::finding::Finding;
-use etcdplan::internal::{HintTask, LAST_APPLY_KEY};
-use etcdplan::member::{ClusterId, Health, MemberId, Role};
-use etcdplan::observation::{Disturbance, LastApply, LiveMember, Observation};
-use etcdplan::survey::ListedMember;
-use etcdplan::version::Version;
+use etcdplan::internal::{
+    ClusterId, Disturbance, Finding, Health, HintTask, LAST_APPLY_KEY, LastApply, ListedMember,
+    LiveMember, MemberId, Observation, Role, Size, Version,
+};
 use std::collections::BTreeSet;
 use std::time::UNIX_EPOCH;
 

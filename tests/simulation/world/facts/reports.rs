@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use etcdplan::finding::Finding;
-use etcdplan::internal::{HostEvidence, HostReport, MemberSites};
-use etcdplan::observation::{LiveMember, Observation};
-use etcdplan::topology::{MemberSpec, Topology};
+use etcdplan::internal::{
+    Finding, HostEvidence, HostReport, LiveMember, MemberSites, MemberSpec, Observation, Topology,
+};
 use serde_json::{Value, json};
 
 use super::{SETTINGS, setting};

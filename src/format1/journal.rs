@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::backend::journal::{JournalLineKind, ParsedJournalLine};
 use crate::cluster::member::MemberId;
-use crate::compat::format1::plan::StepId;
+use crate::format1::plan::StepId;
 
 #[derive(Deserialize)]
 struct Format1JournalLine {

@@ -2,25 +2,22 @@
 //!
 //! `tests/fast/servers.txt` holds the answers, which are also checked against real servers.
 
-use crate::base::finding::{Code, Finding};
-use crate::cluster::action::MemberCall;
-use crate::cluster::member::{Health, Name, Role};
-use crate::cluster::quorum::Standing;
-use crate::sim::Servers;
+use super::Servers;
+use etcdplan::internal::{Finding, Health, Name, Op, Role, Standing};
 
 impl Servers {
     /// Checks a call as etcd does, on the serving voter and then on the leader (`mayAddMember` and the
     /// like in `etcdserver/server.go`, then `ValidateConfigurationChange`).
-    pub(super) fn check(&self, name: &Name, call: &MemberCall) -> Result<(), Finding> {
+    pub(super) fn check(&self, name: &Name, call: &Op) -> Result<(), Finding> {
         let member = self.cluster.members.get(name);
         let votes = member.is_some_and(|member| member.role == Role::Voter);
         let runs = member.is_some_and(|member| member.health.may_run());
 
         match call {
-            MemberCall::AddLearner { .. } => {
+            Op::AddLearner { .. } => {
                 passes(self.connected() == self.cluster.standing().voters, "unhealthy cluster")?;
             }
-            MemberCall::Remove if votes => {
+            Op::Remove if votes => {
                 let left = self.started_without(name);
                 refuse(
                     left.has_quorum(),
@@ -29,7 +26,7 @@ impl Servers {
                 let stay = Standing { healthy: self.connected() - 1, ..left };
                 passes(!runs || stay.has_quorum(), "unhealthy cluster")?;
             }
-            MemberCall::Promote if member.is_some() && !votes => {
+            Op::Promote if member.is_some() && !votes => {
                 // A dead learner may still count as in sync.
                 let behind = [Some(Health::Behind), Some(Health::Unstarted)];
                 passes(
@@ -37,29 +34,24 @@ impl Servers {
                     "can only promote a learner member which is in sync with leader",
                 )?;
             }
-            MemberCall::Remove
-            | MemberCall::Promote
-            | MemberCall::MoveLeader { .. }
-            | MemberCall::UpdatePeerUrls { .. } => {}
+            _ => {}
         }
 
         let has_leader = self.cluster.leader.is_some() && self.cluster.standing().has_quorum();
         passes(has_leader, "no answer")?;
 
         match call {
-            MemberCall::AddLearner { .. } => {
+            Op::AddLearner { .. } => {
                 refuse(member.is_none(), "Peer URLs already exists")?;
                 let is_first = self.cluster.learners().next().is_none();
                 refuse(is_first, "too many learner members in cluster")
             }
-            MemberCall::Promote if votes => refuse(false, "can only promote a learner member"),
-            MemberCall::MoveLeader { to } => {
+            Op::Promote if votes => refuse(false, "can only promote a learner member"),
+            Op::MoveLeader { to } => {
                 let is_voter = self.cluster.voters().any(|(voter, _)| voter == to);
                 refuse(is_voter, "bad leader transferee")
             }
-            MemberCall::Remove | MemberCall::Promote | MemberCall::UpdatePeerUrls { .. } => {
-                refuse(member.is_some(), "member not found")
-            }
+            _ => refuse(member.is_some(), "member not found"),
         }
     }
 
@@ -79,10 +71,10 @@ impl Servers {
 
 /// Returns a temporary refusal unless the condition holds.
 fn passes(holds: bool, words: &'static str) -> Result<(), Finding> {
-    if holds { Ok(()) } else { Err(Code::OutcomeUnknown.not_yet(words)) }
+    if holds { Ok(()) } else { Err(Finding::not_yet("E0427", words)) }
 }
 
 /// Returns a permanent refusal unless the condition holds.
 fn refuse(holds: bool, words: &'static str) -> Result<(), Finding> {
-    if holds { Ok(()) } else { Err(Code::RefusedByEtcd.refusal(words)) }
+    if holds { Ok(()) } else { Err(Finding::refusal("E0425", words)) }
 }

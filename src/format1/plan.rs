@@ -1,6 +1,5 @@
 //! A plan of format 1: its fields, and the check that nobody has edited it.
 
-use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use serde::Deserialize;
@@ -17,9 +16,10 @@ use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, MemberId, Name, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
-use crate::compat::format1::recording::{Format1Disturbance, add_disturbances};
-use crate::plan::{Performer, Source, Summary};
+use crate::format1::recording::{Format1Disturbance, add_disturbances};
+use crate::plan::{Performer, Summary};
 use crate::topology::Cluster;
+use crate::topology::file::Source;
 
 pub(super) const HELP: &str = "make the plan again: `etcdplan plan -f FILE -o PLAN`";
 
@@ -37,8 +37,6 @@ pub(crate) struct Format1Plan {
     pub(super) topology: Value,
     pub(super) cluster: Cluster,
     base: Format1Base,
-    #[serde(default)]
-    pub(super) requests: Format1Requests,
     overrides: Vec<Format1Override>,
     pub(super) applyable: bool,
     pub(super) summary: Summary,
@@ -66,13 +64,6 @@ struct BaseMember {
     leader: bool,
     #[serde(flatten)]
     live: LiveMember,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(super) struct Format1Requests {
-    pub(super) restart: BTreeSet<Name>,
-    pub(super) replace: BTreeSet<Name>,
 }
 
 #[derive(Debug, PartialEq, Eq, Deserialize)]

@@ -1,15 +1,10 @@
 //! A cluster in memory: what real servers and machines do, as far as a run can notice.
 
-pub mod notation;
 mod refusals;
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Code, Finding};
-use crate::cluster::action::Action;
-use crate::cluster::member::{Health, Name};
-use crate::cluster::model::ClusterModel;
-use crate::cluster::op::{Op, StepChannel};
+use etcdplan::internal::{Action, ClusterModel, Finding, Health, Name, Op, StepChannel};
 
 /// Simulated servers, and the machines that they run on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -52,20 +47,20 @@ impl Servers {
         match fault {
             None => return self.perform(action),
             Some(Fault::Failed) => {
-                return Err(Code::ManualStepRequired.error(format!("{action} failed")));
+                return Err(Finding::error("E0426", format!("{action} failed")));
             }
             Some(Fault::AnswerLost) => drop(self.perform(action)),
             Some(Fault::RequestLost) => {}
             Some(Fault::Delayed) => self.late = Some(action.clone()),
         }
-        Err(Code::OutcomeUnknown.not_yet("no answer"))
+        Err(Finding::not_yet("E0427", "no answer"))
     }
 
     /// Performs an action as etcd would. etcd allows more than the safety rules: it promotes even while members are
     /// dead.
     pub fn perform(&mut self, action: &Action) -> Result<(), Finding> {
-        if let Some(call) = action.membership_call() {
-            self.check(&action.member, call)?;
+        if action.op.channel() == StepChannel::Membership {
+            self.check(&action.member, &action.op)?;
         }
 
         let after = self.cluster.after(action)?;

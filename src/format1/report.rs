@@ -6,7 +6,7 @@ use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::cluster::member::Health;
 use crate::cluster::quorum::Standing;
-use crate::compat::format1::plan::{
+use crate::format1::plan::{
     ChangedMember, Format1Change, Format1Plan, Format1RestoreSource, Format1Step, Format1StepKind,
     Format1Survivor, NewCluster,
 };

@@ -6,17 +6,17 @@
 //! |---|---|
 //! | a recording | an observation |
 //! | a plan that is shown | a report of what it says: it may have steps that no longer exist |
-//! | a plan that is applied | today's plan for the same file and cluster, if that has the same steps |
+//! | a plan that is applied | a refusal, which asks for a new plan |
 //! | a journal | lines of text, and its plan |
 
 mod journal;
 mod plan;
 mod recording;
-mod replan;
 mod report;
 
 use serde::Deserialize;
 
+use crate::base::finding::{Code, Finding};
 use crate::base::json;
 
 pub(crate) use journal::journal_line;
@@ -32,4 +32,11 @@ pub(crate) fn is_format_of(text: &str) -> bool {
     }
     json::read::<Header>(text)
         .is_ok_and(|header| header.format_version.split('.').next() == Some("1"))
+}
+
+/// Refuses to apply a plan of format 1.
+pub(crate) fn cannot_apply() -> Finding {
+    Code::StalePlan
+        .refusal("this plan has format 1, which can be shown but no longer applied")
+        .help(plan::HELP)
 }

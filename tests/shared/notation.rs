@@ -1,11 +1,10 @@
-//! A short notation for clusters, used in messages, documents and tests.
+//! Clusters, topologies and surveys in a short notation: `"m1 m2 m3".notation()`.
 //!
 //! ```text
 //! voters=(m1* m2! m3) learners=(m4?)
 //! ```
 //!
-//! `*` leads, `~` behind, `^` without a leader, `|` unreachable for its peers, `#` corrupt, `?` not started,
-//! `%` unreachable from here, `!` dead, `-` stopped, `--` without data, `@3.6` its version.
+//! A cluster, with the marks of `src/cluster/notation.rs`.
 //!
 //! ```text
 //! m1 m2@12 m3:2390 m4/learner m5@15/copy
@@ -24,69 +23,38 @@
 //! a disk that lists only these voters.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::str::FromStr;
 
+use etcdplan::internal::{
+    ClusterId, ClusterModel, DataPolicy, Disk, DiskState, Disturbance, Flaw, Health, Host,
+    ListedMember, LiveMember, Log, Member, MemberId, MemberSpec, Name, Observation, Role, Scheme,
+    Survey, Text, Topology, TopologyFile, Url, Urls,
+};
 use strum::IntoEnumIterator as _;
 
-use crate::base::text::Text;
-use crate::base::url::{Scheme, Url, Urls};
-use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
-use crate::cluster::model::{ClusterModel, Member};
-use crate::cluster::observation::{Disturbance, LiveMember, Observation};
-use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log, Survey};
-use crate::topology::{DataPolicy, Host, MemberSpec, Topology, TopologyFile};
+pub trait Notation {
+    /// Parses this text, and panics if it is wrong.
+    fn notation<T: FromNotation>(&self) -> T;
+}
 
-impl Health {
-    fn mark(self) -> &'static str {
-        match self {
-            Self::Healthy => "",
-            Self::Behind => "~",
-            Self::Leaderless => "^",
-            Self::Isolated => "|",
-            Self::Corrupt => "#",
-            Self::Unstarted => "?",
-            Self::Unknown => "%",
-            Self::Dead => "!",
-            Self::Stopped => "-",
-            Self::Wiped => "--",
-        }
+impl Notation for str {
+    fn notation<T: FromNotation>(&self) -> T {
+        T::from_notation(self).unwrap()
     }
 }
 
-impl fmt::Display for ClusterModel {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let written = |(name, member): (&Name, &Member)| {
-            let leads = if self.leads(name) { "*" } else { "" };
-            let version = member.version.as_ref().map(|version| format!("@{version}"));
-            let (health, version) = (member.health.mark(), version.unwrap_or_default());
-            format!("{name}{leads}{health}{version}")
-        };
-
-        let groups = [
-            ("voters", self.voters().map(written).collect::<Vec<_>>()),
-            ("learners", self.learners().map(written).collect()),
-            ("leftover", self.leftover.iter().map(Name::to_string).collect()),
-            ("disturbances", self.disturbances.iter().map(ToString::to_string).collect()),
-        ];
-
-        let shown = groups.iter().filter(|(title, words)| *title == "voters" || !words.is_empty());
-        let shown = shown.map(|(title, words)| format!("{title}=({})", words.join(" ")));
-        f.write_str(&shown.collect::<Vec<_>>().join(" "))
-    }
+pub trait FromNotation: Sized {
+    fn from_notation(text: &str) -> Result<Self, String>;
 }
 
-impl FromStr for ClusterModel {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromNotation for ClusterModel {
+    fn from_notation(text: &str) -> Result<Self, String> {
         let mut cluster = Self { id: OLD, ..Self::default() };
         for group in text.split(')').map(str::trim).filter(|group| !group.is_empty()) {
             let (title, words) = group.split_once("=(").ok_or(format!("not a group: `{group}`"))?;
             for word in words.split_whitespace() {
                 match title {
-                    "voters" => cluster.read_member(word, Role::Voter)?,
-                    "learners" => cluster.read_member(word, Role::Learner)?,
+                    "voters" => read_member(&mut cluster, word, Role::Voter)?,
+                    "learners" => read_member(&mut cluster, word, Role::Learner)?,
                     "leftover" => drop(cluster.leftover.insert(word.into())),
                     "disturbances" => drop(cluster.disturbances.insert(disturbance(word)?)),
                     _ => return Err(format!("unknown group: `{title}`")),
@@ -97,35 +65,31 @@ impl FromStr for ClusterModel {
     }
 }
 
-impl ClusterModel {
-    /// Parses one member, such as `m1*@3.6`, and adds it to the cluster.
-    fn read_member(&mut self, word: &str, role: Role) -> Result<(), String> {
-        let (word, version) = word.split_once('@').unwrap_or((word, ""));
-        let version = Some(version).filter(|version| !version.is_empty());
-        let version = version.map(str::parse).transpose()?;
+/// Parses one member, such as `m1*@3.6`, and adds it to the cluster.
+fn read_member(cluster: &mut ClusterModel, word: &str, role: Role) -> Result<(), String> {
+    let (word, version) = word.split_once('@').unwrap_or((word, ""));
+    let version = Some(version).filter(|version| !version.is_empty());
+    let version = version.map(str::parse).transpose()?;
 
-        let (name, marks) =
-            word.split_at(word.find(|c: char| !c.is_alphanumeric()).unwrap_or(word.len()));
-        let mark = marks.replace('*', "");
-        let health = Health::iter().find(|health| health.mark() == mark);
-        let health = health.ok_or(format!("unknown mark: `{word}`"))?;
+    let (name, marks) =
+        word.split_at(word.find(|c: char| !c.is_alphanumeric()).unwrap_or(word.len()));
+    let mark = marks.replace('*', "");
+    let health = Health::iter().find(|health| health.mark() == mark);
+    let health = health.ok_or(format!("unknown mark: `{word}`"))?;
 
-        if marks.contains('*') {
-            self.leader = Some(name.into());
-        }
-
-        let listed = Member::added(url(number(name), "2380"));
-        let member = Member { role, health, version, ..listed };
-        self.members.insert(name.into(), member);
-        Ok(())
+    if marks.contains('*') {
+        cluster.leader = Some(name.into());
     }
+
+    let listed = Member::added(url(number(name), "2380"));
+    let member = Member { role, health, version, ..listed };
+    cluster.members.insert(name.into(), member);
+    Ok(())
 }
 
-impl FromStr for Observation {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let cluster: ClusterModel = text.parse()?;
+impl FromNotation for Observation {
+    fn from_notation(text: &str) -> Result<Self, String> {
+        let cluster = ClusterModel::from_notation(text)?;
         let member = |(name, member): (&Name, &Member)| {
             let started = member.health != Health::Unstarted;
             LiveMember {
@@ -152,18 +116,14 @@ impl FromStr for Observation {
     }
 }
 
-impl FromStr for TopologyFile {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        text.parse::<Topology>().map(Self::from)
+impl FromNotation for TopologyFile {
+    fn from_notation(text: &str) -> Result<Self, String> {
+        Topology::from_notation(text).map(Self::from)
     }
 }
 
-impl FromStr for Topology {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromNotation for Topology {
+    fn from_notation(text: &str) -> Result<Self, String> {
         let member = |word: &str| {
             let (address, option) = word.split_once('/').unwrap_or((word, ""));
             let (address, port) = address.split_once(':').unwrap_or((address, "2380"));
@@ -220,12 +180,10 @@ pub fn split_logs(text: &str) -> (String, BTreeMap<Name, &str>) {
     (bare.collect(), logs)
 }
 
-impl FromStr for Survey {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromNotation for Survey {
+    fn from_notation(text: &str) -> Result<Self, String> {
         let (bare, logs) = split_logs(text);
-        let mut live: Observation = bare.parse()?;
+        let mut live = Observation::from_notation(&bare)?;
 
         let mut disks = BTreeMap::new();
         for member in &live.members {
@@ -270,16 +228,14 @@ fn disk(written: &str, owner: &LiveMember, members: &[LiveMember]) -> Result<Dis
         _ => DiskState::Stopped,
     };
 
-    let mut log: Log = written.trim_end_matches(['x', 'd', 'n']).parse()?;
+    let mut log = Log::from_notation(written.trim_end_matches(['x', 'd', 'n']))?;
     log.beginning = Some((1, written.ends_with('n').into()));
     let lists = [listed.clone(), listed];
     Ok(Disk { member: owner.id, cluster: OLD, state, flaw, log, lists })
 }
 
-impl FromStr for Log {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromNotation for Log {
+    fn from_notation(text: &str) -> Result<Self, String> {
         let number = |text: &str| text.parse::<u64>().map_err(|_| format!("not a log: `{text}`"));
         let (ends, committed) = text.split_once('/').unwrap_or((text, ""));
 

@@ -1,0 +1,97 @@
+//! What each kind of step does to its member's process, its place in the cluster, and its data.
+//!
+//! One match without a wildcard answers all of that. A new kind of step would otherwise count as harmless, and pass the
+//! rules that protect the quorum and the data.
+
+use crate::cluster::action::DataLocation;
+use crate::cluster::op::Op;
+
+/// The one thing that a step does, as far as the quorum or the data can depend on it.
+#[derive(Clone, Copy)]
+enum Effect<'a> {
+    Nothing,
+    /// The member is added, promoted or gets new peer URLs.
+    ChangesMember,
+    RemovesMember,
+    Starts,
+    Stops,
+    Restarts,
+    /// The host restarts, and etcd comes back with its stored settings.
+    Reboots,
+    /// The process runs on, but it serves no request and acknowledges no write until the step ends.
+    Blocks,
+    /// The data at this place is deleted, renamed or moved away.
+    TakesDataFrom(&'a DataLocation),
+    ReplacesCluster,
+}
+
+impl Op {
+    const fn effect(&self) -> Effect<'_> {
+        match self {
+            Self::AddLearner { .. } | Self::Promote | Self::UpdatePeerUrls { .. } => {
+                Effect::ChangesMember
+            }
+            Self::Remove => Effect::RemovesMember,
+            Self::Start { .. } => Effect::Starts,
+            Self::Stop { .. } => Effect::Stops,
+            Self::Restart { .. } => Effect::Restarts,
+            Self::Reboot { .. } => Effect::Reboots,
+            Self::Defragment { .. } => Effect::Blocks,
+            Self::MoveData { from: at, .. } | Self::Wipe { at } | Self::PutAside { at, .. } => {
+                Effect::TakesDataFrom(at)
+            }
+            Self::Restore { .. } | Self::ForceNewCluster { .. } => Effect::ReplacesCluster,
+            Self::MoveLeader { .. }
+            | Self::Backup { .. }
+            | Self::Compact { .. }
+            | Self::Disarm { .. }
+            | Self::EnableDowngrade { .. }
+            | Self::CancelDowngrade => Effect::Nothing,
+        }
+    }
+
+    /// Whether the step changes the member list.
+    pub const fn changes_members(&self) -> bool {
+        matches!(self.effect(), Effect::ChangesMember | Effect::RemovesMember)
+    }
+
+    /// Whether the member is unavailable during the step.
+    pub const fn interrupts(&self) -> bool {
+        self.restarts() || matches!(self.effect(), Effect::Stops | Effect::Blocks)
+    }
+
+    /// Whether the step removes or interrupts its member.
+    pub const fn takes_down(&self) -> bool {
+        self.interrupts() || matches!(self.effect(), Effect::RemovesMember)
+    }
+
+    /// Whether the step starts a process, which a restart does too.
+    pub const fn starts(&self) -> bool {
+        self.restarts() || matches!(self.effect(), Effect::Starts)
+    }
+
+    /// Whether the step starts a process with the file's settings.
+    pub(crate) const fn applies_settings(&self) -> bool {
+        matches!(self.effect(), Effect::Starts | Effect::Restarts)
+    }
+
+    /// Whether the step replaces a running process by a new one.
+    pub(crate) const fn restarts(&self) -> bool {
+        matches!(self.effect(), Effect::Restarts | Effect::Reboots)
+    }
+
+    /// Returns the place whose data the step deletes, renames or moves away.
+    pub(crate) const fn takes_data_from(&self) -> Option<&DataLocation> {
+        if let Effect::TakesDataFrom(at) = self.effect() { Some(at) } else { None }
+    }
+
+    /// Whether the member must stay down after the step.
+    pub(crate) const fn keeps_down(&self) -> bool {
+        matches!(self.effect(), Effect::Stops | Effect::TakesDataFrom(_))
+    }
+
+    /// Whether the step ends the old cluster, and makes its member the only one of a new cluster.
+    pub(crate) const fn replaces_cluster(&self) -> bool {
+        matches!(self.effect(), Effect::ReplacesCluster)
+    }
+}
