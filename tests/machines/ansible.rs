@@ -43,7 +43,7 @@ pub(crate) fn run(_: &Layout) {
     // The data of a dead member cannot be verified, so the playbook keeps it.
     operator::edit(|topology| topology["policy"]["wipeRemoved"] = false.into());
     bed::run(4, "systemctl stop etcd");
-    apply("--replace etcd4", 0).mentions(&["renamed instead of deleted"]);
+    apply("--replace h4", 0).mentions(&["renamed instead of deleted"]);
     bed::run(4, "test -s /var/lib/etcd.differs-*/member/snap/db");
     writers.verify(&[1, 2, 4]);
 }
