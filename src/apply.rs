@@ -1,5 +1,7 @@
 //! Performing a plan: observe, decide, write to the journal, act, and observe again.
 //!
+//! `phases.rs` has the list of all phases.
+//!
 //! | phase | file | decides |
 //! |---|---|---|
 //! | before the first step | `before_first_step.rs` | whether the plan may begin |
@@ -16,6 +18,7 @@ pub(crate) mod ending;
 pub(crate) mod expected_change_id;
 pub(crate) mod live;
 pub(crate) mod operator;
+pub(crate) mod phases;
 pub(crate) mod run;
 pub(crate) mod run_loop;
 pub(crate) mod sandbox;

@@ -60,7 +60,7 @@ pub trait Backend {
     /// Returns the interface to the members' hosts.
     fn hosts(&self) -> &Self::Hosts;
 
-    /// Returns the interface to the members' hosts, to check them again.
+    /// Returns the interface to the members' hosts, to read them again.
     fn hosts_mut(&mut self) -> &mut Self::Hosts;
 
     /// Returns a channel with the number of times that Ctrl-C was pressed.

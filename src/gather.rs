@@ -1,5 +1,6 @@
 //! Gathers the evidence that a plan is made from. `plan/decision.rs` then judges it, without any I/O.
 
+pub(crate) mod hosts;
 pub(crate) mod left_undone;
 pub(crate) mod look;
 pub(crate) mod lost_members;
@@ -21,7 +22,7 @@ use crate::base::url::Url;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::features::Features;
-use crate::evidence::hosts;
+use crate::evidence::hosts::MemberSites;
 use crate::evidence::originals::HostSettings;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::settings_record::SettingsRecord;
@@ -204,7 +205,7 @@ async fn look_during_move(
 pub(crate) async fn host_facts(
     hosts: &impl HostOperations,
     now: &Recording,
-) -> Option<hosts::MemberSites> {
+) -> Option<MemberSites> {
     hosts.facts(&interrupted_move::members_on_hosts(now), &now.evidence.recorded_settings()).await
 }
 

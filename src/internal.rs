@@ -1,17 +1,17 @@
 //! What the project's own tests need. These items are no public API, and change without notice.
 
-pub use crate::apply::before_first_step::{
-    Notices, PlanAge, check_before_first_step, client_for, prepare_recovery,
-};
-pub use crate::apply::ending::{ApplyEnding, FileRequest};
+pub use crate::apply::before_first_step::{Notices, client_for};
+pub use crate::apply::cluster_name::ClusterCheck;
+pub use crate::apply::ending::FileRequest;
 pub use crate::apply::expected_change_id::check_is_expected;
 pub use crate::apply::live::Access;
 pub use crate::apply::operator::Operator;
+pub use crate::apply::phases::{Applied, Desk, PlanOrigin, apply};
 pub use crate::apply::run::{Run, RunObservation};
 pub use crate::apply::run_loop::{AfterAuxiliaryTasks, RunEnvironment, run_plan};
 pub use crate::apply::sandbox::{Sandbox, down, up};
 pub use crate::apply::session::{SessionFlags, run_session};
-pub use crate::apply::without_run::end_without_run;
+pub use crate::apply::without_run::Consent;
 pub use crate::apply::{Event, Look, Next, RunOptions};
 pub use crate::backend::host_operations::{HostOperations, OnCopy};
 pub use crate::backend::journal::{Fact, Journal, JournalEntry};
@@ -53,7 +53,7 @@ pub use crate::evidence::databases::{Database, Databases};
 pub use crate::evidence::disks::DiskInspections;
 pub use crate::evidence::examination::Contact;
 pub use crate::evidence::features::Features;
-pub use crate::evidence::hosts::api_server::{ApiReadiness, ApiServer, ControlPlane};
+pub use crate::evidence::hosts::api_server::{ApiReadiness, ApiServer};
 pub use crate::evidence::hosts::last_start::HostReport;
 pub use crate::evidence::hosts::{HostSection, MemberSites};
 pub use crate::evidence::intent::{Intent, LAST_APPLY_KEY, Restarted};
@@ -70,29 +70,31 @@ pub use crate::evidence::restored_data::{RestoreMarker, UnstartedRestore};
 pub use crate::evidence::settings_record::SettingsBase;
 pub use crate::evidence::silence::Silence;
 pub use crate::evidence::v2::{Inspection, StoredState, V2Keys, V2KeysReport};
+pub use crate::gather::hosts::check_hosts;
 pub use crate::gather::look::look;
 pub use crate::gather::planning::{plan_live, plan_recovery};
 pub use crate::gather::remains::survey;
 pub use crate::gather::status::status_findings;
 pub use crate::machines::Machines;
-pub use crate::machines::data_owner::{InspectedData, check_before_start, check_owner, old_host};
 pub use crate::machines::local_settings::LocalSettings;
 pub use crate::machines::script::Script;
+pub use crate::plan::data_owner::{
+    InspectedData, check_before_start, check_owner, needs_own_data, old_host,
+};
 pub use crate::plan::decision::EvidenceFlags;
 pub use crate::plan::diff::{Change, ChangeKind, Requests};
+pub use crate::plan::facts::{OldData, PlanFacts};
 pub use crate::plan::hooks::{HookCall, PrepareInputs};
+pub use crate::plan::host_check::HostCheck;
 pub use crate::plan::job::{Job, JobKind};
 pub use crate::plan::make::make;
 pub use crate::plan::order::steps_of_a_change::sequences;
-pub use crate::plan::preflight::emptiness::of_disks as check_disks_are_empty;
-pub use crate::plan::preflight::{review_as_over_ssh, review_findings};
 pub use crate::plan::progress::Progress;
 pub use crate::plan::progress::done::restarts::RestartTracker;
 pub use crate::plan::progress::stale::disks::check_disks;
 pub use crate::plan::purpose::PlanPurpose;
 pub use crate::plan::request::{ChangeRequest, DriftMode, PlanRequest, PlanTask, UpkeepRequest};
 pub use crate::plan::unfinished::UnfinishedWork;
-pub use crate::plan::wipe_or_keep_data::{ObstacleToKeeping, WhyUnverified};
 pub use crate::plan::{Plan, Step};
 pub use crate::report::adopt::topology_file;
 pub use crate::report::doctor::{checkup_page, checkup_text};

@@ -1,7 +1,7 @@
 //! Work on the machines that etcd runs on.
 //!
 //! ```text
-//! host ── probe ──> facts ── review ──> findings, settings ──> plan ──> guarded script ──> host
+//! host ── probe ──> facts ──> (the checks of the hosts) ──> approved job ──> guarded script ──> host
 //! ```
 //!
 //! etcd's API cannot start a process. A [`Job`] is the work on a host for one step, and [`Machines`] passes it to
@@ -9,15 +9,13 @@
 //!
 //! | driver | how it performs a job |
 //! |---|---|
-//! | `ssh` | It probes the host, decides on this machine, and sends a script that only guards and acts. |
+//! | `ssh` | It probes the host, renders its files on this machine, and sends a script that only guards and acts. |
 //! | `manual` | The operator runs a script. There is no probe, so the script finds the unit and the data itself. |
 //! | `process` | It runs the scripts of `manual` on this machine, with etcd as a plain process. |
 //! | `exec` | It runs the operator's own programs. A job without a program is done as with `manual`. |
 //!
 //! With every driver, the effect is verified by observing the cluster, whatever the script or program reports.
 
-mod check;
-pub(crate) mod data_owner;
 mod exec;
 mod force_new_cluster;
 mod hooks;
@@ -25,6 +23,7 @@ mod local;
 pub(crate) mod local_settings;
 mod manual;
 mod process;
+mod read_for_plan;
 mod reboot;
 mod run_hook_or_exec;
 pub(crate) mod script;
@@ -33,19 +32,16 @@ mod subprocess;
 mod trial_start;
 mod verify_start;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 use futures_util::future::join_all;
 
-use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::text::{Say, Text};
-use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::{DiskInspections, HostStates};
-use crate::evidence::hosts::{ControlPlane, HostReport, MemberSites};
+use crate::evidence::hosts::{HostReport, MemberSites};
 use crate::evidence::lost_members::{HostWait, OldHost};
 use crate::evidence::originals::{HostSettings, StartOriginals};
 use crate::evidence::process::ProcessIds;
@@ -53,10 +49,11 @@ use crate::evidence::recording::Recording;
 use crate::evidence::secret_values::{self, Secrets};
 use crate::evidence::settings_record::SettingsBase;
 use crate::plan::Plan;
+use crate::plan::data_owner::{self, InspectedData};
 use crate::plan::job::Job;
+use crate::plan::job::LastCheck;
 use crate::topology::{DriverKind, Topology};
 
-use data_owner::InspectedData;
 use exec::ExecDriver;
 use manual::ManualDriver;
 use process::ProcessDriver;
@@ -74,9 +71,6 @@ pub struct Machines {
     folder: PathBuf,
     /// The secret values that plans withhold. They are put back into each job, and hidden in the driver's output.
     secrets: Secrets,
-    /// The quota that each member will start with, according to the last check of the hosts.
-    pub(crate) next_quotas: BTreeMap<Name, Size>,
-    pub(crate) control_plane: ControlPlane,
 }
 
 /// Lets an ssh login prompt and warn the operator.
@@ -98,21 +92,21 @@ enum HostDriver {
 
 impl Machines {
     /// Creates the driver that a topology names. `folder` is the directory of the topology file.
-    pub fn new(topology: &Topology, folder: &Path) -> Result<Self, Finding> {
+    pub(crate) fn with_last_check(
+        topology: &Topology,
+        folder: &Path,
+        last_check: LastCheck,
+    ) -> Self {
         let driver = match topology.driver.kind {
-            DriverKind::Ssh => HostDriver::Ssh(Box::new(SshDriver::new(topology, folder))),
+            DriverKind::Ssh => {
+                HostDriver::Ssh(Box::new(SshDriver::new(topology, folder, last_check)))
+            }
             DriverKind::Manual => HostDriver::Manual(ManualDriver { topology: topology.clone() }),
             DriverKind::Process => HostDriver::Process(ProcessDriver::new(topology, folder)),
             DriverKind::Exec => HostDriver::Exec(ExecDriver::new(topology, folder)),
         };
 
-        Ok(Self {
-            driver,
-            folder: folder.to_owned(),
-            secrets: Secrets::default(),
-            next_quotas: BTreeMap::new(),
-            control_plane: ControlPlane::default(),
-        })
+        Self { driver, folder: folder.to_owned(), secrets: Secrets::default() }
     }
 
     /// Sets the secret values that plans leave out, so that they can be filled back into each job.
@@ -147,11 +141,8 @@ impl Machines {
 
     /// Returns the original values of settings that a start will save on its host, so that they can be reverted later.
     pub(crate) fn originals(&self, start: &Job) -> StartOriginals {
-        let originals = match &self.driver {
-            HostDriver::Ssh(ssh) => ssh.originals.get(&start.member).cloned(),
-            _ => self.local_settings(start).map(|host| host.originals_for(&start.managed)),
-        };
-        originals.unwrap_or_default()
+        let local = || Some(self.local_settings(start)?.originals_for(&start.managed));
+        start.approval.originals.clone().or_else(local).unwrap_or_default()
     }
 
     /// Deletes the saved original settings on a job's host that no revert needs any more.
@@ -382,9 +373,10 @@ impl Machines {
     pub(crate) async fn prepare_restore(
         &self,
         plan: &Plan,
+        restore: &Job,
         say: &mut Say<'_>,
     ) -> Result<(), Finding> {
-        let Some(job) = self.restore_job(plan) else { return Ok(()) };
+        let job = self.revealed(restore);
         if let HostDriver::Ssh(ssh) = &self.driver {
             return ssh.prepare_restore(&job, say).await;
         }
@@ -403,9 +395,9 @@ impl Machines {
 
     /// Deletes the backup that was uploaded for a run that then changed nothing.
     pub(crate) async fn delete_uploaded_backup(&self, plan: &Plan) -> Result<(), Finding> {
-        let Some(job) = self.restore_job(plan) else { return Ok(()) };
+        let Some(job) = Job::restore(plan) else { return Ok(()) };
         let HostDriver::Ssh(ssh) = &self.driver else { return Ok(()) };
-        ssh.delete_uploaded_backup(&job).await
+        ssh.delete_uploaded_backup(&self.revealed(&job)).await
     }
 
     /// Inspects the data directory of a job's member, and adds the other facts about its host to `states`.
@@ -431,13 +423,13 @@ impl Machines {
         }
     }
 
-    /// Returns the job that creates the new cluster in a recovery, with its secrets filled in.
-    fn restore_job(&self, plan: &Plan) -> Option<Job> {
-        Job::all(plan).iter().find(|job| job.op().replaces_cluster()).map(|job| self.revealed(job))
-    }
-
     /// Returns the job with the secret values that its plan withholds filled in.
     fn revealed(&self, job: &Job) -> Job {
-        Job { entry: job.entry.as_ref().map(|entry| self.secrets.reveal(entry)), ..job.clone() }
+        let mut job = job.clone();
+        job.entry = job.entry.map(|entry| self.secrets.reveal(&entry));
+        if let Some(next) = &mut job.approval.next_restart {
+            **next = self.revealed(next);
+        }
+        job
     }
 }

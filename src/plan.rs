@@ -17,6 +17,7 @@ pub(crate) mod cluster_identity;
 mod cluster_name;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 mod continuation;
+pub(crate) mod data_owner;
 pub(crate) mod decision;
 mod defragment_and_compact;
 mod destroy;
@@ -25,8 +26,10 @@ mod divergence;
 pub(crate) mod document;
 mod draft;
 pub(crate) mod duplicate_files;
+pub(crate) mod facts;
 mod failed_joins;
 pub(crate) mod hooks;
+pub(crate) mod host_check;
 mod host_names;
 pub(crate) mod host_settings;
 mod install_hook;

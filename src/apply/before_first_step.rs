@@ -16,11 +16,14 @@ use crate::cluster::op::Op;
 use crate::cluster::survey::DiskState;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::v2;
+use crate::gather::hosts::check_hosts;
 use crate::gather::look::look_past_silence;
 use crate::gather::lost_members;
 use crate::gather::remains::{add_disks, client_urls_to_ask};
 use crate::plan::Plan;
 use crate::plan::Step;
+use crate::plan::host_check::HostCheck;
+use crate::plan::job::Job;
 use crate::plan::progress::stale::disks::check_disks;
 use crate::plan::purpose::PlanPurpose;
 
@@ -31,15 +34,6 @@ pub trait Notices: Send {
 
     /// Shows warnings that are not already in the plan.
     fn warn(&mut self, warnings: &[Finding]);
-}
-
-/// Whether a plan was made by this command or saved earlier.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PlanAge {
-    /// This command made the plan, and checked the hosts while planning.
-    Fresh,
-    /// The plan was saved earlier, so its evidence may be outdated.
-    Saved,
 }
 
 /// The state of the members and their disks, read from the hosts just before a recovery.
@@ -88,42 +82,37 @@ pub fn client_for<E: Etcd>(plan: &Plan, cluster: E) -> Result<E, Finding> {
 }
 
 /// Checks the safety rules, the user's rights and, for a saved plan, the hosts. The cluster is not changed.
-pub async fn check_before_first_step(
+///
+/// `while_planning` is the check of the hosts, if this command has made the plan. A saved plan has none.
+pub(super) async fn check_before_first_step(
     plan: &Plan,
-    age: PlanAge,
+    while_planning: Option<HostCheck>,
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
     notices: &mut impl Notices,
-) -> Result<ClusterCheck, Vec<Finding>> {
+) -> Result<(ClusterCheck, HostCheck), Vec<Finding>> {
     let by_todays_rules = plan.check_safe_now()?;
     notices.warn(&by_todays_rules);
     check_is_alone(plan, cluster).await?;
     check_rights(plan, cluster).await?;
-    let cluster_check = match age {
-        PlanAge::Fresh => ClusterCheck::as_planned(plan),
-        PlanAge::Saved => {
-            let warn = |warning| notices.warn(&[warning]);
-            Box::pin(cluster_name::check_saved(plan, cluster, warn)).await?
-        }
-    };
+    let mut warnings = Vec::new();
+    let checks = if let Some(checked) = while_planning {
+        hosts.drain_notices().into_iter().for_each(|line| notices.say(line));
+        (ClusterCheck::as_planned(plan), checked)
+    } else {
+        let warn = |warning| notices.warn(&[warning]);
+        let cluster_check = Box::pin(cluster_name::check_saved(plan, cluster, warn)).await?;
+        let checked = check_hosts_of_saved(plan, cluster, hosts).await;
+        hosts.drain_notices().into_iter().for_each(|line| notices.say(line));
 
-    let checked = match age {
-        // `plan_live` has just checked the hosts.
-        PlanAge::Fresh => Ok(Vec::new()),
-        PlanAge::Saved => check_hosts(plan, cluster, hosts).await,
-    };
-    hosts.drain_notices().into_iter().for_each(|line| notices.say(line));
-
-    let mut warnings = match checked {
-        Ok(warnings) => warnings,
-        Err(mut refusals) => {
+        let checked = checked.map_err(|mut refusals| {
             plan.check_advice(&plan.base, &mut refusals);
-            return Err(refusals);
-        }
+            refusals
+        })?;
+        warnings.clone_from(&checked.findings);
+        warnings.extend(judge_starts(plan, cluster, &checked).await?);
+        (cluster_check, checked)
     };
-    if age == PlanAge::Saved {
-        warnings.extend(judge_starts(plan, cluster, hosts).await?);
-    }
 
     warnings
         .retain(|warning| !plan.findings.contains(warning) && !by_todays_rules.contains(warning));
@@ -133,31 +122,34 @@ pub async fn check_before_first_step(
     }
 
     notices.warn(&warnings);
-    Ok(cluster_check)
+    Ok(checks)
 }
 
 /// Checks the disks once more after a recovery is confirmed, and uploads the files for the restore. The time spent is
 /// subtracted from the timeout in `options`.
-pub async fn prepare_recovery(
+pub(super) async fn prepare_recovery(
     plan: &Plan,
     options: &mut RunOptions,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
+    checked: &HostCheck,
     notices: &mut impl Notices,
 ) -> Result<DisksAtStart, Vec<Finding>> {
     if !plan.is_recovery() {
         return Ok(DisksAtStart::default());
     }
 
-    let checked = hosts.checked();
     let files = RestoreFiles::when(plan, |member| {
-        checked.as_ref().is_none_or(|hosts| hosts.unprepared.iter().any(|it| it.member == *member))
+        checked
+            .hosts
+            .as_ref()
+            .is_none_or(|hosts| hosts.unprepared.iter().any(|it| it.member == *member))
     });
 
     let deadline = Deadline::after(options.timeout, cluster);
     let disks = tokio::select! {
         biased;
-        disks = check_disks_and_upload(plan, cluster, hosts, files, notices) => disks?,
+        disks = check_disks_and_upload(plan, cluster, hosts, checked, files, notices) => disks?,
         () = deadline.passed(cluster) => return Err(out_of_time().into()),
     };
     options.timeout = deadline.time_left(cluster);
@@ -168,6 +160,7 @@ pub(super) async fn check_disks_and_upload(
     plan: &Plan,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
+    checked: &HostCheck,
     files: RestoreFiles,
     notices: &mut impl Notices,
 ) -> Result<DisksAtStart, Vec<Finding>> {
@@ -208,12 +201,14 @@ pub(super) async fn check_disks_and_upload(
 
     let mut recording = Recording::from(plan.base.clone());
     add_disks(&mut recording.evidence.remains, remains);
-    recording.evidence.quotas_on_hosts = hosts.next_quotas();
+    recording.evidence.quotas_on_hosts.clone_from(&checked.quotas);
     notices.warn(&permit(plan.judge_remaining_steps(&recording))?);
 
     // Where disks cannot be read, only the restored cluster shows that the backup is no longer needed.
     if files == RestoreFiles::Provide
-        && let Err(lacking) = hosts.prepare_restore(plan, &mut |line| notices.say(line)).await
+        && let Some(restore) = Job::restore(plan).map(|job| checked.approve(job))
+        && let Err(lacking) =
+            hosts.prepare_restore(plan, &restore, &mut |line| notices.say(line)).await
         && !cluster.look().await.is_ok_and(|live| Some(live.cluster_id) == plan.new_cluster())
     {
         return Err(lacking.into());
@@ -221,12 +216,12 @@ pub(super) async fn check_disks_and_upload(
     Ok(disks)
 }
 
-/// Checks the hosts of the steps that are left. `Ok` has warnings for the operator to read before confirming.
-async fn check_hosts(
+/// Checks the hosts of the steps that are left of a saved plan.
+async fn check_hosts_of_saved(
     plan: &Plan,
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
-) -> Result<Vec<Finding>, Vec<Finding>> {
+) -> Result<HostCheck, Vec<Finding>> {
     let driver = &plan.topology.driver;
     let may_be_begun = match plan.purpose() {
         PlanPurpose::Change | PlanPurpose::Upkeep => {
@@ -246,16 +241,16 @@ async fn check_hosts(
         left = left.without_begun_reboots(&earlier);
     }
 
-    let checked = hosts.check(&left).await;
+    let checked = Box::pin(check_hosts(&left, hosts)).await;
     // Nobody should repair a host for a plan that a later apply has outdated.
-    if checked.is_err()
+    if checked.is_refused()
         && matches!(plan.purpose(), PlanPurpose::Change | PlanPurpose::Upkeep)
         && let Ok(now) = cluster.look().await
         && let Some(outdated) = now.apply_since(&plan.base, &plan.plan_id)
     {
         return Err(outdated.into());
     }
-    checked
+    checked.verdict().map(|_| checked)
 }
 
 /// Refuses to destroy a cluster while another one answers at its endpoints: the operator may mean that one.
@@ -298,9 +293,9 @@ async fn check_rights(plan: &Plan, cluster: &impl Etcd) -> Result<(), Finding> {
 pub(super) async fn judge_starts(
     plan: &Plan,
     cluster: &impl Etcd,
-    hosts: &impl HostOperations,
+    checked: &HostCheck,
 ) -> Result<Vec<Finding>, Vec<Finding>> {
-    let mut evidence = Evidence { quotas_on_hosts: hosts.next_quotas(), ..Evidence::default() };
+    let mut evidence = Evidence { quotas_on_hosts: checked.quotas.clone(), ..Evidence::default() };
     if plan.purpose() != PlanPurpose::Change || !plan.has_step(Op::starts) {
         return Ok(Vec::new());
     }

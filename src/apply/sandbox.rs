@@ -70,7 +70,7 @@ pub(crate) async fn up_named(sandbox: &Sandbox, name: &str) -> Result<PathBuf, V
 
 /// Starts all members, and waits until they are healthy and have a leader.
 async fn start(topology: &Topology, folder: &Path) -> Result<(), Vec<Finding>> {
-    let machines = &Machines::new(topology, &absolute(folder).unwrap_or_default())?;
+    let machines = &Machines::new(topology, &absolute(folder).unwrap_or_default());
     let members = topology.members.iter();
     let members: &Vec<_> =
         &members.map(|member| (member.name.clone(), member.peer_urls.clone())).collect();

@@ -41,7 +41,7 @@ use crate::apply::run::RunObservation;
 use crate::apply::run_loop::{AfterAuxiliaryTasks, RunEnvironment, run_plan};
 use crate::apply::{Event, Look, RunOptions};
 use crate::backend::journal::Fact;
-use crate::backend::{Backend, Clock as _, Etcd as _, HostOperations as _, JournalLine};
+use crate::backend::{Backend, Clock as _, Etcd as _, JournalLine};
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::cluster::action::Action;
@@ -51,6 +51,7 @@ use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{Op, StepChannel};
 use crate::plan::Plan;
 use crate::plan::assumed_health;
+use crate::plan::host_check::HostCheck;
 use crate::plan::preparation::CompletedPreparations;
 use crate::plan::progress::Progress;
 
@@ -69,6 +70,8 @@ pub struct SessionFlags {
     pub lock_timeout: Option<Duration>,
     /// The state of the members and their disks just before a recovery.
     pub disks: DisksAtStart,
+    /// The check of the hosts before the first step.
+    pub hosts: HostCheck,
     /// Whether `--no-verify` was passed.
     pub skips_hashes: bool,
     /// The members named by `--replace`.
@@ -105,9 +108,8 @@ pub async fn run_session<B: Backend>(
     let finished_at = backend.finished_at().map(str::to_owned);
 
     // The hosts of a saved plan were read again, and a crash loop may have ended since the plan was made.
-    let checked = backend.hosts().checked();
     let mut crashing = flags.disks.crashing.clone();
-    if let Some(sites) = checked.as_ref().map(|checked| &checked.sites).or(plan.sites()) {
+    if let Some(sites) = flags.hosts.sites().or(plan.sites()) {
         crashing.extend(plan.crashing_members(sites));
     }
 
@@ -131,13 +133,14 @@ pub async fn run_session<B: Backend>(
             prepared: CompletedPreparations::new(flags.skips_hashes),
             ..AuxiliaryTaskState::default()
         },
+        checked: flags.hosts.clone(),
         record: RecordState::default(),
         history: RunHistory::default(),
     };
 
     session.history.stopped.since = session.backend.earlier_stops();
-    session.auxiliary.api_servers.known = session.backend.hosts().control_plane();
-    session.auxiliary.prepare.note_check(checked.as_ref());
+    session.auxiliary.api_servers.known.clone_from(&flags.hosts.control_plane);
+    session.auxiliary.prepare.note_check(flags.hosts.hosts.as_ref());
     session.choose_canaries();
 
     let result = Box::pin(session.run(options)).await;
@@ -179,6 +182,8 @@ struct ApplySession<'a, B: Backend, O> {
     lock: RunLock<B::Etcd>,
     progress: Progress<'a>,
     auxiliary: AuxiliaryTaskState,
+    /// The last check of the hosts. It is repeated around each `prepare` hook.
+    checked: HostCheck,
     record: RecordState,
     history: RunHistory,
 }

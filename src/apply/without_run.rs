@@ -41,7 +41,7 @@ pub enum Consent<'a> {
 ///
 /// `task` is the requested task, for a plan made from a topology file. `expected` is the id of `--expect`.
 /// `agrees` asks the operator.
-pub async fn end_without_run(
+pub(super) async fn end_without_run(
     plan: &Plan,
     task: Option<&PlanTask>,
     expected: Option<&str>,

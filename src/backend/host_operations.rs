@@ -1,12 +1,9 @@
 //! The part of the boundary that reaches the members' hosts.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::text::{Say, Text};
-use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::hosts;
@@ -18,9 +15,9 @@ use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
 use crate::machines::{CopyProgress, Script};
 use crate::plan::Plan;
+use crate::plan::facts::{OldData, PlanFacts};
 use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
-use crate::plan::wipe_or_keep_data::ObstacleToKeeping;
 use crate::topology::Topology;
 
 /// A callback that receives the progress of a data copy.
@@ -55,29 +52,17 @@ pub trait HostOperations {
     /// there.
     fn find_lost_member(&self, job: &Job, wait: HostWait) -> impl Future<Output = OldHost>;
 
-    /// Checks every host that a plan touches. `Ok` has warnings. If the plan lists the settings to write on the hosts,
-    /// the run writes no others.
-    fn check(&mut self, plan: &Plan) -> impl Future<Output = Result<Vec<Finding>, Vec<Finding>>>;
+    /// Reads every host that a plan touches.
+    fn read_for(&mut self, plan: &Plan) -> impl Future<Output = PlanFacts>;
 
-    /// Returns the facts that `check` found and the settings that it approved. Returns `None` before `check`, or if
-    /// this driver does not probe hosts.
-    fn checked(&self) -> Option<hosts::HostSection>;
+    /// Reads the hosts of a plan's reboots afresh.
+    fn read_for_reboots(&self, plan: &Plan) -> impl Future<Output = PlanFacts>;
 
-    /// Returns the data directory of a job's member, as far as the driver knows it after `check`.
+    /// Returns the data directory of a job's member, as far as the driver knows it after `read_for`.
     fn data_directory(&self, job: &Job) -> Option<String>;
 
-    /// Returns the quota that each member will start with, where `check` found one in the host's settings.
-    fn next_quotas(&self) -> BTreeMap<Name, Size>;
-
-    /// Returns what prevents a `wipe` job from renaming its data instead. Returns `None` if the data is gone.
-    fn obstacle_to_keeping(
-        &self,
-        plan: &Plan,
-        wipe: &Job,
-    ) -> impl Future<Output = Option<ObstacleToKeeping>>;
-
-    /// Returns what `check` found out about the Kubernetes control plane.
-    fn control_plane(&self) -> hosts::ControlPlane;
+    /// Reads the data that a `wipe` job would have to keep.
+    fn old_data(&self, wipe: &Job) -> impl Future<Output = OldData>;
 
     /// Asks the API server on a host whether it is ready.
     fn ask_api_server(
@@ -160,9 +145,6 @@ pub trait HostOperations {
         say: &mut Say<'_>,
     ) -> impl Future<Output = Result<(), Finding>>;
 
-    /// Checks once more that the members of a plan would come back from its reboots.
-    fn check_reboots(&self, plan: &Plan) -> impl Future<Output = Result<(), Finding>>;
-
     /// Returns the current boot id of a job's host, or `None` if this driver cannot tell. Fails if the host is
     /// unreachable or shutting down.
     fn boot_id(&self, job: &Job) -> impl Future<Output = Result<Option<BootId>, Finding>>;
@@ -202,6 +184,7 @@ pub trait HostOperations {
     fn prepare_restore(
         &self,
         plan: &Plan,
+        restore: &Job,
         say: &mut Say<'_>,
     ) -> impl Future<Output = Result<(), Finding>>;
 

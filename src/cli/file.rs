@@ -59,21 +59,17 @@ impl LoadedTopology {
     }
 
     /// Creates the driver for this file's hosts. A command should reuse the result, because it keeps the ssh logins.
-    pub(super) fn machines(&self, console: Console) -> Result<Machines, Finding> {
+    pub(super) fn machines(&self, console: Console) -> Machines {
         self.machines_of(&self.topology, console)
     }
 
     /// Creates the driver for a modified copy of the topology, with this file's secrets and ssh access.
-    pub(super) fn machines_of(
-        &self,
-        topology: &Topology,
-        console: Console,
-    ) -> Result<Machines, Finding> {
-        let machines = Machines::new(topology, &self.folder())?;
-        Ok(machines
+    pub(super) fn machines_of(&self, topology: &Topology, console: Console) -> Machines {
+        let machines = Machines::new(topology, &self.folder());
+        machines
             .with_secrets(&self.secrets)
             .with_access(&self.connect.ssh_access())
-            .with_terminal(console))
+            .with_terminal(console)
     }
 
     /// The topology of a saved plan, with a warning if its source file has changed since. Only the values that

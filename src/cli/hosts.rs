@@ -209,8 +209,8 @@ impl HostSource<'_> {
         }
 
         let machines = match wanted {
-            Some(wanted) => wanted.machines_of(&topology, self.console)?,
-            None => Machines::new(&topology, Path::new(""))?.with_terminal(self.console),
+            Some(wanted) => wanted.machines_of(&topology, self.console),
+            None => Machines::new(&topology, Path::new("")).with_terminal(self.console),
         };
         Ok((topology, machines))
     }

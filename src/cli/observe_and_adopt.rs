@@ -26,7 +26,7 @@ use crate::report::counted;
 /// Runs `etcdplan observe`: prints a JSON recording of the live cluster, for `plan --live`.
 pub(super) fn observe(args: &args::ObserveArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
-    let machines = wanted.as_ref().map(|wanted| wanted.machines(console)).transpose()?;
+    let machines = wanted.as_ref().map(|wanted| wanted.machines(console));
 
     let live = block_on(async {
         let cluster = args.cluster.connection.cluster(wanted.as_ref(), console).await?;

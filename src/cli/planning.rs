@@ -15,6 +15,7 @@ use crate::plan::Plan;
 use crate::plan::cluster_identity::offer_bootstrap;
 use crate::plan::decision::EvidenceFlags;
 use crate::plan::diff;
+use crate::plan::host_check::HostCheck;
 use crate::plan::request::{ChangeRequest, DriftMode, PlanRequest, PlanTask};
 
 /// Plans a file against its live cluster. May first wait up to `patience` for a running defragmentation to finish.
@@ -25,7 +26,7 @@ pub(super) async fn plan_file(
     patience: Duration,
     (cluster, machines): (&Cluster, &mut Machines),
     console: Console,
-) -> Result<Plan, Vec<Finding>> {
+) -> Result<(Plan, HostCheck), Vec<Finding>> {
     let on_wait = || console.note("Waiting for a member that is still defragmenting.");
     wait_for_defragmentation(request, patience, cluster, on_wait).await;
     let made = Box::pin(plan_live(&wanted.file, request, flags, cluster, machines)).await;

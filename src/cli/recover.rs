@@ -127,7 +127,7 @@ fn plan(
 
     block_on(async {
         let cluster = args.connection.cluster(Some(wanted), console).await?;
-        let mut machines = wanted.machines(console)?.with_host_program(args.host_program.path());
+        let mut machines = wanted.machines(console).with_host_program(args.host_program.path());
         let on_failures = |warnings: Vec<Finding>| {
             machines.drain_notices().into_iter().for_each(|line| console.note(line));
             console.report(&warnings);

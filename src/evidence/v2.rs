@@ -30,7 +30,7 @@ pub enum V2Keys {
 }
 
 /// The result of inspecting a data directory, as `etcdplan inspect` prints it.
-#[derive(Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Inspection {
     /// The data directory's owner, log and member list.

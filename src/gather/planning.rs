@@ -10,27 +10,28 @@ use crate::cluster::observation::Observation;
 use crate::evidence::hosts::MemberSites;
 use crate::evidence::recording::Recording;
 use crate::evidence::remains::RecoveryEvidence;
+use crate::gather::hosts::check_hosts;
 use crate::gather::look::is_no_answer;
 use crate::gather::outage::{self, PlanResult};
 use crate::gather::remains::survey;
 use crate::gather::{self, TopologyWithHosts, lost_members};
 use crate::plan::Plan;
-use crate::plan::decision::{
-    Decision, EvidenceFlags, EvidenceKind, Gathered, HostCheck, MissingEvidence,
-};
+use crate::plan::decision::{Decision, EvidenceFlags, EvidenceKind, Gathered, MissingEvidence};
+use crate::plan::host_check::HostCheck;
 use crate::plan::repairs;
 use crate::plan::request::{PlanRequest, PlanTask};
 use crate::plan::situation::Situation;
 use crate::topology::TopologyFile;
 
-/// Observes the cluster, fetches whatever else the request needs, and returns its plan.
+/// Observes the cluster, fetches whatever else the request needs, and returns its plan with the last check of its
+/// hosts.
 pub async fn plan_live(
     file: &TopologyFile,
     request: &PlanRequest,
     flags: EvidenceFlags,
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
-) -> Result<Plan, Vec<Finding>> {
+) -> Result<(Plan, HostCheck), Vec<Finding>> {
     if request.drift.reads_hosts() {
         hosts.log_in_ahead().await;
     }
@@ -42,10 +43,11 @@ pub async fn plan_live(
         Err(why) => return Err(why),
     };
 
-    let mut gatherer =
-        Gatherer { file, flags, cluster, hosts, gathered: recording.into(), silence };
+    let (gathered, last_check) = (recording.into(), HostCheck::default());
+    let mut gatherer = Gatherer { file, flags, cluster, hosts, gathered, silence, last_check };
     let made = Box::pin(gatherer.plan(request)).await;
-    Box::pin(gatherer.with_way_out_of_outage(made, request)).await
+    let plan = Box::pin(gatherer.with_way_out_of_outage(made, request)).await?;
+    Ok((plan, gatherer.last_check))
 }
 
 /// Plans a recovery from the `recording` of its remains, and checks its hosts as `apply` will.
@@ -56,8 +58,10 @@ pub async fn plan_recovery(
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
 ) -> Result<Plan, Vec<Finding>> {
-    let (flags, gathered) = (EvidenceFlags::default(), recording.into());
-    Box::pin(Gatherer { file, flags, cluster, hosts, gathered, silence: None }.plan(request)).await
+    let (flags, silence, last_check) = Default::default();
+    let gathered = recording.into();
+    let mut gatherer = Gatherer { file, flags, cluster, hosts, gathered, silence, last_check };
+    Box::pin(gatherer.plan(request)).await
 }
 
 /// Fetches the evidence for the plans of one command.
@@ -69,6 +73,7 @@ struct Gatherer<'a, E, H> {
     gathered: Gathered,
     /// Why no member answers, if none does.
     silence: Option<Vec<Finding>>,
+    last_check: HostCheck,
 }
 
 impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
@@ -162,12 +167,12 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
     }
 
     async fn check_hosts(&mut self, plan: &Plan) -> HostCheck {
-        let (Ok(mut findings) | Err(mut findings)) = self.hosts.check(plan).await;
+        let mut check = Box::pin(check_hosts(plan, self.hosts)).await;
         let known = self.gathered.recording.evidence.remains.lost_members.clone();
         let lost = Box::pin(lost_members::search(plan, known, self.cluster, &*self.hosts)).await;
-        findings.extend(Box::pin(lost_members::refusals(plan, &lost, self.cluster)).await);
-        let sites = self.hosts.checked().map(|checked| checked.sites);
-        HostCheck { findings, sites, quotas: self.hosts.next_quotas() }
+        check.findings.extend(Box::pin(lost_members::refusals(plan, &lost, self.cluster)).await);
+        self.last_check.clone_from(&check);
+        check
     }
 
     /// If `made` leaves the cluster down, puts the command that ends the outage before its other hints.

@@ -12,11 +12,11 @@ use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::evidence::lost_members::HostWait;
 use crate::evidence::v2::Inspection;
-use crate::machines::data_owner::{self, InspectedData};
 use crate::machines::run_hook_or_exec::{ProgramInvocation, environment, variables};
 use crate::machines::script::{Script, ScriptInputs, ScriptSupervisor};
 use crate::machines::subprocess::{OnLine, Pipe};
 use crate::machines::{force_new_cluster, local};
+use crate::plan::data_owner::{self, InspectedData};
 use crate::plan::job::Job;
 use crate::topology::{Exec, Topology};
 
@@ -35,6 +35,10 @@ pub(super) struct ExecDriver {
 impl ExecDriver {
     pub(super) fn new(topology: &Topology, folder: &Path) -> Self {
         Self { topology: topology.clone(), folder: folder.to_owned(), stopped: Mutex::default() }
+    }
+
+    pub(super) fn can_put_aside(&self) -> bool {
+        self.topology.driver.exec.as_ref().is_some_and(|exec| exec.put_aside.is_some())
     }
 
     /// The script that the operator runs for a job that has no program.

@@ -53,7 +53,7 @@ impl Machines {
     }
 
     /// Refuses each hook whose program is not executable, so that it does not fail after a member is out of service.
-    pub(super) fn check_hooks(&self, plan: &Plan) -> Vec<Finding> {
+    pub(super) fn missing_hooks(&self, plan: &Plan) -> Vec<Finding> {
         let mut refusals = Vec::new();
         for (hook, program) in plan.hooks().programs() {
             // The other hooks may also run for a member whose state has changed since the plan was made.

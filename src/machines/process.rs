@@ -24,15 +24,12 @@ use crate::cluster::survey::DiskState;
 use crate::config::SettingName;
 use crate::evidence::hosts::{RejectedSettings, WalOwner};
 use crate::evidence::remains::BackupFacts;
-use crate::machines::data_owner::{self, InspectedData, WAL_SPACE};
 use crate::machines::local::{self, is_on_path, is_program};
 use crate::machines::script::{MoveSource, Script, ScriptInputs, ScriptSupervisor};
 use crate::machines::subprocess::{self, OnLine};
 use crate::machines::{force_new_cluster, trial_start};
-use crate::plan::Plan;
+use crate::plan::data_owner::{self, InspectedData, WAL_SPACE};
 use crate::plan::job::Job;
-use crate::plan::start_obstacles::{WAL_KIB, room_for_new_member};
-use crate::plan::wipe_or_keep_data::ObstacleToKeeping;
 use crate::storage;
 use crate::topology::Topology;
 
@@ -96,7 +93,7 @@ impl ProcessDriver {
         let owner = WalOwner { member: found.disk.member, cluster: found.disk.cluster };
         let Some(job) = start.put_aside_removed(owner, live) else { return Ok(()) };
 
-        let host = ScriptInputs { aside_suffix: Some(owner.removed_suffix()), ..self.host(start) };
+        let host = self.host(start);
         local::run(&Script::new(&job, &host), say).await
     }
 
@@ -186,20 +183,11 @@ impl ProcessDriver {
         )
     }
 
-    /// Returns the lack of room that results if a `wipe` job renames the data instead.
-    pub(super) fn lack_of_room(&self, plan: &Plan, wipe: &Job) -> Option<ObstacleToKeeping> {
-        let has_successor = Job::all(plan).iter().any(|job| job.starts() && job.is_new());
-        if !has_successor || self.inspect(wipe).is_ok_and(|inspected| inspected.is_gone()) {
-            return None;
-        }
-
-        // A peer uses the space of its database and of its WAL.
-        let largest = plan.base.voters().filter_map(|voter| Some(voter.db_size?.0)).max();
-        let needed_kib = room_for_new_member(largest.unwrap_or_default() / 1024 + WAL_KIB, false);
-        let data_dir = self.host(wipe).data_dir?;
+    /// Returns the data directory of a job's member, and the KiB that are free beside it.
+    pub(super) fn free_space(&self, job: &Job) -> Option<(String, u64)> {
+        let data_dir = self.host(job).data_dir?;
         let free_kib = free_bytes(data_dir.as_ref())? / 1024;
-        let obstacle = ObstacleToKeeping::NoRoom { data_dir, free_kib, needed_kib };
-        (free_kib < needed_kib).then_some(obstacle)
+        Some((data_dir, free_kib))
     }
 
     /// The version of the installed etcd, unless a wrapper hides it.

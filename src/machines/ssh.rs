@@ -1,4 +1,4 @@
-//! The `ssh` driver: it probes each host, decides on this machine, and sends scripts that only guard and act.
+//! The `ssh` driver: it probes each host, and sends scripts that only guard and act.
 
 mod api_server;
 mod etcd_access;
@@ -18,8 +18,7 @@ pub(crate) mod transfer;
 mod tunnels;
 mod upload;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::panic::AssertUnwindSafe;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -28,16 +27,15 @@ use futures_util::future::join_all;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::url::Url;
-use crate::cluster::member::{Health, Name};
+use crate::cluster::member::Health;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{HostReport, MemberChanges, MemberSites, UnpreparedHost};
-use crate::evidence::originals::StartOriginals;
+use crate::evidence::hosts::{HostReport, MemberSites};
 use crate::evidence::settings_record::SettingsBase;
 use crate::machines::{HostDriver, LoginTerminal, Machines};
 use crate::plan::Plan;
 use crate::plan::host_settings::recorded::with_reverts;
-use crate::plan::job::Job;
+use crate::plan::job::{Job, LastCheck};
 use crate::topology::{MemberSpec, SshAccess, Topology};
 
 use host_program::HostProgramUploads;
@@ -53,22 +51,14 @@ pub(super) use transfer::{OnProgress, cannot_copy};
 #[derive(Debug)]
 pub(super) struct SshDriver {
     pub topology: Topology,
-    /// Runs scripts on the hosts. The wrapper keeps the released `Machines` unwind safe, which tokio's `Child` is not.
-    client: AssertUnwindSafe<SshClient>,
+    /// Runs scripts on the hosts.
+    client: SshClient,
     /// The results of the probe before the first step.
     gathered: ProbeResults,
     /// The results of the last probe during planning, which the run may reuse.
     planned: Mutex<Option<ProbeResults>>,
-    /// The only settings changes that a start may write. The host check sets them, before the prompt; `None` until
-    /// then.
-    approved: Option<Vec<MemberChanges>>,
-    /// The hosts that need the `prepare` hook, according to the check of the hosts.
-    pub unprepared: Vec<UnpreparedHost>,
-    /// The original settings that each member's start saves, according to the check of the hosts.
-    pub originals: BTreeMap<Name, StartOriginals>,
-    /// The plan's restart jobs, in order. Empty in a recovery.
-    pub rolling_restarts: Vec<Job>,
-    uploads: AssertUnwindSafe<HostProgramUploads>,
+    last_check: LastCheck,
+    uploads: HostProgramUploads,
     digests: DigestCache,
 }
 
@@ -139,18 +129,15 @@ impl Machines {
 }
 
 impl SshDriver {
-    pub(super) fn new(topology: &Topology, folder: &Path) -> Self {
+    pub(super) fn new(topology: &Topology, folder: &Path, last_check: LastCheck) -> Self {
         let settings = topology.driver.ssh.clone().unwrap_or_default();
         Self {
             topology: topology.clone(),
-            client: AssertUnwindSafe(SshClient::new(SshLogin::new(settings, folder))),
+            client: SshClient::new(SshLogin::new(settings, folder)),
             gathered: ProbeResults::default(),
             planned: Mutex::default(),
-            approved: None,
-            unprepared: Vec::new(),
-            originals: BTreeMap::new(),
-            rolling_restarts: Vec::new(),
-            uploads: AssertUnwindSafe::default(),
+            last_check,
+            uploads: HostProgramUploads::default(),
             digests: DigestCache::default(),
         }
     }
@@ -188,15 +175,6 @@ impl SshDriver {
     /// Returns the host facts from the last `probe_before_run`. Other probes do not update them.
     pub(super) const fn last_facts(&self) -> &MemberSites {
         &self.gathered.hosts
-    }
-
-    /// Sets the only changes of settings that a start may write.
-    pub(super) fn approve(&mut self, settings: Vec<MemberChanges>) {
-        self.approved = Some(settings);
-    }
-
-    pub(super) fn approved(&self) -> Option<&[MemberChanges]> {
-        self.approved.as_deref()
     }
 
     /// Reports on the hosts of all members in the cluster or in the file, including each member's last start.

@@ -2,18 +2,18 @@
 //! which `gather/planning.rs` then fetches.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use strum::EnumDiscriminants;
 
-use crate::base::amount::Size;
-use crate::base::finding::{Code, Finding, Severity};
-use crate::cluster::member::{Health, Name};
+use crate::base::finding::Code;
+use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::hosts::MemberSites;
 use crate::evidence::recording::Recording;
 use crate::plan::Plan;
 use crate::plan::diff::ChangeKind;
+use crate::plan::host_check::HostCheck;
 use crate::plan::make::{Candidate, first_accepted};
 use crate::plan::planner::Planner;
 use crate::plan::request::{ChangeRequest, PlanRequest};
@@ -47,7 +47,7 @@ pub(crate) enum MissingEvidence {
     Crashes,
     /// The facts of a new cluster's hosts, and what listens at its URLs. This has its first member.
     NewHosts(Box<Observation>),
-    /// The driver's check of the hosts that this plan touches.
+    /// The facts of the hosts that this plan touches, for their check.
     HostCheck(Box<Plan>),
     /// The same for [`Candidate::Repairs`]: the first check may have refused a host that the repairs do not need.
     RepairCheck(Box<Plan>),
@@ -59,15 +59,6 @@ pub(crate) struct Gathered {
     pub fetched: BTreeSet<EvidenceKind>,
     pub host_check: Option<HostCheck>,
     pub repair_check: Option<HostCheck>,
-}
-
-/// The result of the driver's check of the hosts.
-pub(crate) struct HostCheck {
-    pub findings: Vec<Finding>,
-    /// The facts that the driver has read, if it probes hosts.
-    pub sites: Option<MemberSites>,
-    /// The quota that each member will start with, where its host has one.
-    pub quotas: BTreeMap<Name, Size>,
 }
 
 /// A request, and the evidence that it is decided on.
@@ -105,7 +96,7 @@ impl<'a> Decision<'a> {
     /// Returns the recording with the result of a check, and with the members in a crash loop marked as dead.
     fn evidence_with(self, check: Option<&HostCheck>) -> Cow<'a, Recording> {
         let Self { file, request, gathered, .. } = self;
-        let Some(HostCheck { findings, sites, quotas }) = check else {
+        let Some(check @ HostCheck { findings, quotas, .. }) = check else {
             return repairs::with_crash_loops_down(file, &gathered.recording, request);
         };
 
@@ -113,15 +104,14 @@ impl<'a> Decision<'a> {
         let (situation, evidence) = (Situation::of(request, &recording), &mut recording.evidence);
         evidence.quotas_on_hosts.extend(quotas.clone());
 
-        let is_refused = findings.iter().any(|finding| finding.severity > Severity::Warning);
-        if matches!(situation, Situation::Recovery { .. }) && !is_refused {
+        if matches!(situation, Situation::Recovery { .. }) && !check.is_refused() {
             // Hosts often change during an outage, so a saved recovery is not tied to their settings. `apply` reads
             // them again, and shows its own warnings.
             let skipped = findings.iter().filter(|finding| finding.is(Code::CheckSkipped));
             evidence.checks.extend(skipped.cloned());
         } else {
             evidence.checks.extend_from_slice(findings);
-            evidence.hosts = sites.clone().or(evidence.hosts.take());
+            evidence.hosts = check.sites().cloned().or(evidence.hosts.take());
         }
 
         if self.lacks_probes() && !matches!(situation, Situation::Bootstrap) {
@@ -165,7 +155,7 @@ impl<'a> Decision<'a> {
         self.require(MissingEvidence::NewHosts(plan.base.clone().into()))
     }
 
-    /// Asks for the check of the hosts that `apply` needs. It also tells the `ssh` driver which settings it may write.
+    /// Asks for the check of the hosts that `apply` needs.
     fn require_host_check(
         self,
         situation: Situation<'_>,

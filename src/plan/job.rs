@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use prost::encoding::encode_varint;
 
+use crate::base::finding::Finding;
 use crate::base::url::Urls;
 use crate::base::version::Version;
 use crate::cluster::action::{Action, DataLocation};
@@ -11,14 +12,15 @@ use crate::cluster::member::{ClusterId, Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::closed_listeners::ClosedListeners;
-use crate::evidence::hosts::{WalOwner, variables};
-use crate::evidence::originals::ManagedSettings;
+use crate::evidence::hosts::{HostFacts, SettingChange, WalOwner, variables};
+use crate::evidence::originals::{ManagedSettings, StartOriginals};
 use crate::evidence::restored_data::RestoreMarker;
 use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::host_names::with_addresses;
+use crate::plan::host_settings::StartSettings;
 use crate::plan::purpose::PlanPurpose;
-use crate::topology::MemberSpec;
+use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
 /// The work on a host for one step.
 #[derive(Clone, Debug)]
@@ -55,7 +57,26 @@ pub struct Job {
     pub is_in_outage: bool,
     /// A release of the latest minor version with which the job may start etcd. `None`: there is no such limit.
     pub version_limit: Option<Version>,
+    /// What the check of the hosts allows this job to do.
+    pub approval: Approval,
 }
+
+/// The part of the check of the hosts that one job needs.
+#[derive(Clone, Debug, Default)]
+pub struct Approval {
+    /// The only changes of settings that the job may write. `None`: its host was not probed.
+    pub(crate) settings: Option<Vec<SettingChange>>,
+    /// The original values of settings that a start saves on its host.
+    pub(crate) originals: Option<StartOriginals>,
+    /// The suffix for renamed data, if it is not the usual one.
+    pub(crate) aside_suffix: Option<String>,
+    /// The next restart of a rolling change. Its host may be read during this one.
+    pub(crate) next_restart: Option<Box<Job>>,
+}
+
+/// Judges a start once more, by the facts of its host at the moment of acting. A driver calls it, but does not know it.
+pub(crate) type LastCheck =
+    fn(&Topology, &Job, &HostFacts, &StartSettings) -> Result<Vec<SettingChange>, Finding>;
 
 /// The larger operation that a job belongs to. It decides whose data the job may find, and how its member starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,6 +133,7 @@ impl Job {
             kind: JobKind::of_step(plan, step),
             is_in_outage: !live.serves(),
             version_limit: plan.version_limit(step),
+            approval: Approval::default(),
         };
 
         let restores =
@@ -178,6 +200,11 @@ impl Job {
         jobs.collect()
     }
 
+    /// The job that creates the new cluster in a recovery.
+    pub(crate) fn restore(plan: &Plan) -> Option<Self> {
+        Self::all(plan).into_iter().find(|job| job.op().replaces_cluster())
+    }
+
     /// A start job for a member of the topology file, regardless of the live cluster.
     pub(crate) fn at_home(entry: &MemberSpec) -> Self {
         Self { entry: Some(entry.clone()), ..Self::start(entry.name.clone(), entry.place()) }
@@ -200,6 +227,7 @@ impl Job {
             kind: JobKind::Change,
             is_in_outage: false,
             version_limit: None,
+            approval: Approval::default(),
         }
     }
 
@@ -235,6 +263,12 @@ impl Job {
     /// The member's location before the job. For a move, this is the source.
     pub(crate) fn origin(&self) -> &DataLocation {
         if let Op::MoveData { from, .. } = self.op() { from } else { self.place() }
+    }
+
+    /// Returns the only changes that the job may write, or `None` if it gets the file's settings unchecked, or writes none.
+    pub(crate) fn approved_settings(&self, topology: &Topology) -> Option<&[SettingChange]> {
+        let may_write = topology.host.settings == SettingsPolicy::Write;
+        self.approval.settings.as_deref().filter(|_| may_write)
     }
 
     /// Whether the member has never run. Only a new member may start without data: an existing one would have
@@ -351,6 +385,10 @@ impl Job {
             kind: JobKind::RemovedData,
             op: Op::PutAside { at: self.place().clone(), cluster: owner.cluster },
             live: Some(LiveMember { id: owner.member, ..LiveMember::default() }),
+            approval: Approval {
+                aside_suffix: Some(owner.removed_suffix()),
+                ..Approval::default()
+            },
             ..self.clone()
         })
     }

@@ -247,18 +247,6 @@ fn without_host_of(member: &Name, topology: &Topology) -> Hint {
     }
 }
 
-/// Checks a plan against the facts of its hosts, and returns only the findings. Used by the simulation.
-pub fn review_findings(plan: &Plan, hosts: &MemberSites) -> Vec<Finding> {
-    review(plan, hosts, None).findings
-}
-
-/// The same, and also returns what the `ssh` driver keeps of that check.
-pub fn review_as_over_ssh(plan: &Plan, sites: MemberSites) -> (Vec<Finding>, HostSection) {
-    let review = review(plan, &sites, plan.settings());
-    let settings = review.settings_to_write(plan, plan.settings());
-    (review.findings, HostSection { sites, settings, unprepared: review.unprepared })
-}
-
 impl HostSection {
     /// The diff of each file as a warning, for programs that read only findings.
     pub(crate) fn diffs(&self) -> Vec<Finding> {

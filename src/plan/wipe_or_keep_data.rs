@@ -16,7 +16,7 @@ use crate::plan::{Plan, Step};
 
 /// Why a member's data has not been verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
-pub enum WhyUnverified {
+pub(crate) enum WhyUnverified {
     /// The member was down when the plan was made.
     #[strum(to_string = "did not answer")]
     IsDown,
@@ -30,7 +30,7 @@ pub enum WhyUnverified {
 
 /// What prevents a `wipe` step from renaming the data instead of deleting it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ObstacleToKeeping {
+pub(crate) enum ObstacleToKeeping {
     /// The `exec` driver has a `wipe` program, but no `putAside` program.
     NoProgram,
     /// The new member does not fit beside the old data.
@@ -46,7 +46,7 @@ pub enum ObstacleToKeeping {
 
 impl ObstacleToKeeping {
     /// Refuses the `job` that wipes or renames unverified data.
-    pub fn refusal(&self, plan: &Plan, job: &Job, why: WhyUnverified) -> Finding {
+    pub(crate) fn refusal(&self, plan: &Plan, job: &Job, why: WhyUnverified) -> Finding {
         let member = job.live.as_ref().and_then(|old| old.name.as_ref()).unwrap_or(&job.member);
         let host = &job.place().host;
         let refusal = Code::CannotKeepUnverifiedData

@@ -57,7 +57,7 @@ members:
     }
 
     fn machines(&self) -> Machines {
-        Machines::new(&self.topology, self.dir.path()).unwrap()
+        Machines::new(&self.topology, self.dir.path())
     }
 
     /// Runs a job. Returns its result and output lines.

@@ -77,7 +77,7 @@ fn a_hook_receives_its_variables() {
     restart.topology.hooks =
         serde_json::from_value(json!({ "afterStart": ["sh", "-c", "env >>received"] })).unwrap();
     let plan = restart.document();
-    let machines = Machines::new(&plan.topology, folder.path()).unwrap();
+    let machines = Machines::new(&plan.topology, folder.path());
 
     let recovery = include_str!("../released/2985948c/plans/recovery-backup.json");
     for start in Job::all(&Plan::from_json(recovery).unwrap()) {

@@ -58,7 +58,7 @@ async fn a_voter_that_lost_its_disk_never_starts_again() {
         let folder = dir.path().join("sandbox");
         let topology = sandbox(&program, &folder).await;
         let live = until(&cluster(&topology), "voters=(infra0 infra1 infra2)").await;
-        let machines = Machines::new(&topology, &folder).unwrap();
+        let machines = Machines::new(&topology, &folder);
         let stop = on_member(&topology, &live, 2, |at| Op::Stop { at });
         machines.do_job(&stop, &mut |_| {}).await.unwrap();
 
@@ -133,7 +133,7 @@ async fn a_cluster_is_restored_by_hand() {
             raise_revisions,
         };
         let restored = LiveMember { id: new_member, ..live.members[0].clone() };
-        let machines = Machines::new(&topology, Path::new(".")).unwrap();
+        let machines = Machines::new(&topology, Path::new("."));
         for task in [aside, restore, Op::Start { at: at.clone() }, Op::Stop { at }] {
             let is_stop = matches!(task, Op::Stop { .. });
             let (live, cluster) = (Some(restored.clone()), Some(cluster));

@@ -140,7 +140,7 @@ async fn apply(
     let (_sender, interrupts) = watch::channel(0);
     let mut access = Access {
         cluster: cluster.into(),
-        machines: Machines::new(&plan.topology, folder).unwrap(),
+        machines: Machines::new(&plan.topology, folder),
         journal: Journal::open(folder, &plan).unwrap(),
         interrupts,
     };

@@ -102,7 +102,7 @@ pub(crate) fn by_hand(layout: &Layout) {
     send(3, 4);
     plan("-o move.json", 0);
     let plan = Plan::from_json(&fs::read_to_string(desk().join("move.json")).unwrap()).unwrap();
-    let machines = Machines::new(&plan.topology, &desk()).unwrap();
+    let machines = Machines::new(&plan.topology, &desk());
     for step in &plan.steps {
         if let Some(job) = Job::for_step(&plan, step, &plan.base) {
             let script = machines.by_hand(&job).unwrap();

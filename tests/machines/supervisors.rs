@@ -179,7 +179,7 @@ fn by_hand() -> String {
     let mut wanted = etcdplan::internal::load(&file, &fs::read(&file).unwrap()).unwrap().topology;
     wanted.driver.kind = DriverKind::Manual;
     let plan = build(&wanted, &live, &PlanOptions::default());
-    let machines = Machines::new(&wanted, &folder()).unwrap();
+    let machines = Machines::new(&wanted, &folder());
     let jobs = plan.steps.iter().filter_map(|step| Job::for_step(&plan, step, &live));
     let scripts: Vec<_> = jobs.map(|job| machines.by_hand(&job).unwrap().to_string()).collect();
     assert_eq!(scripts.len(), 2, "stop and wipe: {:?}", plan.findings);

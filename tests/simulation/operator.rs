@@ -1,6 +1,7 @@
 //! Gives the commands of a story to the real engine, phase by phase as `src/cli` does.
 
 mod convergence;
+mod desk;
 mod handover;
 mod inputs;
 mod output;
@@ -9,21 +10,17 @@ mod revert;
 mod review;
 mod second;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use etcdplan::internal::{
-    Action, ApplyEnding, Backend, ClusterId, DriftMode, EvidenceFlags, Exit, Fact, FileRequest,
-    Finding, JournalLine, Name, Notices as _, Observation, OnFailedJoin, Plan, PlanAge,
-    PlanPurpose, PlanRequest, PlanTask, Recording, RunOptions, SessionFlags, StepKind, TimeSpan,
-    Topology, TopologyFile, check_before_first_step, client_for, end_without_run, host_problems,
-    look, make, plan_live, plan_recovery, prepare_recovery, report_of_plan, run_session,
-    status_findings, survey,
+    Applied, ClusterId, DriftMode, EvidenceFlags, Exit, FileRequest, Finding, HostCheck, Name,
+    Observation, OnFailedJoin, Plan, PlanOrigin, PlanPurpose, PlanRequest, PlanTask, Recording,
+    SessionFlags, TimeSpan, Topology, TopologyFile, apply, client_for, host_problems, look, make,
+    plan_live, plan_recovery, report_of_plan, status_findings, survey,
 };
 use serde_json::json;
-use tokio::sync::watch;
 
 use crate::laws::{Judge, Law};
 use crate::scene::Scene;
@@ -32,6 +29,7 @@ use crate::world::client::Client;
 use crate::world::driver::Machines;
 use crate::world::{SECOND, World};
 
+use desk::{Journals, SimulatedDesk};
 use inputs::{load, load_over_ssh, named_remains, task};
 
 pub use output::Output;
@@ -62,16 +60,6 @@ pub struct Life {
     journals: Journals,
     /// Whether `apply` ends once its plan has passed all checks.
     stops_before_steps: bool,
-}
-
-/// What the journals on one operator's machine say.
-#[derive(Clone, Default)]
-struct Journals {
-    /// The plans whose journal ends with success.
-    finished: BTreeSet<String>,
-    /// The members that each plan has stopped.
-    stops: BTreeMap<String, BTreeSet<Name>>,
-    last_action: Option<Action>,
 }
 
 impl Life {
@@ -271,13 +259,14 @@ impl Life {
     ) -> Result<Exit, Vec<Finding>> {
         match command {
             Command::Apply(flags) => {
-                let (plan, request) = self.plan(flags, true, scene).await?;
+                let (plan, request, checked) = self.plan(flags, true, scene).await?;
                 (output.is_from_file, output.is_upkeep) =
                     (true, matches!(request.task, PlanTask::Upkeep(_)));
-                self.apply(Rc::new(plan), Some(&request), flags.until, scene, output).await
+                self.apply(Rc::new(plan), Some((&request, checked)), flags.until, scene, output)
+                    .await
             }
             Command::Plan(flags) => {
-                let (plan, _) = self.plan(flags, false, scene).await?;
+                let (plan, ..) = self.plan(flags, false, scene).await?;
                 scene.with(|state| self.note_review(&plan, flags, &state.world));
                 Ok(self.save(&plan, scene, output))
             }
@@ -332,14 +321,14 @@ impl Life {
         flags: &Flags,
         is_for_apply: bool,
         scene: &Scene,
-    ) -> Result<(Plan, PlanRequest), Vec<Finding>> {
+    ) -> Result<(Plan, PlanRequest, HostCheck), Vec<Finding>> {
         let request = self.request(task(flags, &self.topology), flags);
         let newest = scene.with(|state| state.world.newest().map(|replica| replica.cluster));
         let topology =
             self.topology_with(if flags.has(Switch::Destroy) { newest } else { self.cluster_id });
         let cluster = self.client(&topology, scene);
         scene.with(|state| state.probed_file = self.site.refreshes().then(|| Rc::clone(&topology)));
-        let plan = plan_live(
+        let (plan, checked) = plan_live(
             &self.file_of(&topology),
             &request,
             EvidenceFlags { is_for_apply, ..EvidenceFlags::default() },
@@ -348,7 +337,7 @@ impl Life {
         )
         .await?;
         scene.with(|state| state.judge.plan_is_made(&plan, &state.world));
-        Ok((plan, request))
+        Ok((plan, request, checked))
     }
 
     async fn plan_recovery(&self, flags: &Flags, scene: &Scene) -> Result<Plan, Vec<Finding>> {
@@ -419,12 +408,11 @@ impl Life {
     async fn apply(
         &mut self,
         plan: Rc<Plan>,
-        request: Option<&PlanRequest>,
+        made: Option<(&PlanRequest, HostCheck)>,
         until: Option<usize>,
         scene: &Scene,
         output: &mut Output,
     ) -> Result<Exit, Vec<Finding>> {
-        let task = request.map(|request| &request.task);
         output.findings.extend(plan.findings.iter().cloned());
         output.is_plan_refused = !plan.applyable;
         scene.with(|state| {
@@ -434,46 +422,32 @@ impl Life {
             }
         });
         let cluster = Arc::new(client_for(&plan, self.client(&plan.topology, scene))?);
-        let mut hosts = Machines(scene.clone());
-        if let Some(exit) =
-            end_without_run(&plan, task, None, &cluster, &hosts, |_| false, &mut |line| {
-                output.say(line);
-            })
-            .await
-        {
-            (output.is_complete, output.findings) = (true, report_of_plan(&plan).findings);
-            return Ok(exit);
-        }
-        let until = until.filter(|until| *until <= plan.steps.len());
-        let mut options = RunOptions { until, ..RunOptions::from(&*plan) };
-        options.step_timeout += 2 * scene.with(|state| state.world.database_opens_in);
-        let age = if task.is_some() { PlanAge::Fresh } else { PlanAge::Saved };
-        check_before_first_step(&plan, age, &*cluster, &mut hosts, output).await?;
-        let disks = prepare_recovery(&plan, &mut options, &*cluster, &hosts, output).await?;
-        if self.stops_before_steps {
-            output.is_complete = true;
-            return Ok(Exit::Done);
-        }
-
-        let mut flags =
-            SessionFlags { lock_timeout: Some(30 * SECOND), disks, ..SessionFlags::default() };
-        if let Some(PlanTask::Change(change)) = task {
+        let mut flags = SessionFlags { lock_timeout: Some(30 * SECOND), ..SessionFlags::default() };
+        if let Some((PlanRequest { task: PlanTask::Change(change), .. }, _)) = &made {
             flags.replace.clone_from(&change.members.replace);
         }
         let file = &self.file_of(&plan.topology);
-        let asked = request.map(|request| FileRequest { file, request });
-        let interrupts = scene.with(|state| state.interrupts.subscribe());
-        let mut desk = Workstation {
-            cluster,
-            hosts,
-            interrupts,
-            plan_id: &plan.plan_id,
-            journals: &mut self.journals,
-        };
+        let origin = made.map_or(PlanOrigin::Saved, |(request, checked)| {
+            PlanOrigin::File(FileRequest { file, request }, checked.into())
+        });
 
-        let end = run_session(&plan, options, &flags, &mut desk, output).await;
+        let journals = (!self.stops_before_steps).then_some(&mut self.journals);
+        let (interrupts, database_opens_in) =
+            scene.with(|state| (state.interrupts.clone(), state.world.database_opens_in));
+        let mut desk = SimulatedDesk { interrupts, database_opens_in, until, output, journals };
         let ending =
-            ApplyEnding::after(&plan, asked, end, true, &desk, &mut |line| output.say(line)).await;
+            match apply(&plan, origin, flags, cluster, Machines(scene.clone()), &mut desk).await? {
+                Applied::Ran { ending, .. } => *ending,
+                Applied::OnlyChecked => {
+                    output.is_complete = true;
+                    return Ok(Exit::Done);
+                }
+                Applied::WithoutRun(exit) => {
+                    (output.is_complete, output.findings) = (true, report_of_plan(&plan).findings);
+                    return Ok(exit);
+                }
+            };
+
         (output.has_acted, output.is_complete) = (ending.has_acted, ending.result.is_ok());
         output.needs_replace = plan.still_needs_replace(output.done);
         let exit = ending.exit();
@@ -531,65 +505,5 @@ impl Life {
             exec.reboot = Some(vec!["reboot".to_owned()]);
         }
         topology.into()
-    }
-}
-
-/// The operator's machine during a run.
-struct Workstation<'a> {
-    cluster: Arc<Client>,
-    hosts: Machines,
-    interrupts: watch::Receiver<u32>,
-    plan_id: &'a str,
-    journals: &'a mut Journals,
-}
-
-impl Backend for Workstation<'_> {
-    type Etcd = Client;
-    type Hosts = Machines;
-
-    fn etcd(&self) -> &Arc<Client> {
-        &self.cluster
-    }
-
-    fn hosts(&self) -> &Machines {
-        &self.hosts
-    }
-
-    fn hosts_mut(&mut self) -> &mut Machines {
-        &mut self.hosts
-    }
-
-    fn interrupts(&self) -> &watch::Receiver<u32> {
-        &self.interrupts
-    }
-
-    fn write_journal(&mut self, line: JournalLine<'_>) -> Result<(), Finding> {
-        let (JournalLine::Fact(fact), plan) = (line, self.plan_id.to_owned()) else {
-            return Ok(());
-        };
-        match (fact, &self.journals.last_action) {
-            (Fact::Act(action), _) => self.journals.last_action = Some(action),
-            (Fact::Answer(None), Some(action)) if action.op.kind() == StepKind::Stop => {
-                self.journals.stops.entry(plan).or_default().insert(action.member.clone());
-            }
-            (Fact::End(left), _) if left.is_empty() => _ = self.journals.finished.insert(plan),
-            _ => {}
-        }
-        Ok(())
-    }
-
-    /// The simulated hosts do not show when their data was written, so the times do not matter.
-    fn earlier_stops(&self) -> BTreeMap<Name, i64> {
-        self.journals
-            .stops
-            .get(self.plan_id)
-            .into_iter()
-            .flatten()
-            .map(|name| (name.clone(), 0))
-            .collect()
-    }
-
-    fn finished_at(&self) -> Option<&str> {
-        self.journals.finished.contains(self.plan_id).then_some("an earlier time")
     }
 }

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use etcdplan::internal::{HostSection, Plan, Topology, Url};
+use etcdplan::internal::{Plan, Topology, Url};
 use tokio::sync::watch;
 
 use crate::laws::{Effect, Judge};
@@ -34,8 +34,6 @@ pub struct State {
     pub shown: Option<Rc<Plan>>,
     /// The file that is planned, if its driver probes the hosts.
     pub probed_file: Option<Rc<Topology>>,
-    /// What the last check of the hosts has found, in the lives that read new hosts.
-    pub checked: Option<HostSection>,
     /// Where the members answered in the last observation.
     pub endpoints: BTreeSet<Url>,
     /// When this command took the lock, and when it last renewed it.
@@ -60,7 +58,6 @@ impl Scene {
             site: site.clone(),
             shown: None,
             probed_file: None,
-            checked: None,
             endpoints: BTreeSet::new(),
             lease: None,
             interrupts: watch::Sender::new(0),

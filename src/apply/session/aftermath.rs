@@ -140,8 +140,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         done.extend(others);
 
         let (hosts, live) = (self.backend.hosts(), &self.progress.last_observation);
-        let checked = hosts.checked();
-        let work = FinishedWork { plan: self.plan, done: &done, live, hosts: checked.as_ref() };
+        let work =
+            FinishedWork { plan: self.plan, done: &done, live, hosts: self.checked.hosts.as_ref() };
         work.leftovers(|job| hosts.data_directory(job))
     }
 

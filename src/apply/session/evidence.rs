@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::apply::MAX_AGE;
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
-use crate::backend::{Backend, Clock as _, Etcd as _, HostOperations as _};
+use crate::backend::{Backend, Clock as _, Etcd as _};
 use crate::base::version::Version;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId, Role};
@@ -126,7 +126,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 .unwrap_or_default(),
             features: self.auxiliary.evidence.features(),
             installs: self.auxiliary.installs.records.unproven(&self.progress.last_observation),
-            quotas_on_hosts: self.backend.hosts().next_quotas(),
+            quotas_on_hosts: self.checked.quotas.clone(),
             suspects: self.suspects(),
             ..Evidence::default()
         };

@@ -16,7 +16,7 @@ use crate::cluster::op::Op;
 use crate::machines::Script;
 use crate::plan::Step;
 use crate::plan::job::Job;
-use crate::plan::wipe_or_keep_data::WhyUnverified;
+use crate::plan::wipe_or_keep_data::{ObstacleToKeeping, WhyUnverified};
 
 /// The pause between two probes for a process that is starting.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -36,6 +36,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             ))?;
             job.op = self.plan.put_aside_instead_of(&job);
         }
+        let job = self.checked.approve(job);
 
         self.record_outage(action).await?;
         if matches!(action.op(), Op::MoveData { .. })
@@ -94,8 +95,13 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let Some(job) = Job::for_step(self.plan, wipe, &self.progress.last_observation) else {
             return Ok(());
         };
-        let obstacle = self.backend.hosts().obstacle_to_keeping(self.plan, &job).await;
+        let obstacle = self.obstacle_to_keeping(&job).await;
         obstacle.map_or(Ok(()), |obstacle| Err(obstacle.refusal(self.plan, &job, why)))
+    }
+
+    async fn obstacle_to_keeping(&self, wipe: &Job) -> Option<ObstacleToKeeping> {
+        let data = self.backend.hosts().old_data(wipe).await;
+        self.checked.obstacle_to_keeping(self.plan, wipe, &data)
     }
 
     /// Returns why a `wipe` job renames its data instead, or `None` if the job runs as planned.
@@ -103,8 +109,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let member = job.live.as_ref().filter(|_| matches!(job.op(), Op::Wipe { .. }))?;
         let why = self.auxiliary.prepared.reason_to_keep_data(self.plan, member.id)?;
         // Without a `putAside` program, the operator would be asked to rename data that is gone.
-        let is_gone = self.plan.lacks_put_aside(job)
-            && self.backend.hosts().obstacle_to_keeping(self.plan, job).await.is_none();
+        let is_gone =
+            self.plan.lacks_put_aside(job) && self.obstacle_to_keeping(job).await.is_none();
         (!is_gone).then_some(why)
     }
 

@@ -52,7 +52,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let Some(job) = Job::for_step(self.plan, step, &self.progress.last_observation) else {
             return Ok(());
         };
-        let at = &InstallTarget { step, member, job };
+        let at = &InstallTarget { step, member, job: self.checked.approve(job) };
         self.record_install(version, at).await?;
 
         let installed = match self.call_install(version, at).await {

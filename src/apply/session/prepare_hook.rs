@@ -25,7 +25,9 @@ use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{HostSection, MemberSites, SettingChange};
 use crate::evidence::peer_certificates::PeerIssuers;
+use crate::gather::hosts::check_hosts;
 use crate::plan::Step;
+use crate::plan::host_check::HostCheck;
 use crate::plan::progress::stale::prepare_hook as stale;
 
 /// How long new connections may fail after the hook. An installer that replaces the certificates of all members has
@@ -72,13 +74,6 @@ impl PrepareState {
     }
 }
 
-/// The result of one check of the hosts.
-struct HostCheck {
-    hosts: Option<HostSection>,
-    /// The warnings, or the refusals among other findings.
-    findings: Result<Vec<Finding>, Vec<Finding>>,
-}
-
 /// The cluster and its hosts just before a call of the hook.
 struct BeforeHook {
     cluster: Observation,
@@ -115,13 +110,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Runs the hook for the host of a start if that is still needed, and then repeats the checks of `apply`.
     pub(super) async fn prepare_host(&mut self, start: &Step) -> Result<(), Finding> {
         let member = &start.action.member;
-        let HostCheck { hosts, findings } = self.check_hosts_again().await;
-        let warnings = findings.map_err(as_one_error)?;
+        let warnings = self.check_hosts_again().await.verdict().map_err(as_one_error)?;
 
         if self.auxiliary.prepare.is_due(member) {
             let cluster = self.progress.last_observation.clone();
             let issuers = self.etcd.peer_issuers(&cluster).await;
-            let sites = hosts.map(|hosts| hosts.sites);
+            let sites = self.checked.sites().cloned();
             let before = &BeforeHook { cluster, issuers, sites, warnings };
             self.call_prepare(start, before).await?;
             self.check_after_prepare(member, before).await?;
@@ -175,7 +169,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
 
         self.check_is_prepared(after.hosts.as_ref())?;
-        let mut warnings = after.findings.map_err(as_one_error)?;
+        let mut warnings = after.verdict().map_err(as_one_error)?;
         warnings.retain(|warning| !warning.is_among(&before.warnings));
         stale::check_new_warnings(self.plan, &before.cluster, &warnings)?;
         if let Some((old, new)) = before.sites.as_ref().zip(after.hosts.as_ref()) {
@@ -188,19 +182,18 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         self.journal_settings(member, after.hosts.as_ref())
     }
 
-    /// Checks the hosts of the steps that are left. This also tells the driver the settings of the new members.
+    /// Checks the hosts of the steps that are left. This also approves the settings of the new members.
     async fn check_hosts_again(&mut self) -> HostCheck {
         let left = self.plan.to_check_again(
             &self.progress.last_observation,
-            self.backend.hosts().checked(),
+            self.checked.hosts.clone(),
             &self.auxiliary.prepare.called,
         );
-        let findings = Box::pin(self.backend.hosts_mut().check(&left)).await;
+        self.checked = Box::pin(check_hosts(&left, self.backend.hosts_mut())).await;
         self.backend.hosts().drain_notices().into_iter().for_each(|line| self.show(line));
 
-        let hosts = self.backend.hosts().checked();
-        self.auxiliary.prepare.note_check(hosts.as_ref());
-        HostCheck { hosts, findings }
+        self.auxiliary.prepare.note_check(self.checked.hosts.as_ref());
+        self.checked.clone()
     }
 
     /// Fails if a host for which the hook has run still lacks something.
@@ -255,9 +248,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let mut notices = CollectedNotices::default();
         if plan.is_recovery() && plan.step_after_prepare(start) == 1 {
             let files = RestoreFiles::when(plan, |member| self.auxiliary.prepare.is_due(member));
-            Box::pin(check_disks_and_upload(plan, etcd, hosts, files, &mut notices)).await?;
+            Box::pin(check_disks_and_upload(plan, etcd, hosts, &self.checked, files, &mut notices))
+                .await?;
         }
-        Box::pin(judge_starts(plan, etcd, hosts)).await?;
+        Box::pin(judge_starts(plan, etcd, &self.checked)).await?;
 
         notices.0.into_iter().for_each(|line| self.show(line));
         Ok(())

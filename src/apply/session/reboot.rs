@@ -25,6 +25,7 @@ use crate::cluster::observation::LiveMember;
 use crate::evidence::reboots::{BootId, HostRebootState, Reboots};
 use crate::machines::Script;
 use crate::plan::Step;
+use crate::plan::host_check::check_reboots;
 use crate::plan::job::Job;
 use crate::plan::reboots::{no_start_time, with_repairs};
 use crate::plan::start_obstacles::would_change_version;
@@ -233,7 +234,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
 
         let hosts = self.backend.hosts();
-        hosts.check_reboots(&self.plan.with_reboots_of(|id| id == member.id)).await?;
+        let reboot = self.plan.with_reboots_of(|id| id == member.id);
+        check_reboots(&reboot, &hosts.read_for_reboots(&reboot).await)?;
         hosts.boot_id(&self.job_on_host_of(member)).await
     }
 

@@ -65,8 +65,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             current.given.forget_values();
         }
         self.plan.update_record(&mut current);
-        if let Some(checked) = self.backend.hosts().checked() {
-            current.note_installer(&checked.sites);
+        if let Some(sites) = self.checked.sites() {
+            current.note_installer(sites);
         }
 
         let is_overtaken = self.was_overtaken(observation, &stored);
@@ -97,6 +97,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         let mut originals = SettingValues::new();
         if let Some(job) = Job::for_action(plan, action, observation) {
+            let job = self.checked.approve(job);
             StartOriginals(originals) = self.backend.hosts().originals(&job);
             let mut reverted = job.managed.recorded;
             reverted.retain(|key, _| job.managed.dropped.contains(key));
@@ -115,7 +116,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Notes the original values that a skipped restart would have saved.
     pub(super) fn keep_originals(&mut self, restart: &Job) {
-        let StartOriginals(originals) = self.backend.hosts().originals(restart);
+        let StartOriginals(originals) =
+            self.backend.hosts().originals(&self.checked.approve(restart.clone()));
         self.record.settings.originals.insert(restart.member.clone(), originals);
     }
 

@@ -69,7 +69,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Picks the canaries among the members that really start.
     pub(super) fn choose_canaries(&mut self) {
-        let shown = self.plan.as_checked(Vec::new(), self.backend.hosts().checked());
+        let shown = self.plan.as_checked(Vec::new(), self.checked.hosts.clone());
         let canaries = shown.canaries_without(&self.skipped_members());
         self.auxiliary.changed.canaries = canaries.into_iter().cloned().collect();
     }

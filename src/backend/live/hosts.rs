@@ -1,16 +1,14 @@
 //! [`HostOperations`] through a real driver.
 
-use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use crate::backend::{HostOperations, OnCopy};
-use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::text::{Say, Text};
-use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::DiskInspections;
-use crate::evidence::hosts::{self, ApiReadiness, ApiServer, ControlPlane};
+use crate::evidence::hosts::{self, ApiReadiness, ApiServer};
 use crate::evidence::lost_members::{HostWait, OldHost};
 use crate::evidence::originals::{HostSettings, StartOriginals};
 use crate::evidence::process::ProcessIds;
@@ -19,10 +17,18 @@ use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
 use crate::machines::{Machines, Script};
 use crate::plan::Plan;
+use crate::plan::facts::{OldData, PlanFacts};
 use crate::plan::hooks::HookCall;
+use crate::plan::host_check::check_at_start;
 use crate::plan::job::Job;
-use crate::plan::wipe_or_keep_data::ObstacleToKeeping;
 use crate::topology::Topology;
+
+impl Machines {
+    /// Creates the driver that a topology names. `folder` is the directory of the topology file.
+    pub fn new(topology: &Topology, folder: &Path) -> Self {
+        Self::with_last_check(topology, folder, check_at_start)
+    }
+}
 
 impl HostOperations for Machines {
     async fn log_in_ahead(&self) {
@@ -57,28 +63,20 @@ impl HostOperations for Machines {
         self.find_lost_member(job, wait).await
     }
 
-    async fn check(&mut self, plan: &Plan) -> Result<Vec<Finding>, Vec<Finding>> {
-        self.check_hosts(plan, plan.settings()).await
+    async fn read_for(&mut self, plan: &Plan) -> PlanFacts {
+        Box::pin(self.read_for(plan)).await
     }
 
-    fn checked(&self) -> Option<hosts::HostSection> {
-        self.checked_hosts()
+    async fn read_for_reboots(&self, plan: &Plan) -> PlanFacts {
+        Box::pin(self.read_for_reboots(plan)).await
+    }
+
+    async fn old_data(&self, wipe: &Job) -> OldData {
+        self.old_data(wipe).await
     }
 
     fn data_directory(&self, job: &Job) -> Option<String> {
         self.data_directory(job)
-    }
-
-    fn next_quotas(&self) -> BTreeMap<Name, Size> {
-        self.next_quotas.clone()
-    }
-
-    async fn obstacle_to_keeping(&self, plan: &Plan, wipe: &Job) -> Option<ObstacleToKeeping> {
-        self.obstacle_to_keeping(plan, wipe).await
-    }
-
-    fn control_plane(&self) -> ControlPlane {
-        self.control_plane.clone()
     }
 
     async fn ask_api_server(&self, host: &str, server: &ApiServer) -> ApiReadiness {
@@ -156,10 +154,6 @@ impl HostOperations for Machines {
         Box::pin(self.run_hook(plan, call, limit, say)).await
     }
 
-    async fn check_reboots(&self, plan: &Plan) -> Result<(), Finding> {
-        Box::pin(self.check_reboots(plan)).await
-    }
-
     async fn boot_id(&self, job: &Job) -> Result<Option<BootId>, Finding> {
         Box::pin(self.boot_id(job)).await
     }
@@ -194,8 +188,13 @@ impl HostOperations for Machines {
         Box::pin(self.recorded_outage()).await
     }
 
-    async fn prepare_restore(&self, plan: &Plan, say: &mut Say<'_>) -> Result<(), Finding> {
-        self.prepare_restore(plan, say).await
+    async fn prepare_restore(
+        &self,
+        plan: &Plan,
+        restore: &Job,
+        say: &mut Say<'_>,
+    ) -> Result<(), Finding> {
+        self.prepare_restore(plan, restore, say).await
     }
 
     async fn delete_uploaded_backup(&self, plan: &Plan) -> Result<(), Finding> {

@@ -349,12 +349,12 @@ impl SurveyedCluster {
     ) -> Result<Self, Vec<Finding>> {
         let wanted = file.wanted()?;
         let cluster = &connection.cluster(Some(wanted), console).await?;
-        let machines = &mut wanted.machines(console)?;
+        let machines = &mut wanted.machines(console);
 
         let flags = EvidenceFlags { is_for_apply, skips_hashes: false };
         let request = &request(wanted, requests, hosts);
         let patience = wanted.topology.policy.step_timeout.0;
-        let plan =
+        let (plan, _) =
             plan_file(wanted, request, flags, patience, (cluster, machines), console).await?;
 
         let last_change = last_apply::change(cluster, &plan.base).await;

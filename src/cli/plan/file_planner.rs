@@ -59,8 +59,10 @@ impl<'a> FilePlanner<'a> {
         let cluster = args.connection.cluster(Some(wanted), console).await?;
         let flags = EvidenceFlags::default();
         let patience = wanted.topology.policy.step_timeout.0;
-        let machines = &mut wanted.machines(console)?;
-        plan_file(wanted, &request, flags, patience, (&cluster, machines), console).await
+        let machines = &mut wanted.machines(console);
+        let (plan, _) =
+            plan_file(wanted, &request, flags, patience, (&cluster, machines), console).await?;
+        Ok(plan)
     }
 
     /// Plans against the recording that `--live` names, without contacting the cluster.

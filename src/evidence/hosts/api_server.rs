@@ -42,7 +42,7 @@ pub enum ApiReadiness {
 
 /// The Kubernetes control plane, as the host check before a run found it.
 #[derive(Clone, Debug, Default)]
-pub struct ControlPlane {
+pub(crate) struct ControlPlane {
     /// The API server on each host that has one.
     pub api_servers: BTreeMap<String, ApiServer>,
     /// The new members that only kubeadm can add, each with the refusal that says how.

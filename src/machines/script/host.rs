@@ -43,8 +43,6 @@ pub(in crate::machines) struct ScriptInputs {
     pub etcdutl: Option<String>,
     /// The path of the backup, if it was uploaded to the host.
     pub backup: Option<String>,
-    /// The suffix for renamed data, if it differs from the job's usual one.
-    pub aside_suffix: Option<String>,
     /// The user who gets restored data; by default, the owner of the data directory.
     pub owner: Option<String>,
     /// The host's boot id before a reboot.

@@ -204,7 +204,7 @@ fn move_variables(job: &Job, host: &ScriptInputs) -> ScriptVariables {
 fn recovery_variables(job: &Job, host: &ScriptInputs) -> ScriptVariables {
     match job.op() {
         Op::PutAside { cluster, .. } => {
-            let suffix = host.aside_suffix.clone().or_else(|| job.quarantine_suffix());
+            let suffix = job.approval.aside_suffix.clone().or_else(|| job.quarantine_suffix());
             vec![("CLUSTER", cluster.to_string()), ("SUFFIX", suffix.unwrap_or_default())]
         }
         Op::ForceNewCluster { dropped, .. } => vec![("TOKEN", force_new_cluster_token(*dropped))],

@@ -8,9 +8,9 @@ use crate::evidence::default_ids::{DEFAULT_IDS, rename_hints};
 use crate::evidence::disks::HostStates;
 use crate::evidence::hosts::DataState;
 use crate::evidence::v2::Inspection;
-use crate::machines::data_owner::InspectedData;
 use crate::machines::ssh::SshDriver;
 use crate::machines::ssh::probe::{ProbeFailure, ProbedHost};
+use crate::plan::data_owner::InspectedData;
 use crate::plan::job::Job;
 
 impl SshDriver {

@@ -2,9 +2,9 @@
 
 use crate::base::finding::Finding;
 use crate::evidence::lost_members::{HostWait, OldHost, RemainingEtcd};
-use crate::machines::data_owner::has_ids_of;
 use crate::machines::ssh::SshDriver;
 use crate::machines::ssh::probe::{ProbeTarget, ProbedHost};
+use crate::plan::data_owner::has_ids_of;
 use crate::plan::job::Job;
 
 impl SshDriver {

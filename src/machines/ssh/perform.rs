@@ -1,4 +1,4 @@
-//! Performs a job over ssh: probes the host again, decides on this machine, and sends a script.
+//! Performs a job over ssh: probes the host again, and sends a script.
 
 use std::time::Duration;
 
@@ -9,15 +9,13 @@ use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Say;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{DataState, HostFacts, SettingChange, WalOwner};
+use crate::evidence::hosts::{DataState, HostFacts, SettingChange};
 use crate::machines::script::{Script, ScriptInputs};
 use crate::machines::ssh::SshDriver;
 use crate::machines::ssh::probe::ProbedHost;
 use crate::machines::verify_start;
 use crate::plan::host_settings::{CLUSTER_STATE, StartSettings};
 use crate::plan::job::Job;
-use crate::plan::progress::stale::settings::still_to_write;
-use crate::plan::start_obstacles::{StartContext, StartObstacle, StartTrigger, obstacles};
 use crate::topology::{DataPolicy, SettingsPolicy};
 
 /// How many times the host is probed for the effect of a start, at intervals of one second.
@@ -35,21 +33,6 @@ impl SshDriver {
     ) -> Result<(), Finding> {
         if matches!(job.op(), Op::MoveData { .. }) {
             return Box::pin(self.move_data(job, &mut |_| {})).await.map(say);
-        }
-
-        if let Op::Wipe { at } | Op::PutAside { at, .. } = job.op()
-            && !job.replaces_cluster()
-            && self.gathered.hosts.facts_of(job).is_some_and(HostFacts::keeps_old_data)
-            && let Some((live, cluster)) = job.live.as_ref().zip(job.cluster)
-        {
-            let owner = WalOwner { member: live.id, cluster };
-            let job = &job.with_op(Op::PutAside { at: at.clone(), cluster: owner.cluster });
-            let host = ScriptInputs::probed(job, &self.probe(job).await?.facts);
-            let host = ScriptInputs { aside_suffix: Some(owner.removed_suffix()), ..host };
-            return self
-                .client
-                .run(&Script::over_ssh(job, &host), &mut |line| say(line.into()))
-                .await;
         }
 
         self.perform_once(job, say).await?;
@@ -87,10 +70,7 @@ impl SshDriver {
             return Ok(());
         }
 
-        let host = ScriptInputs {
-            aside_suffix: Some(owner.removed_suffix()),
-            ..ScriptInputs::probed(&job, &probed.facts)
-        };
+        let host = ScriptInputs::probed(&job, &probed.facts);
         let say = &mut |line: String| say(line.into());
         // A host that was off during the removal keeps restarting its etcd, so stop that first.
         if probed.is_supervised() {
@@ -182,7 +162,7 @@ impl SshDriver {
             let changes = self.checked_changes(job, &mut probed).await?;
             // Rebuild the inputs, because the check may have added facts about a container.
             inputs = ScriptInputs::probed(job, &probed.facts);
-            if let Some(originals) = self.originals.get(&job.member) {
+            if let Some(originals) = &job.approval.originals {
                 inputs.originals = probed.originals_for_start(job, originals, &changes);
             }
             inputs.files = probed.files_with(&changes).map_err(|why| {
@@ -210,7 +190,7 @@ impl SshDriver {
     /// evaluates the answers itself, and asks again if they have expired.
     async fn while_checking_next_host<T>(&self, job: &Job, script: impl Future<Output = T>) -> T {
         let machine = |job| self.gathered.hosts.facts_of(job).map(|facts| &facts.machine);
-        let next = self.rolling_restarts.iter().skip_while(|it| it.member != job.member).nth(1);
+        let next = job.approval.next_restart.as_deref();
         let Some(next) = next.filter(|next| job.op().restarts() && machine(next) != machine(job))
         else {
             return script.await;
@@ -245,43 +225,13 @@ impl SshDriver {
         job: &Job,
         probed: &mut ProbedHost<'_>,
     ) -> Result<Vec<SettingChange>, Finding> {
-        let may_write = self.topology.host.settings == SettingsPolicy::Write;
-        let approved = if may_write && let Some(all) = &self.approved {
-            let own = all.iter().find(|own| own.member == job.member);
-            Some(own.map(|own| own.changes.as_slice()).unwrap_or_default())
-        } else {
-            None
-        };
-        let wanted = match approved {
+        let wanted = match job.approved_settings(&self.topology) {
             Some(approved) => StartSettings::planned(approved),
             None => StartSettings::new(job, &probed.facts, None),
         };
         probed.add_readiness(&wanted).await?;
-
         let facts = &probed.facts;
-        let mut changes = match approved {
-            Some(approved) => still_to_write(job, facts, approved)?,
-            None => wanted.changes(facts),
-        };
-
-        let values = &wanted.effective(facts);
-        let start = StartContext {
-            occasion: StartTrigger::AsPlanned,
-            topology: &self.topology,
-            members: &[],
-            job,
-            facts,
-            values,
-            changes: &changes,
-            peers: &[],
-            awaits_install: false,
-            lacks_install_hook: false,
-        };
-
-        // The warnings were shown before the first step.
-        if let Some(obstacle) = obstacles(&start).into_iter().find(StartObstacle::is_certain) {
-            return Err(obstacle.finding.into_error());
-        }
+        let mut changes = (self.last_check)(&self.topology, job, facts, &wanted)?;
 
         if let Some(stored) = &facts.stored
             && job.begins_a_cluster()
@@ -300,7 +250,7 @@ impl SshDriver {
             });
         }
 
-        changes.retain(|_| may_write);
+        changes.retain(|_| self.topology.host.settings == SettingsPolicy::Write);
         Ok(changes)
     }
 

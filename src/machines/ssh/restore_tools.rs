@@ -11,12 +11,12 @@ use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
 use crate::config::SettingName;
 use crate::evidence::hosts::{EtcdTools, RestoreNeeds, image_version};
-use crate::machines::data_owner::{self, WAL_SPACE};
 use crate::machines::script::ScriptInputs;
 use crate::machines::ssh::SshDriver;
 use crate::machines::ssh::probe::ProbedHost;
 use crate::machines::ssh::script_runner::SshClient;
 use crate::machines::ssh::upload::{Upload, private_folder};
+use crate::plan::data_owner::{self, WAL_SPACE};
 use crate::plan::job::Job;
 use crate::storage::{UnpackedBackup, contents};
 
@@ -91,11 +91,8 @@ impl SshDriver {
         }
 
         let folder = private_folder(&self.client, probed.host(), 0).await?;
-        let changes =
-            self.approved.iter().flatten().filter(|approved| approved.member == job.member);
-        let planned = changes
-            .flat_map(|approved| &approved.changes)
-            .find(|change| change.key == SettingName::IMAGE);
+        let mut changes = job.approval.settings.iter().flatten();
+        let planned = changes.find(|change| change.key == SettingName::IMAGE);
         let stored = probed.facts.settings().unwrap_or_default().remove(&SettingName::IMAGE);
         let image = planned.and_then(|change| change.to.clone()).or(stored).unwrap_or_default();
         probed.unpack(&folder, &image).await?;

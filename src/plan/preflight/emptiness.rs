@@ -56,7 +56,7 @@ pub(crate) fn of_hosts(plan: &Plan, hosts: &MemberSites) -> Vec<Finding> {
 }
 
 /// Returns the findings that block a bootstrap, based only on inspections of the data directories.
-pub fn of_disks(plan: &Plan, remains: &DiskInspections) -> Vec<Finding> {
+pub(crate) fn of_disks(plan: &Plan, remains: &DiskInspections) -> Vec<Finding> {
     let problem = |entry: &MemberSpec| match remains.inspections.get(&entry.name) {
         None if plan.topology.driver.reads_disks() => {
             Some(unseen(entry).with_causes(remains.failures.get(&entry.name).cloned()))

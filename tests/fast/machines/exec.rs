@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
 
-use etcdplan::internal::{ClusterId, DataLocation, HostOperations as _, Job, MemberId, Op, Origin};
+use etcdplan::internal::{ClusterId, DataLocation, Job, MemberId, Op, Origin, check_hosts};
 
 use crate::machines::{CLUSTER, Folder, MEMBER, at, block_on, job};
 use crate::plans::{inputs, planned};
@@ -211,7 +211,7 @@ fn the_disk_of_a_dead_member_is_looked_at_first() {
     ] {
         let mut plan = planned(live, &format!("m1 m2 m3 {request}"));
         plan.topology.driver = folder.topology.driver.clone();
-        let checked = block_on(folder.machines().check(&plan));
+        let checked = block_on(check_hosts(&plan, &mut folder.machines())).verdict();
         assert_eq!(checked.is_err_and(|it| it[0].code == "E0342"), is_refused);
     }
 }
@@ -229,7 +229,7 @@ fn the_last_disk_of_a_cluster_is_not_wiped() {
         let disk = disk.replace("WRITE", "'$write'");
         let write = format!("write=7; [ $ETCD_NAME != m3 ] || write={beginning_of_m3}");
         folder.program("check", &format!("{write}; echo '{disk}'"));
-        let checked = block_on(folder.machines().check(&plan));
+        let checked = block_on(check_hosts(&plan, &mut folder.machines())).verdict();
         assert_eq!(checked.is_err_and(|it| it[0].code == "E0487"), is_refused);
     }
 }

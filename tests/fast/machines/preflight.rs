@@ -1,8 +1,7 @@
 //! The checks of hosts that cannot be reached or read.
 
 use etcdplan::internal::{
-    ClusterId, Health, HostOperations as _, LiveMember, Machines, MemberId, Observation, Plan,
-    Urls, load,
+    ClusterId, Health, LiveMember, Machines, MemberId, Observation, Plan, Urls, check_hosts, load,
 };
 
 use crate::shared::notation::Notation as _;
@@ -56,8 +55,8 @@ fn a_renumbered_host_need_not_answer_at_its_old_address() {
     let plan = build(&topology, &live, &PlanOptions::default());
     assert_eq!(plan.steps.len(), 2, "{:?}", plan.findings);
     let dir = tempfile::tempdir().unwrap();
-    let mut machines = Machines::new(&topology, dir.path()).unwrap();
-    let found = crate::machines::block_on(machines.check(&plan)).unwrap_err();
+    let mut machines = Machines::new(&topology, dir.path());
+    let found = crate::machines::block_on(check_hosts(&plan, &mut machines)).verdict().unwrap_err();
     let about = |host| found.iter().find(|it| it.message.as_str().contains(host)).unwrap();
     assert_eq!((&*about("old.invalid").code, &*about("h3.invalid").code), ("W0510", "E0510"));
 }
@@ -128,8 +127,9 @@ fn a_host_that_cannot_be_reached_is_refused_with_evidence_and_help() {
     let mut plan = plan();
     plan.topology.members.iter_mut().for_each(|it| it.host.address = "nowhere.invalid".to_owned());
     let dir = tempfile::tempdir().unwrap();
-    let mut machines = Machines::new(&plan.topology, dir.path()).unwrap();
-    let refused = crate::machines::block_on(machines.check(&plan)).unwrap_err();
+    let mut machines = Machines::new(&plan.topology, dir.path());
+    let refused =
+        crate::machines::block_on(check_hosts(&plan, &mut machines)).verdict().unwrap_err();
     let told: String = refused.iter().map(ToString::to_string).collect();
     assert!(
         told.contains("unknown host name") && told.contains("remove m2 from the file"),
@@ -147,7 +147,8 @@ fn a_disk_that_could_not_be_read_is_told() {
     );
     folder.program("check", "echo no route >&2; exit 1");
     let plan = crate::plans::planned("voters=(m1* m2 m3!)", "m1 m2 m3 --replace m3");
-    let warnings = crate::machines::block_on(folder.machines().check(&plan)).unwrap();
+    let warnings =
+        crate::machines::block_on(check_hosts(&plan, &mut folder.machines())).verdict().unwrap();
     let told = warnings[0].to_string();
     assert!(
         told.starts_with("W0514: not checked on m1, m2, m3") && told.contains("no route"),

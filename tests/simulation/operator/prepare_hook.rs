@@ -43,7 +43,7 @@ impl Life {
 
     fn plan_to_compare(&self, flags: &Flags, is_for_apply: bool) -> Option<Plan> {
         let scene = Scene::new(self.world.clone(), self.judge.clone(), &self.site, None);
-        let (plan, _) = scene.play(Box::pin(self.plan(flags, is_for_apply, &scene)))?.ok()?;
+        let (plan, ..) = scene.play(Box::pin(self.plan(flags, is_for_apply, &scene)))?.ok()?;
         plan.applyable.then_some(plan)
     }
 

@@ -33,7 +33,7 @@ impl Life {
         let id = self.review.as_ref().and_then(|review| review.plan.change_id()).unwrap();
         let scene = Scene::new(self.world.clone(), self.judge.clone(), &self.site, None);
         let is_accepted = scene.play(Box::pin(async {
-            let Ok((plan, _)) = self.plan(flags, true, &scene).await else { return false };
+            let Ok((plan, ..)) = self.plan(flags, true, &scene).await else { return false };
             let cluster = self.client(&plan.topology, &scene);
             plan.applyable
                 && !plan.steps.is_empty()
@@ -49,7 +49,7 @@ impl Life {
         let scene = Scene::new(self.world.clone(), self.judge.clone(), &self.site, None);
         let pipeline = Self { topology: Rc::clone(&review.topology), ..self.clone() };
         let accepted = scene.play(Box::pin(async {
-            let (plan, _) = pipeline.plan(&review.flags, false, &scene).await.ok()?;
+            let (plan, ..) = pipeline.plan(&review.flags, false, &scene).await.ok()?;
             let cluster = pipeline.client(&plan.topology, &scene);
             check_is_expected(&plan, review.plan.change_id()?, &cluster).await.ok()?;
             plan.applyable.then_some(plan)
@@ -135,7 +135,7 @@ impl Life {
         };
         let scene = Scene::new(self.world.clone(), self.judge.clone(), &self.site, None);
         let is_refused = scene.play(Box::pin(async {
-            let Ok((rest, _)) = self.plan(&flags, false, &scene).await else { return false };
+            let Ok((rest, ..)) = self.plan(&flags, false, &scene).await else { return false };
             check_is_expected(&rest, id, &self.client(&rest.topology, &scene)).await.is_err()
         }));
         self.judge.require(

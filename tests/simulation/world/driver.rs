@@ -1,18 +1,16 @@
 //! The simulated hosts, as a driver and the hooks work on them. The guards are those of `src/machines/shell`.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use etcdplan::internal::{
-    ApiReadiness, ApiServer, BootId, ClusterId, ControlPlane, Disk, DiskInspections, DiskState,
-    Finding, Flaw, Health, Hint, HintFlag, HintMembers, HintPremise, HintTask, Hook, HookCall,
-    HostOperations, HostReport, HostSection, HostSettings, HostWait, InspectedData, Inspection,
-    Job, JobKind, ListedMember, Log, MemberSites, Name, Observation, ObstacleToKeeping, OldHost,
-    OnCopy, Op, Origin, Plan, PlanPurpose, ProcessIds, Recording, Say, Script, SettingsBase, Size,
-    StartOriginals, StoredState, Text, Topology, UnstartedRestore, Urls, V2Keys, WhyUnverified,
-    check_before_start, check_disks_are_empty, check_owner, old_host, permit, review_as_over_ssh,
-    review_findings,
+    ApiReadiness, ApiServer, BootId, ClusterId, Disk, DiskInspections, DiskState, Finding, Flaw,
+    Health, Hint, HintFlag, HintMembers, HintPremise, HintTask, Hook, HookCall, HostOperations,
+    HostReport, HostSettings, HostWait, InspectedData, Inspection, Job, JobKind, ListedMember, Log,
+    MemberSites, Name, Observation, OldData, OldHost, OnCopy, Op, Origin, Plan, PlanFacts,
+    PlanPurpose, ProcessIds, Recording, Say, Script, SettingsBase, Size, StartOriginals,
+    StoredState, Text, Topology, UnstartedRestore, Urls, V2Keys, check_before_start, check_owner,
+    needs_own_data, old_host,
 };
 
 use crate::laws::{Effect, warns_of_lost_writes};
@@ -536,7 +534,7 @@ impl HostOperations for Machines {
 
     async fn inspect_disks(&self, topology: &Topology) -> DiskInspections {
         let mut all = DiskInspections::default();
-        let mut servers = self.control_plane().api_servers;
+        let mut servers = self.0.with(|state| state.world.api_servers());
         for entry in &topology.members {
             if let Some(server) = servers.remove(entry.address()) {
                 all.add_api_server(entry.name.clone(), server);
@@ -587,70 +585,47 @@ impl HostOperations for Machines {
         old_host(job, inspected)
     }
 
-    async fn check(&mut self, plan: &Plan) -> Result<Vec<Finding>, Vec<Finding>> {
-        let mut findings = Vec::new();
+    async fn read_for(&mut self, plan: &Plan) -> PlanFacts {
+        let mut facts = PlanFacts::default();
         if plan.purpose() == PlanPurpose::Bootstrap {
-            findings.extend(check_disks_are_empty(plan, &self.inspect_disks(&plan.topology).await));
-        }
-        for job in Job::all(plan).iter().filter(|job| starts(job)) {
-            if job.live.as_ref().is_some_and(|live| live.health == Health::Dead)
-                && !plan.moves_data_of(job)
-            {
-                findings.extend(check_before_start(job, async { self.inspected(job) }).await.err());
-            }
-            if matches!(job.op, Op::Restart { .. }) && !plan.awaits_install(job) {
-                findings.extend(self.check_program(job).err());
-            }
+            facts.disks = Some(self.inspect_disks(&plan.topology).await);
         }
         for wipe in plan.wipes_of_unseen_data() {
-            let obstacle = self.obstacle_to_keeping(plan, &wipe).await;
-            findings.extend(obstacle.map(|it| it.refusal(plan, &wipe, WhyUnverified::IsDown)));
+            facts.old_data.push((wipe.clone(), self.old_data(&wipe).await));
         }
-        // A review takes longer than the rest of a command, so sound worlds go without.
-        self.0.with(|state| {
-            if state.site.reads_new_hosts() {
-                let facts = state.world.facts_of_all(&plan.topology, Some(&plan.base));
-                let (found, checked) = review_as_over_ssh(plan, facts);
-                findings.extend(found);
-                state.checked = Some(checked);
-            } else if state.world.was_meddled_with || state.site.refreshes() {
-                let facts = state.world.facts_of_all(&plan.topology, Some(&plan.base));
-                findings.extend(review_findings(plan, &facts));
-            } else if state.world.hosts.values().any(|host| !host.defects.is_empty()) {
-                findings.extend(review_findings(plan, &state.world.facts(plan)));
+        for job in Job::all(plan) {
+            if matches!(job.op, Op::Restart { .. }) && !plan.awaits_install(&job) {
+                facts.trials.extend(self.check_program(&job).err());
+            }
+            let is_dead = job.live.as_ref().is_some_and(|live| live.health == Health::Dead);
+            if is_dead && needs_own_data(&job) && !plan.moves_data_of(&job) {
+                facts.data_to_start.push((job.clone(), self.inspected(&job)));
+            }
+        }
+
+        self.0.with(|State { world, site, .. }| {
+            facts.api_servers = world.api_servers();
+            // Judging a probe takes longer than the rest of a command, so sound worlds go without.
+            if site.refreshes() || world.was_meddled_with {
+                facts.sites = Some(world.facts_of_all(&plan.topology, Some(&plan.base)));
+            } else if world.hosts.values().any(|host| !host.defects.is_empty()) {
+                facts.sites = Some(world.facts(plan));
             }
         });
-        permit(findings)
+        facts
+    }
+
+    async fn old_data(&self, wipe: &Job) -> OldData {
+        self.0.with(|State { world, site, .. }| {
+            let host = world.host(host_number(&wipe.place().host));
+            let is_small = site.policies.contains(&Policy::SmallDisks) && !host.has_larger_disk;
+            let free_space = is_small.then(|| ("/data".to_owned(), 1));
+            OldData { is_gone: host.data.is_none(), free_space }
+        })
     }
 
     fn data_directory(&self, job: &Job) -> Option<String> {
         job.place().data_dir.clone()
-    }
-
-    fn checked(&self) -> Option<HostSection> {
-        self.0.with(|state| state.checked.clone())
-    }
-
-    fn next_quotas(&self) -> BTreeMap<Name, Size> {
-        BTreeMap::new()
-    }
-
-    async fn obstacle_to_keeping(&self, plan: &Plan, wipe: &Job) -> Option<ObstacleToKeeping> {
-        self.0.with(|State { world, site, .. }| {
-            let host = world.host(host_number(&wipe.place().host));
-            host.data.as_ref()?;
-            if plan.lacks_put_aside(wipe) {
-                return Some(ObstacleToKeeping::NoProgram);
-            }
-            let is_small = site.policies.contains(&Policy::SmallDisks) && !host.has_larger_disk;
-            let data_dir = "/data".to_owned();
-            is_small.then_some(ObstacleToKeeping::NoRoom { data_dir, free_kib: 1, needed_kib: 2 })
-        })
-    }
-
-    fn control_plane(&self) -> ControlPlane {
-        let api_servers = self.0.with(|state| state.world.api_servers());
-        ControlPlane { api_servers, ..ControlPlane::default() }
     }
 
     async fn ask_api_server(&self, host: &str, _: &ApiServer) -> ApiReadiness {
@@ -740,14 +715,15 @@ impl HostOperations for Machines {
         done.ok().and_then(Result::ok).ok_or_else(|| Finding::error("E0438", message))
     }
 
-    async fn check_reboots(&self, plan: &Plan) -> Result<(), Finding> {
-        for job in Job::all(plan) {
+    async fn read_for_reboots(&self, plan: &Plan) -> PlanFacts {
+        let try_out = |job: Job| {
             let checked =
                 self.0.with(|state| check_program(&job, state.world.reach(&job.place().host)?));
             self.0.with(|state| state.judge.was_checked(&job, checked.is_ok()));
-            checked?;
-        }
-        Ok(())
+            checked.err()
+        };
+        let trials = Job::all(plan).into_iter().filter_map(try_out).collect();
+        PlanFacts { trials, ..PlanFacts::default() }
     }
 
     /// The hosts with an odd number answer as over ssh.
@@ -797,7 +773,7 @@ impl HostOperations for Machines {
         Ok(None)
     }
 
-    async fn prepare_restore(&self, _: &Plan, _: &mut Say<'_>) -> Result<(), Finding> {
+    async fn prepare_restore(&self, _: &Plan, _: &Job, _: &mut Say<'_>) -> Result<(), Finding> {
         Ok(())
     }
 

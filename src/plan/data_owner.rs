@@ -13,10 +13,10 @@ use crate::plan::job::Job;
 
 /// The bytes that a restore from the log needs for four WAL segments: the etcd that replays the log and the restored
 /// member each have one and preallocate the next.
-pub(super) const WAL_SPACE: u64 = 4 * 64_000_000;
+pub(crate) const WAL_SPACE: u64 = 4 * 64_000_000;
 
 /// The result of a driver's inspection of a data directory.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum InspectedData {
     /// This driver cannot read data directories.
     NotPossible,
@@ -28,7 +28,7 @@ pub enum InspectedData {
 
 impl InspectedData {
     /// Whether the directory is known to have no data on which etcd could start.
-    pub(super) fn is_gone(&self) -> bool {
+    pub(crate) fn is_gone(&self) -> bool {
         match self {
             Self::Empty => true,
             Self::Found(found) => found.disk.state == DiskState::PutAside,
@@ -44,7 +44,7 @@ impl From<Option<Inspection>> for InspectedData {
 }
 
 /// Merges the inspection results of all members.
-pub(super) fn collect(
+pub(crate) fn collect(
     results: Vec<(Name, Result<InspectedData, Finding>, HostStates)>,
 ) -> DiskInspections {
     let mut all = DiskInspections::default();
@@ -61,22 +61,30 @@ pub(super) fn collect(
     all
 }
 
-/// Refuses a job that would stop a different member, or remove that member's data.
-///
-/// `inspection` is awaited only for a job that stops a member or removes data. A recovery is exempt: it also works on
-/// the data of former members, which `check_disks` has compared.
+/// Runs [`refuse_other_owner`], and awaits the `inspection` only if that needs it.
 pub async fn check_owner(
     job: &Job,
     inspection: impl Future<Output = Result<InspectedData, Finding>>,
 ) -> Result<(), Finding> {
-    let takes_data = matches!(job.op(), Op::Wipe { .. } | Op::PutAside { .. });
-    let is_guarded = !job.replaces_cluster() && (takes_data || matches!(job.op(), Op::Stop { .. }));
-    if !is_guarded {
-        return Ok(());
-    }
+    if depends_on_owner(job) { refuse_other_owner(job, inspection.await) } else { Ok(()) }
+}
+
+/// Whether a job stops a member or removes data. A recovery is exempt: it also works on the data of former members,
+/// which `check_disks` has compared.
+pub(crate) fn depends_on_owner(job: &Job) -> bool {
+    let is_move = matches!(job.op(), Op::MoveData { .. });
+    job.keeps_down() && !is_move && !job.replaces_cluster() && job.live.is_some()
+}
+
+/// Refuses a job that would stop a different member, or remove that member's data.
+pub(crate) fn refuse_other_owner(
+    job: &Job,
+    inspected: Result<InspectedData, Finding>,
+) -> Result<(), Finding> {
+    let takes_data = job.op().takes_data_from().is_some();
     let Some(live) = &job.live else { return Ok(()) };
 
-    let Disk { member, cluster, state, .. } = match inspection.await {
+    let Disk { member, cluster, state, .. } = match inspected {
         Ok(InspectedData::Found(found)) => found.disk,
         Err(unread) if takes_data => {
             return Err(unread
@@ -111,15 +119,24 @@ pub async fn check_owner(
         ))
 }
 
-/// Refuses to start an existing member without its data, because it would have forgotten its votes.
-/// `inspection` is awaited only for such a start.
+/// Runs [`refuse_start_without_data`], and awaits the `inspection` only if that needs it.
 pub async fn check_before_start(
     job: &Job,
     inspection: impl Future<Output = Result<InspectedData, Finding>>,
 ) -> Result<(), Finding> {
-    if !job.starts() || job.is_new() {
-        return Ok(());
-    }
+    if needs_own_data(job) { refuse_start_without_data(job, inspection.await) } else { Ok(()) }
+}
+
+/// Whether a job starts a member that has run before.
+pub fn needs_own_data(job: &Job) -> bool {
+    job.starts() && !job.is_new()
+}
+
+/// Refuses to start an existing member without its data, because it would have forgotten its votes.
+pub(crate) fn refuse_start_without_data(
+    job: &Job,
+    inspected: Result<InspectedData, Finding>,
+) -> Result<(), Finding> {
     let Some(live) = &job.live else { return Ok(()) };
 
     let help = match job.kind.replaced_cluster() {
@@ -128,7 +145,7 @@ pub async fn check_before_start(
             "restore the data with the `ETCD_INITIAL_CLUSTER_TOKEN` that etcdplan passes to your program",
         ),
     };
-    let disk = match inspection.await.map_err(|error| error.help(help.clone()))? {
+    let disk = match inspected.map_err(|error| error.help(help.clone()))? {
         InspectedData::NotPossible => return Ok(()),
         InspectedData::Empty => None,
         InspectedData::Found(found) => Some(found.disk),
@@ -173,13 +190,13 @@ pub fn old_host(job: &Job, inspected: Result<InspectedData, Finding>) -> OldHost
 }
 
 /// Whether these are the ids of a job's member. If its cluster is unknown, the member id decides.
-pub(super) fn has_ids_of(job: &Job, member: MemberId, cluster: ClusterId) -> bool {
+pub(crate) fn has_ids_of(job: &Job, member: MemberId, cluster: ClusterId) -> bool {
     job.live.as_ref().is_some_and(|live| live.id == member)
         && job.cluster.is_none_or(|own| own == cluster)
 }
 
 /// Refuses a restore into a data directory with too little room. Sizes are in bytes.
-pub(super) fn check_room_for_restore(
+pub(crate) fn check_room_for_restore(
     host: &str,
     path: &str,
     free: u64,
