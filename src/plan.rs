@@ -35,8 +35,10 @@ pub(crate) mod host_settings;
 mod install_hook;
 pub(crate) mod invalid_settings;
 pub(crate) mod job;
+pub(crate) mod joins;
 mod judge_steps;
 mod kubespray;
+pub(crate) mod left_out;
 pub(crate) mod left_undone;
 pub(crate) mod leftovers;
 mod less_tls;
@@ -56,13 +58,17 @@ pub(crate) mod prepare_hook;
 pub(crate) mod progress;
 pub(crate) mod purpose;
 mod quotas;
+pub(crate) mod reboot_steps;
 pub(crate) mod reboots;
+pub(crate) mod recheck;
 pub(crate) mod recovery;
 pub(crate) mod repairs;
 pub(crate) mod request;
+pub(crate) mod required_hooks;
 mod restart_outage;
 mod root_role;
 pub(crate) mod saved;
+pub(crate) mod settings_to_write;
 pub(crate) mod situation;
 mod stages;
 pub(crate) mod start_obstacles;
@@ -70,6 +76,7 @@ pub(crate) mod summary;
 pub(crate) mod unasked_upgrade;
 pub(crate) mod unfinished;
 pub(crate) mod upgrade;
+pub(crate) mod versions;
 mod warnings;
 pub(crate) mod way_back;
 pub(crate) mod wipe_or_keep_data;
@@ -95,6 +102,7 @@ use crate::evidence::silence::Silence;
 use crate::plan::caveats::Caveat;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::Requirements;
+use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::safety::Limits;
 use crate::topology::file::Source;
@@ -284,6 +292,11 @@ impl Plan {
     /// Whether the operation of any step matches the predicate.
     pub(crate) fn has_step(&self, is_meant: impl Fn(&Op) -> bool) -> bool {
         self.steps.iter().map(Step::op).any(is_meant)
+    }
+
+    /// Whether this plan moves the data of a job's member, which may then be on either of two hosts.
+    pub fn moves_data_of(&self, job: &Job) -> bool {
+        self.steps_of(&job.member).any(|step| matches!(step.op(), Op::MoveData { .. }))
     }
 
     /// The entry of the file that a change is about.

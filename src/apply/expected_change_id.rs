@@ -6,7 +6,7 @@ use crate::base::finding::{Code, Finding};
 use crate::evidence::intent::Intent;
 use crate::evidence::reviewed_scope::ReviewedScope;
 use crate::plan::Plan;
-use crate::plan::host_settings::reverts;
+use crate::plan::preflight::reverts;
 
 const DIFFERS: &str =
     "the cluster, the file or the flags differ from those of the review, so nothing was changed";

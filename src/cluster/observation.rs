@@ -209,6 +209,12 @@ impl Observation {
         Standing { voters: self.voters().count(), healthy: healthy.count() }
     }
 
+    /// Returns the oldest version that a member runs, or else the cluster version.
+    pub(crate) fn oldest_version(&self) -> Option<Version> {
+        let running = self.members.iter().filter_map(|member| member.version).min();
+        running.or(self.version.filter(|version| version.minor > 0))
+    }
+
     /// Whether the cluster has a leader and a healthy voter. That voter has served a linearizable read, which proves a
     /// quorum even if the others are unreachable.
     pub(crate) fn serves(&self) -> bool {

@@ -76,13 +76,13 @@ impl Machines {
         if plan.purpose() == PlanPurpose::Bootstrap || jobs.iter().any(Job::targets_dead_member) {
             facts.disks = Some(self.inspect_disks(&plan.topology).await);
         }
-        for wipe in plan.wipes_of_unseen_data() {
-            let data = self.old_data(&wipe).await;
-            facts.old_data.push((wipe, data));
-        }
 
         // A running member evidently has its data.
         let dead = || jobs.iter().filter(|job| job.targets_dead_member());
+        let is_down = |job: &&Job| job.live.as_ref().is_some_and(|live| !live.health.may_run());
+        for wipe in jobs.iter().filter(is_down).filter(|job| matches!(job.op(), Op::Wipe { .. })) {
+            facts.old_data.push((wipe.clone(), self.old_data(wipe).await));
+        }
         let starts = dead().filter(|job| needs_own_data(job) && !plan.moves_data_of(job));
         facts.data_to_start = self.data_of(starts).await;
         facts.trials = self.try_starts(plan, &jobs).await;

@@ -13,12 +13,12 @@ use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
 use crate::evidence::installs::InstallRecords;
 use crate::evidence::recording::Recording;
-use crate::plan::diff::ChangeKind;
+use crate::plan::diff::{self, ChangeKind};
 use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::plan::order::{self, what_comes_first};
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::request::ChangeRequest;
-use crate::plan::{Step, assumed_health, diff, divergence, install_hook, reboots};
+use crate::plan::{Step, assumed_health, divergence, reboots, required_hooks};
 use crate::safety::NamedEvidence;
 
 /// The restarts that settings drift or an earlier `install` hook makes necessary, and which members restart first.
@@ -82,7 +82,7 @@ fn steps_of_members(
     if asked.reboots {
         reboots::select(draft, recording, restarts.drifted, restarts.untried)?;
     }
-    install_hook::restart_where_untried(draft, restarts.untried);
+    required_hooks::restart_where_untried(draft, restarts.untried);
     divergence::check_consent(draft, &asked.members)?;
     assumed_health::count_the_ends_that_stay(draft, &recording.evidence.broken_links);
 

@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::HintPremise;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{Disturbance, LiveMember};
@@ -14,8 +13,9 @@ use crate::evidence::comparison::names;
 use crate::evidence::databases::{Database, Databases};
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Evidence;
-use crate::plan::diff::{self, Change, ChangeKind, Requests};
+use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::draft::{PlanDraft, ProposedSteps};
+use crate::plan::left_out::changes_left_out;
 use crate::plan::order::what_comes_first;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::request::UpkeepRequest;
@@ -38,35 +38,6 @@ pub(super) fn propose(
     let planner = UpkeepPlanner { plan: draft, request, databases, leadership, earlier };
     let proposal = ProposedSteps::new(PlanPurpose::Upkeep, planner.steps()?);
     Ok(ProposedSteps { warnings: planner.warnings(), ..proposal })
-}
-
-impl Plan {
-    /// Whether the plan keeps every member as it is, although the file asks for changes.
-    pub(crate) fn leaves_file_out(&self) -> bool {
-        let keeps = |change: &Change| change.kind == ChangeKind::Keep;
-        !self.changes.is_empty()
-            && self.changes.iter().all(keeps)
-            && changes_left_out(self).is_some()
-    }
-}
-
-/// Warns of the changes in the file, which a maintenance plan does not make.
-fn changes_left_out(plan: &Plan) -> Option<Finding> {
-    let changes = diff::between(&plan.topology, &plan.base, &Requests::default(), &BTreeSet::new());
-    let left_out: Vec<_> = match changes {
-        Ok(changes) => {
-            let changes = changes.iter().filter(|change| change.kind != ChangeKind::Keep);
-            changes.map(|change| format!("{} {}", change.kind, change.member)).collect()
-        }
-        Err(refusals) => refusals.iter().map(|why| why.message.as_str().to_owned()).collect(),
-    };
-
-    let finding =
-        Code::FileChangesSkipped.warning("the file has changes that this plan does not make").help(
-            HintPremise::Later
-                .say("afterwards, apply the file without `--defragment` and `--free-space`"),
-        );
-    (!left_out.is_empty()).then(|| finding.details(left_out))
 }
 
 /// Returns a `Keep` change for each live member, under its current name even if the file renames it.

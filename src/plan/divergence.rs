@@ -1,13 +1,11 @@
 //! How a plan changes when members hold different data.
 
-use std::collections::BTreeSet;
-
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
 use crate::cluster::member::{Health, Role};
-use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::Op;
-use crate::evidence::comparison::{Comparison, DataGroup, Divergence, names};
+use crate::evidence::comparison::{Comparison, names};
 use crate::plan::diff::{Change, Requests};
 use crate::plan::draft::PlanDraft;
 use crate::plan::order::what_comes_first::Graph;
@@ -61,40 +59,6 @@ pub(super) fn warning(plan: &Plan) -> Option<Finding> {
         .details(divergence.evidence(live))
         .detail(format!("the data of {lost} stays on disk, and is no longer served"))
         .into()
-}
-
-impl Plan {
-    /// Which members' data was trusted when the plan was made.
-    pub(super) fn planned_trust(&self) -> DataTrust {
-        let Some(divergence) = &self.requires.divergence else { return DataTrust::default() };
-        let named =
-            |members: Vec<&LiveMember>| members.iter().map(|member| self.name(member)).collect();
-        DataTrust {
-            trusted: named(divergence.trusted(&self.base)),
-            differing: named(divergence.differing(&self.base)),
-            refusal: Some(divergence.finding(&self.base)),
-        }
-    }
-
-    /// Which members' data is trusted now. If the data differs in a way that the plan does not record, nobody has
-    /// reviewed the difference, so no member is trusted.
-    pub(super) fn trust_now(&self, data: &Comparison, live: &Observation) -> DataTrust {
-        let Some(found) = self.unplanned_divergence(data) else { return self.planned_trust() };
-        DataTrust {
-            trusted: BTreeSet::new(),
-            differing: live.members.iter().map(|member| self.name(member)).collect(),
-            refusal: Some(found.finding(live)),
-        }
-    }
-
-    /// A difference among members whose data was the same when the plan was made.
-    pub(crate) fn unplanned_divergence(&self, data: &Comparison) -> Option<Divergence> {
-        let known =
-            self.requires.divergence.iter().flat_map(|divergence| divergence.differing(&self.base));
-        let known: BTreeSet<_> = known.map(|member| member.id).collect();
-        let has_others = |group: &&DataGroup| !group.members.is_subset(&known);
-        data.by_majority().filter(|found| found.groups.iter().filter(has_others).count() > 1)
-    }
 }
 
 /// Adapts the graph's removals to data that differs or cannot be compared.

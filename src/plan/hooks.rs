@@ -9,20 +9,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::Code;
-use crate::base::help::HintPremise;
 use crate::base::version::Version;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::config::SettingValues;
-use crate::evidence::recording::Evidence;
 use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::draft::PlanDraft;
 use crate::plan::job::Job;
-use crate::plan::purpose::PlanPurpose;
 use crate::topology::{Hook, Hooks};
 
 /// One call of a hook.
@@ -51,54 +46,6 @@ pub struct PrepareInputs {
     pub unit: Option<String>,
     /// The member's settings, including the inherited ones, without secrets.
     pub(crate) settings: SettingValues,
-}
-
-/// Records the hooks as a requirement for `apply`. A plan that can run none is left unchanged.
-///
-/// A recovery runs only `prepare`, and `--destroy` runs no hook: the others may depend on that very cluster.
-pub(super) fn require(draft: &mut PlanDraft, hooks: &Hooks, evidence: &Evidence) {
-    if hooks.program(Hook::Prepare).is_some() {
-        let starts = draft.steps.iter().filter(|step| draft.starts_without_data(step));
-        draft.requires.prepare = starts.map(|step| step.action.member.clone()).collect();
-    }
-    let prepares = !draft.requires.prepare.is_empty();
-    if prepares {
-        draft.requires.hooks = hooks.only_prepare();
-    }
-
-    if draft.is_recovery() && !draft.steps.is_empty() && hooks.program(Hook::AfterStart).is_some() {
-        let message = if prepares {
-            "this plan runs no hook but `prepare`, because the others may need the cluster"
-        } else {
-            "this plan runs no hooks, because they may need the cluster"
-        };
-        draft.add([Code::RecoverySkipsHooks.warning(message)
-            .help(HintPremise::Later.say("if an earlier apply has left a member out of service, run `afterStart` for it manually afterwards"))]);
-    }
-    if draft.is_recovery() || draft.purpose() == PlanPurpose::Destroy {
-        return;
-    }
-
-    let has_after_start = hooks.program(Hook::AfterStart).is_some();
-    let mut waiting = Vec::new();
-    for member in &draft.base.members {
-        if has_after_start && evidence.out_of_service.contains(&member.id) {
-            let message = format!("an apply has not run the `afterStart` hook for {member} yet");
-            let detail =
-                "`apply` runs it once that member is healthy, even if there are no changes";
-            waiting.push(Code::AfterStartHookPending.warning(message).detail(detail));
-        }
-    }
-
-    let reinstalls = |step: &Step| step.op().starts() && !evidence.installs.0.is_empty();
-    let has_work = draft
-        .steps
-        .iter()
-        .any(|step| step.op().takes_down() || draft.puts_into_service(step) || reinstalls(step));
-    if has_work || !waiting.is_empty() {
-        draft.requires.hooks = hooks.clone();
-    }
-    draft.add(waiting);
 }
 
 impl Plan {

@@ -10,24 +10,20 @@ use crate::cluster::op::Op;
 use crate::cluster::survey::second_cluster;
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::features::crosses;
-use crate::evidence::hosts::{
-    ControlPlane, HostFacts, HostSection, MemberSites, SettingChange, WalOwner,
-};
+use crate::evidence::hosts::{ControlPlane, HostFacts, HostSection, MemberSites, SettingChange};
 use crate::evidence::originals::StartOriginals;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::v2::WITHOUT_V2;
 use crate::plan::data_owner::{refuse_other_owner, refuse_start_without_data};
-use crate::plan::facts::{OldData, PlanFacts};
+use crate::plan::facts::PlanFacts;
 use crate::plan::host_settings::StartSettings;
-use crate::plan::job::{Approval, Job};
+use crate::plan::job::Job;
 use crate::plan::preflight::reboots::own_host;
-use crate::plan::preflight::{emptiness, kept_data, review, set_aside};
+use crate::plan::preflight::{emptiness, review, set_aside};
 use crate::plan::progress::stale::settings::still_to_write;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::start_obstacles::{
-    StartContext, StartObstacle, StartTrigger, WAL_KIB, obstacles, room_for_new_member,
-};
-use crate::plan::wipe_or_keep_data::{ObstacleToKeeping, WhyUnverified};
+use crate::plan::start_obstacles::{StartContext, StartObstacle, StartTrigger, obstacles};
+use crate::plan::wipe_or_keep_data;
 use crate::plan::{Plan, upgrade};
 use crate::topology::{DriverKind, Topology};
 
@@ -42,7 +38,7 @@ pub struct HostCheck {
     pub(crate) quotas: BTreeMap<Name, Size>,
     pub(crate) control_plane: ControlPlane,
     /// The original values of settings that each starting member saves on its host.
-    originals: BTreeMap<Name, StartOriginals>,
+    pub(super) originals: BTreeMap<Name, StartOriginals>,
     /// The restarts of a rolling change, in order.
     restarts: Vec<Job>,
 }
@@ -109,35 +105,6 @@ impl HostCheck {
         }
         job
     }
-
-    fn with_settings(&self, job: Job) -> Job {
-        let settings = self.hosts.as_ref().map(|hosts| {
-            let own = hosts.settings.iter().find(|own| own.member == job.member);
-            own.map(|own| own.changes.clone()).unwrap_or_default()
-        });
-        let originals = self.originals.get(&job.member).cloned();
-        Job { approval: Approval { settings, originals, ..Approval::default() }, ..job }
-    }
-
-    /// Returns the owner of the data that a job would clear, if that data is only renamed, because its member moves to
-    /// another directory.
-    fn relocated_owner(&self, job: &Job) -> Option<WalOwner> {
-        let clears = matches!(job.op(), Op::Wipe { .. } | Op::PutAside { .. });
-        let is_kept = self.sites()?.facts_of(job)?.keeps_old_data();
-        let owner = WalOwner { member: job.live.as_ref()?.id, cluster: job.cluster? };
-        (clears && is_kept && !job.replaces_cluster()).then_some(owner)
-    }
-
-    /// Returns what prevents a `wipe` job from renaming its data instead.
-    pub(crate) fn obstacle_to_keeping(
-        &self,
-        plan: &Plan,
-        wipe: &Job,
-        data: &OldData,
-    ) -> Option<ObstacleToKeeping> {
-        let on_host = || kept_data::lack_of_room(plan, self.sites()?, wipe);
-        obstacle_to_keeping(plan, wipe, data).or_else(on_host)
-    }
 }
 
 /// Judges the facts that a driver reads without a probe. Fails if the disks belong to two clusters.
@@ -154,10 +121,7 @@ fn without_probes(plan: &Plan, facts: &PlanFacts) -> Result<Vec<Finding>, Findin
         }
     }
 
-    for (wipe, data) in &facts.old_data {
-        let obstacle = obstacle_to_keeping(plan, wipe, data);
-        findings.extend(obstacle.map(|it| it.refusal(plan, wipe, WhyUnverified::IsDown)));
-    }
+    findings.extend(wipe_or_keep_data::refusals(plan, &facts.old_data));
     for (start, data) in &facts.data_to_start {
         findings.extend(refuse_start_without_data(start, data.clone()).err());
     }
@@ -183,23 +147,6 @@ fn unchecked_stop(plan: &Plan, job: &Job, unread: &Finding) -> Option<Finding> {
     );
     let warning = Code::CheckSkipped.warning(message).detail(unread.message.as_str());
     (plan.topology.driver.kind == DriverKind::Exec).then_some(warning)
-}
-
-fn obstacle_to_keeping(plan: &Plan, wipe: &Job, data: &OldData) -> Option<ObstacleToKeeping> {
-    if data.is_gone {
-        return None;
-    }
-    if plan.lacks_put_aside(wipe) {
-        return Some(ObstacleToKeeping::NoProgram);
-    }
-
-    let (data_dir, free_kib) = data.free_space.clone()?;
-    let has_successor = Job::all(plan).iter().any(|job| job.starts() && job.is_new());
-    // A peer uses the space of its database and of its WAL.
-    let largest = plan.base.voters().filter_map(|voter| Some(voter.db_size?.0)).max();
-    let needed_kib = room_for_new_member(largest.unwrap_or_default() / 1024 + WAL_KIB, false);
-    let obstacle = ObstacleToKeeping::NoRoom { data_dir, free_kib, needed_kib };
-    (has_successor && free_kib < needed_kib).then_some(obstacle)
 }
 
 /// Returns the first reason why a host would not come back from its reboot. The warnings were shown before the first

@@ -14,12 +14,14 @@ mod resolution;
 pub(crate) mod reverts;
 pub(super) mod skippable;
 pub(crate) mod sync;
+pub(crate) mod unrecorded;
 pub(super) mod whole_lists;
 
 use std::collections::BTreeSet;
 
 use crate::base::version::Version;
 use crate::cluster::member::{Health, Role};
+use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::config::{BindMount, SettingName, SettingSyntax, SettingValues};
 use crate::evidence::hosts::{
@@ -28,7 +30,10 @@ use crate::evidence::hosts::{
 use crate::evidence::originals::StartOriginals;
 use crate::evidence::secret_values;
 use crate::evidence::settings_record::{SettingsBase, is_listener};
+use crate::plan::diff::pair::kept;
 use crate::plan::job::Job;
+use crate::topology::Topology;
+use std::collections::BTreeMap;
 
 pub(crate) use inheritance::SettingsSource;
 pub(crate) use listeners::{LISTENERS, urls};
@@ -338,4 +343,29 @@ pub(crate) const fn is_flag(syntax: &SettingSyntax) -> bool {
         | SettingSyntax::Compose
         | SettingSyntax::Manifest => true,
     }
+}
+
+pub(crate) fn is_about_tls(key: &SettingName) -> bool {
+    let words = ["TLS", "CIPHER", "CERT_AUTH", "CERT_ALLOWED", "SAN_VERIFICATION"];
+    names_a_file(key) || words.iter().any(|word| key.as_str().contains(word))
+}
+
+/// Adds the reverts of dropped settings to the topology's entries, so that host probes report them. Besides etcd's own
+/// variables, a probe reports only those that the topology names.
+pub(crate) fn with_reverts(
+    mut topology: Topology,
+    live: &Observation,
+    base: &SettingsBase,
+) -> Topology {
+    let ids: BTreeMap<_, _> = kept(&topology, live)
+        .into_iter()
+        .map(|(entry, live)| (entry.name.clone(), live.id))
+        .collect();
+
+    for entry in &mut topology.members {
+        if let Some(id) = ids.get(&entry.name) {
+            *entry = base.with_reverts(*id, entry);
+        }
+    }
+    topology
 }

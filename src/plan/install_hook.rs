@@ -1,63 +1,15 @@
-//! Decides before which steps the `install` hook runs, and which members must restart because it ran earlier.
+//! Decides before which steps the `install` hook runs.
 //!
 //! The installed version is never inferred from the running one. The hook runs if a member that stays on its host does
 //! not run the wanted version, or if an earlier call may have left another.
 
 use crate::base::version::Version;
 use crate::cluster::member::{Health, Name};
-use crate::cluster::observation::LiveMember;
-use crate::cluster::op::Op;
-use crate::evidence::installs::InstallRecords;
 use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
-use crate::plan::draft::PlanDraft;
 use crate::plan::job::Job;
 use crate::topology::Hook;
-
-/// Adds a restart for each unchanged member on whose host the `install` hook may have left an etcd that has never run.
-///
-/// A plan that removes a member is left as it is, so that no hook can block that removal.
-pub(super) fn restart_where_untried(draft: &mut PlanDraft, untried: &InstallRecords) {
-    if draft.topology.cluster.version.is_none()
-        || draft.changes.iter().any(|change| change.kind.removes())
-    {
-        return;
-    }
-
-    let plan: &mut Plan = draft;
-    for change in plan.changes.iter_mut().filter(|change| change.kind == ChangeKind::Keep) {
-        let member = change.member_id.and_then(|id| plan.base.member(id));
-        if member.and_then(|member| untried.of(member)).is_some() {
-            change.kind = ChangeKind::Restart;
-            change.reason = "the hook `install` may have left another etcd on its host".into();
-        }
-    }
-}
-
-/// Requires the `install` hook before each start on a host whose installed etcd may never have run. Warns of the
-/// members that the plan leaves in that state.
-pub(super) fn require(draft: &mut PlanDraft, untried: &InstallRecords) {
-    let is_untried = |step: &&Step| match step.op() {
-        Op::Start { at } | Op::Restart { at, .. } => untried.0.contains_key(&at.host),
-        _ => false,
-    };
-    if draft.hooks().program(Hook::Install).is_some() {
-        let steps = draft
-            .steps
-            .iter()
-            .filter(is_untried)
-            .filter(|step| draft.version_to_install(step).is_none());
-        draft.requires.reinstall = steps.map(|step| step.action.member.clone()).collect();
-    }
-
-    let is_settled = |member: &LiveMember| {
-        let mut own = draft.steps.iter().filter(|step| step.member_id == Some(member.id));
-        own.any(|step| step.op() == &Op::Remove || draft.version_to_install(step).is_some())
-    };
-    let warnings = untried.warnings(draft.base.members.iter().filter(|member| !is_settled(member)));
-    draft.add(warnings);
-}
 
 impl Plan {
     /// Returns the version that the `install` hook installs before this step, or `None` if the hook does not run there.

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
 use crate::cluster::member::Name;
-use crate::cluster::observation::Observation;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::comparison::{Comparison, DataGroup, Divergence};
 use crate::evidence::links::BrokenLink;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::Plan;
-use crate::safety::{NamedEvidence, judge};
+use crate::safety::{DataTrust, NamedEvidence, judge};
 
 impl Plan {
     /// Converts a recording into evidence for the safety rules, with the names that this plan gives to members.
@@ -73,5 +74,39 @@ impl Plan {
         let mut codes = BTreeSet::new();
         findings.retain(|finding| codes.insert(finding.code.clone()));
         findings
+    }
+}
+
+impl Plan {
+    /// Which members' data was trusted when the plan was made.
+    pub(crate) fn planned_trust(&self) -> DataTrust {
+        let Some(divergence) = &self.requires.divergence else { return DataTrust::default() };
+        let named =
+            |members: Vec<&LiveMember>| members.iter().map(|member| self.name(member)).collect();
+        DataTrust {
+            trusted: named(divergence.trusted(&self.base)),
+            differing: named(divergence.differing(&self.base)),
+            refusal: Some(divergence.finding(&self.base)),
+        }
+    }
+
+    /// Which members' data is trusted now. If the data differs in a way that the plan does not record, nobody has
+    /// reviewed the difference, so no member is trusted.
+    pub(crate) fn trust_now(&self, data: &Comparison, live: &Observation) -> DataTrust {
+        let Some(found) = self.unplanned_divergence(data) else { return self.planned_trust() };
+        DataTrust {
+            trusted: BTreeSet::new(),
+            differing: live.members.iter().map(|member| self.name(member)).collect(),
+            refusal: Some(found.finding(live)),
+        }
+    }
+
+    /// A difference among members whose data was the same when the plan was made.
+    pub(crate) fn unplanned_divergence(&self, data: &Comparison) -> Option<Divergence> {
+        let known =
+            self.requires.divergence.iter().flat_map(|divergence| divergence.differing(&self.base));
+        let known: BTreeSet<_> = known.map(|member| member.id).collect();
+        let has_others = |group: &&DataGroup| !group.members.is_subset(&known);
+        data.by_majority().filter(|found| found.groups.iter().filter(has_others).count() > 1)
     }
 }

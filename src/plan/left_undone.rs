@@ -11,8 +11,9 @@ use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::recording::Recording;
 use crate::plan::diff::{self, Change, ChangeKind, Requests};
-use crate::plan::host_settings::{recorded, whole_lists};
+use crate::plan::host_settings::recorded;
 use crate::plan::planner::Planner;
+use crate::plan::preflight::unlisted_listeners;
 use crate::plan::request::{PlanRequest, PlanTask};
 use crate::topology::TopologyFile;
 
@@ -36,7 +37,7 @@ pub(crate) fn find(file: &TopologyFile, now: &Recording, request: &PlanRequest) 
             Err(refusals) => refusals.iter().map(|it| it.message.as_str().to_owned()).collect(),
         };
     if let Some(hosts) = &now.evidence.hosts {
-        lines.extend(whole_lists::describe_unlisted(file, hosts));
+        lines.extend(unlisted_listeners::describe_unlisted(file, hosts));
     }
     if lines.is_empty() {
         return None;

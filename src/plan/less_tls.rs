@@ -4,7 +4,7 @@
 //! because the settings on its host do not prove what it accepted. `weakening.rs` says what is weaker.
 
 mod baseline;
-mod reverts;
+pub(crate) mod reverts;
 mod weakening;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,30 +13,17 @@ use crate::base::finding::{Code, Finding, Severity};
 use crate::base::url::Urls;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
-use crate::cluster::op::Op;
 use crate::config::{SettingName, SettingValues};
 use crate::evidence::closed_listeners::lists_of;
 use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::originals::HostSettings;
 use crate::plan::Plan;
-use crate::plan::draft::PlanDraft;
 use crate::plan::host_settings::{urls, whole_lists};
 use crate::plan::job::Job;
 use crate::plan::listening::Traffic;
-use crate::plan::planner::Planner;
 
 use baseline::{Baseline, Certainty};
 use weakening::Weakening;
-
-/// Records the file's consent and its reverts in the plan, and checks the starts on the hosts that were not read.
-pub(super) fn check(draft: &mut PlanDraft, Planner { file, recording, .. }: Planner<'_>) {
-    // Only a host may show that a start needs the consent, and `apply` reads the hosts after the review.
-    draft.requires.weaker_tls = file.policy.allow_weaker_tls && draft.has_step(Op::starts);
-    draft.reverted_members = reverts::members(draft, file, recording);
-
-    let evidence = &recording.evidence;
-    draft.add(in_file(draft, &evidence.local_settings, evidence.hosts.as_ref()));
-}
 
 /// Returns the refusals for a saved plan, which an earlier release may have accepted with a warning. With the `ssh`
 /// driver, the check of the hosts decides instead.

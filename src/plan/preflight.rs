@@ -10,7 +10,7 @@ pub(crate) mod emptiness;
 mod generated_files;
 pub(crate) mod installers;
 pub(crate) mod kept_data;
-mod lost_data;
+pub(crate) mod lost_data;
 mod moves;
 mod new_hosts;
 mod peers;
@@ -18,10 +18,12 @@ pub(crate) mod reboots;
 mod removed_data;
 mod restore;
 mod retired_hosts;
+pub(crate) mod reverts;
 pub(crate) mod set_aside;
 mod side_effects;
 mod sudo_log;
 mod unconfigured_data;
+pub(crate) mod unlisted_listeners;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,17 +42,14 @@ use crate::evidence::hosts::{
 };
 use crate::evidence::originals::StartOriginals;
 use crate::plan::Plan;
-use crate::plan::draft::PlanDraft;
 use crate::plan::host_settings::keeps_originals;
-use crate::plan::host_settings::sync::HostComparison;
-use crate::plan::host_settings::{SettingsSource, StartSettings, reverts, whole_lists};
+use crate::plan::host_settings::{SettingsSource, StartSettings};
 use crate::plan::invalid_settings::{self, ProblemsByMember};
 use crate::plan::job::Job;
 use crate::plan::less_tls;
 use crate::plan::progress::stale::disks::another_recovery;
 use crate::plan::progress::stale::settings::still_to_write;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::request::DriftMode;
 use crate::plan::start_obstacles::{
     self, NewHostObstacles, StartContext, StartTrigger, as_warning, obstacles,
 };
@@ -82,44 +81,6 @@ impl PreflightResult {
     fn is_unprepared(&self, member: &Name) -> bool {
         self.unprepared.iter().any(|host| host.member == *member)
     }
-
-    /// Returns the settings that a run may write: the `approved` ones, except where the `prepare` hook leaves them open.
-    pub(crate) fn settings_to_write(
-        &self,
-        plan: &Plan,
-        approved: Option<&[MemberChanges]>,
-    ) -> Vec<MemberChanges> {
-        let is_open = |own: &&MemberChanges| plan.leaves_settings_open(&own.member);
-        let fixed = approved.unwrap_or(&self.settings).iter().filter(|own| !is_open(own));
-        fixed.chain(self.settings.iter().filter(is_open)).cloned().collect()
-    }
-}
-
-/// Adds what was seen on the hosts to a plan, with the settings that it writes and the findings about both.
-pub(super) fn add_to(
-    draft: &mut PlanDraft,
-    sites: MemberSites,
-    review: PreflightResult,
-    sync: &HostComparison,
-) {
-    let PreflightResult { mut findings, settings, unprepared, .. } = review;
-    let is_handled = |id| {
-        draft.steps.iter().any(|step| {
-            step.member_id == Some(id) && (step.op().applies_settings() || step.op() == &Op::Remove)
-        })
-    };
-    let unresolved = sync.findings(!draft.needs_run() && !draft.is_refused(), is_handled);
-
-    // Prefer the more detailed finding of the settings comparison, unless the review's finding refuses a step.
-    findings.retain(|it| it.severity > Severity::Warning || !it.is_among(&unresolved));
-    let new: Vec<_> = unresolved.into_iter().filter(|it| !it.is_among(&findings)).collect();
-
-    draft.add(findings.into_iter().chain(new));
-    lost_data::withdraw_starts(draft, &sites);
-    sites.adapt_help(&mut draft.findings);
-    let writes = !settings.is_empty() || !unprepared.is_empty();
-    draft.requires.exact_settings = sync.mode != DriftMode::Report && writes;
-    draft.hosts = Some(HostSection { sites, settings, unprepared });
 }
 
 /// Checks the steps of a plan against the facts of its hosts, and computes the settings to write. If `approved` is set,
@@ -147,7 +108,7 @@ pub(crate) fn review(
         ..PreflightResult::default()
     };
     review.findings.extend(reverts::check_hosts(plan, hosts));
-    review.findings.extend(whole_lists::check_hosts(plan, hosts));
+    review.findings.extend(unlisted_listeners::check_hosts(plan, hosts));
     review.findings.extend(reviewer.of_stops());
     review.findings.extend(reviewer.of_side_effects());
     review.findings.extend(reviewer.of_other_etcds());

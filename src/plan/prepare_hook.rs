@@ -19,7 +19,6 @@ use crate::plan::hooks::{HookCall, PrepareInputs};
 use crate::plan::host_settings::{SettingsSource, StartSettings};
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::unasked_upgrade::oldest_version;
 use crate::topology::Hook;
 
 impl Plan {
@@ -108,7 +107,7 @@ impl Plan {
         live: &Observation,
         hosts: Option<&MemberSites>,
     ) -> Option<Version> {
-        let oldest = oldest_version(live);
+        let oldest = live.oldest_version();
         let fits = |version: &Version| oldest.is_none_or(|oldest| oldest.minor == version.minor);
         let running = live.members.iter().filter_map(|member| member.version).filter(fits).max();
         let installed = |is_peer: fn(&&MemberSite) -> bool| {

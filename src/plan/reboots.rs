@@ -7,19 +7,17 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding, permit};
 use crate::base::help::{HintFlag, HintPremise, HintTask};
-use crate::cluster::member::{Health, MemberId, Name};
+use crate::cluster::member::Name;
 use crate::cluster::observation::{Disturbance, LiveMember};
-use crate::cluster::op::Op;
 use crate::evidence::installs::InstallRecords;
 use crate::evidence::reboots::{HostRebootState, Reboots};
 use crate::evidence::recording::Recording;
 use crate::plan::Plan;
-use crate::plan::Step;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::draft::PlanDraft;
 use crate::plan::order::what_comes_first::Graph;
+use crate::plan::preflight::reboots::shared_host;
 use crate::plan::purpose::PlanPurpose;
-use crate::topology::DriverKind;
 
 /// Selects the hosts to reboot, skipping those that an unfinished apply has already rebooted. Fails if a reboot is
 /// impossible or unsafe.
@@ -163,14 +161,6 @@ fn host_is_shared(plan: &Plan, change: &Change) -> Option<Finding> {
     Some(shared_host(own.address(), &own.name, &other.name))
 }
 
-/// Builds the refusal to reboot a host with two members. A step's rules, hooks and voter counts assume that it stops
-/// only one.
-pub(super) fn shared_host(host: &str, member: &Name, other: &Name) -> Finding {
-    Code::MembersShareHost
-        .refusal(format!("a reboot of `{host}` would stop both {member} and {other}"))
-        .help("give each member a host of its own, or name only the other members in `--reboot`")
-}
-
 /// Warns that the plan continues an unfinished apply, and lists the reboots that have begun or finished.
 fn continuation(plan: &Plan, earlier: &Reboots) -> Option<Finding> {
     let members = plan.changes.iter().filter_map(|change| plan.live(change));
@@ -189,66 +179,11 @@ fn continuation(plan: &Plan, earlier: &Reboots) -> Option<Finding> {
 }
 
 impl Plan {
-    /// Whether the plan was made for `--reboot`.
-    pub const fn reboots_hosts(&self) -> bool {
-        self.requires.reboot.is_some()
-    }
-
-    /// The step that reboots a member's host.
-    pub(crate) fn reboot_of(&self, member: MemberId) -> Option<&Step> {
-        self.steps
-            .iter()
-            .find(|step| matches!(step.op(), Op::Reboot { .. }) && step.member_id == Some(member))
-    }
-
-    pub(crate) fn reboot_program(&self) -> Option<&[String]> {
-        self.requires.reboot.as_ref()?.program.as_deref()
-    }
-
-    pub(crate) fn reboots_by_hand(&self) -> bool {
-        self.topology.driver.kind != DriverKind::Ssh && self.reboot_program().is_none()
-    }
-
-    /// Returns the initial record of reboots, in which every reboot of the plan is still due.
-    pub(crate) fn due_reboots(&self) -> Reboots {
-        let steps = self.steps.iter().filter(|step| matches!(step.op(), Op::Reboot { .. }));
-        Reboots(steps.filter_map(|step| Some((step.member_id?, HostRebootState::Due))).collect())
-    }
-
     /// Returns the plan reduced to the steps whose hosts are checked while planning.
     pub(crate) fn left_to_check(&self, recording: &Recording) -> Self {
         if self.is_recovery() || self.purpose() == PlanPurpose::Destroy {
             return self.clone();
         }
         self.rest(&recording.live).without_begun_reboots(&recording.evidence.reboots())
-    }
-
-    /// Returns the plan without the reboots that an earlier apply has begun.
-    ///
-    /// A host whose reboot was requested may go down at any moment. So it is not checked, and its peers need not reach
-    /// it until their own turn.
-    pub(crate) fn without_begun_reboots(&self, earlier: &Reboots) -> Self {
-        let mut part = self.with_reboots_of(|member| !earlier.has_begun(member));
-        for member in &mut part.base.members {
-            if self.reboots_hosts() && earlier.is_requested(member.id) {
-                member.health = Health::Unknown;
-            }
-        }
-        part
-    }
-
-    /// Returns a copy of the plan without the reboots that `is_kept` rejects, so that their hosts are not checked.
-    pub(crate) fn with_reboots_of(&self, is_kept: impl Fn(MemberId) -> bool) -> Self {
-        let mut part = self.clone();
-        part.steps.retain(|step| {
-            !matches!(step.op(), Op::Reboot { .. }) || step.member_id.is_some_and(&is_kept)
-        });
-        part
-    }
-
-    /// Returns `host` itself, and the addresses that it resolved to in the plan's observation.
-    pub(crate) fn addresses_of<'a>(&'a self, host: &'a str) -> BTreeSet<&'a str> {
-        let resolved = self.base.addresses.get(host).into_iter().flatten();
-        resolved.map(String::as_str).chain([host]).collect()
     }
 }

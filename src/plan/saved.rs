@@ -12,15 +12,13 @@ use std::fmt::Display;
 
 use serde::Deserialize;
 
-use crate::base::finding::{Code, Finding, permit};
+use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintSubcommand};
 use crate::base::json;
 use crate::plan::Plan;
 use crate::plan::diff::Change;
 use crate::plan::diff::pair::fits;
 use crate::plan::document::Requirements;
-use crate::plan::draft::PlanDraft;
-use crate::plan::{host_names, less_tls, warnings};
 use crate::safety::Limits;
 
 const HELP: &str = "make the plan again: `etcdplan plan -f FILE -o PLAN`";
@@ -76,18 +74,6 @@ impl SavedPlanHeader {
 }
 
 impl Plan {
-    /// Checks a saved plan against the safety rules of this release. On success, returns the warnings whose codes the
-    /// saved plan lacks.
-    pub(crate) fn check_safe_now(&self) -> Result<Vec<Finding>, Vec<Finding>> {
-        let mut today = PlanDraft::reopen(self);
-        today.set_steps(self.purpose, self.steps.clone())?;
-        permit(less_tls::of_saved_plan(self))?;
-        today.warn(permit(host_names::findings(self))?);
-        today.warn(warnings::of_plan(&today, self.sites()));
-        let is_new = |found: &&Finding| self.findings.iter().all(|saved| saved.code != found.code);
-        Ok(today.findings.iter().filter(is_new).cloned().collect())
-    }
-
     /// Returns this plan with its stages rebuilt, or `None` if the derived fields in `text` do not follow from the
     /// steps.
     fn consistent(&self, text: &str) -> Option<Self> {

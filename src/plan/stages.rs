@@ -2,30 +2,31 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Severity};
 use crate::base::version::unknown;
 use crate::cluster::member::Name;
+use crate::cluster::op::Op;
+use crate::evidence::hosts::{HostSection, MemberSites};
 use crate::evidence::installs::InstallRecords;
 use crate::evidence::unread_keys::UnreadKeys;
 use crate::evidence::versions;
-use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
-use crate::plan::change::{ImplicitRestarts, corruption};
+use crate::plan::change::{self, ImplicitRestarts, corruption};
 use crate::plan::continuation::{self, EarlierApply};
 use crate::plan::draft::{PlanDraft, ProposedSteps};
 use crate::plan::host_settings::sync::HostComparison;
-use crate::plan::host_settings::{consent, recorded, reverts, skippable};
+use crate::plan::host_settings::{consent, recorded, reverts, unrecorded};
 use crate::plan::planner::{BegunRestarts, PlanScope, Planner};
+use crate::plan::preflight::{self, PreflightResult};
 use crate::plan::progress::interrupted_move;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::recovery::{RecoveryMethod, stopped_members};
-use crate::plan::request::ChangeRequest;
+use crate::plan::recovery::{self, RecoveryMethod, stopped_members};
+use crate::plan::request::{ChangeRequest, DriftMode};
 use crate::plan::situation::Situation;
 use crate::plan::{
-    abandoned_change, api_servers, bootstrap, change, cluster_identity, defragment_and_compact,
-    destroy, divergence, failed_joins, hooks, host_names, install_hook, kubespray, less_tls,
-    misspelled_settings, one_way_upgrade, preflight, recovery, repairs, restart_outage, upgrade,
-    warnings,
+    Plan, abandoned_change, api_servers, bootstrap, cluster_identity, defragment_and_compact,
+    destroy, divergence, failed_joins, host_names, kubespray, less_tls, misspelled_settings,
+    one_way_upgrade, repairs, required_hooks, restart_outage, upgrade, warnings,
 };
 use crate::topology::Hook;
 
@@ -128,7 +129,7 @@ impl Planner<'_> {
         draft.set_steps(proposal.purpose, proposal.steps)?;
         if let Situation::Change(asked) | Situation::Continuation(asked) = situation {
             draft.skippable_restarts =
-                skippable::restarts(draft, self.recording, asked, scope.drift);
+                unrecorded::restarts(draft, self.recording, asked, scope.drift);
         }
         draft.add(proposal.warnings);
         draft.caveats.extend(proposal.caveats);
@@ -181,7 +182,7 @@ impl Planner<'_> {
         draft.warn(unknown::warning(seen).into_iter().collect());
         draft.warn(warnings::of_plan(draft, hosts));
         draft.add(host_names::findings(draft));
-        less_tls::check(draft, self);
+        check_tls(draft, self);
         draft.add(reverts::tls_warning(draft));
         draft.add(interrupted_move::check_is_not_moved_twice(draft, recording));
         interrupted_move::offer_to_continue(&mut draft.findings, recording);
@@ -191,8 +192,8 @@ impl Planner<'_> {
     fn add_requirements(self, draft: &mut PlanDraft) {
         let Self { file, recording, .. } = self;
         failed_joins::require_removal(draft, file);
-        hooks::require(draft, &file.hooks, &recording.evidence);
-        install_hook::require(draft, &recording.evidence.installs);
+        required_hooks::add_to(draft, &file.hooks, &recording.evidence);
+        required_hooks::require_install(draft, &recording.evidence.installs);
         api_servers::require(draft, &recording.evidence.remains.hosts);
         api_servers::require_starts(draft, recording);
     }
@@ -245,7 +246,7 @@ impl Planner<'_> {
         draft.add(one_way_upgrade::refusal(draft, self.file, recording));
         draft.add(cluster_identity::ports_in_use(draft, situation, &recording.evidence.listening));
         if let Some((hosts, review)) = hosts.zip(review) {
-            preflight::add_to(draft, hosts, review, on_hosts);
+            add_host_findings(draft, hosts, review, on_hosts);
         }
 
         // The driver has reviewed the same facts, so its findings may be duplicates.
@@ -253,4 +254,41 @@ impl Planner<'_> {
         let checks: Vec<_> = recording.evidence.checks.iter().filter(is_new).cloned().collect();
         draft.add(checks);
     }
+}
+
+/// Records the file's consent and its reverts in the plan, and checks the starts on the hosts that were not read.
+fn check_tls(draft: &mut PlanDraft, Planner { file, recording, .. }: Planner<'_>) {
+    // Only a host may show that a start needs the consent, and `apply` reads the hosts after the review.
+    draft.requires.weaker_tls = file.policy.allow_weaker_tls && draft.has_step(Op::starts);
+    draft.reverted_members = less_tls::reverts::members(draft, file, recording);
+
+    let evidence = &recording.evidence;
+    draft.add(less_tls::in_file(draft, &evidence.local_settings, evidence.hosts.as_ref()));
+}
+
+/// Adds what was seen on the hosts to a plan, with the settings that it writes and the findings about both.
+fn add_host_findings(
+    draft: &mut PlanDraft,
+    sites: MemberSites,
+    review: PreflightResult,
+    sync: &HostComparison,
+) {
+    let PreflightResult { mut findings, settings, unprepared, .. } = review;
+    let is_handled = |id| {
+        draft.steps.iter().any(|step| {
+            step.member_id == Some(id) && (step.op().applies_settings() || step.op() == &Op::Remove)
+        })
+    };
+    let unresolved = sync.findings(!draft.needs_run() && !draft.is_refused(), is_handled);
+
+    // Prefer the more detailed finding of the settings comparison, unless the review's finding refuses a step.
+    findings.retain(|it| it.severity > Severity::Warning || !it.is_among(&unresolved));
+    let new: Vec<_> = unresolved.into_iter().filter(|it| !it.is_among(&findings)).collect();
+
+    draft.add(findings.into_iter().chain(new));
+    preflight::lost_data::withdraw_starts(draft, &sites);
+    sites.adapt_help(&mut draft.findings);
+    let writes = !settings.is_empty() || !unprepared.is_empty();
+    draft.requires.exact_settings = sync.mode != DriftMode::Report && writes;
+    draft.hosts = Some(HostSection { sites, settings, unprepared });
 }

@@ -35,7 +35,7 @@ pub(crate) use boot::would_change_version;
 pub(crate) use cause::FailureCause;
 pub(crate) use container::compose_would_start;
 pub(crate) use disks::{WAL_KIB, block_stop, room_for_new_member, shortages_for_new_member};
-pub(crate) use installed_version::{cannot_open, check_next_version};
+pub(crate) use installed_version::check_next_version;
 pub(crate) use missing_data::ways_to_find_data;
 pub(crate) use network::occupies_port;
 pub(crate) use peer_certificates::{FIT_THE_PEERS, PeerWithSettings, peers_accept};

@@ -8,32 +8,12 @@ use crate::base::help::{Hint, HintTask};
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::model::ClusterModel;
-use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::{Plan, Step};
 use crate::topology::Topology;
 
 impl Plan {
-    /// Returns a release of the latest minor version with which a step may start its member.
-    ///
-    /// Returns `None` if the cluster's version is unknown, or if the start may end an outage: [`check_outage`] judges
-    /// those starts together.
-    pub(crate) fn version_limit(&self, step: &Step) -> Option<Version> {
-        let base = &self.base;
-        let member = step.member_id.and_then(|id| base.member(id)).filter(|it| it.name.is_some());
-        let keeps_cluster = !self.has_step(Op::replaces_cluster);
-        let current = match member {
-            Some(_) if keeps_cluster && !base.standing().has_quorum() => return None,
-            // In a half-upgraded cluster, a member that is down may already have run the later version.
-            Some(member) if keeps_cluster => {
-                member.version.or_else(|| base.members.iter().filter_map(|it| it.version).max())
-            }
-            _ => oldest_version(base),
-        };
-        current.max(self.topology.cluster.version).filter(|_| step.op().starts())
-    }
-
     /// Refuses to promote a learner that runs a later minor version than the `cluster` and the file.
     pub(crate) fn check_promotion(
         &self,
@@ -125,12 +105,6 @@ pub(super) fn version_of_data(remains: &RecoveryEvidence) -> Option<Version> {
     let latest = on_disks.chain(remains.backup.and_then(|backup| backup.version)).max();
     // A new cluster has the version 3.0 for a few seconds.
     latest.filter(|version| version.minor > 0)
-}
-
-/// Returns the oldest version that a member runs, or else the cluster version.
-pub(super) fn oldest_version(cluster: &Observation) -> Option<Version> {
-    let running = cluster.members.iter().filter_map(|member| member.version).min();
-    running.or(cluster.version.filter(|version| version.minor > 0))
 }
 
 fn refusal(problem: &str, found: Version, limit: Version, help: Hint) -> Finding {

@@ -98,17 +98,6 @@ pub(crate) fn stale_members(disks: &DiskInspections) -> Option<Finding> {
     (!finding.details.is_empty()).then_some(finding)
 }
 
-impl Plan {
-    /// The oldest running version and the version in the file, if a step starts a member with a later minor version.
-    pub(crate) fn upgrade(&self) -> Option<(Version, Version)> {
-        let from = self.base.members.iter().filter_map(|member| member.version).min()?;
-        let to = self.topology.cluster.version.filter(|to| from.is_minor_before(*to))?;
-        // The members of a restored cluster have no log of the old version.
-        let keeps_cluster = self.goal().id == self.base.cluster_id;
-        (keeps_cluster && self.has_step(Op::starts)).then_some((from, to))
-    }
-}
-
 /// Builds the warning about authentication commands while 3.4 and 3.5 run together.
 ///
 /// 3.4 panics on the log entry of `AuthStatus`, and finds no password in the log entries that 3.5 writes (etcd pull
@@ -164,4 +153,21 @@ fn removed_variables(plan: &Plan, to: Version) -> Vec<Finding> {
         SettingUse::Optional
     };
     removed.filter_map(|flag| of_all(flag).finding("the file", usage, from)).collect()
+}
+
+/// Refuses an etcd that is too old or too new for data with this cluster version.
+pub(crate) fn cannot_open(host: &str, installed: Version, data: Version) -> Option<Finding> {
+    // A new cluster has the version 3.0 for a few seconds.
+    if data.minor == 0 || (data.is_beside(installed) && !installed.is_minor_before(data)) {
+        return None;
+    }
+
+    let needed = format!("{}.{}", data.major, data.minor);
+    let message =
+        format!("`{host}`: etcd {installed} is installed, which cannot open data of etcd {needed}");
+    Some(
+        Code::HostNotReady
+            .refusal(message)
+            .help(HintTask::Install(data.minor).say(format!("install etcd {needed} there"))),
+    )
 }

@@ -10,8 +10,13 @@ use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::HostFacts;
+use crate::evidence::hosts::WalOwner;
+use crate::plan::facts::OldData;
+use crate::plan::host_check::HostCheck;
 use crate::plan::job::Job;
+use crate::plan::preflight::kept_data;
 use crate::plan::preparation::CompletedPreparations;
+use crate::plan::start_obstacles::{WAL_KIB, room_for_new_member};
 use crate::plan::{Plan, Step};
 
 /// Why a member's data has not been verified.
@@ -181,6 +186,54 @@ impl Plan {
         let site = self.sites()?.of_member(step.member_id?)?;
         site.facts().ok().filter(|facts| facts.keeps_old_data())
     }
+}
+
+impl HostCheck {
+    /// Returns the owner of the data that a job would clear, if that data is only renamed, because its member moves to
+    /// another directory.
+    pub(super) fn relocated_owner(&self, job: &Job) -> Option<WalOwner> {
+        let clears = matches!(job.op(), Op::Wipe { .. } | Op::PutAside { .. });
+        let is_kept = self.sites()?.facts_of(job)?.keeps_old_data();
+        let owner = WalOwner { member: job.live.as_ref()?.id, cluster: job.cluster? };
+        (clears && is_kept && !job.replaces_cluster()).then_some(owner)
+    }
+
+    /// Returns what prevents a `wipe` job from renaming its data instead.
+    pub(crate) fn obstacle_to_keeping(
+        &self,
+        plan: &Plan,
+        wipe: &Job,
+        data: &OldData,
+    ) -> Option<ObstacleToKeeping> {
+        let on_host = || kept_data::lack_of_room(plan, self.sites()?, wipe);
+        obstacle_to_keeping(plan, wipe, data).or_else(on_host)
+    }
+}
+
+fn obstacle_to_keeping(plan: &Plan, wipe: &Job, data: &OldData) -> Option<ObstacleToKeeping> {
+    if data.is_gone {
+        return None;
+    }
+    if plan.lacks_put_aside(wipe) {
+        return Some(ObstacleToKeeping::NoProgram);
+    }
+
+    let (data_dir, free_kib) = data.free_space.clone()?;
+    let has_successor = Job::all(plan).iter().any(|job| job.starts() && job.is_new());
+    // A peer uses the space of its database and of its WAL.
+    let largest = plan.base.voters().filter_map(|voter| Some(voter.db_size?.0)).max();
+    let needed_kib = room_for_new_member(largest.unwrap_or_default() / 1024 + WAL_KIB, false);
+    let obstacle = ObstacleToKeeping::NoRoom { data_dir, free_kib, needed_kib };
+    (has_successor && free_kib < needed_kib).then_some(obstacle)
+}
+
+/// Refuses each wipe of unseen data that cannot be renamed, by what a driver has read without a probe.
+pub(super) fn refusals(plan: &Plan, old_data: &[(Job, OldData)]) -> Vec<Finding> {
+    let refusal = |(wipe, data): &(Job, OldData)| {
+        wipe.live.as_ref().filter(|old| plan.renames_unseen_data_of(old.id))?;
+        Some(obstacle_to_keeping(plan, wipe, data)?.refusal(plan, wipe, WhyUnverified::IsDown))
+    };
+    old_data.iter().filter_map(refusal).collect()
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::base::help::{Hint, HintTask};
 use crate::base::json::is_default;
 use crate::base::url::Urls;
 use crate::config::{BindMount, ContainerEngine, SystemdCredential, UnitHardening};
@@ -120,6 +121,28 @@ pub(crate) enum EtcdStarter {
     Manifest(String),
     /// A container that runs or has a restart policy, by its name or id.
     Container(ContainerEngine, String),
+}
+
+impl EtcdStarter {
+    pub(crate) fn name(&self) -> String {
+        match self {
+            Self::Unit(unit) => format!("`{unit}`"),
+            Self::Manifest(file) => format!("the static pod `{file}`"),
+            Self::Container(_, name) => format!("the container `{name}`"),
+        }
+    }
+
+    pub(crate) fn how_to_disable(&self) -> Hint {
+        match self {
+            Self::Unit(unit) => Hint::default()
+                .asks(HintTask::Disable)
+                .run_on_host(format!("sudo systemctl disable --now {unit}")),
+            Self::Manifest(file) => Hint::new(format!("move `{file}` out of its directory")),
+            Self::Container(engine, name) => Hint::default().run_on_host(format!(
+                "sudo {engine} update --restart=no {name} && sudo {engine} stop {name}"
+            )),
+        }
+    }
 }
 
 impl Supervisor {

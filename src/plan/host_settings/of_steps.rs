@@ -4,13 +4,15 @@ use crate::cluster::member::MemberId;
 use crate::config::{SettingName, SettingValues};
 use crate::evidence::closed_listeners::{ClosedListeners, lists_of};
 use crate::evidence::databases::QUOTA;
-use crate::evidence::given_settings::{ChangedSetting, GivenSettings, settings_of};
+use crate::evidence::given_settings::{
+    ChangedSetting, GivenSettings, settings_of, settings_to_record,
+};
 use crate::evidence::hosts::{HostFacts, MemberDrift};
 use crate::evidence::originals::ManagedSettings;
+use crate::evidence::secret_values::WITHHELD;
 use crate::evidence::settings_record::{SettingsBase, SettingsRecord, is_listener, is_named};
-use crate::plan::Plan;
-use crate::plan::Step;
 use crate::plan::host_settings::whole_lists;
+use crate::plan::{Plan, Step};
 use crate::topology::{MemberSpec, identity};
 
 impl Plan {
@@ -225,6 +227,24 @@ impl Plan {
         }
         if let Some(hosts) = self.sites() {
             record.note_installer(hosts);
+        }
+    }
+}
+
+impl Plan {
+    /// Whether a step may write a setting of the file that the cluster's record does not show as changed.
+    pub(crate) fn may_write_named_settings(&self, step: &Step) -> bool {
+        let entry = self.topology.member(&step.action.member);
+        let Some(entry) = entry.filter(|_| step.op().applies_settings()) else { return false };
+        let named = settings_of(entry);
+        match (self.settings(), self.settings_base()) {
+            (Some(written), _) => {
+                let own = written.iter().filter(|it| it.member == entry.name);
+                own.flat_map(|it| &it.changes).any(|change| named.contains_key(&change.key))
+            }
+            // The record shows every change, except that of a secret without a digest.
+            (None, Some(_)) => settings_to_record(entry).values().any(|value| value == WITHHELD),
+            (None, None) => !named.is_empty() || self.topology.driver.capabilities().runs_locally,
         }
     }
 }

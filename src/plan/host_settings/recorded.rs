@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HintPremise;
 use crate::cluster::member::{MemberId, Name};
-use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::given_settings::ChangedSetting;
 use crate::evidence::originals::WhyLeftAlone;
@@ -17,15 +17,14 @@ use crate::plan::diff::ChangeKind;
 use crate::plan::diff::pair::{fits, kept, pair};
 use crate::plan::draft::PlanDraft;
 use crate::plan::host_settings::resolution::{ProcessSettings, ReportedQuota, SettingsEvidence};
-use crate::plan::host_settings::reverts::probed_settings;
 use crate::plan::host_settings::skippable::are_unrecorded;
 use crate::plan::host_settings::sync::HostComparison;
 use crate::plan::host_settings::{keeps_originals, whole_lists};
 use crate::plan::planner::{BegunRestarts, Planner};
+use crate::plan::preflight::reverts::probed_settings;
 use crate::plan::repairs::may_be_down_for_its_settings;
 use crate::plan::request::DriftMode;
 use crate::plan::situation::Situation;
-use crate::topology::Topology;
 
 /// Returns the settings last applied to each member, with the reverts decided. Returns `None` if the task starts no
 /// member, or the record was not read.
@@ -261,24 +260,4 @@ pub(crate) fn left_out(plan: &Plan) -> Vec<Finding> {
         warnings.push(warning);
     }
     warnings
-}
-
-/// Adds the reverts of dropped settings to the topology's entries, so that host probes report them. Besides etcd's own
-/// variables, a probe reports only those that the topology names.
-pub(crate) fn with_reverts(
-    mut topology: Topology,
-    live: &Observation,
-    base: &SettingsBase,
-) -> Topology {
-    let ids: BTreeMap<_, _> = kept(&topology, live)
-        .into_iter()
-        .map(|(entry, live)| (entry.name.clone(), live.id))
-        .collect();
-
-    for entry in &mut topology.members {
-        if let Some(id) = ids.get(&entry.name) {
-            *entry = base.with_reverts(*id, entry);
-        }
-    }
-    topology
 }

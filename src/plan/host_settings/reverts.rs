@@ -4,22 +4,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag, HintSubcommand, HintTask};
+use crate::base::help::HintTask;
 use crate::cluster::member::MemberId;
 use crate::config::SettingName;
 use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::given_settings::settings_of;
-use crate::evidence::hosts::{HostFacts, MemberSites};
-use crate::evidence::originals::{HostSettings, WhyLeftAlone, is_placeholder};
+use crate::evidence::hosts::HostFacts;
+use crate::evidence::originals::{WhyLeftAlone, is_placeholder};
 use crate::evidence::recording::Recording;
-use crate::evidence::settings_record::{SettingsBase, is_listener};
+use crate::evidence::settings_record::SettingsBase;
 use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::draft::PlanDraft;
 use crate::plan::host_settings::consent::may_revert;
+use crate::plan::host_settings::is_about_tls;
+use crate::plan::host_settings::keeps_originals;
 use crate::plan::host_settings::resolution::{ProcessSettings, SettingsEvidence};
-use crate::plan::host_settings::{keeps_originals, names_a_file};
 use crate::plan::job::Job;
 use crate::topology::{MemberSpec, TopologyFile};
 
@@ -169,60 +170,6 @@ pub(in crate::plan) fn lost_originals(
     (!lines.is_empty()).then(|| finding.details(lines).help(help))
 }
 
-pub(super) fn probed_settings(sites: &MemberSites, id: MemberId) -> Option<HostSettings> {
-    sites.of_member(id)?.facts().ok()?.host_settings()
-}
-
-/// Refuses a plan whose reverts contradict what the hosts have. This can happen to a saved plan, or to one made only
-/// from the record.
-pub(in crate::plan) fn check_hosts(plan: &Plan, sites: &MemberSites) -> Option<Finding> {
-    if !keeps_originals(&plan.topology) {
-        return None;
-    }
-
-    let base = plan.settings_base()?;
-    let mut differences = Vec::new();
-    for step in plan.steps.iter().filter(|step| step.op().applies_settings()) {
-        let name = &step.action.member;
-        let Some((id, entry)) = plan.settings_owner(step).zip(plan.topology.member(name)) else {
-            continue;
-        };
-        let Some(host) = probed_settings(sites, id) else { continue };
-
-        for key in &base.dropped(id, entry) {
-            let planned = base.originals.get(id, key);
-            match host.value_to_restore(key, planned, base.given.get(id, key)) {
-                _ if is_listener(key) && planned.is_none() => {}
-                Ok(original) if key.is_same(Some(original), planned) => {}
-                Ok(_) => differences
-                    .push(format!("{name}: the host has a different original of `{key}`")),
-                Err(WhyLeftAlone::Lost) => {
-                    differences.push(format!("{name}: the host has lost the original of `{key}`"));
-                }
-                Err(_) => differences.push(format!("{name}: `{key}` was changed on the host")),
-            }
-        }
-    }
-    if differences.is_empty() {
-        return None;
-    }
-
-    let message = "this plan reverts settings that differ between the hosts and the record";
-    let refusal = Code::StalePlan.refusal(message).details(differences);
-    Some(if plan.is_recovery() {
-        refusal.help(HintTask::Repeat.say("plan again"))
-    } else {
-        refusal.help(refresh_hint())
-    })
-}
-
-/// Builds the hint to run `apply --refresh`, for when the hosts contradict the recorded originals.
-pub(crate) fn refresh_hint() -> Hint {
-    Hint::when("to plan from the hosts, and correct the record")
-        .run(HintSubcommand::Apply.with([HintFlag::Refresh]))
-        .planned()
-}
-
 /// Warns if the plan restores original TLS settings. They may name a retired CA, or allow what has since been
 /// forbidden.
 pub(in crate::plan) fn tls_warning(plan: &Plan) -> Option<Finding> {
@@ -241,9 +188,4 @@ pub(in crate::plan) fn tls_warning(plan: &Plan) -> Option<Finding> {
                 "if one is outdated, give it an explicit value in the file, or `\"\"` to remove it",
             )
     })
-}
-
-pub(in crate::plan) fn is_about_tls(key: &SettingName) -> bool {
-    let words = ["TLS", "CIPHER", "CERT_AUTH", "CERT_ALLOWED", "SAN_VERIFICATION"];
-    names_a_file(key) || words.iter().any(|word| key.as_str().contains(word))
 }

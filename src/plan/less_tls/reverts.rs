@@ -12,12 +12,12 @@ use crate::evidence::intent::Intent;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::Plan;
 use crate::plan::host_settings::LISTENERS;
-use crate::plan::host_settings::reverts::is_about_tls;
+use crate::plan::host_settings::is_about_tls;
 use crate::topology::{MemberSpec, TopologyFile};
 
 /// Returns the members that the plan starts with the TLS that they had before an unfinished change. Empty for a cluster
 /// without TLS.
-pub(super) fn members(
+pub(crate) fn members(
     plan: &Plan,
     file: &TopologyFile,
     Recording { live, evidence }: &Recording,

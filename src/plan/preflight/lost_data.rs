@@ -6,7 +6,7 @@ use crate::plan::Plan;
 use crate::plan::start_obstacles::ways_to_find_data;
 
 /// Replaces each hint to start a member that has no data with the hints to look for that data.
-pub(super) fn withdraw_starts(plan: &mut Plan, sites: &MemberSites) {
+pub(crate) fn withdraw_starts(plan: &mut Plan, sites: &MemberSites) {
     for site in &sites.0 {
         let (Some(name), Ok(facts)) = (&site.entry, site.facts()) else { continue };
         let member = site.member_id.and_then(|id| plan.base.member(id));

@@ -2,10 +2,10 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
+use crate::cluster::member::Name;
 use crate::evidence::hosts::HostFacts;
 use crate::plan::job::Job;
 use crate::plan::preflight::PreflightChecker;
-use crate::plan::reboots::shared_host;
 use crate::topology::Hook;
 
 impl PreflightChecker<'_> {
@@ -102,4 +102,12 @@ fn other_etcd(host: &str, facts: &HostFacts) -> Option<Finding> {
             .details(others.iter().map(|data| format!("its data is in `{data}`")))
             .detail("etcdplan does not check the quorum of that cluster, or wait for that member")
     })
+}
+
+/// Builds the refusal to reboot a host with two members. A step's rules, hooks and voter counts assume that it stops
+/// only one.
+pub(crate) fn shared_host(host: &str, member: &Name, other: &Name) -> Finding {
+    Code::MembersShareHost
+        .refusal(format!("a reboot of `{host}` would stop both {member} and {other}"))
+        .help("give each member a host of its own, or name only the other members in `--reboot`")
 }

@@ -19,7 +19,6 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::intent::Restarted;
 use crate::evidence::recording::{Evidence, Recording};
-use crate::plan::job::Job;
 use crate::plan::{Plan, assumed_health};
 use crate::topology::Topology;
 
@@ -46,13 +45,6 @@ pub(crate) fn is_between_hosts(plan: &Plan, done: usize) -> bool {
     let own = || plan.steps_of(&next.action.member);
     own().any(|step| matches!(step.op(), Op::MoveData { .. }))
         && own().any(|step| step.id <= done && matches!(step.op(), Op::UpdatePeerUrls { .. }))
-}
-
-impl Plan {
-    /// Whether this plan moves the data of a job's member, which may then be on either of two hosts.
-    pub fn moves_data_of(&self, job: &Job) -> bool {
-        self.steps_of(&job.member).any(|step| matches!(step.op(), Op::MoveData { .. }))
-    }
 }
 
 /// Adds hints about an interrupted move to each finding of a lost quorum. A member that a move has stopped must not be

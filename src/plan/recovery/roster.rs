@@ -13,8 +13,8 @@ use crate::evidence::disks::HostStates;
 use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::diff::own_name;
 use crate::plan::diff::pair::{Pairing, fits, pair};
-use crate::plan::start_obstacles::cannot_open;
 use crate::plan::unasked_upgrade::version_of_data;
+use crate::plan::upgrade::cannot_open;
 use crate::topology::{MemberSpec, Topology};
 
 /// Every member that a recovery must account for, with the evidence about it.

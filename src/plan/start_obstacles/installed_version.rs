@@ -1,11 +1,12 @@
 //! Compares the etcd that is installed on a host with its member's data, and with `cluster.version`.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintTask};
+use crate::base::help::Hint;
 use crate::base::version::Version;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::SettingName;
 use crate::evidence::hosts::{HostFacts, image_version};
+use crate::plan::upgrade::cannot_open;
 use crate::topology::Topology;
 
 /// Checks the version with which a running member would start next. The result is a refusal if that start would fail.
@@ -36,23 +37,6 @@ pub(crate) fn check_next_version(
         );
     }
     differs_from_pin(host, installed, pinned?)
-}
-
-/// Refuses an etcd that is too old or too new for data with this cluster version.
-pub(crate) fn cannot_open(host: &str, installed: Version, data: Version) -> Option<Finding> {
-    // A new cluster has the version 3.0 for a few seconds.
-    if data.minor == 0 || (data.is_beside(installed) && !installed.is_minor_before(data)) {
-        return None;
-    }
-
-    let needed = format!("{}.{}", data.major, data.minor);
-    let message =
-        format!("`{host}`: etcd {installed} is installed, which cannot open data of etcd {needed}");
-    Some(
-        Code::HostNotReady
-            .refusal(message)
-            .help(HintTask::Install(data.minor).say(format!("install etcd {needed} there"))),
-    )
 }
 
 /// Warns if the installed etcd is not the one in the file.

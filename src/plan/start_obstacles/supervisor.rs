@@ -279,25 +279,3 @@ fn not_found(job: &Job, facts: &HostFacts, purpose: PlanPurpose) -> Option<Findi
             .help(Hint::name_data_dir(job.origin().data_dir.as_deref()))
     })
 }
-
-impl EtcdStarter {
-    pub(crate) fn name(&self) -> String {
-        match self {
-            Self::Unit(unit) => format!("`{unit}`"),
-            Self::Manifest(file) => format!("the static pod `{file}`"),
-            Self::Container(_, name) => format!("the container `{name}`"),
-        }
-    }
-
-    pub(crate) fn how_to_disable(&self) -> Hint {
-        match self {
-            Self::Unit(unit) => Hint::default()
-                .asks(HintTask::Disable)
-                .run_on_host(format!("sudo systemctl disable --now {unit}")),
-            Self::Manifest(file) => Hint::new(format!("move `{file}` out of its directory")),
-            Self::Container(engine, name) => Hint::default().run_on_host(format!(
-                "sudo {engine} update --restart=no {name} && sudo {engine} stop {name}"
-            )),
-        }
-    }
-}

@@ -2,9 +2,7 @@
 
 use crate::cluster::op::Op;
 use crate::config::SettingName;
-use crate::evidence::given_settings::{settings_of, settings_to_record};
 use crate::evidence::intent::{FileUndo, Intent, SettingsUndo};
-use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::host_settings::keeps_originals;
@@ -51,22 +49,6 @@ impl Plan {
             SettingsUndo::NameOldValues
         } else {
             SettingsUndo::Nothing
-        }
-    }
-
-    /// Whether a step may write a setting of the file that the cluster's record does not show as changed.
-    pub(in crate::plan) fn may_write_named_settings(&self, step: &Step) -> bool {
-        let entry = self.topology.member(&step.action.member);
-        let Some(entry) = entry.filter(|_| step.op().applies_settings()) else { return false };
-        let named = settings_of(entry);
-        match (self.settings(), self.settings_base()) {
-            (Some(written), _) => {
-                let own = written.iter().filter(|it| it.member == entry.name);
-                own.flat_map(|it| &it.changes).any(|change| named.contains_key(&change.key))
-            }
-            // The record shows every change, except that of a secret without a digest.
-            (None, Some(_)) => settings_to_record(entry).values().any(|value| value == WITHHELD),
-            (None, None) => !named.is_empty() || self.topology.driver.capabilities().runs_locally,
         }
     }
 

@@ -10,7 +10,7 @@ use crate::evidence::hosts::{FileState, HostFacts, MemberSite, MemberSites};
 use crate::evidence::peer_certificates::PeerIssuers;
 use crate::plan::Plan;
 use crate::plan::host_settings::files;
-use crate::plan::start_obstacles::cannot_open;
+use crate::plan::upgrade::cannot_open;
 
 /// Stops the run if the CA file of a running member has changed, or can no longer be read. The finding is a *not yet* if
 /// no file has another CA, because an installer may be about to write it again.
