@@ -1,4 +1,4 @@
-//! Gathers the evidence that a plan is made from. `plan/decision.rs` then judges it, without any I/O.
+//! Gathers the evidence that a plan is made from. `planner/decision.rs` then judges it, without any I/O.
 
 pub(crate) mod hosts;
 pub(crate) mod left_undone;
@@ -28,7 +28,7 @@ use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::settings_record::SettingsRecord;
 use crate::plan::diff::pair::fits;
 use crate::plan::job::Job;
-use crate::plan::progress::interrupted_move;
+use crate::progress::interrupted_move;
 use crate::topology::{Hook, Topology, TopologyFile};
 
 use look::{explain_silence, is_no_answer, look};

@@ -16,10 +16,15 @@ mod etcd;
 mod evidence;
 mod format1;
 mod gather;
+mod host_checks;
 #[doc(hidden)]
 pub mod internal;
 mod machines;
 mod plan;
+mod plan_checks;
+mod planner;
+#[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
+mod progress;
 mod report;
 mod rollout;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]

@@ -20,12 +20,11 @@ use crate::gather::hosts::check_hosts;
 use crate::gather::look::look_past_silence;
 use crate::gather::lost_members;
 use crate::gather::remains::{add_disks, client_urls_to_ask};
-use crate::plan::Plan;
-use crate::plan::Step;
-use crate::plan::host_check::HostCheck;
+use crate::host_checks::verdict::HostCheck;
 use crate::plan::job::Job;
-use crate::plan::progress::stale::disks::check_disks;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::{Plan, Step};
+use crate::progress::stale::disks::check_disks;
 
 /// A receiver for the progress lines and warnings of the checks before the first step.
 pub trait Notices: Send {

@@ -1,4 +1,4 @@
-//! Checks the cluster's recorded name before the first step. `plan/cluster_name.rs` has the rules.
+//! Checks the cluster's recorded name before the first step. `plan_checks/cluster_name.rs` has the rules.
 
 use crate::backend::Etcd;
 use crate::backend::keys::last_apply;

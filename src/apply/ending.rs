@@ -21,11 +21,10 @@ use crate::evidence::databases::{may_be_full, nearly_full};
 use crate::gather::TopologyWithHosts;
 use crate::gather::left_undone::left_undone;
 use crate::gather::look::look;
-use crate::plan::Plan;
-use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::request::PlanRequest;
+use crate::plan::{Plan, Step};
+use crate::planner::request::PlanRequest;
 use crate::report::status;
 use crate::topology::TopologyFile;
 

@@ -5,8 +5,8 @@ use crate::backend::keys::last_apply;
 use crate::base::finding::{Code, Finding};
 use crate::evidence::intent::Intent;
 use crate::evidence::reviewed_scope::ReviewedScope;
+use crate::host_checks::preflight::reverts;
 use crate::plan::Plan;
-use crate::plan::preflight::reverts;
 
 const DIFFERS: &str =
     "the cluster, the file or the flags differ from those of the review, so nothing was changed";

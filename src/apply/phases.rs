@@ -18,8 +18,8 @@ use crate::base::text::Text;
 use crate::evidence::hosts::HostSection;
 use crate::evidence::remains::RecoveryEvidence;
 use crate::gather::remains::current_loss;
+use crate::host_checks::verdict::HostCheck;
 use crate::plan::Plan;
-use crate::plan::host_check::HostCheck;
 
 /// Where the plan of an apply comes from.
 #[derive(Debug)]

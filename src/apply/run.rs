@@ -24,10 +24,9 @@ use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::{AlarmKind, Op};
 use crate::evidence::recording::Recording;
-use crate::plan::Plan;
-use crate::plan::progress::done::is_under_way;
-use crate::plan::progress::stale;
-use crate::plan::{Step, assumed_health};
+use crate::plan::{Plan, Step, assumed_health};
+use crate::progress::done::is_under_way;
+use crate::progress::stale;
 use crate::safety::{NamedEvidence, alarm_is_back, judge};
 
 use failed_join::FailedJoin;

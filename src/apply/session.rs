@@ -46,14 +46,13 @@ use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::cluster::action::Action;
 use crate::cluster::member::{ClusterId, MemberId, Name};
-use crate::cluster::model::{self};
+use crate::cluster::model;
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{Op, StepChannel};
-use crate::plan::Plan;
-use crate::plan::assumed_health;
-use crate::plan::host_check::HostCheck;
+use crate::host_checks::verdict::HostCheck;
 use crate::plan::preparation::CompletedPreparations;
-use crate::plan::progress::Progress;
+use crate::plan::{Plan, assumed_health};
+use crate::progress::Progress;
 
 use abandoned_restore::StoppedMembers;
 use aftermath::Aftermath;

@@ -19,10 +19,10 @@ use crate::evidence::intent::LAST_APPLY_KEY;
 use crate::evidence::settings_record::SettingsBase;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
-use crate::plan::host_settings::reverts::cleanup_jobs;
 use crate::plan::outline::outline;
-use crate::plan::progress::done::earlier_restarts::ProcessComparison;
-use crate::plan::request::PlanTask;
+use crate::planner::drift::reverts::cleanup_jobs;
+use crate::planner::request::PlanTask;
+use crate::progress::done::earlier_restarts::ProcessComparison;
 use crate::safety::unfinished_apply;
 
 /// What an apply without steps does only if the operator agrees.

@@ -15,8 +15,8 @@ use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
 use crate::machines::{CopyProgress, Script};
 use crate::plan::Plan;
-use crate::plan::facts::{OldData, PlanFacts};
 use crate::plan::hooks::HookCall;
+use crate::plan::host_facts::{OldData, PlanFacts};
 use crate::plan::job::Job;
 use crate::topology::Topology;
 

@@ -27,8 +27,8 @@ use crate::etcd::Cluster;
 use crate::gather::look::look;
 use crate::machines::Machines;
 use crate::plan::Plan;
-use crate::plan::decision::EvidenceFlags;
-use crate::plan::request::PlanRequest;
+use crate::planner::decision::EvidenceFlags;
+use crate::planner::request::PlanRequest;
 use crate::topology::check_policy;
 
 use conclusion::{conclude, final_check_failure, print_new_cluster_id};

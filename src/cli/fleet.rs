@@ -15,7 +15,7 @@ use crate::base::finding::{Code, Finding};
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
 use crate::cluster::observation::Observation;
-use crate::plan::duplicate_files::ClusterIdentity;
+use crate::plan_checks::duplicate_files::ClusterIdentity;
 use crate::report::code;
 use crate::topology::{self, TopologyContents};
 

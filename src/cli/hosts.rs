@@ -20,7 +20,7 @@ use crate::evidence::hosts::{MemberSite, MemberSites, RejectedClient, StoredClus
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::settings_record::{SettingsBase, SettingsRecord};
 use crate::machines::{DiscoveredRoute, Machines};
-use crate::plan::host_settings::with_reverts;
+use crate::plan::start_settings::with_reverts;
 use crate::report::adopt::{self, ReachedHosts};
 use crate::topology::{Connect, Driver, DriverKind, Host, MemberSpec, Ssh, Topology, TopologyFile};
 

@@ -10,13 +10,12 @@ use crate::cli::file::LoadedTopology;
 use crate::cli::{fleet, unfinished};
 use crate::etcd::Cluster;
 use crate::gather::planning::{plan_live, wait_for_defragmentation};
+use crate::host_checks::verdict::HostCheck;
 use crate::machines::Machines;
-use crate::plan::Plan;
-use crate::plan::cluster_identity::offer_bootstrap;
-use crate::plan::decision::EvidenceFlags;
-use crate::plan::diff;
-use crate::plan::host_check::HostCheck;
-use crate::plan::request::{ChangeRequest, DriftMode, PlanRequest, PlanTask};
+use crate::plan::{Plan, diff};
+use crate::planner::cluster_identity::offer_bootstrap;
+use crate::planner::decision::EvidenceFlags;
+use crate::planner::request::{ChangeRequest, DriftMode, PlanRequest, PlanTask};
 
 /// Plans a file against its live cluster. May first wait up to `patience` for a running defragmentation to finish.
 pub(super) async fn plan_file(

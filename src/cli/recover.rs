@@ -9,9 +9,9 @@ use crate::cli::args::{DataDirArgs, PlanOutputFormat, RecoverArgs, SalvageArgs};
 use crate::cli::backup::parsed_name::exact_time;
 use crate::cli::backup::verify::read_back;
 use crate::cli::console::Console;
-use crate::cli::file::LoadedTopology;
+use crate::cli::file::{self, LoadedTopology};
 use crate::cli::output::{PlanResults, print, report_for};
-use crate::cli::{Exit, block_on, file, unfinished, until_interrupted};
+use crate::cli::{Exit, block_on, unfinished, until_interrupted};
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Backup, DiskState, Survey};
@@ -22,7 +22,7 @@ use crate::evidence::v2::{self, Inspection, V2KeysReport};
 use crate::gather::planning::plan_recovery;
 use crate::gather::remains::survey;
 use crate::plan::Plan;
-use crate::plan::request::{PlanRequest, PlanTask};
+use crate::planner::request::{PlanRequest, PlanTask};
 use crate::report::{Depth, text};
 use crate::storage::{
     BackupContents, UnpackedBackup, WalReplay, contents, count_keys, inspection, possible_loss,

@@ -6,16 +6,16 @@ use std::path::Path;
 
 use crate::backend::journal::{self, JournalLineKind};
 use crate::base::finding::{Code, Finding, Severity};
-use crate::cli::file::LoadedTopology;
+use crate::cli::file::{self, LoadedTopology};
 use crate::cli::hosts::ExaminedHosts;
-use crate::cli::{file, journals};
+use crate::cli::journals;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::diagnosis::unfinished::{LocalRun, UnfinishedApply};
 use crate::etcd::Cluster;
 use crate::evidence::hosts::MemberSites;
 use crate::plan::Plan;
-use crate::plan::unfinished::UnfinishedWork;
+use crate::planner::unfinished::UnfinishedWork;
 use crate::report::ClusterStatus;
 use crate::report::runs::{action_line, change};
 

@@ -8,7 +8,7 @@ use crate::cli::Exit;
 use crate::cli::args::{ValidateArgs, ValidateFormat};
 use crate::cli::console::Console;
 use crate::cli::fleet::Fleet;
-use crate::plan::invalid_settings::{fail_validation, problems_in};
+use crate::plan_checks::invalid_settings::{fail_validation, problems_in};
 use crate::report::{Report, diagnostics, failure, github};
 use crate::topology::TopologyContents;
 

@@ -168,7 +168,7 @@ impl ClusterModel {
                 self.raise_version();
             }
             // Once the new cluster exists, the first three change nothing. The model has no history and no sizes, so
-            // `plan/progress/done/upkeep.rs` says whether a compaction or a defragmentation is done.
+            // `progress/done/upkeep.rs` says whether a compaction or a defragmentation is done.
             Op::PutAside { .. }
             | Op::Restore { .. }
             | Op::ForceNewCluster { .. }

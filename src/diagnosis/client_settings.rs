@@ -7,7 +7,7 @@ use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::{SettingName, SettingValues, UnsupportedSetting};
 use crate::evidence::hosts::{HostFacts, MemberSites};
-use crate::plan::host_settings::urls;
+use crate::plan::start_settings::urls;
 
 /// The settings that clients notice, each with etcd's default. `differing_settings.rs` compares the limits of a request.
 const CLIENT_FACING: [(&str, &str); 11] = [

@@ -4,7 +4,7 @@ use super::SETTING_SOURCES;
 use crate::base::finding::Finding;
 use crate::config::{MemberSettings, SettingEffect, SettingName, SettingProblem, SettingValues};
 use crate::evidence::examination::{Examination, ExaminedMember};
-use crate::plan::invalid_settings::{ProblemsByMember, warning};
+use crate::plan_checks::invalid_settings::{ProblemsByMember, warning};
 
 pub(super) fn findings(examination: &Examination) -> Vec<Finding> {
     let (mut on_hosts, mut inferred) = (ProblemsByMember::default(), ProblemsByMember::default());

@@ -31,8 +31,8 @@ use crate::evidence::hosts::{
 };
 use crate::evidence::recording::Evidence;
 use crate::evidence::settings_record::SettingsBase;
+use crate::host_checks::start_obstacles::FailureCause;
 use crate::plan::job::Job;
-use crate::plan::start_obstacles::FailureCause;
 use crate::topology::{MemberSpec, Topology, TopologyFile};
 
 pub(crate) use crash::describe_crash;

@@ -5,7 +5,7 @@ use crate::evidence::examination::{
     AbsentSettings, Examination, ExaminedSettings, ExaminedSettingsSource,
 };
 use crate::evidence::hosts::HostFacts;
-use crate::plan::start_obstacles::current_problems;
+use crate::host_checks::start_obstacles::current_problems;
 use crate::topology::Topology;
 
 /// Adds the settings of each member whose host was read to the examination, with the problems in them.

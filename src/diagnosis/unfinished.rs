@@ -1,4 +1,4 @@
-//! Reports unfinished work beside the diagnosis. `plan/unfinished.rs` decides what is left, and what to run.
+//! Reports unfinished work beside the diagnosis. `planner/unfinished.rs` decides what is left, and what to run.
 
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintCheckStatus, HintStep, HintTask};
@@ -6,8 +6,8 @@ use crate::base::text::{Text, listed};
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
 use crate::diagnosis::outage::{HostEvidence, HostVerdict, IncidentRemedy, RemedyPlanInput};
-use crate::plan::start_obstacles::FailureCause;
-use crate::plan::unfinished::{RestoreStage, UnfinishedWork};
+use crate::host_checks::start_obstacles::FailureCause;
+use crate::planner::unfinished::{RestoreStage, UnfinishedWork};
 use crate::topology::TopologyFile;
 
 /// The work that an apply has left unfinished, with the local journal's record of that run.

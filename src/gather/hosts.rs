@@ -1,8 +1,8 @@
 //! Has the driver read the hosts of a plan, and the checks judge them.
 
 use crate::backend::HostOperations;
+use crate::host_checks::verdict::{HostCheck, check_disks_for_upgrade, needs_disks_for_upgrade};
 use crate::plan::Plan;
-use crate::plan::host_check::{HostCheck, check_disks_for_upgrade, needs_disks_for_upgrade};
 
 /// Checks every host that a plan touches. If the plan lists the settings to write, only those are approved.
 pub async fn check_hosts(plan: &Plan, hosts: &mut impl HostOperations) -> HostCheck {

@@ -8,8 +8,8 @@ use crate::evidence::hosts::MemberSites;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::gather::{TopologyWithHosts, host_facts, local_settings};
 use crate::plan::Plan;
-use crate::plan::left_undone::find;
-use crate::plan::request::PlanRequest;
+use crate::planner::left_undone::find;
+use crate::planner::request::PlanRequest;
 
 /// Returns the error that names what `plan` has left undone, if anything. `live` is the cluster after its last step.
 ///

@@ -1,4 +1,4 @@
-//! Looks for what is left of the members that a recovery gives up. `plan/recovery/lost_members.rs` judges it.
+//! Looks for what is left of the members that a recovery gives up. `planner/procedures/recovery/lost_members.rs` judges it.
 //!
 //! An etcd that hangs, or has started without a quorum, answers no client, so no observation shows it. It forms a second
 //! cluster as soon as another lost member returns.
@@ -17,7 +17,7 @@ use crate::evidence::lost_members::{HostWait, LostMemberTraces, OldHost, PeerPor
 use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::recovery::lost_members::{given_up, refusal};
+use crate::planner::procedures::recovery::lost_members::{given_up, refusal};
 
 /// Asks the old host and the peer port of each member that the plan gives up, unless its traces are `known`. All waits
 /// overlap.

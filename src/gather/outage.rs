@@ -8,8 +8,8 @@ use crate::evidence::recording::Recording;
 use crate::gather::look::is_no_answer;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
-use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
-use crate::plan::situation::Situation;
+use crate::planner::request::{ChangeRequest, PlanRequest, PlanTask};
+use crate::planner::situation::Situation;
 use crate::topology::{MemberSpec, Topology};
 
 /// A plan, or why there is none.

@@ -1,4 +1,4 @@
-//! Plans for a live cluster: fetches the evidence that `plan/decision.rs` asks for, until there is a plan.
+//! Plans for a live cluster: fetches the evidence that `planner/decision.rs` asks for, until there is a plan.
 
 use std::time::Duration;
 
@@ -15,12 +15,12 @@ use crate::gather::look::is_no_answer;
 use crate::gather::outage::{self, PlanResult};
 use crate::gather::remains::survey;
 use crate::gather::{self, TopologyWithHosts, lost_members};
+use crate::host_checks::verdict::HostCheck;
 use crate::plan::Plan;
-use crate::plan::decision::{Decision, EvidenceFlags, EvidenceKind, Gathered, MissingEvidence};
-use crate::plan::host_check::HostCheck;
-use crate::plan::repairs;
-use crate::plan::request::{PlanRequest, PlanTask};
-use crate::plan::situation::Situation;
+use crate::planner::decision::{Decision, EvidenceFlags, EvidenceKind, Gathered, MissingEvidence};
+use crate::planner::repairs;
+use crate::planner::request::{PlanRequest, PlanTask};
+use crate::planner::situation::Situation;
 use crate::topology::TopologyFile;
 
 /// Observes the cluster, fetches whatever else the request needs, and returns its plan with the last check of its

@@ -18,13 +18,12 @@ use crate::evidence::recording::Recording;
 use crate::evidence::remains::{HalfDoneRestore, RecoveryEvidence};
 use crate::evidence::v2::{Inspection, V2KeysReport};
 use crate::gather::look::{START, look_until_settled, while_watching_for_silence};
-use crate::gather::lost_members;
-use crate::gather::resolve_host_names;
+use crate::gather::{lost_members, resolve_host_names};
 use crate::plan::Plan;
-use crate::plan::make::make;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::recovery::{loss, unconfigured_data};
-use crate::plan::request::{PlanRequest, PlanTask};
+use crate::planner::make::make;
+use crate::planner::procedures::recovery::{loss, unconfigured_data};
+use crate::planner::request::{PlanRequest, PlanTask};
 use crate::topology::{MemberSpec, Topology};
 
 /// Inspects the disks and asks the members of a lost cluster, and adds the results to the `remains` that the operator

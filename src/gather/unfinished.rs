@@ -4,7 +4,7 @@ use crate::backend::Etcd;
 use crate::backend::keys::last_apply;
 use crate::evidence::settings_record::SettingsRecord;
 use crate::gather::unfinished_starts;
-use crate::plan::unfinished::UnfinishedWork;
+use crate::planner::unfinished::UnfinishedWork;
 
 impl UnfinishedWork {
     /// Adds the intent, the recorded settings and the lock's holder. A cluster without unfinished work is not asked.

@@ -17,10 +17,10 @@ use crate::evidence::hosts::{MemberSites, Supervisor, variables};
 use crate::machines::{HostDriver, Machines};
 use crate::plan::Plan;
 use crate::plan::data_owner::{depends_on_owner, needs_own_data};
-use crate::plan::facts::{DataOfJob, OldData, PlanFacts};
-use crate::plan::host_settings::key_pairs;
+use crate::plan::host_facts::{DataOfJob, OldData, PlanFacts};
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::start_settings::key_pairs;
 use crate::topology::Topology;
 
 impl Machines {

@@ -34,8 +34,8 @@ use crate::evidence::hosts::{HostReport, MemberSites};
 use crate::evidence::settings_record::SettingsBase;
 use crate::machines::{HostDriver, LoginTerminal, Machines};
 use crate::plan::Plan;
-use crate::plan::host_settings::with_reverts;
 use crate::plan::job::{Job, LastCheck};
+use crate::plan::start_settings::with_reverts;
 use crate::topology::{MemberSpec, SshAccess, Topology};
 
 use host_program::HostProgramUploads;

@@ -22,7 +22,7 @@ use crate::topology::{DataPolicy, Topology};
 /// found intact on its host.
 ///
 /// Without that evidence the move is refused, because the data of a dead member may be gone.
-pub(super) fn stopped_if_data_was_seen(recording: &Recording, topology: &Topology) -> Observation {
+pub(crate) fn stopped_if_data_was_seen(recording: &Recording, topology: &Topology) -> Observation {
     let mut live = recording.live.clone();
     for dead in dead_members_to_move(&recording.live, topology) {
         let site = recording.evidence.hosts.as_ref().and_then(|hosts| hosts.of_member(dead.id));
@@ -53,7 +53,7 @@ pub(crate) fn dead_members_to_move<'a>(
 }
 
 /// Counts members in a crash loop as dead, even while they are up. A quorum that needs them counts as lost.
-pub(super) fn dead_if_crashing(live: &mut Observation, crashing: &BTreeSet<MemberId>) {
+pub(crate) fn dead_if_crashing(live: &mut Observation, crashing: &BTreeSet<MemberId>) {
     if crashing.is_empty() {
         return;
     }
@@ -96,19 +96,19 @@ pub(super) fn without_quorum(cluster: &mut ClusterModel) {
 
 /// Marks the `supervised` members as dead instead of stopped, so that a restore stops them first. A unit or a kubelet
 /// would start etcd again, even on an empty directory.
-pub(super) fn dead_if_supervised(lost: &mut Observation, supervised: &BTreeSet<MemberId>) {
+pub(crate) fn dead_if_supervised(lost: &mut Observation, supervised: &BTreeSet<MemberId>) {
     set(lost, supervised, Health::Dead);
 }
 
 /// The current health of one of a plan's members. A member that has since been removed counts as stopped, so that its
 /// host does not have to answer.
-pub(super) fn stopped_if_removed(id: MemberId, now: &Observation) -> Health {
+pub(crate) fn stopped_if_removed(id: MemberId, now: &Observation) -> Health {
     now.member(id).map_or(Health::Stopped, |member| member.health)
 }
 
 /// Blames a broken link on the member that the plan changes, where possible, so that the unchanged member at the other
 /// end counts toward the quorum.
-pub(super) fn count_the_ends_that_stay(plan: &mut Plan, links: &[BrokenLink]) {
+pub(crate) fn count_the_ends_that_stay(plan: &mut Plan, links: &[BrokenLink]) {
     let changed = plan.changes.iter().filter(|change| change.kind != ChangeKind::Keep);
     let changed: BTreeSet<_> = changed.filter_map(|change| change.member_id).collect();
     for &going in &changed {
@@ -145,7 +145,7 @@ pub(crate) fn before_first_answer(plan: &Plan, down: &BTreeSet<Name>) -> Observa
 
 /// Clears the leader, and marks each member that may be running as unknown. Used on a run's last observation when no
 /// member answers any more.
-pub(super) fn after_silence(observation: &mut Observation) {
+pub(crate) fn after_silence(observation: &mut Observation) {
     observation.leader = None;
     for member in observation.members.iter_mut().filter(|member| member.health.may_run()) {
         (member.health, member.endpoint, member.connected) = (Health::Unknown, None, false);
@@ -157,7 +157,7 @@ pub(super) fn after_silence(observation: &mut Observation) {
 ///
 /// A rollback stops the leader, and only a leader can show that a member is silent. The members that were silent when
 /// the plan was made are a minority, so they stay lost until they answer.
-pub(super) fn still_lost(plan: &Plan, member: &LiveMember, observed: Health) -> Health {
+pub(crate) fn still_lost(plan: &Plan, member: &LiveMember, observed: Health) -> Health {
     let planned = plan.base.member(member.id);
     let was_silent =
         plan.purpose() == PlanPurpose::RollBack && planned.is_some_and(|lost| lost.connected);
@@ -172,7 +172,7 @@ pub(super) fn still_lost(plan: &Plan, member: &LiveMember, observed: Health) -> 
 /// Returns the health to assume for a member that the run has started: leaderless, unless it is healthy or wiped.
 ///
 /// Since 3.5, a new process does not answer until there is a leader. A member without data cannot start at all.
-pub(super) fn started_without_leader(observed: Health) -> Health {
+pub(crate) fn started_without_leader(observed: Health) -> Health {
     if matches!(observed, Health::Healthy | Health::Wiped) { observed } else { Health::Leaderless }
 }
 

@@ -15,11 +15,10 @@ use crate::evidence::given_settings::{ChangedSetting, GivenSettings};
 use crate::evidence::last_change::{LastChange, RecordedStart};
 use crate::evidence::originals::is_placeholder;
 use crate::evidence::reviewed_scope::ReviewedScope;
-use crate::plan::Plan;
-use crate::plan::Step;
 use crate::plan::caveats::Caveat;
-use crate::plan::host_settings::skippable::are_unrecorded;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::start_settings::skippable::are_unrecorded;
+use crate::plan::{Plan, Step};
 
 const RUN_HOOKS: &str = "run the hooks of the file";
 

@@ -36,7 +36,7 @@ impl Plan {
     }
 
     /// The model of the cluster that the plan was made for.
-    pub(super) fn base_model(&self) -> ClusterModel {
+    pub(crate) fn base_model(&self) -> ClusterModel {
         let mut cluster = self.model_of(&self.base);
         assumed_health::caught_up(&mut cluster);
         cluster
@@ -74,7 +74,7 @@ impl Plan {
     }
 
     /// Adds warnings. If the plan has a finding with the same message, that finding gets the warning's evidence.
-    pub(super) fn merge_warnings(&mut self, warnings: Vec<Finding>) {
+    pub(crate) fn merge_warnings(&mut self, warnings: Vec<Finding>) {
         for warning in warnings {
             match self.findings.iter_mut().find(|known| known.is_same_as(&warning)) {
                 Some(known) => known.details = warning.details,
@@ -106,7 +106,7 @@ impl Plan {
 
 impl Plan {
     /// The cluster before the first step.
-    pub(super) fn first_stage(&self) -> ClusterModel {
+    pub(crate) fn first_stage(&self) -> ClusterModel {
         let mut cluster = self.observed(&self.base);
         assumed_health::caught_up(&mut cluster);
         cluster

@@ -250,7 +250,7 @@ impl ChangeKind {
 
 impl Requests {
     /// Refuses requested names that are not in the file.
-    pub(super) fn unknown(&self, topology: &Topology) -> impl Iterator<Item = Finding> {
+    pub(crate) fn unknown(&self, topology: &Topology) -> impl Iterator<Item = Finding> {
         let names = topology.members.iter().map(|member| &*member.name);
         let asked = self.restart.iter().chain(&self.replace);
         asked.filter(|name| topology.member(name).is_none()).map(move |name| {

@@ -54,20 +54,20 @@ pub(super) fn with_addresses(mut entry: MemberSpec, plan: &Plan) -> MemberSpec {
 }
 
 /// Refuses the starts that may widen a listener, and warns of those whose address is a guess.
-pub(super) fn findings(plan: &Plan) -> Vec<Finding> {
+pub(crate) fn findings(plan: &Plan) -> Vec<Finding> {
     let starts = plan.steps.iter().filter(|step| step.op().applies_settings());
     let mut findings: Vec<_> = starts.filter_map(|step| of_start(plan, step)).collect();
     findings.dedup();
     findings
 }
 
-pub(super) fn listens_everywhere(member: &Name) -> Finding {
+pub(crate) fn listens_everywhere(member: &Name) -> Finding {
     Code::ListensOnAllAddresses
         .warning(format!("{member} will listen on all addresses of its host"))
         .help(NAME_LISTENERS)
 }
 
-pub(super) fn would_widen(member: &Name) -> Finding {
+pub(crate) fn would_widen(member: &Name) -> Finding {
     Code::WouldWidenListener
         .refusal(format!("{member} may begin to listen on all addresses of its host"))
         .detail("etcd cannot listen on a host name, and the file names no address")

@@ -15,11 +15,10 @@ use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::hosts::{HostFacts, SettingChange, WalOwner, variables};
 use crate::evidence::originals::{ManagedSettings, StartOriginals};
 use crate::evidence::restored_data::RestoreMarker;
-use crate::plan::Plan;
-use crate::plan::Step;
 use crate::plan::host_names::with_addresses;
-use crate::plan::host_settings::StartSettings;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::start_settings::StartSettings;
+use crate::plan::{Plan, Step};
 use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
 /// The work on a host for one step.

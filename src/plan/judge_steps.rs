@@ -41,14 +41,14 @@ impl Plan {
     }
 
     /// The broken links of an observation, with the names that this plan gives to their ends.
-    pub(super) fn named_links(&self, evidence: &Evidence, live: &Observation) -> Vec<[Name; 2]> {
+    pub(crate) fn named_links(&self, evidence: &Evidence, live: &Observation) -> Vec<[Name; 2]> {
         let name = |id| Some(self.name(live.member(id)?));
         let links = evidence.broken_links.iter();
         links.filter_map(|&BrokenLink([one, other])| Some([name(one)?, name(other)?])).collect()
     }
 
     /// The names that this plan gives to the members that failed a change.
-    pub(super) fn named_suspects(&self, evidence: &Evidence, live: &Observation) -> BTreeSet<Name> {
+    pub(crate) fn named_suspects(&self, evidence: &Evidence, live: &Observation) -> BTreeSet<Name> {
         let suspects = evidence.suspects.iter().filter_map(|id| live.member(*id));
         suspects.map(|member| self.name(member)).collect()
     }

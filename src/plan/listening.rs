@@ -122,7 +122,7 @@ impl Listening {
 /// Warns of the URLs that the file's listeners do not serve, unless the member is known to run that way already.
 ///
 /// The `ssh` driver keeps the host's own listeners too, so `start_obstacles/network.rs` checks its starts instead.
-pub(super) fn warnings(plan: &Plan) -> Vec<Finding> {
+pub(crate) fn warnings(plan: &Plan) -> Vec<Finding> {
     let driver = plan.topology.driver.capabilities();
     let mut warnings = Vec::new();
     for step in plan.steps.iter().filter(|it| it.op().applies_settings() && !driver.probes_hosts) {

@@ -31,7 +31,7 @@ impl Plan {
 
     /// Whether the survivor is the only member of the lost cluster in this list. etcd never reuses a member's id,
     /// so this tells the recovered cluster from the lost one, which has the same cluster id.
-    pub(super) fn has_dropped_others(&self, listed: impl Iterator<Item = MemberId>) -> bool {
+    pub(crate) fn has_dropped_others(&self, listed: impl Iterator<Item = MemberId>) -> bool {
         let old = listed.filter(|id| self.base.member(*id).is_some());
         self.survivor().is_some_and(|survivor| old.eq([survivor]))
     }

@@ -39,7 +39,7 @@ pub(crate) struct CompletedPreparations {
     has_shortened_log: bool,
     verified: VerifiedFor,
     /// Whether `--no-verify` turns off the comparison of hashes.
-    pub(super) skips_hashes: bool,
+    pub(crate) skips_hashes: bool,
     /// The members whose hash has matched another member's when they were last compared.
     pub(crate) hashed: BTreeSet<MemberId>,
 }

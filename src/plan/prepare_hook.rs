@@ -13,18 +13,17 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{HostSection, MemberSite, MemberSites, Supervisor, UnpreparedHost};
 use crate::evidence::secret_values::{OTHER, WITHHELD, is_secret};
-use crate::plan::Plan;
-use crate::plan::Step;
 use crate::plan::hooks::{HookCall, PrepareInputs};
-use crate::plan::host_settings::{SettingsSource, StartSettings};
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::start_settings::{SettingsSource, StartSettings};
+use crate::plan::{Plan, Step};
 use crate::topology::Hook;
 
 impl Plan {
     /// Whether a step starts a member on a host that does not have that member's data now. The survivor of a recovery
     /// has its data, although it gets a new id.
-    pub(super) fn starts_without_data(&self, step: &Step) -> bool {
+    pub(crate) fn starts_without_data(&self, step: &Step) -> bool {
         if !matches!(step.op(), Op::Start { .. }) {
             return false;
         }

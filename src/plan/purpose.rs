@@ -24,7 +24,7 @@ pub enum PlanPurpose {
 impl PlanPurpose {
     /// Returns `Recovery` instead of a change, upkeep or rollback if `base` has no quorum, whichever command made the
     /// plan.
-    pub(super) fn for_cluster(self, base: &Observation) -> Self {
+    pub(crate) fn for_cluster(self, base: &Observation) -> Self {
         match self {
             Self::Change | Self::Upkeep | Self::RollBack if !base.standing().has_quorum() => {
                 Self::Recovery

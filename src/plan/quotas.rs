@@ -30,7 +30,7 @@ pub(crate) struct ChangedQuota {
 
 impl ChangedQuota {
     /// Whether the quota is lowered.
-    pub(super) fn is_cut(self) -> bool {
+    pub(crate) fn is_cut(self) -> bool {
         self.to.is_some_and(|to| to < self.from)
     }
 }
@@ -84,7 +84,7 @@ impl Plan {
         (counts && change.to != Some(from)).then_some(change)
     }
 
-    pub(super) fn reported_quota(&self, step: &Step, live: &Observation) -> Option<Size> {
+    pub(crate) fn reported_quota(&self, step: &Step, live: &Observation) -> Option<Size> {
         if self.takes_quota_of_peers(step) {
             return live.members.iter().filter_map(|member| member.quota).max();
         }
@@ -134,7 +134,7 @@ impl Plan {
     }
 
     /// Whether this step starts its member on a host where the member has never run.
-    pub(super) fn arrives(&self, start: &Step) -> bool {
+    pub(crate) fn arrives(&self, start: &Step) -> bool {
         let change =
             self.changes.iter().find(|change| change.entry.as_ref() == Some(&start.action.member));
         change.is_some_and(|change| match change.kind {
@@ -173,7 +173,7 @@ impl Plan {
 
     /// Returns the size of the largest database that a starting member may open or receive. A member may be sent any
     /// voter's database. A learner's own may be larger, as it cannot be defragmented.
-    pub(super) fn size_at(
+    pub(crate) fn size_at(
         &self,
         start: &Step,
         live: &Observation,
@@ -202,7 +202,7 @@ impl Plan {
 
 /// Warns of the members whose quota differs from the file, and is not changed by this plan. The quota is the only
 /// setting of `host.env` that can be compared without inspecting the hosts.
-pub(super) fn differ_from_file(plan: &Plan) -> Option<Finding> {
+pub(crate) fn differ_from_file(plan: &Plan) -> Option<Finding> {
     // A host boots with the settings on its disk.
     let kept = plan.changes.iter().filter(|change| {
         change.kind == ChangeKind::Keep

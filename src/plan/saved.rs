@@ -18,7 +18,7 @@ use crate::base::json;
 use crate::plan::Plan;
 use crate::plan::diff::Change;
 use crate::plan::diff::pair::fits;
-use crate::plan::document::Requirements;
+use crate::plan::requirements::Requirements;
 use crate::safety::Limits;
 
 const HELP: &str = "make the plan again: `etcdplan plan -f FILE -o PLAN`";

@@ -19,7 +19,7 @@ pub(crate) struct AffectedMembers<'p> {
 impl Plan {
     /// Computes the fields that follow from the rest of the plan, such as member ids, performers and the summary. Saved
     /// plans are compared with these fields, so their meaning must never change.
-    pub(super) fn derive_fields(&mut self) {
+    pub(crate) fn derive_fields(&mut self) {
         let reboots_by_hand = self.reboots_by_hand();
         self.created_at.clone_from(&self.base.observed_at);
         let id = self.base.cluster_id.known();

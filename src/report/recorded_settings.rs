@@ -6,9 +6,8 @@ use crate::base::text::{Text, listed};
 use crate::evidence::given_settings::ChangedSetting;
 use crate::evidence::originals::WhyLeftAlone;
 use crate::evidence::settings_record::{SettingsBase, is_listener};
-use crate::plan::Plan;
-use crate::plan::Step;
-use crate::plan::host_settings::keeps_originals;
+use crate::plan::start_settings::keeps_originals;
+use crate::plan::{Plan, Step};
 use crate::report::{Row, Sign, code};
 
 /// Returns the diff of the recorded settings. Members with the same changes share one block of rows.

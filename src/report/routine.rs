@@ -3,8 +3,8 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
+use crate::host_checks::preflight::installers::is_about_departing_api_server;
 use crate::plan::Plan;
-use crate::plan::preflight::installers::is_about_departing_api_server;
 use crate::report::Depth;
 
 /// Returns the findings that the summary, the steps and the diff do not already cover, without duplicates.

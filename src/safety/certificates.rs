@@ -4,7 +4,7 @@
 //! member needs new connections to and from every other member. etcd reads its certificate and key at each
 //! handshake (`GetCertificate` in `transport/listener.go`), so a handshake shows the files as they are now.
 //!
-//! A driver that probes hosts also checks the files that a member will start with: `plan/start_obstacles/`.
+//! A driver that probes hosts also checks the files that a member will start with: `host_checks/start_obstacles/`.
 
 use std::collections::BTreeSet;
 

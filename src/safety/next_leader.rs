@@ -96,8 +96,10 @@ mod tests {
     use crate::cluster::observation::Observation;
     use crate::cluster::op::Op;
     use crate::evidence::recording::Recording;
-    use crate::plan::make::make;
-    use crate::plan::request::{ChangeRequest, PlanRequest, PlanTask};
+    use crate::planner::make::make;
+    use crate::planner::request::ChangeRequest;
+    use crate::planner::request::PlanRequest;
+    use crate::planner::request::PlanTask;
     use crate::shared::notation::Notation as _;
 
     /// The member that leads while m1 restarts. The members with these numbers have failed a change.

@@ -1,4 +1,4 @@
-//! What an `etcdplan/v1` file did not compare before 0.8. `plan/host_settings/consent.rs` keeps the new defaults from
+//! What an `etcdplan/v1` file did not compare before 0.8. `planner/drift/consent.rs` keeps the new defaults from
 //! restarting its members unasked.
 
 use serde_json::Value;

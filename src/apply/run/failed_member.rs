@@ -5,7 +5,7 @@ use crate::apply::run::{Run, RunObservation};
 use crate::base::finding::{Code, Finding, Severity};
 use crate::cluster::member::Name;
 use crate::cluster::model::ClusterModel;
-use crate::plan::progress::interrupted_move::is_between_hosts;
+use crate::progress::interrupted_move::is_between_hosts;
 
 /// A member that got the change, and then crashed, rejected writes or did not stay healthy.
 #[derive(Clone, Debug)]

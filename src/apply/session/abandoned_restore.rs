@@ -14,7 +14,7 @@ use crate::cluster::member::{Health, Name};
 use crate::cluster::op::Op;
 use crate::plan::job::Job;
 use crate::plan::outline::restores_backup;
-use crate::plan::progress::stale::disks::plan_again;
+use crate::progress::stale::disks::plan_again;
 
 /// How often a restore checks the hosts for old members that have run again. In this time, they may have been started
 /// and stopped unobserved.

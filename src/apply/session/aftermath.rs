@@ -14,10 +14,10 @@ use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::evidence::intent::Intent;
 use crate::evidence::last_change::RecordedFailure;
-use crate::plan::leftovers::FinishedWork;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::way_back::reach::{BegunStarts, ChangeExtent, ChangeReach};
-use crate::plan::way_back::{StoppedChange, WayBack};
+use crate::plan_checks::leftovers::FinishedWork;
+use crate::planner::way_back::reach::{BegunStarts, ChangeExtent, ChangeReach};
+use crate::planner::way_back::{StoppedChange, WayBack};
 use crate::topology::Hook;
 
 /// The state in which a run left the cluster, with warnings about it.

@@ -27,14 +27,13 @@ use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId, Role};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
-use crate::plan::Plan;
-use crate::plan::Step;
-use crate::plan::api_servers::PausedApiServer;
+use crate::host_checks::delete_or_rename_data::WhyUnverified;
 use crate::plan::hooks::takes_out_of_service;
 use crate::plan::preparation::{CompletedPreparations, Preparation};
-use crate::plan::progress::Progress;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::wipe_or_keep_data::WhyUnverified;
+use crate::plan::{Plan, Step};
+use crate::planner::procedures::api_servers::PausedApiServer;
+use crate::progress::Progress;
 use crate::topology::Hook;
 
 /// An auxiliary task of a run that is not a step of the plan, such as a hook or a check.

@@ -23,8 +23,8 @@ use crate::cluster::member::{Health, MemberId};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::plan::Step;
-use crate::plan::progress::Progress;
 use crate::plan::purpose::PlanPurpose;
+use crate::progress::Progress;
 
 /// The pause between two observations of a watch.
 const INTERVAL: Duration = Duration::from_millis(250);

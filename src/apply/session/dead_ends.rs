@@ -16,8 +16,8 @@ use crate::cluster::observation::LiveMember;
 use crate::diagnosis::outage::{EndpointRejections, MemberFault, RunningStart};
 use crate::evidence::etcd_log::FailedHandshakes;
 use crate::evidence::hosts::HostReport;
+use crate::host_checks::start_obstacles::FailureCause;
 use crate::plan::job::Job;
-use crate::plan::start_obstacles::FailureCause;
 
 /// How long a member must be unhealthy before its host is probed, and the pause between two probes.
 const INTERVAL: Duration = Duration::from_secs(6);

@@ -17,7 +17,7 @@ use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::Comparison;
 use crate::evidence::features::Features;
 use crate::evidence::recording::{Evidence, Recording};
-use crate::plan::progress::Progress;
+use crate::progress::Progress;
 
 /// How long a comparison of the data stays valid while the same processes run in the same roles.
 const COMPARISON_LASTS: Duration = Duration::from_secs(30);

@@ -13,8 +13,8 @@ use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::LiveMember;
 use crate::diagnosis::outage::{MemberFault, MemberOnHost};
 use crate::evidence::hosts::{HostReport, LastStart};
+use crate::host_checks::start_obstacles::FailureCause;
 use crate::plan::job::Job;
-use crate::plan::start_obstacles::FailureCause;
 
 /// The pause between two probes of a member that shows no sign of life.
 const INTERVAL: Duration = Duration::from_secs(3);

@@ -13,10 +13,10 @@ use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
 use crate::cluster::action::Action;
 use crate::cluster::op::Op;
+use crate::host_checks::delete_or_rename_data::{ObstacleToKeeping, WhyUnverified};
 use crate::machines::Script;
 use crate::plan::Step;
 use crate::plan::job::Job;
-use crate::plan::wipe_or_keep_data::{ObstacleToKeeping, WhyUnverified};
 
 /// The pause between two probes for a process that is starting.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);

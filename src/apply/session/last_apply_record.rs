@@ -19,8 +19,8 @@ use crate::evidence::last_change::LastChange;
 use crate::evidence::reviewed_scope::ReviewedScope;
 use crate::plan::caveats::Caveat;
 use crate::plan::outline::outline_without;
-use crate::plan::progress::done::earlier_restarts::ProcessComparison;
 use crate::plan::purpose::PlanPurpose;
+use crate::progress::done::earlier_restarts::ProcessComparison;
 use crate::topology::Hook;
 
 /// What a run knows about the cluster's record of the last apply.

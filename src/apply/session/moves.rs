@@ -9,7 +9,7 @@ use crate::cluster::op::Op;
 use crate::gather::look::is_no_answer;
 use crate::machines::CopyProgress;
 use crate::plan::job::Job;
-use crate::plan::progress::interrupted_move::{is_outage_of, moves_only_voter, outage_record};
+use crate::progress::interrupted_move::{is_outage_of, moves_only_voter, outage_record};
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Performs the `moveData` step by streaming.

@@ -26,9 +26,9 @@ use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{HostSection, MemberSites, SettingChange};
 use crate::evidence::peer_certificates::PeerIssuers;
 use crate::gather::hosts::check_hosts;
+use crate::host_checks::verdict::HostCheck;
 use crate::plan::Step;
-use crate::plan::host_check::HostCheck;
-use crate::plan::progress::stale::prepare_hook as stale;
+use crate::progress::stale::prepare_hook as stale;
 
 /// How long new connections may fail after the hook. An installer that replaces the certificates of all members has
 /// broken them for a minute.

@@ -23,12 +23,12 @@ use crate::cluster::member::{Health, MemberId};
 use crate::cluster::model::{ClusterModel, is_same_start};
 use crate::cluster::observation::LiveMember;
 use crate::evidence::reboots::{BootId, HostRebootState, Reboots};
+use crate::host_checks::start_obstacles::would_change_version;
+use crate::host_checks::verdict::check_reboots;
 use crate::machines::Script;
 use crate::plan::Step;
-use crate::plan::host_check::check_reboots;
 use crate::plan::job::Job;
-use crate::plan::reboots::{no_start_time, with_repairs};
-use crate::plan::start_obstacles::would_change_version;
+use crate::planner::procedures::reboots::{no_start_time, with_repairs};
 
 /// The pause after a failed login to a host that is booting. A firewall may ban an address that tries too often.
 const LOGIN_INTERVAL: Duration = Duration::from_secs(2);

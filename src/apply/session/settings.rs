@@ -15,8 +15,8 @@ use crate::cluster::op::Op;
 use crate::config::{SettingName, SettingValues};
 use crate::evidence::originals::StartOriginals;
 use crate::evidence::settings_record::{SettingsRecord, is_named};
-use crate::plan::host_settings::reverts::cleanup_jobs;
 use crate::plan::job::Job;
+use crate::planner::drift::reverts::cleanup_jobs;
 use crate::topology::MemberSpec;
 
 /// The record of the members' settings, both as stored in the cluster and with this run's updates.

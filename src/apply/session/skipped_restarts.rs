@@ -1,4 +1,4 @@
-//! Skips the restart of a member whose process already has the file's settings. `plan/host_settings/skippable.rs` says
+//! Skips the restart of a member whose process already has the file's settings. `plan/start_settings/skippable.rs` says
 //! which restarts qualify.
 //!
 //! All of them are decided under the lock, before the first action. A skipped step then counts as done, so no hook runs

@@ -8,7 +8,7 @@ use crate::backend::{Backend, Clock as _, Etcd as _, EtcdCall};
 use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::cluster::action::Action;
-use crate::plan::progress::stale::health::check_survived;
+use crate::progress::stale::health::check_survived;
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Saves the database, once for each plan. If members hold different data, it comes from a trusted one.

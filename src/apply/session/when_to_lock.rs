@@ -14,7 +14,7 @@ use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Observation;
 use crate::etcd::lock::lost_lock;
 use crate::etcd::{LockAttempt, check_lock_age};
-use crate::plan::progress::stale::disks::after_recovery;
+use crate::progress::stale::disks::after_recovery;
 
 /// How long a lock may go unconfirmed before another apply may have run in the meantime. Waiting for an election never
 /// takes this long.

@@ -15,11 +15,11 @@ use crate::evidence::process::ProcessIds;
 use crate::evidence::reboots::BootId;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
+use crate::host_checks::verdict::check_at_start;
 use crate::machines::{Machines, Script};
 use crate::plan::Plan;
-use crate::plan::facts::{OldData, PlanFacts};
 use crate::plan::hooks::HookCall;
-use crate::plan::host_check::check_at_start;
+use crate::plan::host_facts::{OldData, PlanFacts};
 use crate::plan::job::Job;
 use crate::topology::Topology;
 

@@ -68,7 +68,7 @@ mod tests {
         (7, "src/safety/known_bugs.rs", "the known bugs"),
         (7, "src/safety/client_changes.rs", "the changes that break clients"),
         (7, "src/safety/versions.rs", "the supported upgrades and downgrades"),
-        (7, "src/plan/upgrade.rs", "what an upgrade requires"),
+        (7, "src/plan_checks/upgrade.rs", "what an upgrade requires"),
         (7, "src/evidence/features.rs", "the features that an upgrade removes"),
         (7, "src/evidence/hosts/restore_tools.rs", "the programs that restore a backup"),
         (7, "src/etcd/metrics.rs", "the names of metrics"),

@@ -12,11 +12,10 @@ use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::machines::Machines;
-use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::way_back::reach::ChangeExtent;
-use crate::plan::{Performer, Step, Summary};
+use crate::plan::{Performer, Plan, Step, Summary};
+use crate::planner::way_back::reach::ChangeExtent;
 
 pub(super) const DIFFERENT_DATA: &str = "the members hold different data";
 

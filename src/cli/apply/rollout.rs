@@ -18,7 +18,7 @@ use crate::cli::{Exit, block_on};
 use crate::evidence::last_change::LastChange;
 use crate::evidence::reviewed_scope::ReviewedScope;
 use crate::plan::Plan;
-use crate::plan::decision::EvidenceFlags;
+use crate::planner::decision::EvidenceFlags;
 use crate::report;
 use crate::report::rollout::{ClusterApplyResult, RolloutResultRow};
 use crate::rollout::decision::{

@@ -3,7 +3,7 @@
 use clap::Args;
 
 use crate::evidence::databases::LeastFree;
-use crate::plan::request::UpkeepRequest;
+use crate::planner::request::UpkeepRequest;
 
 /// The flags that conflict with `--defragment`, `--free-space` and `--reboot`, whose plans change no member.
 const NOT_WITH_UPKEEP: [&str; 6] =

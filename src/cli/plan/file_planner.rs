@@ -12,11 +12,11 @@ use crate::cli::fleet::{self, FileNames, FleetFile};
 use crate::cli::output::{fail, print};
 use crate::cli::planning::{plan_file, request};
 use crate::plan::Plan;
-use crate::plan::advice::make_with_advice;
 use crate::plan::caveats::Caveat;
-use crate::plan::decision::EvidenceFlags;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::request::PlanRequest;
+use crate::planner::advice::make_with_advice;
+use crate::planner::decision::EvidenceFlags;
+use crate::planner::request::PlanRequest;
 use crate::report::{self, outage};
 use crate::topology::DriverKind;
 

@@ -4,7 +4,7 @@ use super::last_words::{describe_last_exit, quoted};
 use super::log_patterns::cause_in;
 use crate::base::text::Text;
 use crate::evidence::hosts::HostReport;
-use crate::plan::start_obstacles::FailureCause;
+use crate::host_checks::start_obstacles::FailureCause;
 
 /// Says how the process ended, and what etcd logged last. Empty if the host does not show that.
 pub(crate) fn describe_crash(report: &HostReport) -> Vec<Text> {

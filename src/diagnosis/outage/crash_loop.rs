@@ -4,7 +4,7 @@ use super::{DiagnosedHost, HostFaults, OutageContext};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HintTask;
 use crate::evidence::hosts::{CrashLoop, Supervisor};
-use crate::plan::start_obstacles::FailureCause;
+use crate::host_checks::start_obstacles::FailureCause;
 
 impl OutageContext<'_> {
     /// Returns a finding for each crash loop. A loop that a fault already explains joins that fault's evidence instead.

@@ -8,7 +8,7 @@ use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::hosts::{HostDifference, LackingTools};
-use crate::plan::host_settings::reverts;
+use crate::planner::drift::reverts;
 use crate::topology::DriverKind;
 
 impl OutageContext<'_> {

@@ -9,7 +9,7 @@ use crate::evidence::etcd_log::LogComplaint;
 use crate::evidence::hosts::{
     EtcdProcessState, HostFacts, Kubelet, LastStart, ManifestState, Supervisor,
 };
-use crate::plan::start_obstacles::FailureCause;
+use crate::host_checks::start_obstacles::FailureCause;
 
 /// The length to which a quoted log message is shortened, so that it takes at most three lines.
 const QUOTED_BYTES: usize = 170;

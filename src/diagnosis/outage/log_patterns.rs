@@ -3,7 +3,7 @@
 
 use crate::base::text::Text;
 use crate::evidence::etcd_log::EtcdLog;
-use crate::plan::start_obstacles::FailureCause;
+use crate::host_checks::start_obstacles::FailureCause;
 
 /// Lowercase substrings that identify each cause. The first match wins, so the order matters: "failed to open database"
 /// may continue with "permission denied".

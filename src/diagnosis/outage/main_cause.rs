@@ -17,12 +17,12 @@ use crate::evidence::hosts::{
     DataState, EtcdProcessState, HostFacts, Kubelet, LastStart, ManifestState, OpenFiles,
     PeerReachability, Supervisor,
 };
-use crate::plan::host_settings::urls;
-use crate::plan::job::Job;
-use crate::plan::start_obstacles::{
+use crate::host_checks::start_obstacles::{
     FIT_THE_PEERS, FailureCause, PUT_MANIFEST_BACK, PeerWithSettings, StartContext, StartObstacle,
     StartTrigger, has_urls, obstacles, occupies_port, peers_accept,
 };
+use crate::plan::job::Job;
+use crate::plan::start_settings::urls;
 use crate::topology::Topology;
 
 /// One member, and all that is known about its host.

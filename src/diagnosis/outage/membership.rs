@@ -16,8 +16,8 @@ use crate::evidence::hosts::{
     DataDirectory, EtcdProcessState, HostFacts, HostIdentity, StoredMembers, WalOwner,
     advertised_client_urls,
 };
-use crate::plan::host_settings::{CLUSTER_STATE, urls};
-use crate::plan::start_obstacles::FailureCause;
+use crate::host_checks::start_obstacles::FailureCause;
+use crate::plan::start_settings::{CLUSTER_STATE, urls};
 
 impl OutageContext<'_> {
     /// Returns a fault if the member list, the host's settings and its data disagree. Returns `None` if they agree, or

@@ -7,7 +7,7 @@ use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::Hint;
 use crate::base::text::{Text, listed};
 use crate::evidence::hosts::{PeerReachability, unchecked};
-use crate::plan::start_obstacles::{
+use crate::host_checks::start_obstacles::{
     FailureCause, StartObstacle, StartTrigger, WAL_KIB, check_next_version,
 };
 

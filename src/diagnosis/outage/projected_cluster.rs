@@ -14,12 +14,12 @@ use crate::evidence::hosts::{
     DataState, HostFacts, MemberSite, MemberSites, SiteProbeResult, UnpublishedMember,
 };
 use crate::evidence::recording::{Evidence, Recording};
-use crate::plan::advice::{HintChecker, assumed_remains};
+use crate::host_checks::start_obstacles::{FailureCause, has_urls};
 use crate::plan::diff::pair::fits;
-use crate::plan::recovery::retirement::Retirement;
-use crate::plan::request::PlanRequest;
-use crate::plan::start_obstacles::{FailureCause, has_urls};
-use crate::plan::unfinished::members::{JoiningMember, MemberListChange};
+use crate::plan::retirement::Retirement;
+use crate::planner::advice::{HintChecker, assumed_remains};
+use crate::planner::request::PlanRequest;
+use crate::planner::unfinished::members::{JoiningMember, MemberListChange};
 use crate::topology::{DataPolicy, HostDefaults, MemberSpec, TopologyFile, errors_in};
 
 /// The topology, cluster and hosts as they will be once the operator has followed the hints so far.

@@ -14,7 +14,7 @@ use crate::base::text::{Text, listed};
 use crate::cluster::member::{Name, Role};
 use crate::cluster::quorum::Standing;
 use crate::evidence::hosts::{DataState, HostFacts};
-use crate::plan::start_obstacles::FailureCause;
+use crate::host_checks::start_obstacles::FailureCause;
 
 use by_hand::by_hand;
 use commands::apply;

@@ -6,7 +6,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::base::text::listed;
 use crate::evidence::hosts::UntrustedAuthority;
-use crate::plan::start_obstacles::FailureCause;
+use crate::host_checks::start_obstacles::FailureCause;
 
 /// The members that only need a restart to trust the CA on their hosts.
 pub(super) struct ReplacedCa<'a> {

@@ -9,7 +9,7 @@ use crate::base::help::{Hint, HintOrder, HintPremise};
 use crate::base::text::listed;
 use crate::cluster::member::Name;
 use crate::evidence::hosts::MemberSite;
-use crate::plan::start_obstacles::FailureCause;
+use crate::host_checks::start_obstacles::FailureCause;
 
 /// One side of a split: hosts whose data could run together as one cluster.
 struct SplitSide<'a> {

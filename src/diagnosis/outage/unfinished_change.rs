@@ -4,7 +4,7 @@ use super::remedy::RemedyPlanner;
 use super::{DiagnosedHost, HostFaults, Incident, IncidentRemedy, MemberFault, OutageContext};
 use crate::base::help::{Hint, HintOrder, HintStep};
 use crate::evidence::intent::Intent;
-use crate::plan::unfinished::members::MemberListChange;
+use crate::planner::unfinished::members::MemberListChange;
 
 impl<'a> OutageContext<'a> {
     /// Returns the change of members that an apply has left unfinished. It is empty without a quorum, because any

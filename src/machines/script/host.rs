@@ -10,8 +10,8 @@ use crate::evidence::hosts::{
 };
 use crate::evidence::originals::OriginalsFile;
 use crate::evidence::reboots::BootId;
-use crate::plan::host_settings::FIRST_START;
 use crate::plan::job::Job;
+use crate::plan::start_settings::FIRST_START;
 use crate::topology::{SettingsPolicy, Topology};
 
 /// The inputs of a script. If a directory or the runner is `None`, the script searches the host for it.

@@ -14,8 +14,8 @@ use crate::machines::script::{Script, ScriptInputs};
 use crate::machines::ssh::SshDriver;
 use crate::machines::ssh::probe::ProbedHost;
 use crate::machines::verify_start;
-use crate::plan::host_settings::{CLUSTER_STATE, StartSettings};
 use crate::plan::job::Job;
+use crate::plan::start_settings::{CLUSTER_STATE, StartSettings};
 use crate::topology::{DataPolicy, SettingsPolicy};
 
 /// How many times the host is probed for the effect of a start, at intervals of one second.

@@ -53,7 +53,7 @@ use crate::evidence::hosts::{
     ApiServer, DataState, HostFacts, HostReport, MemberSites, Relocation,
 };
 use crate::machines::ssh::script_runner::SshClient;
-use crate::plan::host_settings::{SettingsSource, StartSettings, data_dir, wal_dir};
+use crate::plan::start_settings::{SettingsSource, StartSettings, data_dir, wal_dir};
 use crate::storage::add_histories;
 use crate::topology::{MemberSpec, Topology};
 

@@ -4,7 +4,7 @@ use super::HostFaultSlice;
 use crate::base::help::Hint;
 use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
 use crate::evidence::hosts::EtcdStarter;
-use crate::plan::start_obstacles::{FailureCause, ways_to_find_data};
+use crate::host_checks::start_obstacles::{FailureCause, ways_to_find_data};
 
 /// Returns the hints for the manual work that the faults need, without duplicates. Each command names its host.
 pub(super) fn by_hand(faults: &HostFaultSlice<'_>) -> Vec<Hint> {

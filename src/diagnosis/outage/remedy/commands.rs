@@ -14,7 +14,7 @@ use crate::base::url::Scheme;
 use crate::diagnosis::outage::projected_cluster::ProjectedCluster;
 use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
 use crate::evidence::certificates::AFTER_THE_CA;
-use crate::plan::start_obstacles::FailureCause;
+use crate::host_checks::start_obstacles::FailureCause;
 use crate::topology::DataPolicy;
 
 const BELOW: &str = "the last command below";

@@ -7,8 +7,8 @@ use crate::base::help::{Hint, HintCommand, HintFlag, HintPremise, HintSubcommand
 use crate::base::text::listed;
 use crate::cluster::member::MemberId;
 use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
-use crate::plan::recovery::retirement::Retirement;
-use crate::plan::start_obstacles::FailureCause;
+use crate::host_checks::start_obstacles::FailureCause;
+use crate::plan::retirement::Retirement;
 
 type HostFault<'a> = (&'a DiagnosedHost<'a>, MemberFault);
 

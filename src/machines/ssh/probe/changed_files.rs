@@ -9,7 +9,7 @@ use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::HostInventory;
 use crate::machines::ssh::probe::parse::RawProcess;
 use crate::machines::ssh::probe::session::{ProbeAnswer, question};
-use crate::plan::host_settings::names_a_file;
+use crate::plan::start_settings::names_a_file;
 
 /// Builds the probe command for the files of a running member. Returns `None` if there is nothing to ask.
 pub(super) fn of_process(facts: &HostFacts) -> Option<String> {

@@ -9,7 +9,7 @@ use crate::machines::ssh::probe::ProbeTarget;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::HostInventory;
 use crate::machines::ssh::probe::parse::{DataAndWalDirs, RawDirectory, RawProcess};
-use crate::plan::host_settings::urls;
+use crate::plan::start_settings::urls;
 
 /// The usual data directory. It is assumed if a member's settings cannot be read.
 pub(super) const USUAL_DATA_DIR: &str = "/var/lib/etcd";

@@ -9,7 +9,7 @@ use crate::machines::ssh::probe::containers::{
     ComposeTemplate, MemberContainers, StandaloneInstallation,
 };
 use crate::machines::ssh::probe::parse::{DataAndWalDirs, RawProcess, UnitState};
-use crate::plan::host_settings::{data_dir, wal_dir};
+use crate::plan::start_settings::{data_dir, wal_dir};
 
 /// A pod manifest or compose file for a host that has none, usually copied from a peer. It may hold secrets.
 #[derive(Clone)]

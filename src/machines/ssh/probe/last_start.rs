@@ -16,7 +16,7 @@ use crate::machines::ssh::probe::database::is_damaged;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::parse;
 use crate::machines::ssh::probe::session::{ProbeAnswer, ProbeSession, question};
-use crate::plan::host_settings::urls;
+use crate::plan::start_settings::urls;
 
 /// The age in seconds below which a running process may be in a crash loop, and just not have logged its error yet.
 const YOUNG: u64 = 3;

@@ -17,7 +17,7 @@ use crate::machines::ssh::probe::session::{ProbeAnswer, question};
 use crate::machines::ssh::probe::target::ProbeTarget;
 use crate::machines::ssh::probe::{boot, changed_files, disks, key_pair, parse, selinux};
 use crate::machines::trial_start;
-use crate::plan::host_settings::{LISTENERS, StartSettings, files, is_flag, key_pairs, urls};
+use crate::plan::start_settings::{LISTENERS, StartSettings, files, is_flag, key_pairs, urls};
 use crate::storage::first_index;
 
 /// The questions of the readiness check.

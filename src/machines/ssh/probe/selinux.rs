@@ -3,7 +3,7 @@
 use crate::config::SettingValues;
 use crate::evidence::hosts::{FileAccess, HostFacts, Selinux, SelinuxDenial};
 use crate::machines::ssh::probe::session::{ProbeAnswer, question};
-use crate::plan::host_settings::files;
+use crate::plan::start_settings::files;
 
 /// Builds the probe command that asks what SELinux would deny at a start. Only for a plain unit: a container's runtime
 /// chooses the domain, and may relabel the volumes.

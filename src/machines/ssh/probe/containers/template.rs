@@ -3,7 +3,7 @@
 use super::StandaloneInstallation;
 use crate::config::{ComposeProject, FetchedFile, FetchedFiles};
 use crate::evidence::hosts::ComposeServiceRef;
-use crate::plan::host_settings::HostRenaming;
+use crate::plan::start_settings::HostRenaming;
 
 /// The compose fields that are never renamed, because a peer's name or address in them means that peer on every host.
 const ABOUT_OTHERS: [&str; 4] = ["dns", "dns_search", "extra_hosts", "image"];

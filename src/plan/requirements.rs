@@ -1,0 +1,287 @@
+//! What a plan requires of the program that performs it, besides its steps.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::finding::Severity;
+use crate::base::json;
+use crate::cluster::action::Origin;
+use crate::cluster::member::Name;
+use crate::cluster::op::Op;
+use crate::evidence::comparison::Divergence;
+use crate::evidence::hosts::{ApiServer, MemberChanges, MemberSites};
+use crate::evidence::intent::{Intent, Restarted, is_upkeep};
+use crate::evidence::recorded_secrets::Redact as _;
+use crate::evidence::settings_record::SettingsBase;
+use crate::evidence::silence::Silence;
+use crate::plan::Plan;
+use crate::plan::caveats::Caveat;
+use crate::plan::purpose::PlanPurpose;
+use crate::topology::{Hooks, OnFailedJoin, Policy, SecretDigests, SshAccess};
+
+/// The features that a program must support to apply the plan. It must refuse a plan with a requirement that it does
+/// not know.
+// Each field is left out at its default, so that a new one changes no other plan.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub(crate) struct Requirements {
+    /// Stop and remove a learner that does not start or catch up in time: `policy.onFailedJoin: remove`.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) remove_failed_joins: bool,
+    /// The members whose data differs, and the members whose data is trusted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) divergence: Option<Divergence>,
+    /// The step `restore` works in place, by one isolated start with etcd's `--force-new-cluster`.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) force_new_cluster: bool,
+    /// The cluster has a quorum, and is stopped so that a backup takes its place.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) roll_back: bool,
+    /// The first step starts a new cluster, and only if all hosts are still empty.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) bootstrap: bool,
+    /// `apply` must write exactly the settings listed in `hosts`, because the plan was made by comparing the hosts with
+    /// the file.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) exact_settings: bool,
+    /// `policy.allowOutage`: a restart stops all writes, because the cluster has fewer than three voters.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) restart_outage: bool,
+    /// `policy.allowWeakerTLS`: a member may start with weaker TLS than it or its peers have.
+    #[serde(rename = "weakerTLS", skip_serializing_if = "json::is_default")]
+    pub(crate) weaker_tls: bool,
+    /// The plan has a step that compacts, defragments, disarms an alarm, or enables or cancels a downgrade.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) maintenance: bool,
+    /// `topology` has `(withheld)` for values that look secret. They are read from the topology file.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) withheld_values: bool,
+    /// The salted bcrypt digests of the secrets in `host.env`, by member. The topology file must still have these values.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) secret_digests: SecretDigests,
+    /// A step enables or cancels a downgrade.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) downgrade: bool,
+    /// The steps stop the whole cluster permanently. The operator confirms this with the cluster's name.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) destroy: bool,
+    /// How ssh is used to reach the members: `connect.via`, `connect.credentials` and `connect.sshLike`.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) ssh_access: SshAccess,
+    /// The operator's programs that run around the steps.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) hooks: Hooks,
+    /// The `prepare` hook runs for the hosts of these members. With the `ssh` driver, it skips a host that is ready.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) prepare: BTreeSet<Name>,
+    /// The hook `install` also runs before these members start, because an earlier call may have left another etcd on
+    /// their hosts.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) reinstall: BTreeSet<Name>,
+    /// Record the settings that each member is started with, and revert those that the file no
+    /// longer sets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sync_settings: Option<SettingsBase>,
+    /// The listen URLs in `topology` that equal the default, and that the file lists all the same: their variables, by
+    /// member.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) listed_defaults: BTreeMap<Name, BTreeSet<String>>,
+    /// `--reboot`: each step of the kind `restart` reboots the host of its member, and writes no settings.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) reboot: Option<RebootMethod>,
+    /// The API servers on the hosts of these members are stopped first. Each is started once its member serves.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) api_servers: BTreeMap<Name, ApiServer>,
+    /// An unfinished recovery stopped the API servers on the hosts of these members. Each is started once its member
+    /// serves with a quorum, unless a host serves a different cluster.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) start_api_servers: BTreeMap<Name, ApiServer>,
+    /// The lost members whose peer ports may accept connections, because a proxy or another machine has the address.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) unrelated_peer_ports: BTreeSet<Name>,
+}
+
+/// How the hosts are rebooted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct RebootMethod {
+    /// The program that reboots a host: `driver.exec.reboot`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub program: Option<Vec<String>>,
+}
+
+impl Plan {
+    /// Fills in what a stored plan has in another form, or derives from its other fields.
+    pub(super) fn restore_unstored_fields(&mut self) {
+        self.limits.allow_restart_outage = self.requires.restart_outage;
+        if self.requires.reboot.is_some() {
+            self.steps.iter_mut().for_each(|step| step.action.op.turn_into_reboot());
+        }
+        for entry in &mut self.topology.members {
+            let listed = self.requires.listed_defaults.get(&entry.name);
+            entry.host.listed_defaults.extend(listed.into_iter().flatten().cloned());
+            let digests = self.requires.secret_digests.get(&entry.name);
+            entry.host.secret_digests.extend(digests.cloned().unwrap_or_default());
+        }
+        self.limit_topology_to_requirements();
+        self.caveats = Caveat::of_stored_plan(&self.findings);
+        self.purpose = self.requires.purpose(self);
+    }
+
+    /// Gives the topology only the hooks and permissions that this plan uses. A plan stores no others, and must mean the
+    /// same when it is read back.
+    pub(crate) fn limit_topology_to_requirements(&mut self) {
+        let Self { topology, requires, .. } = self;
+        topology.hooks.clone_from(&requires.hooks);
+        topology.connect.set_ssh_access(&requires.ssh_access);
+        if let Some(exec) = &mut topology.driver.exec {
+            exec.reboot = requires.reboot.as_ref().and_then(|method| method.program.clone());
+        }
+
+        let removes = requires.remove_failed_joins;
+        topology.policy = Policy {
+            backup_dir: topology.policy.backup_before_apply().map(str::to_owned),
+            backup: None,
+            on_failed_join: if removes { OnFailedJoin::Remove } else { OnFailedJoin::Keep },
+            allow_outage: requires.restart_outage,
+            allow_weaker_tls: requires.weaker_tls,
+            allow_reverts: true,
+            min_healthy_time: self.min_healthy_time,
+            refresh: Some(false),
+            sync_settings: None,
+            ..topology.policy.clone()
+        };
+    }
+
+    /// Returns the kind of plan, such as a change or a recovery.
+    pub const fn purpose(&self) -> PlanPurpose {
+        self.purpose
+    }
+
+    /// Whether the plan recovers a cluster that has lost its quorum, or rolls a running cluster back to a backup.
+    pub(crate) const fn is_recovery(&self) -> bool {
+        matches!(self.purpose, PlanPurpose::Recovery | PlanPurpose::RollBack)
+    }
+
+    /// Whether a finding blocks `apply`. Unlike `applyable`, this is also correct for a draft.
+    pub(crate) fn is_refused(&self) -> bool {
+        self.findings.iter().any(|finding| finding.severity > Severity::Warning)
+    }
+
+    /// Whether `apply` has steps to perform, hooks to run or API servers to start. A plan without steps has hooks only if
+    /// a member is still out of service.
+    pub(crate) fn needs_run(&self) -> bool {
+        !self.steps.is_empty()
+            || self.hooks().programs().next().is_some()
+            || !self.requires.start_api_servers.is_empty()
+    }
+
+    pub(crate) fn has(&self, caveat: Caveat) -> bool {
+        self.caveats.contains(&caveat)
+    }
+
+    /// Returns the path of the backup that the plan restores, if the restore loses writes.
+    pub(crate) fn lossy_backup(&self) -> Option<&str> {
+        let path = self.steps.iter().find_map(|step| match step.op() {
+            Op::Restore { from: Origin::Backup { path, .. }, .. } => Some(path.as_str()),
+            _ => None,
+        });
+        path.filter(|_| self.has(Caveat::DiscardsWrites))
+    }
+
+    /// Sets the document's format version, and sets its id to the digest of all other fields.
+    pub(crate) fn with_id(mut self) -> Self {
+        self.requires.format_version().clone_into(&mut self.format_version);
+        self.plan_id.clear();
+        self.plan_id = json::digest(&self);
+        self
+    }
+
+    /// The settings that `apply` writes. `None`: the plan was made without inspecting the hosts.
+    pub(crate) fn settings(&self) -> Option<&[MemberChanges]> {
+        Some(&self.hosts.as_ref()?.settings)
+    }
+
+    /// Returns the facts of the hosts, or `None` if the hosts were not read.
+    pub(crate) fn sites(&self) -> Option<&MemberSites> {
+        Some(&self.hosts.as_ref()?.sites)
+    }
+
+    /// Returns the plan's requirements: the features that `apply` must support besides the steps.
+    pub(crate) const fn requires(&self) -> &Requirements {
+        &self.requires
+    }
+
+    /// Whether `--allow-outage` or `policy.allowOutage` lets a step suspend the quorum.
+    pub fn allows_outage(&self) -> bool {
+        self.limits.allow_outage || self.limits.allow_restart_outage
+    }
+
+    /// Returns the peer traffic that `recover` saw at the survivors. If it is unchanged, `apply` need not wait again to
+    /// confirm that the lost members are silent.
+    pub(crate) const fn silence(&self) -> &Silence {
+        &self.silence
+    }
+
+    /// Builds the intent that a run of this plan stores in the cluster, so that an interrupted apply can be continued.
+    pub fn intent(&self, restarted: Restarted) -> Intent {
+        let changing = self.steps.iter().filter(|step| !self.changed_settings(step).is_empty());
+        let names_settings = self.topology.members.iter().any(|entry| !entry.host.env.is_empty());
+        let renamed = self.base.members.iter().filter(|old| {
+            let name = self.name(old);
+            old.name.as_ref() != Some(&name) && self.topology.member(&name).is_some()
+        });
+
+        Intent {
+            writes_unrecorded_settings: names_settings
+                && self.settings_base().is_none()
+                && self.steps.iter().any(|step| self.may_write_named_settings(step)),
+            new_names: renamed.map(|old| (self.name(old), old.id)).collect(),
+            base: self.base.clone(),
+            divergence: self.requires.divergence.clone(),
+            topology_digest: self.topology.digest(),
+            secrets_digest: self.topology.secrets_digest(),
+            steps: self.steps.iter().map(|step| step.action.as_saved()).collect(),
+            restarted,
+            not_started: BTreeSet::new(),
+            skippable_restarts: self.skippable_restarts.clone(),
+            hashed: BTreeSet::new(),
+            converted: BTreeSet::new(),
+            settings: self
+                .settings_base()
+                .map(|base| base.given.clone().redacted())
+                .unwrap_or_default(),
+            originals: self
+                .settings_base()
+                .map(|base| base.originals.clone().redacted())
+                .unwrap_or_default(),
+            listeners: self.new_listeners(),
+            with_new_settings: changing.filter_map(|step| step.member_id).collect(),
+            scopes: Vec::new(),
+            reboots: self.due_reboots(),
+            replace: BTreeSet::new(),
+            ready_api_servers: BTreeSet::new(),
+            undo: None,
+        }
+    }
+}
+
+impl Requirements {
+    /// The purpose of a saved plan. It has no field of its own, because that would change the ids of stored plans.
+    fn purpose(&self, plan: &Plan) -> PlanPurpose {
+        let purpose = match self {
+            Self { destroy: true, .. } => PlanPurpose::Destroy,
+            Self { bootstrap: true, .. } if !plan.steps.is_empty() => PlanPurpose::Bootstrap,
+            Self { roll_back: true, .. } => PlanPurpose::RollBack,
+            _ if is_upkeep(plan.steps.iter().map(|step| &step.action)) => PlanPurpose::Upkeep,
+            _ => PlanPurpose::Change,
+        };
+        purpose.for_cluster(&plan.base)
+    }
+
+    pub(super) fn format_version(&self) -> &'static str {
+        if json::is_default(self) { json::FORMAT_VERSION } else { json::EXTENDED_FORMAT_VERSION }
+    }
+}

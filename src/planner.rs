@@ -1,0 +1,25 @@
+//! Makes plans: from a topology file, a request and evidence to the steps, in the safest order.
+//!
+//! `make.rs` is the entry, and `stages.rs` lists what is done for every plan. Nothing here does I/O.
+
+pub(crate) mod advice;
+pub(crate) mod cluster_identity;
+#[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
+mod continuation;
+pub(crate) mod decision;
+mod draft;
+pub(crate) mod drift;
+pub(crate) mod inputs;
+pub(crate) mod left_undone;
+pub(crate) mod make;
+pub(crate) mod order;
+pub(crate) mod procedures;
+pub(crate) mod repairs;
+pub(crate) mod request;
+pub(crate) mod required_hooks;
+pub(crate) mod saved_plan;
+pub(crate) mod situation;
+mod stages;
+pub(crate) mod unfinished;
+mod warnings;
+pub(crate) mod way_back;

@@ -1,0 +1,51 @@
+//! What `--replace` means when an interrupted command is repeated: by then, a new member may have that name.
+
+use std::collections::BTreeSet;
+
+use crate::cluster::member::{Health, Name, Role};
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::cluster::op::Op;
+use crate::evidence::recording::Recording;
+use crate::plan::diff::pair::fits;
+use crate::planner::request::ChangeRequest;
+use crate::topology::{MemberSpec, Topology};
+
+/// Whether a new member has failed, and must itself be replaced.
+pub(super) fn has_failed(new: &LiveMember, now: &Observation) -> bool {
+    // Only a replacement frees the space of a learner, and the alarm keeps the old apply from ever finishing.
+    let is_full = new.role == Role::Learner
+        && new.is_nearly_full()
+        && now.disturbances.contains_key(&Disturbance::NoSpace);
+    is_full || matches!(new.health, Health::Dead | Health::Corrupt)
+}
+
+/// Returns the `--replace` names for which the unfinished apply of this file had no old member to replace. Names whose
+/// new member has failed are left out.
+pub(super) fn without_effect(topology: &Topology, now: &Recording) -> BTreeSet<Name> {
+    let intent = now.evidence.intent.as_ref();
+    let Some(intent) = intent.filter(|intent| intent.is_for(topology)) else {
+        return BTreeSet::new();
+    };
+
+    let is_replaced = |entry: &MemberSpec| {
+        let mut own = intent.steps.iter().filter(|step| step.member == entry.name);
+        own.any(|step| matches!(step.op(), Op::AddLearner { .. }))
+            && intent.base.members.iter().any(|old| fits(entry, old))
+    };
+    let is_broken = |entry: &MemberSpec| {
+        now.live.members.iter().any(|new| fits(entry, new) && has_failed(new, &now.live))
+    };
+
+    let named = intent.replace.iter().filter_map(|name| topology.member(name));
+    let idle = named.filter(|entry| !is_replaced(entry) && !is_broken(entry));
+    idle.map(|entry| entry.name.clone()).collect()
+}
+
+impl ChangeRequest {
+    /// Returns the flags with these names removed from `--replace`, or `None` if it has none of them.
+    pub(super) fn without_replacing(&self, names: &BTreeSet<Name>) -> Option<Self> {
+        let mut less = self.clone();
+        less.members.replace.retain(|name| !names.contains(name));
+        (less.members.replace != self.members.replace).then_some(less)
+    }
+}

@@ -1,0 +1,56 @@
+//! A new cluster, as an ordinary plan: one member starts alone, and the others join it.
+//!
+//! `preflight/emptiness.rs` checks that all hosts are empty.
+
+use crate::base::finding::{Code, Finding};
+use crate::cluster::member::{Health, first_member};
+use crate::cluster::observation::LiveMember;
+use crate::cluster::op::Op;
+use crate::plan::Step;
+use crate::plan::diff::{Change, ChangeKind};
+use crate::plan::purpose::PlanPurpose;
+use crate::planner::draft::{PlanDraft, ProposedSteps};
+use crate::planner::order::outside_the_graph::one_by_one;
+use crate::planner::procedures::new_cluster_joins::joins;
+use crate::topology::{MemberSpec, SettingsPolicy, Topology};
+
+/// Proposes the steps of a bootstrap: the first voter of the file starts alone, and the other members join it.
+pub(crate) fn propose(draft: &mut PlanDraft) -> Result<ProposedSteps, Vec<Finding>> {
+    let topology = &draft.topology.clone();
+    may_write_settings(topology)?;
+    let Some(first) = topology.voters().next() else { return Ok(ProposedSteps::default()) };
+
+    let (id, cluster_id) = first_member(&first.peer_urls, &draft.base.bootstrap_token());
+    let (peer_urls, health) = (first.peer_urls.clone(), Health::Unstarted);
+    draft.base.members.push(LiveMember { id, peer_urls, health, ..LiveMember::default() });
+    draft.base.cluster_id = cluster_id;
+
+    let change = |entry: &MemberSpec| Change {
+        kind: ChangeKind::Add,
+        member: entry.name.clone(),
+        member_id: (entry.name == first.name).then_some(id),
+        entry: Some(entry.name.clone()),
+        reason: "the cluster is new".into(),
+    };
+    draft.changes = topology.members.iter().map(change).collect();
+
+    let start = Op::Start { at: first.place() }.on(&first.name);
+    let start = Step::new(start, "it is the first member of the cluster");
+    let steps = one_by_one([start].into_iter().chain(joins(topology, first, id, 1)?));
+    Ok(ProposedSteps::new(PlanPurpose::Bootstrap, steps))
+}
+
+fn may_write_settings(topology: &Topology) -> Result<(), Finding> {
+    if topology.host.settings == SettingsPolicy::Write
+        || !topology.driver.capabilities().probes_hosts
+    {
+        return Ok(());
+    }
+    Err(Code::BootstrapMustWriteSettings.refusal("a new cluster cannot be made with `host.settings: check`")
+        .detail(
+            "the first member needs a new cluster token, and its settings must change after its first start",
+        )
+        .help(
+            "start the first member with the tool that owns its settings: the others then join it",
+        ))
+}

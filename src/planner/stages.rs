@@ -1,0 +1,299 @@
+//! The stages of one plan, of any kind. Each adds to a [`PlanDraft`], which is sealed once.
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::{Finding, Severity};
+use crate::base::version::unknown;
+use crate::cluster::member::Name;
+use crate::cluster::op::Op;
+use crate::evidence::hosts::{HostSection, MemberSites};
+use crate::evidence::installs::InstallRecords;
+use crate::evidence::unread_keys::UnreadKeys;
+use crate::evidence::versions;
+use crate::host_checks::preflight::PreflightResult;
+use crate::host_checks::{kubespray, preflight};
+use crate::plan::caveats::Caveat;
+use crate::plan::purpose::PlanPurpose;
+use crate::plan::{Plan, host_names};
+use crate::plan_checks::{
+    abandoned_change, less_tls, misspelled_settings, one_way_upgrade, upgrade,
+};
+use crate::planner::continuation::EarlierApply;
+use crate::planner::draft::{PlanDraft, ProposedSteps};
+use crate::planner::drift::on_hosts::HostComparison;
+use crate::planner::drift::{consent, recorded, reverts, unrecorded};
+use crate::planner::inputs::{BegunRestarts, PlanScope, Planner};
+use crate::planner::procedures::change::{ImplicitRestarts, corruption};
+use crate::planner::procedures::recovery::{RecoveryMethod, stopped_members};
+use crate::planner::procedures::{
+    api_servers, bootstrap, change, defragment_and_compact, destroy, divergence, failed_joins,
+    recovery, restart_outage,
+};
+use crate::planner::request::{ChangeRequest, DriftMode};
+use crate::planner::situation::Situation;
+use crate::planner::{cluster_identity, continuation, repairs, required_hooks, warnings};
+use crate::progress::interrupted_move;
+use crate::topology::Hook;
+
+impl Planner<'_> {
+    /// Compares each member's host with the file, if the plan is a change and the hosts were read.
+    pub(super) fn compare_hosts(self) -> HostComparison {
+        let Some(asked) = self.situation.change() else { return HostComparison::default() };
+        let record = recorded::record(self).unwrap_or_default();
+        HostComparison::new(self.file, self.recording, &record, asked, self.request.drift)
+    }
+
+    /// Makes one complete plan.
+    pub(super) fn plan(self, scope: PlanScope<'_>) -> Plan {
+        let (mut draft, mut earlier) = self.draft(scope);
+        // This comes after the choice of a draft, because an interrupted plan is rebuilt without the cluster's name.
+        match draft.check_name(&self.recording.live, self.recording.evidence.recorded_name()) {
+            Ok(None) => {}
+            Ok(Some(warning)) => draft.add_caveat(Caveat::UnverifiedCluster, warning),
+            Err(refusal) => {
+                draft.refuse(vec![refusal]);
+                earlier = None;
+            }
+        }
+        reverts::decide_in_outage(&mut draft, self.recording, self.file);
+
+        // The plan's id covers the order of its findings, and so the order of these phases.
+        self.warn(&mut draft);
+        self.add_requirements(&mut draft);
+        self.add_notices(&mut draft, earlier);
+        self.check_steps_and_hosts(&mut draft, scope.drift);
+        interrupted_move::offer_to_finish(&mut draft, self.recording);
+        draft.seal()
+    }
+
+    /// Returns a draft that has its steps, or the refusals that leave it without any, and what it means for an
+    /// unfinished apply.
+    fn draft(self, scope: PlanScope<'_>) -> (PlanDraft, Option<EarlierApply>) {
+        let may_stop_writes = restart_outage::is_allowed(self);
+        let draft_of = |planner: Planner<'_>, begun: Option<&BegunRestarts>| {
+            let mut draft = PlanDraft::for_situation(planner);
+            draft.limits.allow_restart_outage = may_stop_writes;
+            if let Err(refusals) = planner.find_steps(&mut draft, scope, begun) {
+                draft.refuse(refusals);
+            }
+            draft
+        };
+
+        match self.situation {
+            Situation::Continuation(asked) | Situation::StartInOutage(asked) => {
+                continuation::choose(self, asked, &|cluster, asked, begun| {
+                    draft_of(self.for_change(cluster, asked), begun)
+                })
+            }
+            _ => (draft_of(self, None), None),
+        }
+    }
+
+    /// Runs the stages that decide the steps, and sets the steps in the draft.
+    fn find_steps(
+        self,
+        draft: &mut PlanDraft,
+        scope: PlanScope<'_>,
+        begun: Option<&BegunRestarts>,
+    ) -> Result<(), Vec<Finding>> {
+        let (evidence, situation) = (&self.recording.evidence, self.situation);
+        let recorded_name = evidence.cluster_name.as_deref();
+        draft.requires.sync_settings = recorded::record(self);
+
+        let proposal = match situation {
+            Situation::Change(asked) | Situation::Continuation(asked) => {
+                divergence::choose_trusted_data(draft, &evidence.data, asked.trust.as_deref())?;
+                cluster_identity::check_for_change(draft, asked, recorded_name)?;
+                let drifted = recorded::drifted(draft, self, scope.drift, begun)?;
+                self.propose_change(draft, asked, drifted, scope, begun)?
+            }
+            Situation::StartInOutage(asked) => {
+                self.keep_dropped_settings(draft);
+                let reverted = repairs::reverted(draft, self.recording, self.file);
+                stopped_members::plan(draft, &evidence.remains, &asked.members, &reverted)?
+            }
+            Situation::Bootstrap => {
+                cluster_identity::is_not_pinned(self.file)?;
+                bootstrap::propose(draft)?
+            }
+            Situation::Upkeep(asked) => {
+                divergence::choose_trusted_data(draft, &evidence.data, None)?;
+                cluster_identity::check_for_upkeep(draft, recorded_name)?;
+                defragment_and_compact::propose(draft, evidence, asked)?
+            }
+            // In these two, the disks say which cluster is meant.
+            Situation::Destroy => {
+                draft.require_same_name(recorded_name)?;
+                destroy::propose(draft, &evidence.remains.survey.disks)?
+            }
+            Situation::Recovery { in_place } => {
+                recovery::propose(draft, &evidence.remains, RecoveryMethod::Any { in_place })?
+            }
+        };
+
+        draft.set_steps(proposal.purpose, proposal.steps)?;
+        if let Situation::Change(asked) | Situation::Continuation(asked) = situation {
+            draft.skippable_restarts =
+                unrecorded::restarts(draft, self.recording, asked, scope.drift);
+        }
+        draft.add(proposal.warnings);
+        draft.caveats.extend(proposal.caveats);
+        draft.add(divergence::warning(draft));
+        Ok(())
+    }
+
+    /// Proposes the steps that make the members match the file. `drifted` are those whose settings differ from it.
+    fn propose_change(
+        self,
+        draft: &mut PlanDraft,
+        asked: &ChangeRequest,
+        mut drifted: BTreeSet<Name>,
+        scope: PlanScope<'_>,
+        begun: Option<&BegunRestarts>,
+    ) -> Result<ProposedSteps, Vec<Finding>> {
+        let Self { file, recording, .. } = self;
+        if scope.only_repairs {
+            if let Some(warning) = repairs::postponed(&(&drifted - &asked.members.restart)) {
+                draft.add_caveat(Caveat::OnlyRepairs, warning);
+            }
+            drifted.clear();
+        } else if begun.is_none() && !asked.reboots {
+            consent::check(draft, self, asked, &drifted, scope.drift)?;
+        }
+        self.keep_dropped_settings(draft);
+
+        let has_hook = file.hooks.program(Hook::Install).is_some();
+        let none = InstallRecords::default();
+        let untried = if has_hook { &recording.evidence.installs } else { &none };
+        let first = &repairs::first_to_restart(file, recording, begun);
+        let restarts = ImplicitRestarts { drifted: &drifted, untried, first };
+
+        let mut proposal = change::propose(draft, recording, asked, restarts)?;
+        corruption::disarm(&mut proposal, draft, &recording.evidence.removed_corrupt);
+        cluster_identity::check_changes(draft, asked, recording.evidence.cluster_name.as_deref())?;
+        Ok(proposal)
+    }
+
+    fn keep_dropped_settings(self, draft: &mut PlanDraft) {
+        if let Some(base) = &mut draft.requires.sync_settings {
+            consent::keep_dropped(base, self);
+        }
+    }
+
+    fn warn(self, draft: &mut PlanDraft) {
+        let Self { file, recording, .. } = self;
+        let hosts = recording.evidence.hosts.as_ref();
+        let seen = versions::in_file(file).into_iter().chain(versions::in_recording(recording));
+        draft.warn(unknown::warning(seen).into_iter().collect());
+        draft.warn(warnings::of_plan(draft, hosts));
+        draft.add(host_names::findings(draft));
+        check_tls(draft, self);
+        draft.add(reverts::tls_warning(draft));
+        draft.add(interrupted_move::check_is_not_moved_twice(draft, recording));
+        interrupted_move::offer_to_continue(&mut draft.findings, recording);
+    }
+
+    /// Records what `apply` must do besides the steps: remove failed joins, run hooks, and stop or start API servers.
+    fn add_requirements(self, draft: &mut PlanDraft) {
+        let Self { file, recording, .. } = self;
+        failed_joins::require_removal(draft, file);
+        required_hooks::add_to(draft, &file.hooks, &recording.evidence);
+        required_hooks::require_install(draft, &recording.evidence.installs);
+        api_servers::require(draft, &recording.evidence.remains.hosts);
+        api_servers::require_starts(draft, recording);
+    }
+
+    fn add_notices(self, draft: &mut PlanDraft, earlier: Option<EarlierApply>) {
+        let Self { recording, situation, .. } = self;
+        // An unfinished apply cannot be finished before the quorum is back.
+        match earlier.filter(|_| draft.purpose() != PlanPurpose::Recovery) {
+            Some(EarlierApply::IsContinued(notice)) => draft.add([notice]),
+            Some(EarlierApply::HasWorkLeft(warning)) => {
+                draft.add_caveat(Caveat::LeavesEarlierWork, warning);
+            }
+            None => {}
+        }
+
+        let intent = recording.evidence.intent.as_ref();
+        draft.add(intent.and_then(|intent| abandoned_change::warning(draft, intent)));
+        draft.add(repairs::crash_loop_warnings(draft, recording));
+        draft.add(recorded::left_out(draft));
+        let is_repair = draft.purpose() != PlanPurpose::Change || self.is_repair();
+        draft.add(reverts::lost_originals(draft, recording, is_repair));
+        draft.add(kubespray::from_record(draft, &recording.evidence));
+
+        let is_change = situation.change().is_some();
+        if is_change && !draft.is_refused() && !draft.is_recovery() {
+            draft.add(draft.rename_warning(recording.evidence.cluster_name.as_deref()));
+        }
+        // A change has already been refused for the unread keys.
+        if !is_change {
+            draft.add(recording.evidence.unread_keys.as_ref().and_then(UnreadKeys::warning));
+        }
+        draft.add(recording.evidence.certificates.warnings(&recording.live));
+    }
+
+    /// Checks the steps against the rule book and the hosts.
+    fn check_steps_and_hosts(self, draft: &mut PlanDraft, on_hosts: &HostComparison) {
+        let Self { recording, situation, .. } = self;
+        let hosts = recording.evidence.hosts.clone();
+        let review = hosts
+            .as_ref()
+            .map(|hosts| preflight::review(&draft.left_to_check(recording), hosts, None));
+        let mut for_rules = recording.clone();
+        for_rules.evidence.quotas_on_hosts.extend(review.iter().flat_map(|it| it.quotas.clone()));
+        draft.add(draft.judge_remaining_steps(&for_rules));
+
+        draft.add(draft.refusals_of_wipes());
+        draft.add(draft.check_promotions());
+        draft.add(misspelled_settings::refusals(draft, &recording.evidence));
+        draft.add(upgrade::findings(draft, &recording.evidence));
+        draft.add(one_way_upgrade::refusal(draft, self.file, recording));
+        draft.add(cluster_identity::ports_in_use(draft, situation, &recording.evidence.listening));
+        if let Some((hosts, review)) = hosts.zip(review) {
+            add_host_findings(draft, hosts, review, on_hosts);
+        }
+
+        // The driver has reviewed the same facts, so its findings may be duplicates.
+        let is_new = |check: &&Finding| !check.is_among(&draft.findings);
+        let checks: Vec<_> = recording.evidence.checks.iter().filter(is_new).cloned().collect();
+        draft.add(checks);
+    }
+}
+
+/// Records the file's consent and its reverts in the plan, and checks the starts on the hosts that were not read.
+fn check_tls(draft: &mut PlanDraft, Planner { file, recording, .. }: Planner<'_>) {
+    // Only a host may show that a start needs the consent, and `apply` reads the hosts after the review.
+    draft.requires.weaker_tls = file.policy.allow_weaker_tls && draft.has_step(Op::starts);
+    draft.reverted_members = less_tls::reverts::members(draft, file, recording);
+
+    let evidence = &recording.evidence;
+    draft.add(less_tls::in_file(draft, &evidence.local_settings, evidence.hosts.as_ref()));
+}
+
+/// Adds what was seen on the hosts to a plan, with the settings that it writes and the findings about both.
+fn add_host_findings(
+    draft: &mut PlanDraft,
+    sites: MemberSites,
+    review: PreflightResult,
+    sync: &HostComparison,
+) {
+    let PreflightResult { mut findings, settings, unprepared, .. } = review;
+    let is_handled = |id| {
+        draft.steps.iter().any(|step| {
+            step.member_id == Some(id) && (step.op().applies_settings() || step.op() == &Op::Remove)
+        })
+    };
+    let unresolved = sync.findings(!draft.needs_run() && !draft.is_refused(), is_handled);
+
+    // Prefer the more detailed finding of the settings comparison, unless the review's finding refuses a step.
+    findings.retain(|it| it.severity > Severity::Warning || !it.is_among(&unresolved));
+    let new: Vec<_> = unresolved.into_iter().filter(|it| !it.is_among(&findings)).collect();
+
+    draft.add(findings.into_iter().chain(new));
+    preflight::lost_data::withdraw_starts(draft, &sites);
+    sites.adapt_help(&mut draft.findings);
+    let writes = !settings.is_empty() || !unprepared.is_empty();
+    draft.requires.exact_settings = sync.mode != DriftMode::Report && writes;
+    draft.hosts = Some(HostSection { sites, settings, unprepared });
+}
