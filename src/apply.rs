@@ -32,7 +32,7 @@ use crate::base::text::Text;
 use crate::cluster::action::Action;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::quorum::Standing;
-use crate::machines::Script;
+use crate::drivers::Script;
 use crate::plan::Plan;
 
 /// The maximum age of the observation and the lock when an action is sent. The lock expires 15 s after its last renewal

@@ -43,6 +43,9 @@ pub use crate::diagnosis::growing_wal::large_wal;
 pub use crate::diagnosis::members_and_file::members_differ;
 pub use crate::diagnosis::outage::{HostEvidence, host_findings, host_problems};
 pub use crate::diagnosis::unfinished::{LocalRun, UnfinishedApply};
+pub use crate::drivers::Machines;
+pub use crate::drivers::local_settings::LocalSettings;
+pub use crate::drivers::script::Script;
 pub use crate::etcd::Cluster;
 pub use crate::etcd::connection_settings::{Password, Settings};
 pub use crate::etcd::keys::{Keys, WriteError};
@@ -76,9 +79,6 @@ pub use crate::gather::planning::{plan_live, plan_recovery};
 pub use crate::gather::remains::survey;
 pub use crate::gather::status::status_findings;
 pub use crate::host_checks::verdict::HostCheck;
-pub use crate::machines::Machines;
-pub use crate::machines::local_settings::LocalSettings;
-pub use crate::machines::script::Script;
 pub use crate::plan::data_owner::{
     InspectedData, check_before_start, check_owner, needs_own_data, old_host,
 };
@@ -110,13 +110,21 @@ pub use crate::report::plan::{failure, in_detail as detailed_report, of_plan as 
 pub use crate::report::status::status;
 pub use crate::report::text::text;
 pub use crate::report::{Depth, Report};
-pub use crate::rollout::decision::{
-    LiveClusterState, PlanStatus, Review, ReviewedPlan, RolloutCluster, RolloutDecision,
-    StopReason, decide, own_verdicts,
-};
-pub use crate::rollout::footprint::Footprint;
-pub use crate::rollout::markers::PullRequestComment;
-pub use crate::rollout::stop::{JobEnd, RolloutAttempt, RolloutStop, fixed_rollouts};
+pub use crate::reviews::decision::LiveClusterState;
+pub use crate::reviews::decision::PlanStatus;
+pub use crate::reviews::decision::Review;
+pub use crate::reviews::decision::ReviewedPlan;
+pub use crate::reviews::decision::RolloutCluster;
+pub use crate::reviews::decision::RolloutDecision;
+pub use crate::reviews::decision::StopReason;
+pub use crate::reviews::decision::decide;
+pub use crate::reviews::decision::own_verdicts;
+pub use crate::reviews::footprint::Footprint;
+pub use crate::reviews::markers::PullRequestComment;
+pub use crate::reviews::stop::JobEnd;
+pub use crate::reviews::stop::RolloutAttempt;
+pub use crate::reviews::stop::RolloutStop;
+pub use crate::reviews::stop::fixed_rollouts;
 pub use crate::safety::evidence::NamedEvidence;
 pub use crate::safety::{Limits, judge};
 pub use crate::storage::backup::read_backup;

@@ -10,23 +10,23 @@ mod backend;
 mod base;
 mod cli;
 mod cluster;
-mod config;
 mod diagnosis;
+mod drivers;
 mod etcd;
+mod etcd_config;
 mod evidence;
 mod format1;
 mod gather;
 mod host_checks;
 #[doc(hidden)]
 pub mod internal;
-mod machines;
 mod plan;
 mod plan_checks;
 mod planner;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 mod progress;
 mod report;
-mod rollout;
+mod reviews;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 mod safety;
 mod storage;

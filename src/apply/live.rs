@@ -9,8 +9,8 @@ use crate::backend::journal::Journal;
 use crate::backend::{Backend, JournalLine};
 use crate::base::finding::Finding;
 use crate::cluster::member::Name;
+use crate::drivers::Machines;
 use crate::etcd::Cluster;
-use crate::machines::Machines;
 
 /// The resources that a run uses, and its interrupt signal.
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 use crate::apply::Event;
 use crate::base::finding::Finding;
 use crate::cluster::action::Action;
-use crate::machines::CopyProgress;
+use crate::drivers::CopyProgress;
 
 /// The user interface of a run.
 pub trait Operator {

@@ -13,8 +13,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::sleep;
 
 use crate::base::finding::{Code, Finding};
+use crate::drivers::Machines;
 use crate::etcd::{Cluster, Settings};
-use crate::machines::Machines;
 use crate::plan::job::Job;
 use crate::storage::entries;
 use crate::topology::{Topology, load};

@@ -14,8 +14,8 @@ use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls};
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
+use crate::drivers::{DiscoveredCluster, DiscoveredRoute, SshGateway, needs_credentials};
 use crate::etcd::{Cluster, Password, Settings};
-use crate::machines::{DiscoveredCluster, DiscoveredRoute, SshGateway, needs_credentials};
 use crate::topology::{Connect, SshAccess};
 
 pub(super) use ssh_flags::SshFlags;

@@ -19,7 +19,7 @@ use crate::base::text::{Style, Text, acts, escaped};
 use crate::cli::activity::{WIDTH, around_output, around_prompt, columns};
 use crate::cli::invocation::CliInvocation;
 use crate::cli::{Exit, diagnostic};
-use crate::machines::LoginTerminal;
+use crate::drivers::LoginTerminal;
 use crate::report::{diagnostics, without_repeats};
 
 /// Whether a write has found standard output closed.

@@ -11,15 +11,15 @@ use crate::base::help::{Hint, HintFlag};
 use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::cli::console::Console;
-use crate::cli::hosts::HostSource;
-use crate::cli::{Exit, args, block_on, file, hosts};
+use crate::cli::hosts::{self, HostSource};
+use crate::cli::{Exit, args, block_on, file};
 use crate::cluster::observation::Observation;
+use crate::drivers::DiscoveredRoute;
 use crate::evidence::hosts::MemberSites;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsRecord;
 use crate::gather::look::look;
 use crate::gather::{self, TopologyWithHosts};
-use crate::machines::DiscoveredRoute;
 use crate::report::adopt::{self, ReachedHosts};
 use crate::report::counted;
 

@@ -28,7 +28,7 @@ use crate::cli::diagnostic::is_unicode;
 use crate::cluster::action::Action;
 use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
-use crate::machines::{CopyProgress, Script};
+use crate::drivers::{CopyProgress, Script};
 use crate::plan::Plan;
 use crate::report::{bare, checked_title, counted};
 

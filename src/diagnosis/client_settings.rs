@@ -5,7 +5,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::config::{SettingName, SettingValues, UnsupportedSetting};
+use crate::etcd_config::{SettingName, SettingValues, UnsupportedSetting};
 use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::plan::start_settings::urls;
 

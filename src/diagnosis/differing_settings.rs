@@ -7,7 +7,7 @@ use crate::base::amount::{Size, age};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::text::listed;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::examination::{Examination, ExaminedSettingsSource};
 
 pub(super) const DEFAULT_HEARTBEAT_MILLISECONDS: u64 = 100;

@@ -11,7 +11,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::text::listed;
 use crate::base::version::Version;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::examination::Examination;
 use crate::evidence::hosts::{MemberSite, variables};
 use crate::topology::Topology;

@@ -1,8 +1,10 @@
-//! Applies the rules of `config/rules.rs` to the settings that the members run with.
+//! Applies the rules of `etcd_config/rules.rs` to the settings that the members run with.
 
 use super::SETTING_SOURCES;
 use crate::base::finding::Finding;
-use crate::config::{MemberSettings, SettingEffect, SettingName, SettingProblem, SettingValues};
+use crate::etcd_config::{
+    MemberSettings, SettingEffect, SettingName, SettingProblem, SettingValues,
+};
 use crate::evidence::examination::{Examination, ExaminedMember};
 use crate::plan_checks::invalid_settings::{ProblemsByMember, warning};
 

@@ -4,7 +4,7 @@ use super::{FlaggedMembers, finding, harmful_settings};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::text::Text;
-use crate::config::{CompactionRetention, SettingEffect};
+use crate::etcd_config::{CompactionRetention, SettingEffect};
 use crate::evidence::examination::{Examination, ExaminedSettings};
 
 /// The interval between auto-compactions in `revision` mode.

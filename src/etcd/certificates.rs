@@ -20,7 +20,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::certificates::{
     CertificateRole, CertificateValidity, Certificates, NextStartCertificate,
 };

@@ -20,7 +20,7 @@ use super::{Cluster, error_message, timeouts};
 use crate::base::url::Url;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::config::SettingValues;
+use crate::etcd_config::SettingValues;
 use crate::evidence::examination::{
     Contact, Examination, ExaminedMember, LastApplyStatus, LeaseCount,
 };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use crate::base::url::{Url, Urls};
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::topology::MemberSpec;
 
 /// The listeners that a start closes.

@@ -19,7 +19,7 @@ use crate::base::help::{Hint, HintFlag, HintTask, StockHint};
 use crate::base::json;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 
 /// The percentage of its quota at which a database counts as nearly full.
 pub(crate) const NEARLY_FULL: u64 = 80;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::text::Text;
 use crate::base::url::Url;
 use crate::cluster::member::MemberId;
-use crate::config::{SettingName, SettingProblem, SettingValues};
+use crate::etcd_config::{SettingName, SettingProblem, SettingValues};
 use crate::evidence::histogram::Histogram;
 use crate::evidence::keyspace::Keyspace;
 use crate::evidence::speed::{Latency, ProcessMetrics, ReadLatencies, SpeedMetrics};

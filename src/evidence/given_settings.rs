@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
-use crate::config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::closed_listeners::{ClosedListeners, lists_of};
 use crate::evidence::hosts::{covers, listeners_of, variables};
 use crate::evidence::recorded_secrets::{self, RecordedSecret, Redact, without_digest};

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Deserializer};
 
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::secret_values::WITHHELD;
 use crate::topology::MemberSpec;
 

@@ -15,7 +15,7 @@ use crate::base::secret_digest::SecretDigest;
 use crate::base::text::{Text, without_userinfo};
 use crate::cluster::member::Name;
 use crate::cluster::observation::BOOTSTRAP_TOKEN;
-use crate::config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues};
 use crate::topology::{MemberSpec, Topology};
 
 /// The placeholder for a secret whose value is in the topology file.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::json;
 use crate::base::url::Urls;
 use crate::cluster::member::MemberId;
-use crate::config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings, may_be_removed, settings_of};
 use crate::evidence::hosts::MemberSites;

@@ -7,7 +7,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::base::version::Version;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{KubesprayFile, MemberChanges, MemberSites};
 use crate::evidence::recording::Evidence;
 use crate::plan::Plan;

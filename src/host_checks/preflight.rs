@@ -34,23 +34,22 @@ use crate::base::text::Text;
 use crate::cluster::member::{Name, Role};
 use crate::cluster::op::Op;
 use crate::cluster::survey::same_beginning;
-use crate::config::SettingValues;
+use crate::etcd_config::SettingValues;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::hosts::{
     ControlPlane, DataState, HostFacts, HostReadiness, HostSection, MemberChanges, MemberSite,
     MemberSites, SettingChange, UnpreparedHost, unchecked,
 };
 use crate::evidence::originals::StartOriginals;
-use crate::host_checks::start_obstacles;
 use crate::host_checks::start_obstacles::{
-    NewHostObstacles, StartContext, StartTrigger, as_warning, obstacles,
+    self, NewHostObstacles, StartContext, StartTrigger, as_warning, obstacles,
 };
 use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::start_settings::{SettingsSource, StartSettings, keeps_originals};
-use crate::plan_checks::invalid_settings::ProblemsByMember;
-use crate::plan_checks::{invalid_settings, less_tls};
+use crate::plan_checks::invalid_settings::{self, ProblemsByMember};
+use crate::plan_checks::less_tls;
 use crate::progress::stale::disks::another_recovery;
 use crate::progress::stale::settings::still_to_write;
 use crate::topology::{Hook, SettingsPolicy, Topology};

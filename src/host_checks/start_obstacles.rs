@@ -26,7 +26,7 @@ use std::fmt::Display;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::Hint;
 use crate::cluster::observation::LiveMember;
-use crate::config::SettingValues;
+use crate::etcd_config::SettingValues;
 use crate::evidence::hosts::{HostFacts, HostReadiness, SettingChange};
 use crate::plan::job::Job;
 use crate::topology::{DriverKind, Topology};

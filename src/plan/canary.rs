@@ -9,13 +9,12 @@ use std::time::Duration;
 use crate::base::version::Version;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::op::Op;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::given_settings::settings_of;
 use crate::evidence::hosts::MemberDrift;
-use crate::plan::Plan;
-use crate::plan::Step;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::{Plan, Step};
 
 /// The default of `policy.minHealthyTime`, as in Nomad.
 const DEFAULT_MIN_HEALTHY_TIME: Duration = Duration::from_secs(10);

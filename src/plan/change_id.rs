@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::cluster::action::DataLocation;
 use crate::cluster::member::{MemberId, Name, Role};
 use crate::cluster::op::Op;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings};
 use crate::evidence::last_change::{LastChange, RecordedStart};

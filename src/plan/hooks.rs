@@ -14,10 +14,9 @@ use crate::cluster::member::{Health, Role};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
-use crate::config::SettingValues;
-use crate::plan::Plan;
-use crate::plan::Step;
+use crate::etcd_config::SettingValues;
 use crate::plan::job::Job;
+use crate::plan::{Plan, Step};
 use crate::topology::{Hook, Hooks};
 
 /// One call of a hook.

@@ -6,7 +6,7 @@
 use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls};
 use crate::cluster::observation::LiveMember;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::plan::Plan;
 use crate::topology::{MemberSpec, Topology};
 

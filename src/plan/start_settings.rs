@@ -18,7 +18,7 @@ use crate::base::version::Version;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::config::{BindMount, SettingName, SettingSyntax, SettingValues};
+use crate::etcd_config::{BindMount, SettingName, SettingSyntax, SettingValues};
 use crate::evidence::hosts::{
     HostFacts, MemberSites, SettingChange, Supervisor, image_version, variables,
 };

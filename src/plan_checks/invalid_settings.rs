@@ -1,4 +1,4 @@
-//! Applies the rules of `config/rules.rs` to a topology file, whatever the driver.
+//! Applies the rules of `etcd_config/rules.rs` to a topology file, whatever the driver.
 //!
 //! A host may add its own settings to those of the file. `start_obstacles/setting_rules.rs` judges the result.
 
@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::version::Version;
-use crate::config::{
+use crate::etcd_config::{
     MemberSettings, SettingEffect, SettingMistake, SettingName, SettingProblem, SettingValues,
 };
 use crate::evidence::hosts::{listeners_of, variables};

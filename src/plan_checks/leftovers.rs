@@ -7,13 +7,12 @@ use crate::base::text::{Text, listed};
 use crate::cluster::action::Action;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{DataState, HostFacts, HostSection, ManifestState, Supervisor};
 use crate::evidence::originals::ORIGINALS_FOLDER;
-use crate::plan::Plan;
-use crate::plan::Step;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::{Plan, Step};
 
 /// The work of a run on its hosts.
 pub(crate) struct FinishedWork<'a> {
@@ -198,10 +197,10 @@ mod tests {
 
     #[test]
     fn the_scripts_create_the_files_that_are_named() {
-        let start = include_str!("../machines/shell/start/systemd_unit.sh");
+        let start = include_str!("../drivers/shell/start/systemd_unit.sh");
         assert!(start.contains(&long_start_drop_in("$UNIT")));
 
-        let write = include_str!("../machines/shell/start/write_settings_over_ssh.sh");
+        let write = include_str!("../drivers/shell/start/write_settings_over_ssh.sh");
         assert!(write.contains(r#"cp -a "$file" "$hidden.old""#));
         assert_eq!(backup_of("/etc/default/etcd").unwrap(), "/etc/default/.etcd.old");
     }

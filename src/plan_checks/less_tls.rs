@@ -13,7 +13,7 @@ use crate::base::finding::{Code, Finding, Severity};
 use crate::base::url::Urls;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
-use crate::config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::closed_listeners::lists_of;
 use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::originals::HostSettings;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::base::finding::{Code, Finding};
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
-use crate::config::{SettingName, intended_setting};
+use crate::etcd_config::{SettingName, intended_setting};
 use crate::evidence::hosts::{HostFacts, variables};
 use crate::evidence::recording::Evidence;
 use crate::plan::Plan;

@@ -5,7 +5,7 @@ use crate::base::help::HintTask;
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
-use crate::config::{SettingName, SettingUse, UnsupportedSetting};
+use crate::etcd_config::{SettingName, SettingUse, UnsupportedSetting};
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::features::{NEW_AUTHENTICATION, crosses, need_raft_snapshots};
 use crate::evidence::hosts::MemberSites;

@@ -14,9 +14,9 @@ use crate::base::text::Text;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::{MemberId, Name, Role};
 use crate::cluster::observation::Observation;
+use crate::drivers::DiscoveredRoute;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{HostFacts, MemberSites, UnpublishedMember};
-use crate::machines::DiscoveredRoute;
 use crate::topology::{Connect, SshAccess};
 
 pub(crate) use hosts::ReachedHosts;

@@ -1,4 +1,4 @@
-//! What the scripts in `machines/shell` change on a host besides etcd's settings and data. A verbose plan lists it.
+//! What the scripts in `drivers/shell` change on a host besides etcd's settings and data. A verbose plan lists it.
 
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{SupervisingUnit, Supervisor};

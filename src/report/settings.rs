@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Code;
 use crate::base::text::Text;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::given_settings::{settings_of, settings_to_record};
 use crate::evidence::hosts::{MemberChanges, SettingChange};
 use crate::evidence::secret_values::WITHHELD;
-use crate::plan::Plan;
-use crate::plan::Step;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::{Plan, Step};
 use crate::report::{ReportAudience, Row, Section, SectionKind, Sign, code, recorded_settings};
 use crate::topology::{DriverKind, SettingsPolicy};
 

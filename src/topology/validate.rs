@@ -13,7 +13,7 @@ use crate::base::version::{Version, unknown};
 use crate::cluster::member::Role;
 use crate::cluster::observation::MEMBER_LIMIT;
 use crate::cluster::quorum::Standing;
-use crate::config::{SettingMistake, SettingName};
+use crate::etcd_config::{SettingMistake, SettingName};
 use crate::topology::api_version::{USE_NEWEST, V1};
 use crate::topology::findings::TopologyFindings;
 use crate::topology::yaml_positions::escaped;

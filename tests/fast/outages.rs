@@ -1,4 +1,4 @@
-//! The verdicts of `doctor` on the evidence that `machines/game_day.rs` has recorded on broken hosts.
+//! The verdicts of `doctor` on the evidence that `drivers/game_day.rs` has recorded on broken hosts.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;

@@ -13,8 +13,8 @@ use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
 use crate::cluster::action::Action;
 use crate::cluster::op::Op;
+use crate::drivers::Script;
 use crate::host_checks::delete_or_rename_data::{ObstacleToKeeping, WhyUnverified};
-use crate::machines::Script;
 use crate::plan::Step;
 use crate::plan::job::Job;
 

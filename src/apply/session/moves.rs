@@ -6,8 +6,8 @@ use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::Finding;
 use crate::cluster::action::Action;
 use crate::cluster::op::Op;
+use crate::drivers::CopyProgress;
 use crate::gather::look::is_no_answer;
-use crate::machines::CopyProgress;
 use crate::plan::job::Job;
 use crate::progress::interrupted_move::{is_outage_of, moves_only_voter, outage_record};
 

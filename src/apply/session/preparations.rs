@@ -10,7 +10,7 @@ use crate::backend::{Backend, Etcd as _, HostOperations as _, JournalLine};
 use crate::base::finding::{Code, Finding};
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
-use crate::machines::CopyProgress;
+use crate::drivers::CopyProgress;
 use crate::plan::job::Job;
 use crate::plan::preparation::Preparation;
 

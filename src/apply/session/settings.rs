@@ -12,7 +12,7 @@ use crate::cluster::action::Action;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::originals::StartOriginals;
 use crate::evidence::settings_record::{SettingsRecord, is_named};
 use crate::plan::job::Job;

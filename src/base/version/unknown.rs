@@ -60,11 +60,15 @@ mod tests {
 
     /// What depends on etcd's version, as `(minor version it was last reviewed for, file, what to review)`.
     const REVIEWS: &[(u16, &str, &str)] = &[
-        (7, "src/config/flag_types.rs", "the flags and their types"),
-        (7, "src/config/removed_flags.rs", "added and removed flags, values and feature gates"),
-        (7, "src/config/rules.rs", "the settings that etcd rejects together"),
-        (7, "src/config/rules/features.rs", "the stage and default of each feature gate"),
-        (7, "src/config/rules/unsupported.rs", "the keys of the configuration file"),
+        (7, "src/etcd_config/flag_types.rs", "the flags and their types"),
+        (
+            7,
+            "src/etcd_config/removed_flags.rs",
+            "added and removed flags, values and feature gates",
+        ),
+        (7, "src/etcd_config/rules.rs", "the settings that etcd rejects together"),
+        (7, "src/etcd_config/rules/features.rs", "the stage and default of each feature gate"),
+        (7, "src/etcd_config/rules/unsupported.rs", "the keys of the configuration file"),
         (7, "src/safety/known_bugs.rs", "the known bugs"),
         (7, "src/safety/client_changes.rs", "the changes that break clients"),
         (7, "src/safety/versions.rs", "the supported upgrades and downgrades"),
@@ -74,10 +78,10 @@ mod tests {
         (7, "src/etcd/metrics.rs", "the names of metrics"),
         (7, "src/evidence/etcd_log.rs", "the format of the log"),
         (7, "src/diagnosis/outage/log_patterns.rs", "the messages of a failed start"),
-        (7, "src/machines/trial_start.rs", "when etcd validates its settings"),
+        (7, "src/drivers/trial_start.rs", "when etcd validates its settings"),
         (7, "src/storage.rs", "the files of a data directory: 3.8 writes no `.snap` files"),
         (7, "src/storage/field_numbers.rs", "the records of the WAL and the database"),
-        (7, "src/machines/shell/common/member_data.sh", "how scripts recognize data and snapshots"),
+        (7, "src/drivers/shell/common/member_data.sh", "how scripts recognize data and snapshots"),
         (7, "examples/monitoring/alerts.yaml", "the metrics in the alerts"),
         (7, "docs/tasks/upgrades.md", "the requirements of each version"),
         (7, "docs/tasks/install.md", "the supported versions"),

@@ -11,7 +11,7 @@ use crate::cli::progress::{ProgressView, in_words};
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
-use crate::machines::Machines;
+use crate::drivers::Machines;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Performer, Plan, Step, Summary};

@@ -21,10 +21,10 @@ use crate::plan::Plan;
 use crate::planner::decision::EvidenceFlags;
 use crate::report;
 use crate::report::rollout::{ClusterApplyResult, RolloutResultRow};
-use crate::rollout::decision::{
+use crate::reviews::decision::{
     LiveClusterState, PlanStatus, ReviewedPlan, RolloutCluster, RolloutDecision, StopReason, decide,
 };
-use crate::rollout::footprint::members_digest;
+use crate::reviews::footprint::members_digest;
 use crate::safety::unfinished_apply;
 
 /// One cluster of a rollout.

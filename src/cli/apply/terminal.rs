@@ -22,10 +22,10 @@ use crate::cli::console::Console;
 use crate::cli::output::print;
 use crate::cli::progress::ProgressView;
 use crate::cli::recover::saved_backup;
+use crate::drivers::Machines;
 use crate::etcd::Cluster;
 use crate::evidence::hosts::HostSection;
 use crate::evidence::remains::RecoveryEvidence;
-use crate::machines::Machines;
 use crate::plan::Plan;
 
 pub(super) struct Terminal<'a> {

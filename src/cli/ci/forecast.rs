@@ -11,10 +11,10 @@ use crate::cli::ci::reverts::RevertFinder;
 use crate::cli::ci::reviews::{MergedPullRequest, ReviewFinder};
 use crate::cli::fleet::Fleet;
 use crate::report::rollout::{IF_CLUSTER_IS_DOWN, alert, span};
-use crate::rollout::decision::{Review, RolloutCluster, RolloutDecision, StopReason, own_verdicts};
-use crate::rollout::markers::PullRequestComment;
-use crate::rollout::revert::RevertExtent;
-use crate::rollout::stop::fixed_rollouts;
+use crate::reviews::decision::{Review, RolloutCluster, RolloutDecision, StopReason, own_verdicts};
+use crate::reviews::markers::PullRequestComment;
+use crate::reviews::revert::RevertExtent;
+use crate::reviews::stop::fixed_rollouts;
 
 /// The maximum number of clusters in a comment's list of pending changes.
 const LISTED: usize = 5;

@@ -18,9 +18,9 @@ use crate::cli::ci::reviews::{ReviewFinder, ReviewLocation};
 use crate::cli::ci::{history, other_jobs};
 use crate::cli::console::Console;
 use crate::cli::fleet::Fleet;
-use crate::rollout::decision::RolloutDecision;
-use crate::rollout::revert::RevertExtent;
-use crate::rollout::stop::RolloutStop;
+use crate::reviews::decision::RolloutDecision;
+use crate::reviews::revert::RevertExtent;
+use crate::reviews::stop::RolloutStop;
 
 use outcome::JobInterruption;
 

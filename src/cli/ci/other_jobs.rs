@@ -8,8 +8,8 @@ use crate::base::finding::Finding;
 use crate::cli::ci::history;
 use crate::cli::ci::reviews::{MergedPullRequest, ReviewFinder};
 use crate::cli::fleet::{Fleet, FleetFile, resolved};
-use crate::rollout::decision::{Review, RolloutCluster};
-use crate::rollout::markers::PullRequestComment;
+use crate::reviews::decision::{Review, RolloutCluster};
+use crate::reviews::markers::PullRequestComment;
 use crate::topology::is_yaml;
 
 /// A cluster that a comment lists.

@@ -18,8 +18,8 @@ use crate::cli::fleet::{FileNames, Fleet};
 use crate::cli::plan::{self, FilePlanner};
 use crate::report::rollout::{alert, spans};
 use crate::report::{failure, markdown};
-use crate::rollout::decision::ReviewedPlan;
-use crate::rollout::markers::PullRequestComment;
+use crate::reviews::decision::ReviewedPlan;
+use crate::reviews::markers::PullRequestComment;
 use crate::topology::is_yaml;
 
 /// The start of the hidden marker in a comment that warns that a plan now has additional changes.

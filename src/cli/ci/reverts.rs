@@ -10,8 +10,8 @@ use crate::cli::ci::other_jobs::{comes_before, fleets_with_earlier_clusters};
 use crate::cli::ci::reviews::ReviewFinder;
 use crate::cli::file::ExtendedFiles;
 use crate::cli::fleet::{Fleet, FleetFile, resolved};
-use crate::rollout::decision::RolloutCluster;
-use crate::rollout::revert::{FileHistory, RevertExtent, TopologyValues};
+use crate::reviews::decision::RolloutCluster;
+use crate::reviews::revert::{FileHistory, RevertExtent, TopologyValues};
 use crate::topology::{SharedFiles, merged_values};
 
 /// Detects reverts of a merged pull request by comparing the topologies before it, after it and now.

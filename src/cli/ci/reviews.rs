@@ -9,9 +9,9 @@ use crate::base::finding::Finding;
 use crate::cli::ci::history::{self, Commit};
 use crate::cli::ci::job::{ApiTimestamp, CiJob, MergeInfo, PostedComment};
 use crate::cli::fleet::{FleetFile, resolved};
-use crate::rollout::decision::Review;
-use crate::rollout::markers::PullRequestComment;
-use crate::rollout::stop::RolloutStop;
+use crate::reviews::decision::Review;
+use crate::reviews::markers::PullRequestComment;
+use crate::reviews::stop::RolloutStop;
 
 /// How many commits without a plan comment are looked up for one cluster. The limit is needed because a cluster that
 /// predates its pipeline has no comment in its whole history.

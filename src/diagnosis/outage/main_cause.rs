@@ -10,8 +10,8 @@ use crate::base::text::Text;
 use crate::base::url::{Scheme, Url};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::LiveMember;
-use crate::config::{SettingMistake, SettingName};
 use crate::diagnosis::process::{FILES_HELP, clients_hint, lacks_files};
+use crate::etcd_config::{SettingMistake, SettingName};
 use crate::evidence::certificates::AFTER_THE_CA;
 use crate::evidence::hosts::{
     DataState, EtcdProcessState, HostFacts, Kubelet, LastStart, ManifestState, OpenFiles,

@@ -10,7 +10,7 @@ use crate::base::text::Text;
 use crate::base::url::{Scheme, Url, Urls, is_localhost};
 use crate::cluster::member::{Health, MemberId, Name, Role};
 use crate::cluster::observation::LiveMember;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::default_ids;
 use crate::evidence::hosts::{
     DataDirectory, EtcdProcessState, HostFacts, HostIdentity, StoredMembers, WalOwner,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::url::{Url, Urls};
-use crate::config::{SettingName, SettingValues, of_process};
+use crate::etcd_config::{SettingName, SettingValues, of_process};
 use crate::evidence::examination::{AbsentSettings, ExaminedSettings};
 
 /// Collects a member's tuning settings from etcd's command line, or else from the topology file.

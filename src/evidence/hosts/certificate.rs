@@ -13,7 +13,7 @@ use x509_parser::public_key::PublicKey;
 use crate::base::json::is_default;
 use crate::base::p521::ALGORITHMS;
 use crate::base::url::canonical_host;
-use crate::config::KeyAlgorithm;
+use crate::etcd_config::KeyAlgorithm;
 
 /// The fields of a certificate that the checks need.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::finding::{Code, Finding};
 use crate::base::text::listed;
 use crate::cluster::member::Name;
-use crate::config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::hosts::api_server::restart_pods;
 use crate::evidence::hosts::{
     Certificate, ChangedFile, EtcdStarter, FileChange, HostFacts, Supervisor,

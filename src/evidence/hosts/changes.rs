@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::member::Name;
-use crate::config::{SettingLocation, SettingName};
+use crate::etcd_config::{SettingLocation, SettingName};
 use crate::evidence::originals::is_placeholder;
 use crate::evidence::secret_values::{OTHER, WITHHELD, is_secret};
 

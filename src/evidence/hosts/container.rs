@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::json::is_default;
-use crate::config::{BindMount, ComposeProject, ContainerEngine};
+use crate::etcd_config::{BindMount, ComposeProject, ContainerEngine};
 
 /// The container in which etcd will start next.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]

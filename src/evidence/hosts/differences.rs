@@ -5,7 +5,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::text::listed;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::hosts::changed_files::UnloadedFile;
 use crate::evidence::hosts::drift::pending_edits;

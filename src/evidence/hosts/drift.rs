@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use crate::base::url::{Url, Urls};
-use crate::config::{SettingName, SettingValues, StoredSettings};
+use crate::etcd_config::{SettingName, SettingValues, StoredSettings};
 use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::hosts::HostFacts;
 use crate::evidence::secret_values;

@@ -11,7 +11,7 @@ use crate::base::json::is_default;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::op::Op;
 use crate::cluster::survey::ListedMember;
-use crate::config::{HostConfigError, SettingName, SettingValues, StoredSettings};
+use crate::etcd_config::{HostConfigError, SettingName, SettingValues, StoredSettings};
 use crate::evidence::hosts::{
     ApiServer, BootFacts, ContainerRecreation, CrashHistory, CrashLoop, EtcdStarter, FileState,
     GeneratedFile, HostReadiness, ListeningSocket, ManifestState, Supervisor, UnsupportedContainer,

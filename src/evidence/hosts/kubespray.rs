@@ -1,6 +1,6 @@
 //! Recognizes the hosts on which kubespray runs etcd as a systemd unit.
 
-use crate::config::SettingValues;
+use crate::etcd_config::SettingValues;
 use crate::evidence::hosts::{HostFacts, MemberSites};
 
 /// The environment files that kubespray generates.

@@ -7,7 +7,7 @@ use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
 use crate::cluster::survey::ListedMember;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{
     DataDirectory, DataState, DatabaseHistory, HostFacts, MemberSite, WalOwner,
 };

@@ -9,7 +9,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::json::is_default;
 use crate::base::text::Text;
 use crate::base::version::Version;
-use crate::config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::hosts::Certificate;
 use crate::evidence::hosts::disks::FileSystem;
 use crate::evidence::hosts::selinux::Selinux;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::{SettingName, SettingSyntax};
+use crate::etcd_config::{SettingName, SettingSyntax};
 use crate::evidence::hosts::{HostFacts, SettingChange, Supervisor};
 use crate::evidence::secret_values::WITHHELD;
 

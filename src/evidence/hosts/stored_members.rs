@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::base::url::{Scheme, Url, Urls};
 use crate::cluster::member::{ClusterId, MemberId, first_member};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::hosts::{MemberSites, WalOwner};
 
 /// The member lists in one host's database and settings.

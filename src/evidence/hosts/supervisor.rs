@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::help::{Hint, HintTask};
 use crate::base::json::is_default;
 use crate::base::url::Urls;
-use crate::config::{BindMount, ContainerEngine, SystemdCredential, UnitHardening};
+use crate::etcd_config::{BindMount, ContainerEngine, SystemdCredential, UnitHardening};
 use crate::evidence::hosts::{Container, StandaloneContainer};
 
 /// The service manager that starts a member's etcd.

@@ -2,7 +2,7 @@
 
 use x509_parser::pem::Pem;
 
-use crate::config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::hosts::Certificate;
 
 /// Words in the names that installers give to a client's certificate: kubeadm's `healthcheck-client.crt`, and

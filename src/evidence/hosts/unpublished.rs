@@ -3,7 +3,7 @@
 use crate::base::url::{Scheme, Url, Urls};
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
-use crate::config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::hosts::advertised_client_urls;
 
 /// Infers the name and client URLs of a member for the topology file, in case the member list has no usable ones.

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::template::{self, AnsibleVariables, MEMBER_NAME};
-use crate::config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::hosts::{KubesprayFile, MemberCertificate, MemberChanges, MemberSites};
 use crate::evidence::originals::is_placeholder;
 use crate::plan::Plan;

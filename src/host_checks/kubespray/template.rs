@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::base::url::Url;
-use crate::config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::hosts::{KubesprayFile, MemberCertificate};
 use crate::plan::start_settings::urls;
 use crate::topology::MemberSpec;

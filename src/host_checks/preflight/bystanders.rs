@@ -7,13 +7,12 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
 use crate::cluster::action::DataLocation;
 use crate::cluster::observation::LiveMember;
-use crate::config::SettingEffect;
+use crate::etcd_config::SettingEffect;
 use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::hosts::{HostDifference, HostFacts, MemberSite, unchecked};
 use crate::host_checks::preflight::PreflightChecker;
-use crate::host_checks::start_obstacles;
 use crate::host_checks::start_obstacles::{
-    FailureCause, StartContext, StartTrigger, as_warning, obstacles,
+    self, FailureCause, StartContext, StartTrigger, as_warning, obstacles,
 };
 use crate::plan::job::Job;
 use crate::plan_checks::invalid_settings::ProblemsByMember;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls};
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{HostFacts, MemberChanges, MemberSite};
 use crate::evidence::settings_record::is_listener;
 use crate::host_checks::kubespray;

@@ -1,7 +1,7 @@
 //! Checks that the host of a recovered cluster's first member has the programs for its restore.
 
 use crate::base::finding::Finding;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::hosts::RestoreNeeds;
 use crate::host_checks::preflight::{PreflightChecker, PreflightResult};
 

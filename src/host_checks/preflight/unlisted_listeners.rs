@@ -5,7 +5,7 @@
 use crate::base::finding::{Code, Finding};
 use crate::base::url::Urls;
 use crate::cluster::member::Health;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::closed_listeners::lists_of;
 use crate::evidence::hosts::{HostFacts, MemberSites, covers};
 use crate::plan::Plan;

@@ -4,7 +4,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintTask};
 use crate::base::url::Url;
 use crate::base::version::Version;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{
     HostFacts, Kubelet, ManifestState, SettingChange, StandaloneContainer, Supervisor, covers,
     image_version,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintTask, StockHint};
 use crate::base::url::{Url, Urls};
-use crate::config::{SettingName, SystemdCredential};
+use crate::etcd_config::{SettingName, SystemdCredential};
 use crate::evidence::hosts::{Certificate, CheckedKeyPair, FileState};
 use crate::evidence::peer_certificates::PeerCertificateDefect;
 use crate::host_checks::start_obstacles::{StartContext, as_warning};

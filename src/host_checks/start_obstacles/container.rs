@@ -2,7 +2,7 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
-use crate::config::{SettingName, SettingSyntax};
+use crate::etcd_config::{SettingName, SettingSyntax};
 use crate::evidence::hosts::{
     ComposeServiceRef, ContainerRecreation, HostFacts, StandaloneContainer, Supervisor,
     UnsupportedContainer,

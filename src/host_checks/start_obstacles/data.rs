@@ -7,7 +7,7 @@ use crate::base::help::{Hint, HintFlag, HintMembers, HintPremise, HintTask};
 use crate::base::version::unknown;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::LiveMember;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::hosts::{Container, DataState, HostFacts, SupervisingUnit, WalOwner};
 use crate::host_checks::start_obstacles::{StartContext, StartTrigger, missing_data};

@@ -4,7 +4,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::base::version::Version;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{HostFacts, image_version};
 use crate::plan_checks::upgrade::cannot_open;
 use crate::topology::Topology;

@@ -5,7 +5,7 @@ use crate::base::finding::Finding;
 use crate::base::help::{Hint, HintFlag, HintPremise, HintTask};
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{HostFacts, Supervisor};
 use crate::host_checks::start_obstacles::{StartContext, has_urls};
 

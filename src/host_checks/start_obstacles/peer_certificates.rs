@@ -6,7 +6,7 @@
 use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::cluster::member::Name;
-use crate::config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::certificates::AFTER_THE_CA;
 use crate::evidence::hosts::{Certificate, HostFacts};
 use crate::host_checks::start_obstacles::StartContext;

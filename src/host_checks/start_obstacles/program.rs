@@ -5,7 +5,7 @@ use crate::base::help::HintTask;
 use crate::base::version::Version;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
-use crate::config::{SettingName, SettingUse, UnsupportedSetting};
+use crate::etcd_config::{SettingName, SettingUse, UnsupportedSetting};
 use crate::evidence::given_settings::settings_of;
 use crate::evidence::hosts::{HostReadiness, SupervisingUnit, Supervisor, image_version};
 use crate::host_checks::start_obstacles::installed_version::differs_from_pin;

@@ -1,8 +1,10 @@
-//! Applies the rules of `config/rules.rs` to all settings of a host, wherever they are stored.
+//! Applies the rules of `etcd_config/rules.rs` to all settings of a host, wherever they are stored.
 
 use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
-use crate::config::{MemberSettings, SettingEffect, SettingName, SettingProblem, SettingValues};
+use crate::etcd_config::{
+    MemberSettings, SettingEffect, SettingName, SettingProblem, SettingValues,
+};
 use crate::evidence::hosts::{FileState, HostFacts};
 use crate::host_checks::start_obstacles::{StartContext, StartTrigger, program};
 use crate::topology::MemberSpec;

@@ -3,12 +3,14 @@
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintTask};
 use crate::cluster::observation::LiveMember;
-use crate::config::{HostConfigError, SettingMistake, SettingName, SettingSyntax, SettingValues};
+use crate::etcd_config::{
+    HostConfigError, SettingMistake, SettingName, SettingSyntax, SettingValues,
+};
 use crate::evidence::hosts::{HostFacts, RejectedSettings, SettingChange};
 use crate::evidence::secret_values;
 use crate::host_checks::start_obstacles::container::EXEC_HELP;
-use crate::host_checks::start_obstacles::setting_rules::proven;
-use crate::host_checks::start_obstacles::{StartContext, StartTrigger, program, setting_rules};
+use crate::host_checks::start_obstacles::setting_rules::{self, proven};
+use crate::host_checks::start_obstacles::{StartContext, StartTrigger, program};
 use crate::plan::start_settings::{CLUSTER_STATE, LISTENERS, SettingsSource};
 use crate::topology::SettingsPolicy;
 

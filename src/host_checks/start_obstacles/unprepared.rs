@@ -8,12 +8,12 @@ use crate::base::help::HintTask;
 use crate::base::text::{Text, listed};
 use crate::base::url::Url;
 use crate::base::version::Version;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{Certificate, Supervisor};
-use crate::host_checks::start_obstacles::certificates::{PEER, PEER_CLIENT, SERVER};
+use crate::host_checks::start_obstacles::certificates::{self, PEER, PEER_CLIENT, SERVER};
 use crate::host_checks::start_obstacles::{
     FailureCause, INSTALLATION, PeerWithSettings, READINESS, StartCheck, StartContext,
-    StartObstacle, certificates, obstacles, peers_accept, program, supervisor,
+    StartObstacle, obstacles, peers_accept, program, supervisor,
 };
 use crate::plan::start_settings::SettingsSource;
 

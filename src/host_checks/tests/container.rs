@@ -1,5 +1,5 @@
 use super::fixture::Bed;
-use crate::config::{BindMount, ComposeProject, ContainerEngine, SettingSyntax};
+use crate::etcd_config::{BindMount, ComposeProject, ContainerEngine, SettingSyntax};
 use crate::evidence::hosts::{
     ComposeServiceRef, Container, ContainerRecreation, DataDirectory, StandaloneContainer,
     Supervisor, UnsupportedContainer,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::base::finding::Finding;
 use crate::base::url::{Scheme, Urls};
 use crate::cluster::observation::Observation;
-use crate::config::{
+use crate::etcd_config::{
     BindMount, SettingLocation, SettingName, SettingSyntax, StoredSetting, StoredSettings,
 };
 use crate::evidence::given_settings::GivenSettings;

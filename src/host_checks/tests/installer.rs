@@ -1,7 +1,7 @@
 //! What is said to those whose hosts kubeadm or kubespray manages.
 
 use super::fixture::Bed;
-use crate::config::BindMount;
+use crate::etcd_config::BindMount;
 use crate::evidence::hosts::{ApiServer, Certificate, FileState, Supervisor};
 
 const PKI: &str = "/etc/kubernetes/pki";

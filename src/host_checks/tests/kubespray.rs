@@ -5,7 +5,7 @@ use serde_yaml::Value;
 use super::fixture::Bed;
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::recording::Recording;
 use crate::evidence::secret_values;

@@ -1,7 +1,7 @@
 //! Overrides that the file no longer has, on a host that joins again or on the peer that it inherits from.
 
 use super::fixture::Bed;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::originals::HostOriginal;
 use crate::host_checks::preflight::review;
 

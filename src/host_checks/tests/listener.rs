@@ -2,7 +2,7 @@
 
 use super::fixture::Bed;
 use crate::base::url::{Url, Urls};
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::plan::diff::Requests;
 use crate::topology::DataPolicy;
 

@@ -4,7 +4,7 @@ use super::fixture::{Bed, FILE, codes};
 use crate::base::finding::{Code, Severity};
 use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, Name};
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{
     Certificate, DataState, FileState, GeneratedFile, ListeningSocket, PeerReachability,

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use crate::base::finding::{Finding, Severity};
 use crate::base::url::Urls;
 use crate::cluster::member::{ClusterId, Health};
-use crate::config::{HostConfigError, SettingName};
+use crate::etcd_config::{HostConfigError, SettingName};
 use crate::evidence::hosts::{
     Certificate, CheckedKeyPair, DataState, EtcdStarter, FileAccess, FileState, HostFacts,
     ListeningSocket, PeerReachability, RejectedSettings, SelinuxDenial, SupervisingUnit,

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::fixture::{Bed, codes};
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::hosts::PeerReachability;
 use crate::evidence::reboots::{HostRebootState, Reboots};
 use crate::host_checks::preflight::review;

@@ -133,7 +133,7 @@ fn a_dropped_listener_is_closed_also_after_an_interruption_or_in_a_successor() {
         .0
         .get_mut(&id)
         .unwrap()
-        .insert(crate::config::SettingName::named(KEY), Some(listed.to_owned()));
+        .insert(crate::etcd_config::SettingName::named(KEY), Some(listed.to_owned()));
     let written = |plan: Plan| {
         let changes = plan.settings().unwrap().iter().flat_map(|own| &own.changes);
         changes

@@ -1,7 +1,7 @@
 //! Which bad settings refuse a plan, and which only warn.
 
 use super::fixture::{Bed, codes};
-use crate::config::SettingSyntax;
+use crate::etcd_config::SettingSyntax;
 use crate::evidence::given_settings::GivenSettings;
 
 const RETENTION: &str = "ETCD_AUTO_COMPACTION_RETENTION";

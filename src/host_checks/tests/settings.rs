@@ -1,7 +1,7 @@
 //! Which settings a plan writes.
 
 use super::fixture::{Bed, codes};
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::settings_record::SettingsBase;
 use crate::host_checks::preflight::review;

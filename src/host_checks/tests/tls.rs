@@ -6,7 +6,7 @@ use super::fixture::{Bed, codes};
 use crate::base::finding::{Code, Finding};
 use crate::base::url::{Scheme, Urls};
 use crate::cluster::member::Health;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::intent::Restarted;
 use crate::evidence::peer_certificates::PeerCertificateDefect;
 use crate::evidence::recording::Recording;

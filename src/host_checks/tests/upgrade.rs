@@ -2,7 +2,7 @@
 
 use super::fixture::Bed;
 use crate::base::version::Version;
-use crate::config::{SettingName, SettingSyntax};
+use crate::etcd_config::{SettingName, SettingSyntax};
 use crate::planner::make::make;
 use crate::planner::request::PlanRequest;
 

@@ -3,7 +3,7 @@
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::config::{SettingName, SettingSyntax, SettingValues};
+use crate::etcd_config::{SettingName, SettingSyntax, SettingValues};
 use crate::evidence::hosts::{
     HostFacts, HostIdentity, MemberSite, MemberSites, Supervisor, WalOwner,
 };

@@ -3,7 +3,7 @@
 //! A revert restarts only the members, so a host that has left the cluster keeps its overrides, and so does a member
 //! that the same plan removes. A member that is new on its host takes them from neither.
 
-use crate::config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::settings_of;
 use crate::evidence::hosts::HostFacts;

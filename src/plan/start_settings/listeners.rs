@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::Health;
-use crate::config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::hosts::{HostFacts, covers, has_other_scheme};
 use crate::plan::job::Job;
 

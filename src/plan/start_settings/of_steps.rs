@@ -1,7 +1,7 @@
 //! Which settings each step of a plan sets, restores and removes.
 
 use crate::cluster::member::MemberId;
-use crate::config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::closed_listeners::{ClosedListeners, lists_of};
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::{

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::base::amount::Size;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::given_settings::settings_to_record;
 use crate::evidence::hosts::covers;

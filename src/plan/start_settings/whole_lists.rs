@@ -2,7 +2,7 @@
 
 use crate::base::url::{Url, Urls};
 use crate::cluster::observation::LiveMember;
-use crate::config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::closed_listeners::{is_left_out, lists_of};
 use crate::evidence::hosts::covers;
 use crate::evidence::settings_record::{SettingsBase, SettingsRecord};

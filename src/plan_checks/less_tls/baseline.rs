@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::weakening::{self, Weakening};
 use crate::base::url::Urls;
 use crate::cluster::observation::LiveMember;
-use crate::config::SettingValues;
+use crate::etcd_config::SettingValues;
 use crate::evidence::given_settings::settings_of;
 use crate::plan::Plan;
 use crate::plan::job::Job;

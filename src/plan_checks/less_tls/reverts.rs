@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::given_settings::settings_of;
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::{Evidence, Recording};

@@ -6,7 +6,7 @@ use strum::{EnumIter, IntoEnumIterator as _};
 
 use crate::base::url::{Url, Urls};
 use crate::cluster::observation::LiveMember;
-use crate::config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::closed_listeners::lists_of;
 use crate::evidence::hosts::{covers, listeners_of};
 use crate::plan::job::Job;

@@ -14,7 +14,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::text::listed;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::LiveMember;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsBase;
 use crate::plan::Plan;

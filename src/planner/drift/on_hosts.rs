@@ -10,7 +10,7 @@ use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintFlag, HintTask};
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::hosts::{HostFacts, MemberDrift, MemberSite, unchecked};
 use crate::evidence::intent::Intent;

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HintTask;
 use crate::cluster::member::MemberId;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::given_settings::settings_of;

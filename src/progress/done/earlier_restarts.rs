@@ -16,7 +16,7 @@ use crate::cluster::member::{Health, MemberId};
 use crate::cluster::model::{is_same_process, is_same_start};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::settings_of;
 use crate::evidence::hosts::{HostFacts, MemberDrift, MemberSites};

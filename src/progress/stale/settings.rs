@@ -2,7 +2,7 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::cluster::observation::Observation;
-use crate::config::StoredSetting;
+use crate::etcd_config::StoredSetting;
 use crate::evidence::databases::quota_setting;
 use crate::evidence::hosts::{HostFacts, SettingChange};
 use crate::plan::Plan;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::drivers::DiscoveredRoute;
 use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::secret_values::{OTHER, WITHHELD};
-use crate::machines::DiscoveredRoute;
 use crate::report::adopt::settings::{HostEnv, HostEnvVariables};
 use crate::topology::identity;
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::observation::LiveMember;
-use crate::config::SettingName;
+use crate::drivers::DiscoveredRoute;
+use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{HostFacts, MemberSites, Supervisor, unchecked};
-use crate::machines::DiscoveredRoute;
 use crate::report::adopt::{HostEnv, TopologyFileWriter, scalar};
 use crate::topology::Ssh;
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::finding::{Code, Finding};
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::config::SettingName;
+use crate::etcd_config::SettingName;
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{HostFacts, MemberSites};

@@ -1,4 +1,4 @@
-//! The simulated hosts, as a driver and the hooks work on them. The guards are those of `src/machines/shell`.
+//! The simulated hosts, as a driver and the hooks work on them. The guards are those of `src/drivers/shell`.
 
 use std::rc::Rc;
 use std::time::Duration;

@@ -11,9 +11,9 @@ use crate::cli::ci::other_jobs::waiting_files;
 use crate::cli::ci::reviews::{MergedPullRequest, position_of};
 use crate::cli::fleet::resolved;
 use crate::report::rollout::{RolloutResultRow, alert, list, span};
-use crate::rollout::decision::{RolloutDecision, StopReason};
-use crate::rollout::markers::{JobResultState, JobResultUpdate, PullRequestComment};
-use crate::rollout::stop::{RolloutAttempt, RolloutStop};
+use crate::reviews::decision::{RolloutDecision, StopReason};
+use crate::reviews::markers::{JobResultState, JobResultUpdate, PullRequestComment};
+use crate::reviews::stop::{RolloutAttempt, RolloutStop};
 
 /// A cluster for which a pull request has an open review.
 struct ClusterWithOpenReview<'r> {

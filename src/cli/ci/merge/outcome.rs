@@ -12,9 +12,9 @@ use crate::cli::console::Console;
 use crate::report::rollout::{
     IF_CLUSTER_IS_DOWN, RolloutResultRow, alert, list, span, spans, warnings,
 };
-use crate::rollout::decision::{PlanStatus, Review, RolloutDecision, StopReason};
-use crate::rollout::markers::OUTSIDE;
-use crate::rollout::stop::JobEnd;
+use crate::reviews::decision::{PlanStatus, Review, RolloutDecision, StopReason};
+use crate::reviews::markers::OUTSIDE;
+use crate::reviews::stop::JobEnd;
 
 /// A reason why a job ended early that is not about any cluster.
 #[derive(Clone, Copy)]

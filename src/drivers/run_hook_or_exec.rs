@@ -1,0 +1,114 @@
+//! Runs the operator's own programs: those of the `exec` driver, and the hooks.
+//!
+//! They run without a shell, in the directory of the topology file. In their environment, `ETCDPLAN_*` describes the
+//! job, and `ETCD_*` can be passed to etcd unchanged.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use tokio::process::Command;
+
+use crate::base::amount::TimeSpan;
+use crate::cluster::action::Origin;
+use crate::cluster::aside::aside;
+use crate::cluster::op::Op;
+use crate::drivers::subprocess::OnLine;
+use crate::drivers::{local, subprocess};
+use crate::plan::job::Job;
+use crate::topology::Topology;
+
+/// One invocation of a hook or of an `exec` driver's program.
+pub(super) struct ProgramInvocation<'a> {
+    /// The program and its arguments.
+    pub program: &'a [String],
+    /// The directory of the topology file, in which the program runs.
+    pub folder: &'a Path,
+    pub variables: BTreeMap<String, String>,
+}
+
+impl ProgramInvocation<'_> {
+    /// Runs the program, and passes each line of its output to `on_line`. The error describes how it failed.
+    pub(super) async fn run(self, limit: Duration, on_line: &mut OnLine<'_>) -> Result<(), String> {
+        let [name, arguments @ ..] = self.program else { return Ok(()) };
+        let mut command = Command::new(local::program_path(self.folder, name));
+        command.args(arguments).current_dir(self.folder).envs(self.variables);
+
+        match subprocess::run(&mut command, "", limit, on_line).await {
+            Ok(Some(status)) if status.success() => Ok(()),
+            Ok(Some(status)) => Err(format!("`{name}` ended with {status}")),
+            Ok(None) => Err(format!("`{name}` did not finish within {}", TimeSpan::rounded(limit))),
+            Err(error) => Err(format!("cannot run `{name}`: {error}")),
+        }
+    }
+}
+
+/// Returns all environment variables that are set for a program.
+pub(super) fn variables(topology: &Topology, action: &str, job: &Job) -> BTreeMap<String, String> {
+    let mut all = environment(job);
+    all.insert("ETCDPLAN_ACTION".to_owned(), action.to_owned());
+    all.insert("ETCDPLAN_CLUSTER".to_owned(), topology.cluster.name.clone());
+    let vars = job.entry.as_ref().map_or(&topology.host.vars, |entry| &entry.host.vars);
+    for (name, value) in vars {
+        all.insert(format!("ETCDPLAN_VAR_{}", name.to_uppercase()), value.clone());
+    }
+    all
+}
+
+/// Returns the `ETCDPLAN_*` variables that describe a job, and the `ETCD_*` settings of its member.
+pub(super) fn environment(job: &Job) -> BTreeMap<String, String> {
+    let (place, previous) = (job.place(), job.origin());
+    let (live, entry) = (job.live.as_ref(), job.entry.as_ref());
+    let peer_urls = entry.map(|entry| &entry.peer_urls).or(live.map(|live| &live.peer_urls));
+    let client_urls = entry.map(|entry| &entry.client_urls).or(live.map(|live| &live.client_urls));
+    let data = match (job.starts(), job.is_new()) {
+        (false, _) => "any",
+        (true, true) => "empty",
+        (true, false) => "present",
+    };
+
+    let mut all = job.settings();
+    let mut set = |name: &str, value: String| all.insert(name.to_owned(), value);
+    set("ETCDPLAN_STEP", format!("s{}", job.step.unwrap_or_default()));
+    set("ETCDPLAN_PLAN_ID", text(job.plan.as_ref()));
+    set("ETCDPLAN_MEMBER", job.name().to_string());
+    set("ETCDPLAN_MEMBER_ID", text(live.map(|live| live.id)));
+    set("ETCDPLAN_HOST", place.host.clone());
+    set("ETCDPLAN_PREVIOUS_HOST", previous.host.clone());
+    set("ETCDPLAN_PEER_URLS", text(peer_urls));
+    set("ETCDPLAN_PREVIOUS_PEER_URLS", text(live.map(|live| &live.peer_urls)));
+    set("ETCDPLAN_CLIENT_URLS", text(client_urls));
+    set("ETCDPLAN_DATA_DIR", place.data_dir.clone().unwrap_or_default());
+    set("ETCDPLAN_PREVIOUS_DATA_DIR", previous.data_dir.clone().unwrap_or_default());
+    set("ETCDPLAN_DATA", data.to_owned());
+
+    if let Some((lost, new)) = job.kind.replaced_cluster() {
+        set("ETCDPLAN_CLUSTER_ID", lost.to_string());
+        set("ETCDPLAN_NEW_CLUSTER_ID", new.to_string());
+        for (name, dir) in [("DIR", &place.data_dir), ("WAL_DIR", &place.wal_dir)] {
+            let renamed = dir.as_ref().map(|dir| aside(dir, lost));
+            set(&format!("ETCDPLAN_ASIDE_{name}"), renamed.unwrap_or_default());
+        }
+    }
+
+    if let Some(suffix) = job.quarantine_suffix() {
+        set("ETCDPLAN_CLUSTER_ID", text(job.cluster));
+        for (name, dir) in [("DIR", &place.data_dir), ("WAL_DIR", &place.wal_dir)] {
+            let aside = dir.as_ref().map(|dir| format!("{}.{suffix}", dir.trim_end_matches('/')));
+            set(&format!("ETCDPLAN_ASIDE_{name}"), text(aside));
+        }
+    }
+
+    if let Op::Restore { from, raise_revisions, token, .. } = job.op() {
+        let backup = if let Origin::Backup { path, .. } = from { path.as_str() } else { "" };
+        set("ETCDPLAN_BACKUP", backup.to_owned());
+        set("ETCDPLAN_REVISION_BUMP", raise_revisions.to_string());
+        set("ETCD_INITIAL_CLUSTER_TOKEN", token.to_owned());
+    }
+
+    all
+}
+
+fn text(value: Option<impl ToString>) -> String {
+    value.map(|value| value.to_string()).unwrap_or_default()
+}

@@ -1,0 +1,265 @@
+//! Creates an etcd client that connects through ssh tunnels, or uses a client certificate read from a host.
+
+mod discovery;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+
+use crate::base::amount::{now, seconds};
+use crate::base::finding::{Code, Finding};
+use crate::base::url::{Url, Urls};
+use crate::drivers::LoginTerminal;
+use crate::drivers::ssh::login::SshLogin;
+use crate::drivers::ssh::probe::{CredentialProbe, EtcdOnHost, kubeadm_certificates};
+use crate::drivers::ssh::script_runner::SshClient;
+use crate::drivers::ssh::tunnels::SshTunnels;
+use crate::etcd::{Cluster, CredentialSource, PemFiles, Settings, Tunnels, no_tunnel};
+use crate::evidence::hosts::variables;
+use crate::topology::{Hook, Topology};
+
+pub(crate) use discovery::{DiscoveredCluster, DiscoveredRoute};
+
+/// Access to a cluster's members through ssh logins to their hosts.
+#[derive(Debug)]
+pub(crate) struct SshGateway {
+    login: Arc<SshLogin>,
+    tunnels: Arc<SshTunnels>,
+    is_tunnelled: bool,
+}
+
+/// The client certificates on the hosts of a topology.
+#[derive(Debug)]
+struct HostCredentials {
+    gateway: SshGateway,
+    topology: Topology,
+    settings: Settings,
+}
+
+/// Why no host has provided a client certificate.
+enum NoCredentials {
+    /// Some hosts answer, and none of those has a member.
+    AllHostsAreBare(Finding),
+    Other(Finding),
+}
+
+impl From<NoCredentials> for Finding {
+    fn from(
+        (NoCredentials::AllHostsAreBare(why) | NoCredentials::Other(why)): NoCredentials,
+    ) -> Self {
+        why
+    }
+}
+
+impl HostCredentials {
+    async fn read(&self) -> Result<Cluster, NoCredentials> {
+        let Self { gateway, topology, settings } = self;
+        let urls = settings.members.iter().chain(&settings.endpoints).cloned().collect();
+        gateway.with_credentials_of_any_host(topology, &urls, settings).await
+    }
+}
+
+impl CredentialSource for HostCredentials {
+    fn client(&self) -> BoxFuture<'_, Result<Cluster, Finding>> {
+        Box::pin(async { Ok(self.read().await?) })
+    }
+}
+
+impl SshGateway {
+    /// Creates a client for the cluster of a topology file. `folder` is the directory of that file.
+    pub(crate) async fn connect(
+        topology: &Topology,
+        folder: &Path,
+        settings: Settings,
+        terminal: Arc<dyn LoginTerminal>,
+    ) -> Result<Cluster, Finding> {
+        let access = topology.connect.ssh_access();
+        let mut login = SshLogin::new(topology.driver.ssh.clone().unwrap_or_default(), folder);
+        (login.terminal, login.sibling) = (Some(terminal), access.like.clone());
+        let gateway = Self::new(login, access.tunnels);
+        for entry in &topology.members {
+            gateway
+                .tunnels
+                .add_host(entry.address(), entry.client_urls.iter().chain(&entry.peer_urls));
+        }
+
+        if !access.credentials || !needs_credentials(&settings) {
+            return gateway.client(settings, PemFiles::default());
+        }
+
+        let source = HostCredentials { gateway, topology: topology.clone(), settings };
+        let cluster = match source.read().await {
+            // The hosts of a new cluster get their certificates from the hook, and the run then reads them.
+            Err(NoCredentials::AllHostsAreBare(_))
+                if topology.hooks.program(Hook::Prepare).is_some() =>
+            {
+                source.gateway.client(source.settings.clone(), PemFiles::default())?
+            }
+            read => read?,
+        };
+        Ok(cluster.with_credentials_from(Some(Arc::new(source))))
+    }
+
+    fn new(login: SshLogin, is_tunnelled: bool) -> Self {
+        let login = Arc::new(login);
+        Self { tunnels: Arc::new(SshTunnels::new(Arc::clone(&login))), login, is_tunnelled }
+    }
+
+    fn client(&self, settings: Settings, files: PemFiles) -> Result<Cluster, Finding> {
+        let tunnels: Arc<dyn Tunnels> = self.tunnels.clone();
+        Cluster::through(self.is_tunnelled.then_some(tunnels), settings, files)
+    }
+
+    /// Returns a client that runs scripts as root on a URL's host. It reuses the tunnel's login, if there is one.
+    async fn root_shell(&self, url: &Url) -> Result<SshClient, Finding> {
+        let socket = if self.is_tunnelled {
+            Some(self.tunnels.master_for(url).await?.socket.clone())
+        } else {
+            None
+        };
+        Ok(SshClient::new(self.login.through(socket)))
+    }
+
+    /// Creates a client with the credentials of the first host that has working ones, in the order of `urls`. Hosts
+    /// without a member come last, because their files are not known to work.
+    async fn with_credentials_of_any_host(
+        &self,
+        topology: &Topology,
+        urls: &Urls,
+        settings: &Settings,
+    ) -> Result<Cluster, NoCredentials> {
+        let all: Urls = urls.iter().filter(|url| !url.is_socket()).cloned().collect();
+        if self.is_tunnelled {
+            for url in &all {
+                self.tunnels.begin_login(url);
+            }
+        }
+
+        let mut tried = BTreeSet::new();
+        let mut spare = Vec::new();
+        let mut failures = Vec::new();
+        let mut has_member = false;
+        for url in all.iter().filter(|url| tried.insert(self.tunnels.host_of(url))) {
+            let host = self.tunnels.host_of(url);
+            let attempt = async {
+                let root = self.root_shell(url).await?;
+                let Some(etcd) = member_at(&CredentialProbe::new(&root, &host), &all).await? else {
+                    spare.push((root, host.clone()));
+                    return Err(no_member(&host));
+                };
+                has_member = true;
+                self.with_credentials(&root, &host, &etcd, settings).await
+            };
+            match Box::pin(attempt).await {
+                Ok(cluster) => return Ok(cluster),
+                Err(why) => failures.push(why),
+            }
+        }
+
+        for (root, host) in &spare {
+            let entries = topology.members.iter().filter(|entry| entry.address() == host);
+            let installed =
+                CredentialProbe::new(root, host).installed(false).await.unwrap_or_default();
+            let planned = entries.map(variables).map(EtcdOnHost::planned);
+            for etcd in
+                planned.chain(installed).chain([EtcdOnHost::planned(kubeadm_certificates())])
+            {
+                match self.with_credentials(root, host, &etcd, settings).await {
+                    Ok(cluster) => return Ok(cluster),
+                    Err(why) => failures.push(why),
+                }
+            }
+        }
+
+        if self.is_tunnelled && !self.tunnels.reaches_any_host() {
+            return Err(NoCredentials::Other(no_tunnel(failures).into_error()));
+        }
+        let why = Code::NoCertificateFromHost.error("no host provides a client certificate");
+        let why = with_way_out(why.with_causes(failures));
+        let are_bare = !has_member && !spare.is_empty();
+        Err(if are_bare { NoCredentials::AllHostsAreBare(why) } else { NoCredentials::Other(why) })
+    }
+
+    /// Creates a client with the first of a member's certificates that etcd accepts, trying the best first. A private
+    /// key is fetched only when its certificate is tried.
+    async fn with_credentials(
+        &self,
+        root: &SshClient,
+        host: &str,
+        etcd: &EtcdOnHost,
+        settings: &Settings,
+    ) -> Result<Cluster, Finding> {
+        self.login.require_checked_key(host).await?;
+
+        let probe = CredentialProbe::new(root, host);
+        let found = probe.certificates(etcd).await?;
+
+        let mut settings = settings.clone();
+        let mut files = PemFiles::default();
+        let name = |path: &str| format!("{host}:{}", etcd.shown(path));
+        if settings.ca_file.is_none()
+            && let Some(authority) = found.authority()
+        {
+            settings.ca_file = Some(files.add(name(&authority.path), authority.text.as_bytes()));
+        }
+
+        if found.server().is_some() && !found.asks_for_certificate() {
+            return self.client(settings, files);
+        }
+
+        let mut rejections = Vec::new();
+        for (certificate, key) in found.for_clients(seconds(&now()).unwrap_or_default()) {
+            let mut files = files.clone();
+            settings.cert_file =
+                Some(files.add(name(&certificate.path), certificate.text.as_bytes()));
+            settings.key_file = Some(files.add(name(key), &probe.private_key(key).await?));
+
+            let attempt = async {
+                let cluster = self.client(settings.clone(), files)?;
+                cluster.check_certificate(&etcd.client_urls()).await.map(|()| cluster)
+            };
+            match Box::pin(attempt).await {
+                Ok(cluster) => return Ok(cluster),
+                Err(why) => {
+                    let message =
+                        format!("`{}`: {}", name(&certificate.path), why.message.as_str());
+                    rejections.push(Finding { message: message.into(), ..why });
+                }
+            }
+        }
+
+        Err(Code::NoCertificateFromHost
+            .error(format!("`{host}` has no client certificate that etcd accepts"))
+            .with_causes(rejections))
+    }
+}
+
+/// Whether credentials must be read from a host: a URL uses HTTPS, and the operator has named no certificate or key.
+pub(crate) fn needs_credentials(settings: &Settings) -> bool {
+    let mut urls = settings.endpoints.iter().chain(&settings.members);
+    settings.cert_file.is_none() && settings.key_file.is_none() && urls.any(Url::is_https)
+}
+
+/// Turns a finding into an error with the hint to use a local certificate.
+fn with_way_out(why: Finding) -> Finding {
+    why.into_error().help("to use a certificate on this machine: `--cacert`, `--cert` and `--key`")
+}
+
+/// Finds the member on a host that has one of these client URLs, preferring a running one.
+async fn member_at(
+    probe: &CredentialProbe<'_>,
+    urls: &Urls,
+) -> Result<Option<EtcdOnHost>, Finding> {
+    let is_meant =
+        |etcd: &EtcdOnHost| etcd.client_urls().iter().any(|own| urls.iter().any(|url| url == own));
+    match probe.running().await?.into_iter().find(is_meant) {
+        Some(running) => Ok(Some(running)),
+        None => Ok(probe.installed(false).await?.into_iter().find(is_meant)),
+    }
+}
+
+fn no_member(host: &str) -> Finding {
+    Code::HostLacksUniqueMember.error(format!("no member was found on `{host}`"))
+}

@@ -1,0 +1,495 @@
+//! The last round of a probe: tests whether the host has what etcd will need with its new settings.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::finding::Finding;
+use crate::base::version::Version;
+use crate::drivers::script::guard_variables;
+use crate::drivers::ssh::probe::installation::Installation;
+use crate::drivers::ssh::probe::inventory::HostInventory;
+use crate::drivers::ssh::probe::session::{ProbeAnswer, question};
+use crate::drivers::ssh::probe::target::ProbeTarget;
+use crate::drivers::ssh::probe::{boot, changed_files, disks, key_pair, parse, selinux};
+use crate::drivers::trial_start;
+use crate::etcd_config::{SettingName, SettingValues};
+use crate::evidence::hosts::{
+    Certificate, CheckedKeyPair, EtcdTool, EtcdTools, FileState, HostFacts, HostReadiness,
+    ListeningSocket, PeerReachability, RunningEtcd, Supervisor, image_version,
+};
+use crate::evidence::secret_values;
+use crate::plan::start_settings::{LISTENERS, StartSettings, files, is_flag, key_pairs, urls};
+use crate::storage::first_index;
+
+/// The questions of the readiness check.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum ReadinessQuestion {
+    Account,
+    Space,
+    FileSystems,
+    Version,
+    TrialStart,
+    Images,
+    Validation,
+    Reach,
+    Doubt,
+    Mentions,
+    Restorer,
+    Tools,
+    Dependents,
+    Links,
+    Architecture,
+    NextBoot,
+    Selinux,
+    ChangedFiles,
+    File(String),
+    PublicKey(String),
+}
+
+impl ReadinessQuestion {
+    /// Whether a cached answer must not be used. Another tool may replace the certificates or etcd during a rolling
+    /// restart.
+    const fn must_be_fresh(&self) -> bool {
+        matches!(self, Self::File(_) | Self::PublicKey(_) | Self::Version | Self::ChangedFiles)
+    }
+}
+
+/// How much a readiness check covers.
+#[derive(Clone, Copy)]
+pub(super) enum ReadinessScope<'a> {
+    /// Only what the host needs to start etcd. This is repeated before each start.
+    Start,
+    /// Also the programs for a restore, and connections to these peers, each given as `host:port`.
+    Whole { peers: &'a BTreeSet<&'a str> },
+}
+
+impl HostInventory<'_> {
+    /// Checks whether the host can start etcd with the `wanted` settings, and adds the results to `facts`.
+    pub(super) async fn add_readiness(
+        &self,
+        target: &ProbeTarget,
+        facts: &mut HostFacts,
+        own: Option<&Installation>,
+        wanted: &StartSettings,
+        scope: ReadinessScope<'_>,
+    ) -> Result<(), Finding> {
+        use ReadinessQuestion::{
+            Account, Architecture, Dependents, Doubt, FileSystems, Images, Links, Mentions,
+            NextBoot, PublicKey, Reach, Restorer, Space, Tools, TrialStart, Validation,
+        };
+
+        let values = wanted.effective(facts);
+        let of_program = self.program_questions(facts, own, wanted).await?;
+        let edited = own.map_or(Ok(Vec::new()), |own| {
+            self.files_with(own, target, facts, &wanted.changes(facts))
+        });
+        let validation =
+            own.and_then(|own| own.consumer_question(edited.as_deref().unwrap_or_default()));
+        facts.unwritable = edited.err();
+
+        let (peers, of_tools) = match scope {
+            ReadinessScope::Start => (&BTreeSet::new(), None),
+            ReadinessScope::Whole { peers } => (peers, tools_of_unit(facts)),
+        };
+        let mut questions = questions(facts, own, peers);
+        questions.extend(of_program);
+        questions.extend(applicable([(Tools, of_tools.clone()), (Validation, validation)]));
+        let paths = file_questions(facts, &values);
+        for (path, question) in &paths {
+            questions.push((ReadinessQuestion::File(path.clone()), question.clone()));
+        }
+        let pairs = key_pairs(&values, &facts.supervisor);
+        for (_, key) in &pairs {
+            questions.push((PublicKey(key.clone()), question("public_key", [key])));
+        }
+        questions
+            .extend(applicable([(ReadinessQuestion::Selinux, selinux::of_start(facts, &values))]));
+
+        let answers =
+            self.session.recall_as_account(questions, ReadinessQuestion::must_be_fresh).await?;
+        let answer = |topic| answers.to(&topic);
+
+        let compared = pairs.into_iter().filter_map(|(certificate, key)| {
+            let matches = key_pair::matches(
+                answer(ReadinessQuestion::File(certificate.clone())),
+                answer(PublicKey(key.clone())),
+            )?;
+            Some(CheckedKeyPair { certificate, key, matches })
+        });
+
+        facts.boot = self.boot_facts(facts, answer(NextBoot));
+        facts.unknown_starter_hint =
+            Some(answer(Doubt).0.clone()).filter(|doubt| !doubt.is_empty());
+        facts.forced_in = facts.forced_in.take().or_else(|| parse::forced_in(answer(Mentions)));
+        if let Some(own) = own {
+            own.add_consumer_answer(facts, answer(Validation));
+        }
+
+        let (account, space) = (answer(Account), answer(Space));
+        let version = answer(ReadinessQuestion::Version);
+        let tried_image = facts.supervisor.container().and(values.get(&SettingName::IMAGE));
+        let file_systems = disks::file_systems(answer(FileSystems));
+        let image_of_pod =
+            if tried_image.is_some() { None } else { values.get(&SettingName::IMAGE) };
+
+        facts.readiness = HostReadiness {
+            time: self.time,
+            version: installed(version, image_of_pod),
+            tried_image: tried_image.cloned(),
+            rejection: version.0.lines().find(|line| is_rejection(line)).map(str::to_owned),
+            rejected_settings: trial_start::rejection(&answer(TrialStart).0, &values),
+            images: listed(answer(Images), &values),
+            helper_architecture: answer(Architecture).0.lines().next().map(str::to_owned),
+            lacks_etcdutl: answer(Restorer).get("missing").is_some(),
+            tools: of_tools.map(|_| tools(answer(Tools))),
+            dependents: answer(Dependents)
+                .0
+                .lines()
+                .filter(|unit| !unit.ends_with(".target"))
+                .map(str::to_owned)
+                .collect(),
+            has_made_up_user: account.get("made-up").is_some(),
+            links: answer(Links).records("path").iter().filter_map(link).collect(),
+            lacks_account: account.get("missing").is_some(),
+            used_kib: total_kib(space, "du"),
+            wal_kib: total_kib(space, "wal"),
+            wal_files: space.all("segment").map(|name| first_index(name.as_ref())).collect(),
+            free_kib: file_systems.get(&facts.data.path).and_then(|disk| disk.free_kib),
+            file_systems,
+            foreign_file: space.get("foreign").map(str::to_owned),
+            closed_file: space.get("mode").map(str::to_owned),
+            missing_folder: space.get("missing").map(str::to_owned),
+            closed_folder: space.get("closed").map(str::to_owned),
+            selinux: selinux::parse(answer(ReadinessQuestion::Selinux)),
+            changed_files: self.changed_files(facts, answer(ReadinessQuestion::ChangedFiles)),
+            key_pairs: compared.collect(),
+            files: paths
+                .into_keys()
+                .filter_map(|path| {
+                    Some((path.clone(), file(answer(ReadinessQuestion::File(path)), account)?))
+                })
+                .collect(),
+            listeners: self.sockets_on_ports_of(&values),
+            reach: reached(answer(Reach), peers, own),
+        };
+        Ok(())
+    }
+
+    /// Returns the sockets that already listen on a port in these settings.
+    fn sockets_on_ports_of(&self, values: &SettingValues) -> Vec<ListeningSocket> {
+        let ports: Vec<_> = LISTENERS
+            .iter()
+            .flat_map(|key| urls(values, key).to_vec())
+            .map(|url| url.port())
+            .collect();
+        self.listeners
+            .iter()
+            .filter(|listener| ports.contains(&Some(listener.port)))
+            .cloned()
+            .collect()
+    }
+
+    /// Builds the questions about the etcd that will start: its version, a trial start, and the available images. For a
+    /// pod, only the binary of the running process can be run.
+    async fn program_questions(
+        &self,
+        facts: &mut HostFacts,
+        own: Option<&Installation>,
+        wanted: &StartSettings,
+    ) -> Result<Vec<(ReadinessQuestion, String)>, Finding> {
+        let name = wanted.effective(facts).remove(&SettingName::IMAGE);
+        let of_program = |program: Option<String>| {
+            Some(question("version", [program?].into_iter().chain(flags(facts, wanted)?)))
+        };
+        let binary_of = |process: &RunningEtcd| format!("/proc/{}/exe", process.pid);
+
+        let (version, images, program) =
+            match (own.and_then(Installation::contained), &facts.supervisor) {
+                (Some(container), _) => {
+                    let image = container.image(&self.session, facts, name.as_deref()).await?;
+                    let mut arguments = vec![container.facts.engine.to_string()];
+                    if let Some(image) = &image {
+                        image.judge_entry_point(facts);
+                        image.add_defaults(&mut facts.supervisor);
+                        arguments.extend(name);
+                    }
+
+                    let images =
+                        container.facts.is_engine_up.then(|| question("engine_images", arguments));
+                    let process =
+                        image.as_ref().and_then(|image| container.process_of(image, facts));
+                    (
+                        image
+                            .zip(flags(facts, wanted))
+                            .map(|(image, flags)| container.version(&image, facts, flags)),
+                        images,
+                        process.map(binary_of),
+                    )
+                }
+                (None, Supervisor::Kubelet(_)) => {
+                    let program = facts.process.as_ref().map(binary_of);
+                    (of_program(program.clone()), Some(question("images", name)), program)
+                }
+                (None, supervisor) => {
+                    let program = supervisor.plain_unit().and_then(|unit| unit.program.clone());
+                    (of_program(program.clone()), None, program)
+                }
+            };
+
+        let trial = match program {
+            Some(program) if facts.stored.is_some() => {
+                trial_start::command(&program, &wanted.effective(facts))
+            }
+            _ => None,
+        };
+        Ok(applicable([
+            (ReadinessQuestion::Version, version),
+            (ReadinessQuestion::TrialStart, trial),
+            (ReadinessQuestion::Images, images),
+        ]))
+    }
+}
+
+/// Builds the questions that do not depend on the new settings. The one for etcd's account comes first, because later
+/// ones run as that account.
+fn questions(
+    facts: &HostFacts,
+    own: Option<&Installation>,
+    peers: &BTreeSet<&str>,
+) -> Vec<(ReadinessQuestion, String)> {
+    let (data, sandbox) = (&facts.data, facts.supervisor.sandbox());
+    applicable([
+        (ReadinessQuestion::Account, Some(account(facts, own))),
+        (
+            ReadinessQuestion::Space,
+            Some(question("space", [&data.path, data.wal_dir.as_deref().unwrap_or_default()])),
+        ),
+        (ReadinessQuestion::FileSystems, Some(disks::of_written_paths(facts))),
+        (
+            ReadinessQuestion::Reach,
+            (!peers.is_empty())
+                .then(|| question("reach", peers.iter().map(|peer| destination(own, peer)))),
+        ),
+        (ReadinessQuestion::Doubt, Some(format!("({}\ndoubt)", guard_variables(facts)))),
+        (ReadinessQuestion::Mentions, mentions(own)),
+        (
+            ReadinessQuestion::Restorer,
+            facts
+                .process
+                .as_ref()
+                .map(|it| question("restorer", [&it.pid.to_string(), &data.path])),
+        ),
+        (
+            ReadinessQuestion::Dependents,
+            facts.unit_to_stop().map(|unit| question("dependents", [unit])),
+        ),
+        (
+            ReadinessQuestion::Links,
+            sandbox
+                .map(|sandbox| question("links", sandbox.folders().chain(data.wal_dir.as_deref()))),
+        ),
+        (ReadinessQuestion::ChangedFiles, changed_files::of_process(facts)),
+        (ReadinessQuestion::Architecture, Some("architecture".to_owned())),
+        (ReadinessQuestion::NextBoot, Some(boot::next_boot(facts))),
+    ])
+}
+
+/// Adds up the sizes that `du` has printed under this name.
+fn total_kib(answer: &ProbeAnswer, name: &str) -> u64 {
+    answer.all(name).filter_map(|line| line.split_whitespace().next()?.parse::<u64>().ok()).sum()
+}
+
+fn applicable<const N: usize>(
+    all: [(ReadinessQuestion, Option<String>); N],
+) -> Vec<(ReadinessQuestion, String)> {
+    all.into_iter().filter_map(|(topic, question)| Some((topic, question?))).collect()
+}
+
+/// Builds a readability question for each file that etcd reads, and for its clients' certificates, keyed by path.
+fn file_questions(facts: &HostFacts, values: &SettingValues) -> BTreeMap<String, String> {
+    // Include the current certificates: a member uses them with its peers until its own restart.
+    let running = facts.process.as_ref().and_then(|process| process.settings.as_ref());
+    let (sandbox, mut paths) = (facts.supervisor.sandbox(), BTreeMap::new());
+    for settings in running.into_iter().chain([values]) {
+        for (key, path) in files(settings, &facts.supervisor) {
+            let credential = settings.get(key).and_then(|path| facts.supervisor.credential(path));
+            let is_given =
+                credential.is_some() || sandbox.is_some_and(|sandbox| sandbox.owns(&path));
+            let arguments = [path.as_str()].into_iter().chain(is_given.then_some("by-systemd"));
+            paths.insert(path.clone(), question("readable", arguments));
+        }
+    }
+
+    // etcd's user does not have to read the certificates of its clients.
+    let of_api_server = facts.api_certificate().map(str::to_owned);
+    for path in facts.kubeadm_certificates().into_values().chain(of_api_server) {
+        paths.entry(path).or_insert_with_key(|path| question("readable", [path, "as-root"]));
+    }
+    paths
+}
+
+/// Builds the probe command that selects the account that etcd runs as, for the commands after it.
+pub(super) fn account(facts: &HostFacts, own: Option<&Installation>) -> String {
+    let user = facts
+        .supervisor
+        .container()
+        .and_then(|container| container.user.as_ref()?.split(':').next()?.parse::<u32>().ok());
+    if let Some(user @ 1..) = user {
+        return format!("container_account {user}");
+    }
+
+    let Some(Installation::Unit { service: Some(service), container: None, .. }) = own else {
+        return question("account", ["root", ""]);
+    };
+    let (function, user) = match &service.sandbox.dynamic_user {
+        Some(user) => ("dynamic_account", user.as_str()),
+        None => ("account", service.user.as_deref().unwrap_or("root")),
+    };
+    let first = [user, service.group.as_deref().unwrap_or_default()];
+    question(function, first.into_iter().chain(service.groups.iter().map(String::as_str)))
+}
+
+/// Returns the flags to try with `--version`: the stored ones, and the file's new settings.
+///
+/// Returns `None` if the settings are not understood: the program may then be a script, which is never run.
+fn flags(facts: &HostFacts, wanted: &StartSettings) -> Option<Vec<String>> {
+    let stored = facts.stored.as_ref()?;
+    let changes = wanted.changes(facts);
+    let mut flags = Vec::new();
+    for (key, value) in wanted.effective(facts) {
+        let change = changes.iter().find(|change| change.key == key);
+        let is_flag = is_flag(
+            &change.map_or_else(|| stored.place_of(&key, None), |change| &change.place).syntax,
+        );
+        // Use a placeholder, because a secret would be visible in the process list.
+        let value = if [secret_values::WITHHELD, secret_values::OTHER].contains(&&*value) {
+            "1"
+        } else {
+            &value
+        };
+        let is_tried = is_flag || (change.is_some() && wanted.asked.contains(&key));
+        if is_tried && let Some(flag) = key.flag() {
+            flags.push((!is_flag && !key.is_known(), format!("--{flag}={value}")));
+        }
+    }
+
+    // etcd names only the first flag that it rejects, so the fatal ones come first.
+    flags.sort();
+    Some(flags.into_iter().map(|(_, flag)| flag).collect())
+}
+
+/// Builds the probe command that searches for `force-new-cluster` if the settings are not understood. Any file that a
+/// wrapper names may set it.
+fn mentions(own: Option<&Installation>) -> Option<String> {
+    match own? {
+        Installation::Unit { service: Some(service), .. } if service.etcd.is_err() => {
+            let paths = service.files.iter().chain(&service.named_paths);
+            let skipped = ["/proc/", "/sys/", "/dev/", "/var/log/"];
+            let paths = paths.filter(|path| !skipped.iter().any(|prefix| path.starts_with(prefix)));
+            Some(question("mentions", paths))
+        }
+        Installation::Pod { manifest, pod, .. } if pod.stored.is_err() => {
+            Some(question("mentions", [manifest]))
+        }
+        _ => None,
+    }
+}
+
+/// Parses the installed version from the output of `--version`. Falls back to the tag of a pod's image, which cannot be
+/// run.
+pub(super) fn installed(answer: &ProbeAnswer, image_of_pod: Option<&String>) -> Option<Version> {
+    let printed =
+        answer.0.lines().find_map(|line| line.strip_prefix("etcd Version: ")?.parse().ok());
+    let of_image = image_of_pod.and_then(|image| image_version(image));
+    printed.or(of_image)
+}
+
+/// Builds the question for etcd's programs, if a unit runs etcd without a container.
+pub(super) fn tools_of_unit(facts: &HostFacts) -> Option<String> {
+    Some(question("tools_beside", [facts.supervisor.plain_unit()?.program.as_ref()?]))
+}
+
+pub(super) fn tools(answer: &ProbeAnswer) -> EtcdTools {
+    let tool = |record: &ProbeAnswer| {
+        let (name, path) = (record.get("name")?.to_owned(), record.get("path")?.to_owned());
+        Some(EtcdTool { name, path, version: record.get("version")?.parse().ok() })
+    };
+    EtcdTools(answer.parse("name", tool))
+}
+
+fn link(record: &ProbeAnswer) -> Option<(String, String)> {
+    Some((record.get("path")?.to_owned(), record.get("real")?.to_owned()))
+}
+
+fn is_rejection(line: &str) -> bool {
+    line.starts_with("flag provided but not defined") || line.starts_with("invalid ")
+}
+
+/// Parses the host's images that may be etcd's, or returns `None` if it listed no image at all. A table row has the
+/// columns repository, tag and digest.
+pub(super) fn listed(answer: &ProbeAnswer, values: &SettingValues) -> Option<Vec<String>> {
+    let own = values
+        .get(&SettingName::IMAGE)
+        .and_then(|image| image.rsplit('/').next()?.split([':', '@']).next());
+    let mut images = BTreeSet::new();
+    for line in answer.0.lines() {
+        match line.split_whitespace().collect::<Vec<_>>()[..] {
+            ["row", repository, tag, digest, ..] => {
+                images.extend([format!("{repository}:{tag}"), format!("{repository}@{digest}")]);
+            }
+            [image] => drop(images.insert(image.to_owned())),
+            _ => {}
+        }
+    }
+
+    let is_listed = !images.is_empty();
+    images.retain(|image| image.contains(own.unwrap_or("etcd")));
+    is_listed.then(|| images.into_iter().collect())
+}
+
+fn file(answer: &ProbeAnswer, account: &ProbeAnswer) -> Option<FileState> {
+    let mut lines = answer.0.lines().map(str::trim);
+    Some(match lines.next()? {
+        "missing" => FileState::Missing,
+        "empty" => FileState::Empty,
+        "unreadable" => FileState::Unreadable,
+        // Without `setpriv`, the file was read as root, which proves nothing about etcd's user.
+        _ if account.get("unusable").is_some() => return None,
+        _ => {
+            let text = lines.collect::<Vec<_>>().join("\n");
+            Certificate::from_pem(&text).map_or(FileState::Readable, FileState::Certificate)
+        }
+    })
+}
+
+/// Returns the address to test for a peer. A container may map the peer's name to a different address than the host
+/// does.
+fn destination(own: Option<&Installation>, peer: &str) -> String {
+    own.and_then(|own| own.contained()?.spec.destination(peer)).unwrap_or_else(|| peer.to_owned())
+}
+
+/// Parses the result of the connection attempt to each peer.
+pub(super) fn reached(
+    answer: &ProbeAnswer,
+    peers: &BTreeSet<&str>,
+    own: Option<&Installation>,
+) -> BTreeMap<String, PeerReachability> {
+    if answer.get("tried").is_none() {
+        return BTreeMap::new();
+    }
+
+    // The engine's own DNS may know a name that the host does not.
+    let has_own_dns =
+        own.and_then(Installation::contained).is_some_and(|own| !own.spec.has_host_network);
+    let results = peers.iter().filter_map(|peer| {
+        let how = match answer.get(&destination(own, peer)) {
+            Some("connected") => PeerReachability::Connected,
+            Some(words) if words.ends_with("refused") => PeerReachability::Refused,
+            Some(words) => {
+                PeerReachability::Failed(words.rsplit(": ").next().unwrap_or(words).to_lowercase())
+            }
+            None => PeerReachability::Failed("timed out".to_owned()),
+        };
+        (!has_own_dns || !how.is_unresolved()).then(|| ((*peer).to_owned(), how))
+    });
+    results.collect()
+}

@@ -1,0 +1,264 @@
+//! Runs scripts on hosts, over one connection to each, so that a command logs in once and sudo asks once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::sync::{Arc, PoisonError};
+use std::time::{Duration, Instant};
+
+use tokio::sync::{Mutex, OwnedMutexGuard};
+
+use crate::base::amount::TimeSpan;
+use crate::base::awaited::AwaitedGuard;
+use crate::base::finding::{Code, Finding};
+use crate::drivers::script::{Script, UNLIMITED, probe_functions, quote, with_stderr};
+use crate::drivers::ssh::login::{NoRootShell, PendingLogin, SshLogin, lost_connection};
+use crate::drivers::ssh::recent_answers::RecentAnswers;
+use crate::drivers::ssh::shell::{RootShell, SSH_FAILED, ShellFailure};
+use crate::evidence::debug_log::{self, LoggedOperation};
+
+/// How long a shell may take to begin a script.
+const BEGIN_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How long a host that may be off gets for its login, on top of twice the slowest login to another host.
+const LOGIN_MARGIN: Duration = Duration::from_secs(1);
+
+/// The variable in which each shell keeps the probe's functions, so that their 50 kB travel only once.
+pub(super) const PROBE_FUNCTIONS: &str = "probe_functions";
+
+#[derive(Debug)]
+pub(super) struct SshClient {
+    pub login: SshLogin,
+    pub recent: RecentAnswers,
+    /// The shell of each host. It is locked, and taken out, while it runs a script.
+    shells: std::sync::Mutex<BTreeMap<String, Arc<Mutex<Option<RootShell>>>>>,
+    /// The logins that were begun before a script needed them.
+    begun: Mutex<BTreeMap<String, PendingLogin>>,
+    /// The hosts that answered their last login, but gave no root shell.
+    refusing: std::sync::Mutex<BTreeSet<String>>,
+    /// The longest time that a successful login has taken.
+    slowest_login: std::sync::Mutex<Duration>,
+}
+
+/// A script that runs on a host. If it is dropped before its end, the connection is closed.
+pub(super) struct RunningScript {
+    host: String,
+    shell: RootShell,
+    /// The slot that the shell is returned to when the script succeeds.
+    slot: OwnedMutexGuard<Option<RootShell>>,
+    /// The timeout for each read or write.
+    limit: Duration,
+    /// The finding to report if the script fails. Hints that the script prints replace its own.
+    failed: Finding,
+    logged: LoggedOperation,
+    _awaited: AwaitedGuard,
+}
+
+impl SshClient {
+    pub(super) fn new(login: SshLogin) -> Self {
+        Self {
+            login,
+            recent: RecentAnswers::default(),
+            shells: std::sync::Mutex::default(),
+            begun: Mutex::default(),
+            refusing: std::sync::Mutex::default(),
+            slowest_login: std::sync::Mutex::default(),
+        }
+    }
+
+    /// Starts a login in the background. The first script on that host reports any failure.
+    pub(super) async fn log_in_ahead(&self, host: &str) {
+        if self.slot(host).lock().await.is_none()
+            && let Some(begun) = self.login.begin(host).await
+        {
+            self.begun.lock().await.insert(host.to_owned(), begun);
+        }
+    }
+
+    /// Starts a login that is given up early, because the host may be off. The other hosts show how long a login takes
+    /// from here, as through a jump host.
+    pub(super) async fn limit_next_login(&self, host: &str) {
+        let limit = LOGIN_MARGIN + 2 * *self.slowest_login();
+        if self.slot(host).lock().await.is_none()
+            && let Some(begun) = self.login.begin_within(host, limit).await
+        {
+            self.begun.lock().await.insert(host.to_owned(), begun);
+        }
+    }
+
+    /// Runs a script on its host, and passes each line of its stdout to `on_line`.
+    pub(super) async fn run(
+        &self,
+        script: &Script,
+        on_line: &mut (dyn FnMut(String) + Send),
+    ) -> Result<(), Finding> {
+        self.recent.forget();
+        self.run_keeping_cache(script, on_line).await
+    }
+
+    /// Like `run`, but keeps the cached probe answers. Call it directly only for a script that changes nothing.
+    pub(super) async fn run_keeping_cache(
+        &self,
+        script: &Script,
+        on_line: &mut (dyn FnMut(String) + Send),
+    ) -> Result<(), Finding> {
+        let text = script.to_string();
+        self.start(&script.host, &text, UNLIMITED, &script.purpose, script.failure())
+            .await?
+            .finish(on_line)
+            .await
+    }
+
+    /// Starts a script in a subshell. The script must read exactly the input that it is sent, because it gets no
+    /// end-of-file.
+    pub(super) async fn start(
+        &self,
+        host: &str,
+        script: &str,
+        limit: Duration,
+        purpose: &str,
+        failed: Finding,
+    ) -> Result<RunningScript, Finding> {
+        self.start_in_shell(host, &format!("(\n{script}\n)"), limit, purpose, failed).await
+    }
+
+    /// Like [`start`](Self::start), for a script whose variables and traps last as long as the connection.
+    pub(super) async fn start_in_shell(
+        &self,
+        host: &str,
+        script: &str,
+        limit: Duration,
+        purpose: &str,
+        failed: Finding,
+    ) -> Result<RunningScript, Finding> {
+        let mut slot = self.slot(host).lock_owned().await;
+        let (awaited, host) = (AwaitedGuard::new(host), host.to_owned());
+        // The script may hold secrets, so the log only says what it is for.
+        let logged = LoggedOperation::begin(format!("ssh: {purpose} on `{host}`"));
+        log_sent(&host, script.len(), purpose);
+
+        // Log in again if the old shell is dead, as after a reboot. Every script is safe to run twice.
+        if let Some(mut shell) = slot.take()
+            && shell.begin(script, BEGIN_TIMEOUT).await.is_ok()
+        {
+            return Ok(RunningScript {
+                host,
+                shell,
+                slot,
+                limit,
+                failed,
+                logged,
+                _awaited: awaited,
+            });
+        }
+
+        let mut login = LoggedOperation::begin(format!("ssh: log in to `{host}`"));
+        let begun = self.begun.lock().await.remove(&host);
+        self.refusing().remove(&host);
+        let start = Instant::now();
+        let shell = Box::pin(self.login.open(&host, begun)).await.map_err(
+            |NoRootShell { why, has_answered }| {
+                self.refusing().extend(has_answered.then(|| host.clone()));
+                why
+            },
+        );
+        let shell = shell.inspect_err(|why| login.end(debug_log::reason(why)))?;
+        login.end_with(&shell.stderr, "ok");
+        let slowest = start.elapsed().max(*self.slowest_login());
+        *self.slowest_login() = slowest;
+
+        let mut call =
+            RunningScript { host, shell, slot, limit, failed, logged, _awaited: awaited };
+        let functions = quote(&probe_functions());
+        log_sent(&call.host, functions.len(), "define the probe's functions");
+        let script = format!("{PROBE_FUNCTIONS}={functions}\n{script}");
+        match call.shell.begin(&script, BEGIN_TIMEOUT).await {
+            Ok(()) => Ok(call),
+            Err(broken) => Err(call.explain(broken)),
+        }
+    }
+
+    /// Whether a host is known to be up, although its last script has failed with `why`.
+    pub(super) fn is_up_despite(&self, host: &str, why: &Finding) -> bool {
+        !why.is(Code::SshAccessFailed) || self.refusing().contains(host)
+    }
+
+    fn refusing(&self) -> std::sync::MutexGuard<'_, BTreeSet<String>> {
+        self.refusing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn slowest_login(&self) -> std::sync::MutexGuard<'_, Duration> {
+        self.slowest_login.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn slot(&self, host: &str) -> Arc<Mutex<Option<RootShell>>> {
+        let mut shells = self.shells.lock().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(shells.entry(host.to_owned()).or_default())
+    }
+}
+
+/// Logs the size of a script or a file that goes to a host.
+pub(super) fn log_sent(host: &str, bytes: impl Display, purpose: &str) {
+    debug_log::note(format_args!("sending {host} {bytes} bytes to {purpose}"));
+}
+
+impl RunningScript {
+    pub(super) async fn write(&mut self, bytes: &[u8]) -> Result<(), Finding> {
+        self.shell.write(bytes, self.limit).await.map_err(|broken| self.explain(broken))
+    }
+
+    /// Reads at least one byte of output, and no more than `most`.
+    pub(super) async fn read<'b>(
+        &mut self,
+        buffer: &'b mut [u8],
+        most: u64,
+    ) -> Result<&'b [u8], Finding> {
+        self.shell.read(buffer, most, self.limit).await.map_err(|broken| self.explain(broken))
+    }
+
+    /// Passes each remaining line of output to `on_line` until the script ends. Returns an error if it fails.
+    pub(super) async fn finish(mut self, mut on_line: impl FnMut(String)) -> Result<(), Finding> {
+        while let Some(line) =
+            self.shell.line(self.limit).await.map_err(|broken| self.explain(broken))?
+        {
+            on_line(line);
+        }
+
+        self.logged.end_with(&self.shell.stderr, "ok");
+        *self.slot = self.shell.rearm().await;
+        Ok(())
+    }
+
+    /// Waits for the script to succeed, and returns its remaining lines of output.
+    pub(super) async fn lines(self) -> Result<Vec<String>, Finding> {
+        let mut lines = Vec::new();
+        self.finish(|line| lines.push(line)).await.map(|()| lines)
+    }
+
+    fn explain(&mut self, broken: ShellFailure) -> Finding {
+        let outcome = match &broken {
+            ShellFailure::Ended { status, .. } => format!("exit status: {status}"),
+            other => format!("{other:?}"),
+        };
+        self.logged.end_with(&self.shell.stderr, outcome);
+
+        let failed = self.failed.clone();
+        match broken {
+            ShellFailure::Stalled(limit) => {
+                failed.detail(format!("no answer within {}", TimeSpan::rounded(limit)))
+            }
+            ShellFailure::Asks => lost_connection(&self.host),
+            // The script may still be running.
+            ShellFailure::Ended { status: SSH_FAILED, stderr } => {
+                lost_connection(&self.host).details(stderr)
+            }
+            ShellFailure::Ended { status, stderr } => {
+                let told = with_stderr(Finding { help: Vec::new(), ..failed.clone() }, &stderr);
+                if !told.help.is_empty() {
+                    return told;
+                }
+                Finding { help: failed.help, ..told }
+                    .detail(format!("its shell ended with status {status}"))
+            }
+        }
+    }
+}
