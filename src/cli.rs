@@ -4,26 +4,25 @@
 //! are printed and decide the exit code.
 
 mod activity;
-mod apply;
-mod args;
+pub(crate) mod apply;
+pub(crate) mod args;
 mod backup;
 mod bug_report;
-mod ci;
 mod connection;
-mod console;
+pub(crate) mod console;
 mod default_file;
 mod diagnostic;
 mod doctor;
 mod explain;
-mod file;
-mod fleet;
+pub(crate) mod file;
+pub(crate) mod fleet;
 mod guesses;
 mod hosts;
 mod invocation;
 mod journals;
 mod observe_and_adopt;
 mod output;
-mod plan;
+pub(crate) mod plan;
 mod planning;
 mod progress;
 mod recover;
@@ -43,16 +42,19 @@ use schemars::schema_for;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::base::exit_code::Exit;
 use crate::base::finding::{Code, Finding};
 use crate::evidence::debug_log;
 
-use crate::base::exit_code::Exit;
 use args::{Cli, CliCommand, SchemaName};
 use console::Console;
 use invocation::CliInvocation;
 
+/// The hidden `ci` command, whose jobs are built on the other commands.
+pub(crate) type RunCi = fn(&args::CiCommand, Console) -> Result<Exit, Vec<Finding>>;
+
 /// Runs the program.
-pub fn main() -> ExitCode {
+pub(crate) fn main(run_ci: RunCi) -> ExitCode {
     bug_report::explain_panics();
 
     let typed: Vec<_> = env::args_os().collect();
@@ -69,7 +71,9 @@ pub fn main() -> ExitCode {
     let ended = match (default_file, parsed) {
         (Err(why), _) => Err(why.into()),
         (Ok(_), Err(error)) => help(&error, &typed, console),
-        (Ok(default_file), Ok(cli)) => set_up_and_run(&cli, default_file.as_deref(), &mut console),
+        (Ok(default_file), Ok(cli)) => {
+            set_up_and_run(&cli, default_file.as_deref(), &mut console, run_ci)
+        }
     };
 
     activity::set(None);
@@ -81,6 +85,7 @@ fn set_up_and_run(
     cli: &Cli,
     default_file: Option<&OsStr>,
     console: &mut Console,
+    run_ci: RunCi,
 ) -> Result<Exit, Vec<Finding>> {
     console::use_colour(cli.color);
     console.is_quiet = cli.quiet;
@@ -101,7 +106,7 @@ fn set_up_and_run(
         activity::begin("Reading the cluster");
     }
     log?;
-    run(&cli.command, *console)
+    run(&cli.command, *console, run_ci)
 }
 
 /// Prints the help that was asked for, or returns what is wrong with the command line.
@@ -119,7 +124,7 @@ fn help(error: &clap::Error, words: &[OsString], console: Console) -> Result<Exi
     Err(finding.into())
 }
 
-fn run(command: &CliCommand, console: Console) -> Result<Exit, Vec<Finding>> {
+fn run(command: &CliCommand, console: Console, run_ci: RunCi) -> Result<Exit, Vec<Finding>> {
     match command {
         CliCommand::Plan(args) => plan::run(args, console),
         CliCommand::Apply(args) => apply::run(args, console),
@@ -133,7 +138,7 @@ fn run(command: &CliCommand, console: Console) -> Result<Exit, Vec<Finding>> {
         CliCommand::Recover(args) => recover::run(args, console),
         CliCommand::Inspect(args) => recover::inspect_disk(args, console),
         CliCommand::Salvage(args) => recover::salvage_disk(args, console),
-        CliCommand::Ci(command) => ci::run(command, console),
+        CliCommand::Ci(command) => run_ci(command, console),
         CliCommand::Sandbox(args) => sandbox::run(args, console),
         CliCommand::Explain { codes, format } => explain::run(codes, *format, console),
         CliCommand::Schema { name } => console.print(schema(*name)),

@@ -27,12 +27,16 @@ mod planner;
 mod progress;
 mod report;
 mod reviews;
+mod rollout;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 mod safety;
 mod storage;
 mod topology;
 
-pub use cli::main;
+/// Runs the program.
+pub fn main() -> std::process::ExitCode {
+    cli::main(rollout::run)
+}
 
 // The unit tests share their helpers with the test programs, which know this crate by its name.
 #[cfg(test)]

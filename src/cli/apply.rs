@@ -2,10 +2,10 @@
 
 mod conclusion;
 mod confirmation;
-pub(super) mod recorder;
+pub(crate) mod recorder;
 mod result;
-pub(super) mod rollout;
-pub(super) mod several;
+pub(crate) mod rollout;
+pub(crate) mod several;
 mod terminal;
 
 use std::path::PathBuf;

@@ -22,13 +22,15 @@ use color_print::cstr;
 
 use crate::cli::default_file;
 
-pub(super) use apply::{ApplyArgs, ChangeIds, LockMode};
+pub(crate) use apply::ApplyArgs;
+pub(super) use apply::{ChangeIds, LockMode};
 pub(super) use backup::{BackupArgs, BackupCommand, VerifyArgs};
 pub(super) use doctor::{DoctorArgs, DoctorFormat};
 pub(super) use hosts::{HostFlags, HostLoginFlags};
 pub(super) use observe_and_adopt::{AdoptArgs, ClusterArgs, ObserveArgs};
-pub(super) use output::{OutputFile, OutputFlags, PlanOutputFormat};
-pub(super) use plan::PlanArgs;
+pub(crate) use output::PlanOutputFormat;
+pub(super) use output::{OutputFile, OutputFlags};
+pub(crate) use plan::PlanArgs;
 pub(super) use recovery::{DataDirArgs, RecoverArgs, SalvageArgs};
 pub(super) use requests::ChangeRequestFlags;
 pub(super) use sandbox::SandboxCommand;
@@ -162,7 +164,7 @@ pub(super) enum CliCommand {
 
 /// The jobs of the action, which is the only caller.
 #[derive(Debug, Subcommand)]
-pub(super) enum CiCommand {
+pub(crate) enum CiCommand {
     /// Plan a pull request, and write its comment
     Plan(PlanArgs),
     /// Roll out a merged pull request
@@ -237,7 +239,7 @@ pub(super) enum ValidateFormat {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum TextOrJson {
+pub(crate) enum TextOrJson {
     Text,
     Json,
 }

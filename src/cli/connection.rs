@@ -24,7 +24,7 @@ pub(super) use ssh_flags::SshFlags;
 /// including any password in it.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Connection")]
-pub(super) struct ConnectionFlags {
+pub(crate) struct ConnectionFlags {
     /// Client URLs
     #[arg(long, value_name = "URL,...", value_delimiter = ',')]
     #[arg(env = "ETCDPLAN_ENDPOINTS", hide_env_values = true)]

@@ -27,7 +27,7 @@ static IS_CLOSED: AtomicBool = AtomicBool::new(false);
 
 /// Prints output and asks questions, as the terminal and the output flags allow.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Console {
+pub(crate) struct Console {
     /// Whether an operator can answer prompts.
     pub(super) can_ask: bool,
     /// Whether a progress line can be redrawn in place.
@@ -66,7 +66,7 @@ impl Console {
     }
 
     /// Prints the result of a command: a report, JSON, a script.
-    pub(super) fn print(self, document: &str) -> Result<Exit, Vec<Finding>> {
+    pub(crate) fn print(self, document: &str) -> Result<Exit, Vec<Finding>> {
         if self.final_result.is_some_and(FinalResult::is_printed) {
             write_stderr(document);
             return Ok(Exit::Done);
@@ -127,14 +127,14 @@ impl Console {
     }
 
     /// Prints lines without styling, so that they can be copied exactly.
-    pub(super) fn quote(lines: &str) {
+    pub(crate) fn quote(lines: &str) {
         for line in lines.lines() {
             write_stderr(&format!("{}\n", escaped(line.to_owned())));
         }
     }
 
     /// Prints errors, refusals and warnings.
-    pub(super) fn report(self, findings: &[Finding]) {
+    pub(crate) fn report(self, findings: &[Finding]) {
         self.final_result.inspect(|result| result.add_findings(findings));
         if self.reports_json && !findings.is_empty() {
             write_stderr(&format!("{:#}\n", json!({ "diagnostics": diagnostics(findings) })));
@@ -147,7 +147,7 @@ impl Console {
     }
 
     /// Reports why a command ends, and returns its exit code.
-    pub(super) fn fail(self, findings: &[Finding]) -> Exit {
+    pub(crate) fn fail(self, findings: &[Finding]) -> Exit {
         self.report(findings);
         Exit::after(findings)
     }

@@ -29,7 +29,7 @@ const LARGEST: u64 = 64 << 20;
 
 /// A topology file, with its secrets and the other details that only the command line needs.
 #[derive(Clone, Debug)]
-pub(super) struct LoadedTopology {
+pub(crate) struct LoadedTopology {
     /// The parsed topology file, with values that look secret withheld.
     pub(super) file: TopologyFile,
     /// The digest of the file's text, to detect changes since a plan of an earlier release, which stores this digest
@@ -140,7 +140,7 @@ pub(super) struct ParsedJournal {
 
 /// Reads the files that one topology file extends.
 #[derive(Default)]
-pub(super) struct ExtendedFiles {
+pub(crate) struct ExtendedFiles {
     /// The paths of the files named by `extends`, including any that could not be read.
     pub(super) paths: Vec<PathBuf>,
 }
@@ -365,7 +365,7 @@ pub(super) fn text(path: &Path) -> Result<String, Finding> {
     String::from_utf8(read(path)?).map_err(|error| unreadable(path, &error.utf8_error()))
 }
 
-pub(super) fn unreadable(path: &Path, reason: &dyn Display) -> Finding {
+pub(crate) fn unreadable(path: &Path, reason: &dyn Display) -> Finding {
     Code::CannotReadFile.error(format!("cannot read `{}`: {reason}", path.display()))
 }
 

@@ -19,8 +19,8 @@ use crate::plan_checks::duplicate_files::ClusterIdentity;
 use crate::report::code;
 use crate::topology::{self, TopologyContents};
 
-pub(super) use changed::ChangedPaths;
-pub(super) use names::FileNames;
+pub(crate) use changed::ChangedPaths;
+pub(crate) use names::FileNames;
 use order::RolloutOrder;
 
 /// How many clusters are contacted concurrently.
@@ -28,20 +28,20 @@ const AT_ONCE: usize = 16;
 
 /// The topology files of a command, in the order of its arguments and by name within a directory, unless an order file
 /// sorts them.
-pub(super) struct Fleet {
-    pub(super) files: Vec<FleetFile>,
+pub(crate) struct Fleet {
+    pub(crate) files: Vec<FleetFile>,
     /// The warning that lists the directories that were not searched.
     pub(super) skipped_folders: Option<Finding>,
-    pub(super) order: Option<RolloutOrder>,
+    pub(crate) order: Option<RolloutOrder>,
     is_recursive: bool,
 }
 
 /// One topology file, with its contents or the errors from reading it.
-pub(super) struct FleetFile {
-    pub(super) path: PathBuf,
-    pub(super) contents: Result<TopologyContents<LoadedTopology>, Vec<Finding>>,
+pub(crate) struct FleetFile {
+    pub(crate) path: PathBuf,
+    pub(crate) contents: Result<TopologyContents<LoadedTopology>, Vec<Finding>>,
     /// The canonical path of the topology file, from [`resolved`].
-    pub(super) real_path: PathBuf,
+    pub(crate) real_path: PathBuf,
     /// The resolved paths of the files that this one extends, including any that could not be read.
     extended: Vec<PathBuf>,
 }
@@ -54,7 +54,7 @@ pub(super) struct DuplicateDetector<'f> {
 
 impl Fleet {
     /// Reads the files in `paths`, and the YAML files in any directories among them.
-    pub(super) fn read(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
+    pub(crate) fn read(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
         let listing = folders::list(paths, is_recursive)?;
         let files: Vec<_> = listing.files.iter().map(|path| FleetFile::read(path)).collect();
         let read: BTreeSet<_> = files.iter().flat_map(FleetFile::inputs).collect();
@@ -75,7 +75,7 @@ impl Fleet {
 
     /// Reads the files like `for_change`, and sorts them by the repository's order file if there is one. With several
     /// clusters, fails if that order omits one.
-    pub(super) fn in_order(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
+    pub(crate) fn in_order(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
         let mut fleet = Self::for_change(paths, is_recursive)?;
         let order = paths.first().map(|path| RolloutOrder::find(path)).transpose()?.flatten();
         if let Some(order) = &order
@@ -89,14 +89,14 @@ impl Fleet {
     }
 
     /// Reads the files like `in_order`, for an apply or a job of the pipeline. Fails if their order is undefined.
-    pub(super) fn for_rollout(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
+    pub(crate) fn for_rollout(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
         let fleet = Self::in_order(paths, is_recursive)?;
         fleet.check_order_is_known(paths)?;
         Ok(fleet)
     }
 
     /// Fails if one of `paths` adds clusters from several directories, and no order file says which comes first.
-    pub(super) fn check_order_is_known(&self, paths: &[PathBuf]) -> Result<(), Finding> {
+    pub(crate) fn check_order_is_known(&self, paths: &[PathBuf]) -> Result<(), Finding> {
         if self.order.is_some() {
             return Ok(());
         }
@@ -114,7 +114,7 @@ impl Fleet {
 
     /// Returns a warning if two `changing` clusters are ordered only by their names. Clusters that share a line of an
     /// order file count as deliberately ordered, unless that line covers every cluster.
-    pub(super) fn order_warning(
+    pub(crate) fn order_warning(
         &self,
         paths: &[PathBuf],
         changing: &[&FleetFile],
@@ -129,13 +129,13 @@ impl Fleet {
     }
 
     /// Whether the fleet includes the file with this [`resolved`] path.
-    pub(super) fn has(&self, path: &Path) -> bool {
+    pub(crate) fn has(&self, path: &Path) -> bool {
         self.files.iter().any(|file| file.real_path == path)
     }
 
     /// Returns the files that describe clusters. An invalid file may describe one, so it is included unless a file that
     /// extends it reports its errors.
-    pub(super) fn clusters(&self) -> Vec<&FleetFile> {
+    pub(crate) fn clusters(&self) -> Vec<&FleetFile> {
         let is_cluster = |file: &&FleetFile| match file.contents {
             Ok(TopologyContents::Cluster(_)) => true,
             Ok(TopologyContents::Shared { .. }) => false,
@@ -146,7 +146,7 @@ impl Fleet {
 
     /// Returns [`Self::clusters`], or an error if there are only shared files. A command that finds no cluster must not
     /// look successful.
-    pub(super) fn at_least_one_cluster(&self) -> Result<Vec<&FleetFile>, Finding> {
+    pub(crate) fn at_least_one_cluster(&self) -> Result<Vec<&FleetFile>, Finding> {
         let clusters = self.clusters();
         if clusters.is_empty()
             && let Some(shared) = self.files.first()
@@ -158,7 +158,7 @@ impl Fleet {
 
     /// Reports the skipped directories, and the shared files that no file extends: such a file may be an unfinished
     /// cluster file.
-    pub(super) fn name_skipped(&self, console: Console) {
+    pub(crate) fn name_skipped(&self, console: Console) {
         console.report(self.skipped_folders.as_slice());
         for file in &self.files {
             let is_shared = matches!(file.contents, Ok(TopologyContents::Shared { .. }));
@@ -262,7 +262,7 @@ pub(super) async fn concurrently<T>(tasks: impl Iterator<Item: Future<Output = T
 }
 
 /// Returns the canonical form of a path, even if the file or its directory was deleted.
-pub(super) fn resolved(path: &Path) -> PathBuf {
+pub(crate) fn resolved(path: &Path) -> PathBuf {
     path.canonicalize().unwrap_or_else(|_| in_resolved_folder(path))
 }
 

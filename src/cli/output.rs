@@ -14,7 +14,7 @@ use crate::report::{self, Depth, PlanOrFailure, PlanView, Report, ReportAudience
 
 /// The results of planning one or more files.
 #[derive(Default)]
-pub(super) struct PlanResults {
+pub(crate) struct PlanResults {
     files: Vec<PlanOrFailure>,
     /// Whether to use the multi-cluster output format even if there is only one file.
     is_for_many: bool,
@@ -46,7 +46,7 @@ impl PlanResults {
     }
 
     /// Renders all results as one document in `format`.
-    pub(super) fn render(
+    pub(crate) fn render(
         &self,
         format: PlanOutputFormat,
         is_verbose: bool,

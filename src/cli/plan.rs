@@ -14,7 +14,7 @@ use crate::cli::{Exit, block_on};
 use crate::plan::Plan;
 use crate::report;
 
-pub(super) use file_planner::FilePlanner;
+pub(crate) use file_planner::FilePlanner;
 use file_planner::is_joined;
 
 pub(super) fn run(args: &args::PlanArgs, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -102,7 +102,7 @@ fn fail_as_a_whole(
 
 /// Returns the files of all clusters, or with `--changed` only those that are touched or do not exist. Fails if a
 /// single-cluster flag is used with several files.
-pub(super) fn files_to_plan<'f>(
+pub(crate) fn files_to_plan<'f>(
     fleet: &'f Fleet,
     args: &args::PlanArgs,
     console: Console,

@@ -15,11 +15,11 @@ use crate::cli::console::{Console, FinalResult};
 
 /// Collects each cluster's result during `apply`, so that the results can be printed even after an error or a signal.
 #[derive(Debug)]
-pub(in crate::cli) struct ResultRecorder(Mutex<RecorderState>);
+pub(crate) struct ResultRecorder(Mutex<RecorderState>);
 
 /// How the results of `apply` are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::cli) enum ResultFormat {
+pub(crate) enum ResultFormat {
     /// One document, for one cluster.
     Document,
     /// One line of JSON for each cluster.
@@ -54,7 +54,7 @@ enum RecorderPhase {
 impl ResultRecorder {
     /// Creates the recorder, and starts a thread that handles signals. The calling thread cannot handle them, because
     /// it may be blocked on a prompt.
-    pub(in crate::cli) fn start(
+    pub(crate) fn start(
         form: ResultFormat,
         expected_id: Option<String>,
         console: Console,
@@ -124,11 +124,11 @@ impl ResultRecorder {
     }
 
     /// Marks the end of all applies. From now on, a signal does not stop the command from reporting its results.
-    pub(in crate::cli) fn end_turns(&self) {
+    pub(crate) fn end_turns(&self) {
         self.state().phase = RecorderPhase::Ending;
     }
 
-    pub(in crate::cli) fn is_cancelled(&self) -> bool {
+    pub(crate) fn is_cancelled(&self) -> bool {
         self.state().is_cancelled
     }
 

@@ -28,7 +28,7 @@ use crate::reviews::footprint::members_digest;
 use crate::safety::unfinished_apply;
 
 /// One cluster of a rollout.
-pub(in crate::cli) struct RolloutStage<'f> {
+pub(crate) struct RolloutStage<'f> {
     pub file: &'f FleetFile,
     /// The cluster's initial plan, made before any cluster was changed.
     pub plan: Result<Plan, Vec<Finding>>,
@@ -42,7 +42,7 @@ pub(in crate::cli) struct RolloutStage<'f> {
 }
 
 /// A cluster's plan, with the cluster's record of earlier applies.
-pub(in crate::cli) struct SurveyedCluster {
+pub(crate) struct SurveyedCluster {
     plan: Plan,
     last_change: Option<LastChange>,
     stamp: Option<String>,
@@ -53,7 +53,7 @@ pub(in crate::cli) struct SurveyedCluster {
 }
 
 /// The clusters of a rollout in order, and its progress through them.
-pub(in crate::cli) struct Rollout<'f> {
+pub(crate) struct Rollout<'f> {
     pub stages: Vec<RolloutStage<'f>>,
     /// The clusters of later CI jobs. It is empty unless one of this job's clusters may hold them back.
     pub later: Vec<RolloutCluster>,
@@ -65,7 +65,7 @@ pub(in crate::cli) struct Rollout<'f> {
 
 impl<'f> Rollout<'f> {
     /// Plans all `files` concurrently with `see`, and returns a rollout that has not started.
-    pub(in crate::cli) fn survey(
+    pub(crate) fn survey(
         fleet: &Fleet,
         files: &[&'f FleetFile],
         see: impl AsyncFn(&'f FleetFile) -> Result<SurveyedCluster, Vec<Finding>>,
@@ -102,17 +102,17 @@ impl<'f> Rollout<'f> {
         Ok(Self { stages, later: Vec::new(), stop: None, passed: 0 })
     }
 
-    pub(in crate::cli) fn verdicts(&self) -> Vec<RolloutDecision> {
+    pub(crate) fn verdicts(&self) -> Vec<RolloutDecision> {
         decide(&self.targets(), &self.later)
     }
 
-    pub(in crate::cli) fn targets(&self) -> Vec<RolloutCluster> {
+    pub(crate) fn targets(&self) -> Vec<RolloutCluster> {
         self.stages.iter().map(|stage| stage.target.clone()).collect()
     }
 
     /// Advances to the next cluster that its verdict does not skip, and returns its index. Returns `None` if the
     /// rollout has finished, has stopped or was cancelled.
-    pub(in crate::cli) fn next_turn(&mut self, recorder: &ResultRecorder) -> Option<usize> {
+    pub(crate) fn next_turn(&mut self, recorder: &ResultRecorder) -> Option<usize> {
         let verdicts = self.verdicts().into_iter().skip(self.passed);
         self.passed += verdicts.take_while(|verdict| *verdict == RolloutDecision::Pass).count();
 
@@ -124,7 +124,7 @@ impl<'f> Rollout<'f> {
 
     /// Handles the next cluster: if its verdict allows, plans it again and applies only the change that was shown. A
     /// cluster that matched its file is planned again too, because it may have changed.
-    pub(in crate::cli) fn take_turn(
+    pub(crate) fn take_turn(
         &mut self,
         args: &ApplyArgs,
         recorder: &'static ResultRecorder,
@@ -150,7 +150,7 @@ impl<'f> Rollout<'f> {
     }
 
     /// Returns one report row for each cluster.
-    pub(in crate::cli) fn rows(&self) -> Vec<RolloutResultRow> {
+    pub(crate) fn rows(&self) -> Vec<RolloutResultRow> {
         let stages = self.stages.iter().zip(self.verdicts()).enumerate();
         let rows = stages.map(|(index, (stage, verdict))| RolloutResultRow {
             file: stage.file.path.to_string_lossy().into_owned(),
@@ -167,7 +167,7 @@ impl<'f> Rollout<'f> {
         rows.collect()
     }
 
-    pub(in crate::cli) fn exit(&self) -> Exit {
+    pub(crate) fn exit(&self) -> Exit {
         let stop = self.stop.and_then(|(index, cause)| Some((self.stages.get(index)?, cause)));
         let Some((stage, cause)) = stop else {
             let is_cut_short = !self.verdicts().into_iter().all(RolloutDecision::is_settled);
@@ -194,7 +194,7 @@ impl<'f> Rollout<'f> {
 
 impl RolloutStage<'_> {
     /// Returns the record of what this plan shows to a reviewer, or `None` if there is no plan that can be applied.
-    pub(in crate::cli) fn shown(&self) -> Option<ReviewedPlan> {
+    pub(crate) fn shown(&self) -> Option<ReviewedPlan> {
         let plan = self.plan.as_ref().ok()?;
         let state = self.target.live.as_ref()?;
         Some(ReviewedPlan {
@@ -207,17 +207,17 @@ impl RolloutStage<'_> {
     }
 
     /// Whether the cluster's plan has changes or is refused.
-    pub(in crate::cli) fn differs(&self) -> bool {
+    pub(crate) fn differs(&self) -> bool {
         self.target.live.as_ref().is_some_and(|state| state.need != PlanStatus::Nothing)
     }
 
     /// Whether the cluster may have an outage: its state is unknown, it accepts no writes, or its data has diverged.
     /// Always false if its file is invalid.
-    pub(in crate::cli) fn may_be_down(&self) -> bool {
+    pub(crate) fn may_be_down(&self) -> bool {
         self.file.contents.is_ok() && self.target.live.as_ref().is_none_or(|state| !state.is_sound)
     }
 
-    pub(in crate::cli) fn findings(&self) -> &[Finding] {
+    pub(crate) fn findings(&self) -> &[Finding] {
         self.plan.as_ref().map_or_else(|why| why, |plan| &plan.findings)
     }
 
@@ -341,7 +341,7 @@ impl RolloutStage<'_> {
 impl SurveyedCluster {
     /// Plans a file against its live cluster, and reads the record of the last apply. With `is_for_apply`, also checks
     /// the hosts that the steps touch.
-    pub(in crate::cli) async fn live(
+    pub(crate) async fn live(
         file: &FleetFile,
         is_for_apply: bool,
         (requests, hosts, connection): (&ChangeRequestFlags, HostFlags, &ConnectionFlags),
@@ -385,7 +385,7 @@ impl SurveyedCluster {
     }
 
     /// Wraps a plan that was made from a recording, without any record of earlier applies.
-    pub(in crate::cli) const fn recorded(plan: Plan) -> Self {
+    pub(crate) const fn recorded(plan: Plan) -> Self {
         Self {
             plan,
             last_change: None,

@@ -48,7 +48,7 @@ fn apply_all(
 }
 
 /// Plans all clusters, checks their hosts, and prints the plans.
-pub(in crate::cli) fn survey<'f>(
+pub(crate) fn survey<'f>(
     fleet: &'f Fleet,
     args: &ApplyArgs,
     console: Console,
@@ -86,9 +86,7 @@ pub(in crate::cli) fn survey<'f>(
     Ok(rollout)
 }
 
-pub(in crate::cli) fn results<'s>(
-    stages: impl Iterator<Item = &'s RolloutStage<'s>>,
-) -> PlanResults {
+pub(crate) fn results<'s>(stages: impl Iterator<Item = &'s RolloutStage<'s>>) -> PlanResults {
     let mut results = PlanResults::default();
     for stage in stages {
         match &stage.plan {
@@ -100,7 +98,7 @@ pub(in crate::cli) fn results<'s>(
 }
 
 /// Asks for confirmation, and applies the clusters in order. Changes no cluster unless each has the expected plan.
-pub(in crate::cli) fn roll_out(
+pub(crate) fn roll_out(
     rollout: &mut Rollout<'_>,
     args: &ApplyArgs,
     recorder: &'static ResultRecorder,
@@ -156,7 +154,7 @@ fn expected_id(stage: &RolloutStage<'_>, index: usize, args: &ApplyArgs) -> Opti
 }
 
 /// Builds the hint for continuing a stopped rollout. `again` is the instruction to repeat it, such as "re-run the job".
-pub(in crate::cli) fn way_on(cause: StopReason, exit: Exit, again: &str) -> String {
+pub(crate) fn way_on(cause: StopReason, exit: Exit, again: &str) -> String {
     if exit == Exit::Stale {
         return "That cluster was not touched. Review its current plan, and apply it with the new id.".to_owned();
     }
@@ -165,7 +163,7 @@ pub(in crate::cli) fn way_on(cause: StopReason, exit: Exit, again: &str) -> Stri
 }
 
 /// Refuses the `apply` flags that only work with a single cluster.
-pub(in crate::cli) fn check_flags(args: &ApplyArgs) -> Result<(), Finding> {
+pub(crate) fn check_flags(args: &ApplyArgs) -> Result<(), Finding> {
     refuse_flags_for_one(&args.requests, &args.connection)?;
     fleet::refuse_flags(&[
         (args.until.is_some(), "--until"),

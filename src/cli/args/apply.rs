@@ -22,7 +22,7 @@ use crate::evidence::reviewed_scope::CHANGE_ID_LENGTH;
 With several clusters, the run stops at the first one that is not healthy.
 Ctrl-C stops after the current step. Run the same command again to continue.
 Exit codes: 0 done, 1 error, 3 refused, 4 stale or unexpected plan, 5 stopped before the end"))]
-pub(in crate::cli) struct ApplyArgs {
+pub(crate) struct ApplyArgs {
     /// Saved plan to apply, as written by `plan -o`
     #[arg(group = "what", conflicts_with_all = ["restart", "replace", "trust", "allow_outage"])]
     #[arg(conflicts_with_all = ["bootstrap", "defragment", "free_space"])]
@@ -98,10 +98,10 @@ impl ApplyArgs {
 
 /// The change ids in one value of `--expect`.
 #[derive(Clone, Debug)]
-pub(in crate::cli) struct ChangeIds(pub Vec<String>);
+pub(crate) struct ChangeIds(pub Vec<String>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(in crate::cli) enum LockMode {
+pub(crate) enum LockMode {
     Etcd,
     None,
 }

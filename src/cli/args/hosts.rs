@@ -6,7 +6,7 @@ use crate::cli::connection::SshFlags;
 
 #[derive(Clone, Copy, Debug, Default, Args)]
 #[command(next_help_heading = "Hosts")]
-pub(in crate::cli) struct HostFlags {
+pub(crate) struct HostFlags {
     /// Read the hosts, and correct settings that have drifted.
     ///
     /// Members whose settings differ from the file are restarted. This is the default with the `ssh` driver.

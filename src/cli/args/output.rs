@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct OutputFlags {
+pub(crate) struct OutputFlags {
     /// Explain each step in detail
     #[arg(short, long)]
     pub verbose: bool,
@@ -26,7 +26,7 @@ impl OutputFlags {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(in crate::cli) enum PlanOutputFormat {
+pub(crate) enum PlanOutputFormat {
     Text,
     Json,
     Markdown,
@@ -38,7 +38,7 @@ pub(in crate::cli) enum PlanOutputFormat {
 }
 
 #[derive(Clone, Debug)]
-pub(in crate::cli) struct OutputFile {
+pub(crate) struct OutputFile {
     pub format: PlanOutputFormat,
     pub path: PathBuf,
 }

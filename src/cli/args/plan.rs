@@ -37,7 +37,7 @@ use crate::cli::connection::ConnectionFlags;
 
   Alert when a cluster no longer matches its file (exit code 2):
     etcdplan plan -f prod.yaml --detailed-exitcode"))]
-pub(in crate::cli) struct PlanArgs {
+pub(crate) struct PlanArgs {
     /// Topology files, or directories containing them.
     ///
     /// Use `-` for standard input.

@@ -52,7 +52,7 @@ pub(in crate::cli) struct RecoverArgs {
 }
 
 #[derive(Clone, Debug, Args)]
-pub(in crate::cli) struct HostProgramFlag {
+pub(crate) struct HostProgramFlag {
     /// The etcdplan binary to upload to the hosts if this one cannot run there
     #[arg(long, value_name = "FILE", env = "ETCDPLAN_HOST_PROGRAM", hide_env_values = true)]
     #[arg(help_heading = "Recovery")]

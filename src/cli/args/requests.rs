@@ -12,7 +12,7 @@ const NOT_WITH_UPKEEP: [&str; 6] =
 /// The operations that flags request in addition to the file, and the overrides of the planner's refusals.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Operations")]
-pub(in crate::cli) struct ChangeRequestFlags {
+pub(crate) struct ChangeRequestFlags {
     /// Restart this member, or `all` of them one at a time
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub restart: Vec<String>,

@@ -16,7 +16,7 @@ use other_forms::{Separator, TopologyPaths, is_utf16};
 
 /// The [`resolved`] paths of a set of changed files.
 #[derive(Default)]
-pub(in crate::cli) struct ChangedPaths(pub BTreeSet<PathBuf>);
+pub(crate) struct ChangedPaths(pub BTreeSet<PathBuf>);
 
 impl ChangedPaths {
     /// Reads paths that are separated by NUL, or else by line breaks. A list in any other form is an error, because a
@@ -63,7 +63,7 @@ impl ChangedPaths {
 
     /// Whether `file`, or a file that it extends, has changed. A listed directory counts for all files in it: that is
     /// how git lists a submodule, or a link to a directory.
-    pub(in crate::cli) fn touches(&self, file: &FleetFile) -> bool {
+    pub(crate) fn touches(&self, file: &FleetFile) -> bool {
         file.inputs().flat_map(|input| input.ancestors()).any(|path| self.0.contains(path))
     }
 }

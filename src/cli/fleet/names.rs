@@ -7,7 +7,7 @@ use crate::cli::fleet::{Fleet, FleetFile, in_resolved_folder, resolved};
 
 /// Maps each topology file to the paths of its plan and its recording. The names are derived from all files, so
 /// `--changed` does not alter them.
-pub(in crate::cli) struct FileNames<'f> {
+pub(crate) struct FileNames<'f> {
     /// The absolute path of each topology file without its extension. All extensions are kept if two files differ only
     /// in theirs.
     stems: BTreeMap<&'f Path, PathBuf>,
@@ -18,7 +18,7 @@ pub(in crate::cli) struct FileNames<'f> {
 impl<'f> FileNames<'f> {
     /// Chooses a distinct file name for each cluster's plan and recording. `paths` are the arguments that the fleet was
     /// read from.
-    pub(in crate::cli) fn new(fleet: &'f Fleet, paths: &[PathBuf]) -> Self {
+    pub(crate) fn new(fleet: &'f Fleet, paths: &[PathBuf]) -> Self {
         let clusters = fleet.clusters();
         let whole: Vec<_> = clusters.iter().map(|file| in_resolved_folder(&file.path)).collect();
         let mut stems: Vec<_> = whole.iter().map(|path| path.with_extension("")).collect();

@@ -13,9 +13,9 @@ pub(super) const BY_NAME: &str = "The clusters in a directory are applied by nam
     Write their order into `etcdplan-order.txt`.";
 
 /// A parsed order file. It lists files and directories, one per line, relative to itself.
-pub(in crate::cli) struct RolloutOrder {
+pub(crate) struct RolloutOrder {
     file: PathBuf,
-    pub(in crate::cli) paths: Vec<PathBuf>,
+    pub(crate) paths: Vec<PathBuf>,
 }
 
 impl RolloutOrder {
@@ -38,7 +38,7 @@ impl RolloutOrder {
     }
 
     /// Returns the index of the first entry that is this file or contains it.
-    pub(in crate::cli) fn position(&self, file: &FleetFile) -> Option<usize> {
+    pub(crate) fn position(&self, file: &FleetFile) -> Option<usize> {
         let own = in_resolved_folder(&file.path);
         self.paths.iter().position(|path| own.starts_with(path) || own.starts_with(resolved(path)))
     }

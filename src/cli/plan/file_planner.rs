@@ -31,7 +31,7 @@ pub(super) fn is_joined(format: PlanOutputFormat, is_one: bool) -> bool {
 
 /// The context for planning one file and reporting its result.
 #[derive(Clone, Copy)]
-pub(in crate::cli) struct FilePlanner<'a> {
+pub(crate) struct FilePlanner<'a> {
     file: &'a FleetFile,
     names: &'a FileNames<'a>,
     args: &'a args::PlanArgs,
@@ -40,7 +40,7 @@ pub(in crate::cli) struct FilePlanner<'a> {
 }
 
 impl<'a> FilePlanner<'a> {
-    pub(in crate::cli) fn new(
+    pub(crate) fn new(
         file: &'a FleetFile,
         names: &'a FileNames<'a>,
         args: &'a args::PlanArgs,
@@ -48,7 +48,7 @@ impl<'a> FilePlanner<'a> {
         Self { file, names, args, is_one: !fleet::is_many(&args.file, args.recursive) }
     }
 
-    pub(in crate::cli) async fn plan(self, console: Console) -> Result<Plan, Vec<Finding>> {
+    pub(crate) async fn plan(self, console: Console) -> Result<Plan, Vec<Finding>> {
         let args = self.args;
         let wanted = self.file.wanted()?;
         let request = request(wanted, &args.requests, args.hosts);

@@ -6,12 +6,13 @@ use std::thread;
 use std::time::Duration;
 
 use crate::base::finding::Finding;
-use crate::cli::ci::history::{self, Commit};
-use crate::cli::ci::job::{ApiTimestamp, CiJob, MergeInfo, PostedComment};
 use crate::cli::fleet::{FleetFile, resolved};
 use crate::reviews::decision::Review;
 use crate::reviews::markers::PullRequestComment;
 use crate::reviews::stop::RolloutStop;
+use crate::rollout::history;
+use crate::rollout::history::Commit;
+use crate::rollout::job::{ApiTimestamp, CiJob, MergeInfo, PostedComment};
 
 /// How many commits without a plan comment are looked up for one cluster. The limit is needed because a cluster that
 /// predates its pipeline has no comment in its whole history.

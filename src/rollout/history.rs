@@ -5,8 +5,8 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::base::finding::{Code, Finding};
-use crate::cli::ci::job::CiJob;
 use crate::cli::fleet::{ChangedPaths, Fleet, FleetFile, resolved};
+use crate::rollout::job::CiJob;
 
 /// Limits how many commits `git log` reads. An older review counts as absent.
 const DEPTH: &str = "--max-count=2000";

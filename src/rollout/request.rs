@@ -4,14 +4,11 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 
+use crate::base::exit_code::Exit;
 use crate::base::finding::{Code, Finding};
 use crate::base::text::sha256;
-use crate::cli::Exit;
 use crate::cli::apply::rollout::{Rollout, RolloutStage, SurveyedCluster};
 use crate::cli::args::{self, PlanOutputFormat};
-use crate::cli::ci::forecast::MergeForecast;
-use crate::cli::ci::job::{CiJob, PostedComment};
-use crate::cli::ci::reviews::position_of;
 use crate::cli::console::Console;
 use crate::cli::file::unreadable;
 use crate::cli::fleet::{FileNames, Fleet};
@@ -20,6 +17,9 @@ use crate::report::rollout::{alert, spans};
 use crate::report::{failure, markdown};
 use crate::reviews::decision::ReviewedPlan;
 use crate::reviews::markers::PullRequestComment;
+use crate::rollout::forecast::MergeForecast;
+use crate::rollout::job::{CiJob, PostedComment};
+use crate::rollout::reviews::position_of;
 use crate::topology::is_yaml;
 
 /// The start of the hidden marker in a comment that warns that a plan now has additional changes.

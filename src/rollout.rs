@@ -10,8 +10,8 @@ mod request;
 mod reverts;
 mod reviews;
 
+use crate::base::exit_code::Exit;
 use crate::base::finding::Finding;
-use crate::cli::Exit;
 use crate::cli::args::{CiCommand, PlanArgs};
 use crate::cli::console::Console;
 use crate::cli::fleet::Fleet;

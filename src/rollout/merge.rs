@@ -6,21 +6,21 @@ mod outcome;
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
 
+use crate::base::exit_code::Exit;
 use crate::base::finding::{Code, Finding};
-use crate::cli::Exit;
 use crate::cli::apply::recorder::{ResultFormat, ResultRecorder};
 use crate::cli::apply::rollout::{Rollout, RolloutStage, SurveyedCluster};
 use crate::cli::apply::several;
 use crate::cli::args::ApplyArgs;
-use crate::cli::ci::job::CiJob;
-use crate::cli::ci::reverts::RevertFinder;
-use crate::cli::ci::reviews::{ReviewFinder, ReviewLocation};
-use crate::cli::ci::{history, other_jobs};
 use crate::cli::console::Console;
 use crate::cli::fleet::Fleet;
 use crate::reviews::decision::RolloutDecision;
 use crate::reviews::revert::RevertExtent;
 use crate::reviews::stop::RolloutStop;
+use crate::rollout::job::CiJob;
+use crate::rollout::reverts::RevertFinder;
+use crate::rollout::reviews::{ReviewFinder, ReviewLocation};
+use crate::rollout::{history, other_jobs};
 
 use outcome::JobInterruption;
 

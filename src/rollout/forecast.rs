@@ -5,16 +5,16 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
 use crate::cli::apply::rollout::RolloutStage;
-use crate::cli::ci::job::CiJob;
-use crate::cli::ci::other_jobs::later_clusters;
-use crate::cli::ci::reverts::RevertFinder;
-use crate::cli::ci::reviews::{MergedPullRequest, ReviewFinder};
 use crate::cli::fleet::Fleet;
 use crate::report::rollout::{IF_CLUSTER_IS_DOWN, alert, span};
 use crate::reviews::decision::{Review, RolloutCluster, RolloutDecision, StopReason, own_verdicts};
 use crate::reviews::markers::PullRequestComment;
 use crate::reviews::revert::RevertExtent;
 use crate::reviews::stop::fixed_rollouts;
+use crate::rollout::job::CiJob;
+use crate::rollout::other_jobs::later_clusters;
+use crate::rollout::reverts::RevertFinder;
+use crate::rollout::reviews::{MergedPullRequest, ReviewFinder};
 
 /// The maximum number of clusters in a comment's list of pending changes.
 const LISTED: usize = 5;

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::base::finding::Finding;
-use crate::cli::ci::history::path_after;
-use crate::cli::ci::job::CiJob;
-use crate::cli::ci::other_jobs::{comes_before, fleets_with_earlier_clusters};
-use crate::cli::ci::reviews::ReviewFinder;
 use crate::cli::file::ExtendedFiles;
 use crate::cli::fleet::{Fleet, FleetFile, resolved};
 use crate::reviews::decision::RolloutCluster;
 use crate::reviews::revert::{FileHistory, RevertExtent, TopologyValues};
+use crate::rollout::history::path_after;
+use crate::rollout::job::CiJob;
+use crate::rollout::other_jobs::{comes_before, fleets_with_earlier_clusters};
+use crate::rollout::reviews::ReviewFinder;
 use crate::topology::{SharedFiles, merged_values};
 
 /// Detects reverts of a merged pull request by comparing the topologies before it, after it and now.

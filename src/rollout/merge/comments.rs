@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::base::finding::Finding;
-use crate::cli::ci::merge::ApplyJobRun;
-use crate::cli::ci::merge::outcome::ApplyJobOutcome;
-use crate::cli::ci::other_jobs::waiting_files;
-use crate::cli::ci::reviews::{MergedPullRequest, position_of};
 use crate::cli::fleet::resolved;
 use crate::report::rollout::{RolloutResultRow, alert, list, span};
 use crate::reviews::decision::{RolloutDecision, StopReason};
 use crate::reviews::markers::{JobResultState, JobResultUpdate, PullRequestComment};
 use crate::reviews::stop::{RolloutAttempt, RolloutStop};
+use crate::rollout::merge::ApplyJobRun;
+use crate::rollout::merge::outcome::ApplyJobOutcome;
+use crate::rollout::other_jobs::waiting_files;
+use crate::rollout::reviews::{MergedPullRequest, position_of};
 
 /// A cluster for which a pull request has an open review.
 struct ClusterWithOpenReview<'r> {

@@ -1,15 +1,15 @@
 //! The `manual` job: one run shows the plans and their ids, and a second run with these ids applies them.
 
+use crate::base::exit_code::Exit;
 use crate::base::finding::Finding;
-use crate::cli::Exit;
 use crate::cli::apply::recorder::{ResultFormat, ResultRecorder};
 use crate::cli::apply::rollout::RolloutStage;
 use crate::cli::apply::several;
 use crate::cli::args::{ApplyArgs, PlanOutputFormat};
-use crate::cli::ci::job::CiJob;
 use crate::cli::console::Console;
 use crate::cli::fleet::Fleet;
 use crate::report::rollout::list;
+use crate::rollout::job::CiJob;
 
 pub(super) fn run(args: &ApplyArgs, job: &CiJob, console: Console) -> Result<Exit, Vec<Finding>> {
     let recorder = ResultRecorder::start(ResultFormat::Text, None, console)?;

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::slice;
 
 use crate::base::finding::Finding;
-use crate::cli::ci::history;
-use crate::cli::ci::reviews::{MergedPullRequest, ReviewFinder};
 use crate::cli::fleet::{Fleet, FleetFile, resolved};
 use crate::reviews::decision::{Review, RolloutCluster};
 use crate::reviews::markers::PullRequestComment;
+use crate::rollout::history;
+use crate::rollout::reviews::{MergedPullRequest, ReviewFinder};
 use crate::topology::is_yaml;
 
 /// A cluster that a comment lists.

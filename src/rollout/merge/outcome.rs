@@ -2,12 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::cli::Exit;
+use crate::base::exit_code::Exit;
 use crate::cli::apply::rollout::RolloutStage;
 use crate::cli::apply::several;
 use crate::cli::args::PlanOutputFormat;
-use crate::cli::ci::merge::ApplyJobRun;
-use crate::cli::ci::other_jobs::waiting_files;
 use crate::cli::console::Console;
 use crate::report::rollout::{
     IF_CLUSTER_IS_DOWN, RolloutResultRow, alert, list, span, spans, warnings,
@@ -15,6 +13,8 @@ use crate::report::rollout::{
 use crate::reviews::decision::{PlanStatus, Review, RolloutDecision, StopReason};
 use crate::reviews::markers::OUTSIDE;
 use crate::reviews::stop::JobEnd;
+use crate::rollout::merge::ApplyJobRun;
+use crate::rollout::other_jobs::waiting_files;
 
 /// A reason why a job ended early that is not about any cluster.
 #[derive(Clone, Copy)]
