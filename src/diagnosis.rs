@@ -71,7 +71,8 @@ pub fn diagnose(examination: &Examination) -> Vec<Finding> {
     findings
 }
 
-pub(crate) fn needs_action(finding: &Finding) -> bool {
+/// Whether a finding is a problem, and not only a note.
+pub fn needs_action(finding: &Finding) -> bool {
     finding.severity > Severity::Warning
 }
 

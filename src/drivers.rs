@@ -37,7 +37,7 @@ use std::path::{Path, PathBuf};
 
 use futures_util::future::join_all;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::text::{Say, Text};
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::{DiskInspections, HostStates};
@@ -51,7 +51,7 @@ use crate::evidence::settings_record::SettingsBase;
 use crate::plan::Plan;
 use crate::plan::data_owner::{self, InspectedData};
 use crate::plan::job::Job;
-use crate::plan::job::LastCheck;
+use crate::plan::start_settings::LastCheck;
 use crate::topology::{DriverKind, Topology};
 
 use exec::ExecDriver;
@@ -209,12 +209,14 @@ impl Machines {
         let job = &self.revealed(job);
         let say = &mut |line: Text| say(self.secrets.hide(&line));
 
-        let performed = match &self.driver {
-            HostDriver::Ssh(ssh) => Box::pin(ssh.perform(job, say)).await,
-            HostDriver::Manual(manual) => manual.perform(job, say).await,
-            HostDriver::Process(process) => process.perform(job, say).await,
-            HostDriver::Exec(exec) => exec.perform(job, say).await,
-        };
+        let performed =
+            match &self.driver {
+                HostDriver::Ssh(ssh) => Box::pin(ssh.perform(job, say)).await,
+                HostDriver::Manual(_) => Err(Code::HostTaskFailed
+                    .error("with the `manual` driver, a person performs this step")),
+                HostDriver::Process(process) => process.perform(job, say).await,
+                HostDriver::Exec(exec) => exec.perform(job, say).await,
+            };
 
         performed.map_err(|failed| Finding {
             message: self.secrets.hide(&failed.message),

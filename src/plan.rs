@@ -1,8 +1,9 @@
 //! A plan: an ordered list of steps, each judged against the cluster that precedes it.
 //!
-//! People review one document, `apply` performs that document, and every output is made from it. `make.rs` makes
+//! People review one document, `apply` performs that document, and every output is made from it. `planner/` makes
 //! every kind of plan, and `progress/` says how far one has come.
 
+pub(crate) mod api_servers;
 pub(crate) mod assumed_health;
 mod canary;
 pub(crate) mod caveats;
@@ -45,7 +46,7 @@ use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;
 use crate::base::json;
 use crate::cluster::action::Action;
-use crate::cluster::member::{MemberId, Name};
+use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
@@ -249,7 +250,13 @@ impl Plan {
 
     /// Whether this plan moves the data of a job's member, which may then be on either of two hosts.
     pub fn moves_data_of(&self, job: &Job) -> bool {
-        self.steps_of(&job.member).any(|step| matches!(step.op(), Op::MoveData { .. }))
+        self.steps_of(&job.member).any(|step| step.op().moves_data())
+    }
+
+    /// Whether a step starts, replaces or removes a member that is not healthy.
+    pub(crate) fn repairs_a_member(&self) -> bool {
+        let mut members = self.steps.iter().filter_map(|step| self.base.member(step.member_id?));
+        members.any(|member| member.health != Health::Healthy)
     }
 
     /// The entry of the file that a change is about.

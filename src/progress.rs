@@ -97,9 +97,7 @@ impl<'p> Progress<'p> {
         self.count_crashing_as_down();
 
         // A copy is permanently outdated once its member has run again on the old host.
-        let is_kept = |action: &Action| {
-            !matches!(action.op(), Op::MoveData { .. }) || self.still_holds(action)
-        };
+        let is_kept = |action: &Action| !action.op().moves_data() || self.still_holds(action);
         self.done = self.done.iter().filter(|action| is_kept(action)).cloned().collect();
 
         stale::health::check_starts(self.plan, &self.last_observation)?;

@@ -1,4 +1,4 @@
-//! A rollout applies the reviewed changes of several clusters, one cluster at a time.
+//! What was reviewed for each cluster, and which change a rollout applies next. It takes one cluster at a time.
 //!
 //! ```text
 //! git ──────> the requests that have touched each file ─┐

@@ -1,4 +1,5 @@
-//! `etcdplan ci`: the decisions and reports of the CI jobs. The scripts in `action/` only fetch and post.
+//! The CI jobs, behind the hidden `ci` command. They run `plan` and `apply` for the changes of pull requests, as
+//! `reviews/` decides. The scripts in `action/` only fetch and post.
 
 mod forecast;
 mod history;

@@ -34,9 +34,9 @@ use serde::{Deserialize, Serialize};
 use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
-use crate::cluster::action::DataLocation;
 use crate::cluster::member::{ClusterId, Role};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::DataLocation;
 
 pub(crate) use connect::{Connect, SshAccess};
 pub(crate) use driver::{Driver, DriverKind, Exec, Process, Ssh};

@@ -39,8 +39,7 @@ pub struct Journal {
     finished_at: Option<String>,
     /// When earlier runs first stopped each member, in seconds since 1970.
     pub(crate) earlier_stops: BTreeMap<Name, i64>,
-    /// The command line of this run, or `None` if a program started the run through the library, or the working
-    /// directory is unknown or not UTF-8.
+    /// The command line of this run, or `None` if the working directory is unknown or not UTF-8.
     pub(crate) invocation: Option<JournaledCommand>,
 }
 

@@ -187,7 +187,6 @@ impl Finding {
     }
 }
 
-/// The constructors for our own findings. Those of `Finding` take any text as the code, and are for library users.
 impl Code {
     /// Creates a warning, which blocks nothing.
     pub(crate) fn warning(self, message: impl Into<Text>) -> Finding {

@@ -375,7 +375,7 @@ impl Urls {
     /// Returns the URLs as strings for etcd's API, or why they are invalid as peer URLs.
     ///
     /// ```
-    /// # use etcdplan::url::Urls;
+    /// # use etcdplan::internal::Urls;
     /// assert!(Urls::observed(&["http://a:2380"]).as_peer_urls().is_ok());
     /// for bad in [&[][..], &["http://a"], &["a:2380"], &["http://a:2380", "http://b:2380/path"]] {
     ///     assert!(Urls::observed(bad).as_peer_urls().is_err());

@@ -23,35 +23,6 @@ pub struct Action {
     pub op: Op,
 }
 
-/// Where the data of a new cluster comes from.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub enum Origin {
-    /// The renamed data directory on the member's host, with its log replayed (`etcdplan salvage`).
-    Log,
-    /// A backup file.
-    Backup {
-        /// The path of the backup file on the machine that runs etcdplan.
-        path: String,
-        /// The SHA-256 digest of the backup when the plan was made.
-        sha256: String,
-    },
-}
-
-/// Where a member's process and data are.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct DataLocation {
-    /// The address at which the driver reaches the host.
-    pub host: String,
-    /// etcd's `--data-dir`; if absent, the one configured on the machine.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub data_dir: Option<String>,
-    /// etcd's `--wal-dir`, if the log has a separate directory.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub wal_dir: Option<String>,
-}
-
 impl Action {
     /// Returns the operation.
     pub const fn op(&self) -> &Op {
@@ -93,5 +64,12 @@ impl Action {
 impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.op.stored_name(), self.member)
+    }
+}
+
+impl Op {
+    /// Builds the action that performs this operation on `member`.
+    pub fn on(self, member: &Name) -> Action {
+        Action { member: member.clone(), op: self }
     }
 }

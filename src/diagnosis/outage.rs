@@ -55,7 +55,8 @@ pub struct HostEvidence {
 
 /// The diagnosis of the hosts: current incidents, and future risks.
 #[derive(Debug, Default)]
-pub(crate) struct HostVerdict {
+pub struct HostVerdict {
+    /// What is broken now.
     pub incidents: Vec<Incident>,
     /// Whether a crash loop or a member's fault was found. The fault of a running member counts only if its cause is
     /// established.
@@ -70,8 +71,9 @@ pub(crate) struct HostVerdict {
 }
 
 /// The inputs for planning remedies, other than the host reports.
-#[derive(Clone, Copy)]
-pub(crate) struct RemedyPlanInput<'a> {
+#[derive(Clone, Copy, Debug)]
+pub struct RemedyPlanInput<'a> {
+    /// The topology file, or the one that `adopt` would write.
     pub topology: &'a TopologyFile,
     /// Whether a topology file exists. If not, `topology` is what `adopt` would write, possibly with entries for other
     /// hosts that were read.
@@ -99,12 +101,13 @@ struct OutageContext<'a> {
 }
 
 impl HostEvidence {
-    pub(crate) fn sites(&self) -> MemberSites {
+    /// Returns the facts of all hosts.
+    pub fn sites(&self) -> MemberSites {
         MemberSites(self.reports.iter().map(|report| report.site.clone()).collect())
     }
 
     /// Diagnoses every host, and plans a remedy for each incident.
-    pub(crate) fn verdict(&self, file: RemedyPlanInput<'_>) -> HostVerdict {
+    pub fn verdict(&self, file: RemedyPlanInput<'_>) -> HostVerdict {
         let evidence = self.with_unread_joins(file.topology).without_copies();
         let outage = OutageContext::new(&evidence, file);
         let (mut faults, mut waiting) = outage.faults();
@@ -215,26 +218,6 @@ impl HostEvidence {
         all.reports.extend(reports);
         all
     }
-}
-
-/// Returns the incidents and certain risks that `doctor --hosts` finds on the hosts. Used by tests.
-pub fn host_problems(hosts: &HostEvidence, file: &TopologyFile) -> Vec<Finding> {
-    host_findings(hosts, file, None).into_iter().filter(super::needs_action).collect()
-}
-
-/// Returns all that `doctor --hosts` finds on the hosts, including the notes. Used by tests.
-pub fn host_findings(
-    hosts: &HostEvidence,
-    file: &TopologyFile,
-    recorded: Option<&SettingsBase>,
-) -> Vec<Finding> {
-    let evidence = &Evidence::default();
-    let file = RemedyPlanInput { topology: file, exists: true, evidence, recorded };
-    let HostVerdict { incidents, risks, .. } = hosts.verdict(file);
-    let mut all: Vec<_> =
-        incidents.into_iter().map(|incident| incident.finding).chain(risks).collect();
-    hosts.sites().adapt_help(&mut all);
-    all
 }
 
 type HostFaults<'a> = Vec<(&'a DiagnosedHost<'a>, MemberFault)>;

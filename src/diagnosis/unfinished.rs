@@ -5,10 +5,9 @@ use crate::base::help::{Hint, HintCheckStatus, HintStep, HintTask};
 use crate::base::text::{Text, listed};
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
-use crate::diagnosis::outage::{HostEvidence, HostVerdict, IncidentRemedy, RemedyPlanInput};
+use crate::diagnosis::outage::{HostVerdict, IncidentRemedy};
 use crate::host_checks::start_obstacles::FailureCause;
 use crate::planner::unfinished::{RestoreStage, UnfinishedWork};
-use crate::topology::TopologyFile;
 
 /// The work that an apply has left unfinished, with the local journal's record of that run.
 #[derive(Debug)]
@@ -38,7 +37,7 @@ impl UnfinishedApply {
     }
 
     /// Removes the remedies that would work against the apply. Their diagnoses stay.
-    pub(crate) fn overrule(&self, verdict: &mut HostVerdict) {
+    pub fn overrule(&self, verdict: &mut HostVerdict) {
         if !self.exists() {
             return;
         }
@@ -165,19 +164,6 @@ impl UnfinishedApply {
 
         self.withdraw_hints(findings);
         findings.insert(0, finding);
-    }
-
-    /// Returns what `status --hosts` reports about this apply and the hosts. Used by tests.
-    pub fn with_host_problems(&self, hosts: &HostEvidence, file: &TopologyFile) -> Vec<Finding> {
-        let (topology, evidence) = (file, &self.work.evidence);
-        let mut verdict =
-            hosts.verdict(RemedyPlanInput { topology, exists: true, evidence, recorded: None });
-        self.overrule(&mut verdict);
-
-        let incidents = verdict.incidents.into_iter().map(|incident| incident.finding);
-        let mut findings = incidents.chain(verdict.risks).collect();
-        self.report_in(&mut findings, Severity::Warning);
-        findings
     }
 
     /// Removes the general hints for an outage or a different cluster id, if the apply is their cause.

@@ -158,7 +158,7 @@ impl ExecDriver {
     /// Refuses to stop the wrong member or remove its data. Returns whether the data to remove is already gone, as
     /// after the loss of a disk, in which case a plain `mv` or `rm` fails.
     async fn check_data_to_remove(&self, job: &Job) -> Result<bool, Finding> {
-        if !matches!(job.op(), Op::Wipe { .. } | Op::PutAside { .. }) {
+        if !job.op().clears_data() {
             return data_owner::check_owner(job, self.inspect(job)).await.map(|()| false);
         }
 

@@ -9,8 +9,7 @@ use tokio::task::spawn_blocking;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Say;
-use crate::cluster::action::Origin;
-use crate::cluster::op::Op;
+use crate::cluster::op::{Op, Origin};
 use crate::drivers::script::{Script, UNLIMITED};
 use crate::evidence::remains::BackupFacts;
 use crate::plan::job::Job;

@@ -240,7 +240,7 @@ impl ProcessDriver {
     fn host(&self, job: &Job) -> ScriptInputs {
         let MemberDirectories { current, previous } = self.folders(job);
         let data_dir = |folder: PathBuf| Some(folder.join("data").display().to_string());
-        let is_move = matches!(job.op(), Op::MoveData { .. });
+        let is_move = job.op().moves_data();
         let source = data_dir(previous.clone().unwrap_or_default());
 
         ScriptInputs {

@@ -80,7 +80,7 @@ impl Machines {
         // A running member evidently has its data.
         let dead = || jobs.iter().filter(|job| job.targets_dead_member());
         let is_down = |job: &&Job| job.live.as_ref().is_some_and(|live| !live.health.may_run());
-        for wipe in jobs.iter().filter(is_down).filter(|job| matches!(job.op(), Op::Wipe { .. })) {
+        for wipe in jobs.iter().filter(is_down).filter(|job| job.op().deletes_data()) {
             facts.old_data.push((wipe.clone(), self.old_data(wipe).await));
         }
         let starts = dead().filter(|job| needs_own_data(job) && !plan.moves_data_of(job));

@@ -10,11 +10,10 @@ use std::time::Duration;
 use tokio::process::Command;
 
 use crate::base::amount::TimeSpan;
-use crate::cluster::action::Origin;
 use crate::cluster::aside::aside;
-use crate::cluster::op::Op;
-use crate::drivers::subprocess::OnLine;
-use crate::drivers::{local, subprocess};
+use crate::cluster::op::{Op, Origin};
+use crate::drivers::local;
+use crate::drivers::subprocess::{self, OnLine};
 use crate::plan::job::Job;
 use crate::topology::Topology;
 

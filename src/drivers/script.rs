@@ -13,7 +13,6 @@ mod variables;
 use std::fmt;
 
 use crate::base::text::Text;
-use crate::cluster::op::Op;
 use crate::evidence::hosts::{ApiServer, HostFacts};
 use crate::evidence::secret_values::WITHHELD;
 use crate::plan::job::Job;
@@ -130,7 +129,7 @@ impl Script {
 
     /// The script that a move runs on its source host, so that etcd does not start there again.
     fn at_source(job: &Job, host: &ScriptInputs) -> Option<Self> {
-        if host.is_disabled || !matches!(job.op(), Op::MoveData { .. }) {
+        if host.is_disabled || !job.op().moves_data() {
             return None;
         }
 

@@ -34,7 +34,8 @@ use crate::drivers::{HostDriver, LoginTerminal, Machines};
 use crate::evidence::hosts::{HostReport, MemberSites};
 use crate::evidence::settings_record::SettingsBase;
 use crate::plan::Plan;
-use crate::plan::job::{Job, LastCheck};
+use crate::plan::job::Job;
+use crate::plan::start_settings::LastCheck;
 use crate::plan::start_settings::with_reverts;
 use crate::topology::{MemberSpec, SshAccess, Topology};
 

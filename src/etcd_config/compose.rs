@@ -38,7 +38,7 @@ const PROJECT_NAME: &str = "COMPOSE_PROJECT_NAME";
     Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ComposeProject {
+pub struct ComposeProject {
     /// The project name, which prefixes the names of its containers and volumes.
     pub name: String,
     /// The directory against which relative paths are resolved.

@@ -28,7 +28,7 @@ use crate::etcd_config::BindMount;
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 #[schemars(rename = "Engine")]
-pub(crate) enum ContainerEngine {
+pub enum ContainerEngine {
     Docker,
     Podman,
 }

@@ -19,14 +19,15 @@ use crate::topology::Topology;
 pub struct DiskInspections {
     /// The inspection of each member's data directory, or `None` if the directory has no data.
     pub inspections: BTreeMap<Name, Option<Inspection>>,
-    pub(crate) hosts: HostStates,
+    /// What else is known about the hosts.
+    pub hosts: HostStates,
     /// Why members are missing from `inspections`.
     pub failures: BTreeMap<Name, Finding>,
 }
 
 /// The state of the members' hosts, apart from their data directories. Most of it needs the `ssh` driver.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct HostStates {
+pub struct HostStates {
     /// The members whose hosts ssh cannot connect to.
     pub unreachable: BTreeSet<Name>,
     /// The members whose hosts are up, but could not be probed, as when sudo fails or a disk hangs.
@@ -93,31 +94,6 @@ impl HostStates {
 }
 
 impl DiskInspections {
-    /// Notes the settings on the host of a member.
-    pub fn add_settings(&mut self, member: Name, settings: HostSettings) {
-        self.hosts.settings.insert(member, settings);
-    }
-
-    /// Records the API server that the `ssh` driver found on a member's host.
-    pub fn add_api_server(&mut self, member: Name, server: ApiServer) {
-        self.hosts.api_servers.insert(member, server);
-    }
-
-    /// Records that the `ssh` driver cannot connect to a member's host.
-    pub fn add_unreachable(&mut self, member: Name) {
-        self.hosts.unreachable.insert(member);
-    }
-
-    /// Notes that a supervisor may start a member, as the `ssh` driver sees it.
-    pub fn add_supervised(&mut self, member: Name) {
-        self.hosts.supervised.insert(member);
-    }
-
-    /// Notes that a member keeps crashing, as the `ssh` driver sees it.
-    pub fn add_crashing(&mut self, member: Name) {
-        self.hosts.crashing.insert(member);
-    }
-
     /// Returns the data of each member whose directory was read. An empty directory has `None`.
     pub fn disks(&self) -> BTreeMap<Name, Option<Disk>> {
         let disk =

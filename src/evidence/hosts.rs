@@ -24,7 +24,7 @@ mod restore_tools;
 mod secret_files;
 mod selinux;
 mod stored_members;
-mod supervisor;
+pub(crate) mod supervisor;
 mod tls_files;
 mod unpublished;
 

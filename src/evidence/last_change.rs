@@ -95,7 +95,7 @@ impl LastChange {
 /// When the last apply ended, and what it did. Earlier releases record neither.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ApplyOutcome {
+pub struct ApplyOutcome {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub finished_at: Option<Text>,
     #[serde(skip_serializing_if = "Option::is_none")]

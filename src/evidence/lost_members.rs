@@ -7,6 +7,7 @@ use crate::evidence::hosts::EtcdStarter;
 /// The evidence about one lost member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LostMemberTraces {
+    /// The address of the host.
     pub host: OldHost,
     pub port: PeerPort,
 }
@@ -27,10 +28,12 @@ pub enum OldHost {
 /// An etcd that has the ids of a lost member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemainingEtcd {
-    pub(crate) host: String,
+    /// The address of the host.
+    pub host: String,
     /// Whether it has a process now. Otherwise it is only enabled.
-    pub(crate) runs: bool,
-    pub(crate) starter: Option<EtcdStarter>,
+    pub runs: bool,
+    /// What would start it again.
+    pub starter: Option<EtcdStarter>,
 }
 
 /// What accepts connections at the peer URLs of a lost member. A later variant is the greater danger.
@@ -51,12 +54,4 @@ pub enum HostWait {
     Short,
     /// As long as for any other host.
     Full,
-}
-
-impl OldHost {
-    /// Describes a host on which a systemd unit runs or starts the member.
-    pub fn with_unit(host: &str, unit: &str, runs: bool) -> Self {
-        let starter = Some(EtcdStarter::Unit(unit.to_owned()));
-        Self::HasMember(RemainingEtcd { host: host.to_owned(), runs, starter })
-    }
 }

@@ -3,8 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::action::Origin;
 use crate::cluster::member::ClusterId;
+use crate::cluster::op::Origin;
 
 /// The name of the restore marker. It is in `member/`, so it appears, moves and disappears together with the restored
 /// data.

@@ -12,7 +12,7 @@ use crate::report::ClusterStatus;
 use crate::topology::Topology;
 
 /// Observes the cluster, and returns its status with all problems found. `verifies` also compares the members' hashes.
-pub(crate) async fn examine(
+pub async fn examine(
     cluster: &impl Etcd,
     file: Option<&Topology>,
     verifies: bool,
@@ -65,12 +65,4 @@ pub(crate) async fn assess(
     status.warnings.extend(installs.unwrap_or_default().unproven(live).warnings(&live.members));
     status.warnings.extend(file.and_then(|file| members_differ(file, live)));
     status.with_certificates(certificates)
-}
-
-/// Returns the problems and warnings that `status` prints, or the errors if the cluster cannot be observed.
-pub async fn status_findings(cluster: &impl Etcd) -> Vec<Finding> {
-    match examine(cluster, None, false).await {
-        Ok(status) => [status.findings, status.warnings].concat(),
-        Err(findings) => findings,
-    }
 }

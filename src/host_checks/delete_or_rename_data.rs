@@ -9,10 +9,8 @@ use crate::base::help::{Hint, HintTask};
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{HostFacts, WalOwner};
-use crate::host_checks::preflight::kept_data;
+use crate::evidence::hosts::{HostFacts, MemberSites, WalOwner};
 use crate::host_checks::start_obstacles::{WAL_KIB, room_for_new_member};
-use crate::host_checks::verdict::HostCheck;
 use crate::plan::host_facts::OldData;
 use crate::plan::job::Job;
 use crate::plan::preparation::CompletedPreparations;
@@ -85,7 +83,7 @@ impl ObstacleToKeeping {
         if why == WhyUnverified::NotCompared {
             refusal = refusal.help("or omit `--no-verify`, so that the data is verified first");
         }
-        if matches!(job.op(), Op::Wipe { .. }) && why != WhyUnverified::NoMatchingHash {
+        if job.op().deletes_data() && why != WhyUnverified::NoMatchingHash {
             refusal = refusal.help("or, to delete the data, set `policy.wipeRemoved: true`");
         }
         refusal
@@ -142,7 +140,7 @@ impl Plan {
 
     /// Returns the members that the plan wipes while they are down, so that their data cannot be compared.
     fn unseen_wipes(&self) -> impl Iterator<Item = &LiveMember> {
-        let wipes = self.steps.iter().filter(|step| matches!(step.op(), Op::Wipe { .. }));
+        let wipes = self.steps.iter().filter(|step| step.op().deletes_data());
         let members = wipes.filter_map(|step| self.base.member(step.member_id?));
         // A member without a name has never served.
         members.filter(|member| member.name.is_some() && !member.health.may_run())
@@ -153,7 +151,7 @@ impl Plan {
     /// Returns the `wipe` jobs that are known to rename their data, because their members are down.
     pub fn wipes_of_unseen_data(&self) -> Vec<Job> {
         let wipes = self.steps.iter().filter(|step| {
-            matches!(step.op(), Op::Wipe { .. })
+            step.op().deletes_data()
                 && step.member_id.is_some_and(|id| self.renames_unseen_data_of(id))
         });
         wipes.filter_map(|step| Job::for_step(self, step, &self.base)).collect()
@@ -178,7 +176,7 @@ impl Plan {
 
     /// The facts of the host on which a `wipe` only renames the data, because the member moves to another directory.
     pub(crate) fn relocated_by(&self, step: &Step) -> Option<&HostFacts> {
-        if !matches!(step.op(), Op::Wipe { .. }) {
+        if !step.op().deletes_data() {
             return None;
         }
 
@@ -187,29 +185,12 @@ impl Plan {
     }
 }
 
-impl HostCheck {
-    /// Returns the owner of the data that a job would clear, if that data is only renamed, because its member moves to
-    /// another directory.
-    pub(super) fn relocated_owner(&self, job: &Job) -> Option<WalOwner> {
-        let clears = matches!(job.op(), Op::Wipe { .. } | Op::PutAside { .. });
-        let is_kept = self.sites()?.facts_of(job)?.keeps_old_data();
-        let owner = WalOwner { member: job.live.as_ref()?.id, cluster: job.cluster? };
-        (clears && is_kept && !job.replaces_cluster()).then_some(owner)
-    }
-
-    /// Returns what prevents a `wipe` job from renaming its data instead.
-    pub(crate) fn obstacle_to_keeping(
-        &self,
-        plan: &Plan,
-        wipe: &Job,
-        data: &OldData,
-    ) -> Option<ObstacleToKeeping> {
-        let on_host = || kept_data::lack_of_room(plan, self.sites()?, wipe);
-        obstacle_to_keeping(plan, wipe, data).or_else(on_host)
-    }
-}
-
-fn obstacle_to_keeping(plan: &Plan, wipe: &Job, data: &OldData) -> Option<ObstacleToKeeping> {
+/// Returns what prevents a `wipe` job from renaming its data instead, by what a driver has read without a probe.
+pub(super) fn obstacle_to_keeping(
+    plan: &Plan,
+    wipe: &Job,
+    data: &OldData,
+) -> Option<ObstacleToKeeping> {
     if data.is_gone {
         return None;
     }
@@ -233,6 +214,14 @@ pub(super) fn refusals(plan: &Plan, old_data: &[(Job, OldData)]) -> Vec<Finding>
         Some(obstacle_to_keeping(plan, wipe, data)?.refusal(plan, wipe, WhyUnverified::IsDown))
     };
     old_data.iter().filter_map(refusal).collect()
+}
+
+/// Returns the owner of the data that a job would clear, if that data is only renamed, because its member moves to
+/// another directory.
+pub(super) fn relocated_owner(job: &Job, sites: &MemberSites) -> Option<WalOwner> {
+    let is_kept = sites.facts_of(job)?.keeps_old_data();
+    let owner = WalOwner { member: job.live.as_ref()?.id, cluster: job.cluster? };
+    (job.op().clears_data() && is_kept && !job.replaces_cluster()).then_some(owner)
 }
 
 #[cfg(test)]

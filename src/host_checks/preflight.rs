@@ -327,7 +327,7 @@ impl PreflightChecker<'_> {
     /// be the reason for the plan.
     fn of_broken_disk(&self, job: &Job, facts: &HostFacts, comes_back: bool) -> Option<Finding> {
         let blocked = start_obstacles::block_stop(job, facts)?;
-        let moves = matches!(job.op(), Op::MoveData { .. });
+        let moves = job.op().moves_data();
         if comes_back || moves || self.plan.purpose() != PlanPurpose::Change {
             return Some(blocked);
         }

@@ -14,13 +14,13 @@ use crate::evidence::hosts::{ControlPlane, HostFacts, HostSection, MemberSites, 
 use crate::evidence::originals::StartOriginals;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::v2::WITHOUT_V2;
-use crate::host_checks::delete_or_rename_data;
+use crate::host_checks::delete_or_rename_data::{self, ObstacleToKeeping};
 use crate::host_checks::preflight::reboots::own_host;
-use crate::host_checks::preflight::{emptiness, review, set_aside};
+use crate::host_checks::preflight::{emptiness, kept_data, review, set_aside};
 use crate::host_checks::start_obstacles::{StartContext, StartObstacle, StartTrigger, obstacles};
 use crate::plan::Plan;
 use crate::plan::data_owner::{refuse_other_owner, refuse_start_without_data};
-use crate::plan::host_facts::PlanFacts;
+use crate::plan::host_facts::{OldData, PlanFacts};
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::start_settings::StartSettings;
@@ -100,11 +100,24 @@ impl HostCheck {
 
         let mut job = self.with_settings(job);
         job.approval.next_restart = next_restart;
-        if let Some(owner) = self.relocated_owner(&job) {
+        if let Some(owner) =
+            self.sites().and_then(|sites| delete_or_rename_data::relocated_owner(&job, sites))
+        {
             job = job.with_op(Op::PutAside { at: job.place().clone(), cluster: owner.cluster });
             job.approval.aside_suffix = Some(owner.removed_suffix());
         }
         job
+    }
+
+    /// Returns what prevents a `wipe` job from renaming its data instead.
+    pub(crate) fn obstacle_to_keeping(
+        &self,
+        plan: &Plan,
+        wipe: &Job,
+        data: &OldData,
+    ) -> Option<ObstacleToKeeping> {
+        let on_host = || kept_data::lack_of_room(plan, self.sites()?, wipe);
+        delete_or_rename_data::obstacle_to_keeping(plan, wipe, data).or_else(on_host)
     }
 }
 
@@ -178,7 +191,7 @@ pub(crate) fn check_disks_for_upgrade(plan: &Plan, disks: &DiskInspections) -> V
     findings
 }
 
-/// The [`LastCheck`](crate::plan::job::LastCheck) of every start over ssh. Returns the changes of settings that are
+/// The [`LastCheck`](crate::plan::start_settings::LastCheck) of every start over ssh. Returns the changes of settings that are
 /// still to be written.
 pub(crate) fn check_at_start(
     topology: &Topology,

@@ -98,7 +98,7 @@ impl Plan {
 
         let before = start.member_id.and_then(|id| self.base.member(id));
 
-        let moves = self.steps_of(&entry.name).any(|step| matches!(step.op(), Op::MoveData { .. }));
+        let moves = self.steps_of(&entry.name).any(|step| step.op().moves_data());
         match before {
             Some(before) if !moves && before.health != Health::Unstarted => {
                 changes.insert(StartChange::Restart);

@@ -6,9 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
-use crate::cluster::action::DataLocation;
 use crate::cluster::member::{MemberId, Name, Role};
-use crate::cluster::op::Op;
+use crate::cluster::op::{DataLocation, Op};
 use crate::etcd_config::SettingName;
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings};

@@ -4,7 +4,6 @@ use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintPremise, HintTask};
 use crate::cluster::member::{ClusterId, MemberId, Name};
-use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState};
 use crate::evidence::disks::{DiskInspections, HostStates};
 use crate::evidence::lost_members::{OldHost, RemainingEtcd};
@@ -72,7 +71,7 @@ pub async fn check_owner(
 /// Whether a job stops a member or removes data. A recovery is exempt: it also works on the data of former members,
 /// which `check_disks` has compared.
 pub(crate) fn depends_on_owner(job: &Job) -> bool {
-    let is_move = matches!(job.op(), Op::MoveData { .. });
+    let is_move = job.op().moves_data();
     job.keeps_down() && !is_move && !job.replaces_cluster() && job.live.is_some()
 }
 

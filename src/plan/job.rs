@@ -4,20 +4,18 @@ use std::collections::BTreeMap;
 
 use prost::encoding::encode_varint;
 
-use crate::base::finding::Finding;
 use crate::base::url::Urls;
 use crate::base::version::Version;
-use crate::cluster::action::{Action, DataLocation};
+use crate::cluster::action::Action;
 use crate::cluster::member::{ClusterId, Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::op::Op;
+use crate::cluster::op::{DataLocation, Op};
 use crate::evidence::closed_listeners::ClosedListeners;
-use crate::evidence::hosts::{HostFacts, SettingChange, WalOwner, variables};
+use crate::evidence::hosts::{SettingChange, WalOwner, variables};
 use crate::evidence::originals::{ManagedSettings, StartOriginals};
 use crate::evidence::restored_data::RestoreMarker;
 use crate::plan::host_names::with_addresses;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::start_settings::StartSettings;
 use crate::plan::{Plan, Step};
 use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
@@ -72,10 +70,6 @@ pub struct Approval {
     /// The next restart of a rolling change. Its host may be read during this one.
     pub(crate) next_restart: Option<Box<Job>>,
 }
-
-/// Judges a start once more, by the facts of its host at the moment of acting. A driver calls it, but does not know it.
-pub(crate) type LastCheck =
-    fn(&Topology, &Job, &HostFacts, &StartSettings) -> Result<Vec<SettingChange>, Finding>;
 
 /// The larger operation that a job belongs to. It decides whose data the job may find, and how its member starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -151,7 +145,7 @@ impl Job {
             return Self::for_step(plan, &Step { action: action.clone(), ..join.clone() }, live);
         }
 
-        let is_move = |step: &&Step| matches!(step.op(), Op::MoveData { .. });
+        let is_move = |step: &&Step| step.op().moves_data();
         let step = plan.steps_of(&action.member).find(is_move)?;
         let job = Self::for_step(plan, step, live)?.with_op(action.op.clone());
         let before = plan.base.member(step.member_id?)?;

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::action::Origin;
 use crate::cluster::member::Name;
-use crate::cluster::op::Op;
+use crate::cluster::op::{Op, Origin};
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 
@@ -41,9 +40,7 @@ pub(crate) fn outline_without(plan: &Plan, skipped: &BTreeSet<Name>) -> String {
             Op::Remove => ("remove", name),
             Op::UpdatePeerUrls { .. } => ("move", name),
             Op::Promote if live.is_some() => ("promote", name),
-            Op::Start { .. } if live.is_some() && !has(|op| matches!(op, Op::MoveData { .. })) => {
-                ("start", name)
-            }
+            Op::Start { .. } if live.is_some() && !has(Op::moves_data) => ("start", name),
             Op::Restart { .. } if skipped.contains(&step.action.member) => continue,
             Op::Restart { version, .. } => match version.zip(live.and_then(|it| it.version)) {
                 Some((to, from)) if to > from => ("upgrade", name),

@@ -196,7 +196,7 @@ impl Plan {
         if !self.topology.driver.capabilities().streams_data {
             return None;
         }
-        self.steps_of(member).find(|step| matches!(step.op(), Op::MoveData { .. }))
+        self.steps_of(member).find(|step| step.op().moves_data())
     }
 
     /// Returns the comparison of hashes that an action needs first, if any.
@@ -211,7 +211,7 @@ impl Plan {
         // A member that is no longer listed is judged by the health that it had when the plan was made.
         let mut members = live.members.iter().chain(&self.base.members);
         let member = members.find(|member| self.name(member) == action.member)?;
-        let discards = matches!(action.op(), Op::Remove | Op::Wipe { .. });
+        let discards = action.op().discards_data();
         (discards && member.health == Health::Healthy).then_some(VerifiedFor::Removals)
     }
 

@@ -7,10 +7,9 @@
 use std::collections::BTreeSet;
 
 use crate::base::version::Version;
-use crate::cluster::action::Origin;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::op::Op;
+use crate::cluster::op::{Op, Origin};
 use crate::evidence::hosts::{HostSection, MemberSite, MemberSites, Supervisor, UnpreparedHost};
 use crate::evidence::secret_values::{OTHER, WITHHELD, is_secret};
 use crate::plan::hooks::{HookCall, PrepareInputs};

@@ -7,9 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::finding::Severity;
 use crate::base::json;
-use crate::cluster::action::Origin;
 use crate::cluster::member::Name;
-use crate::cluster::op::Op;
+use crate::cluster::op::{Op, Origin};
 use crate::evidence::comparison::Divergence;
 use crate::evidence::hosts::{ApiServer, MemberChanges, MemberSites};
 use crate::evidence::intent::{Intent, Restarted, is_upkeep};

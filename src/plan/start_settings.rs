@@ -14,6 +14,7 @@ pub(crate) mod whole_lists;
 
 use std::collections::BTreeSet;
 
+use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::Observation;
@@ -46,6 +47,10 @@ pub(crate) const CLUSTER_STATE: SettingName = SettingName::named("ETCD_INITIAL_C
 /// never reports ready, so kubeadm's default would kill it after 24 failures.
 const STARTUP_FAILURES: u32 = 8640;
 const KUBEADM_STARTUP_FAILURES: u32 = 24;
+
+/// Judges a start once more, by the facts of its host at the moment of acting. A driver calls it, but does not know it.
+pub(crate) type LastCheck =
+    fn(&Topology, &Job, &HostFacts, &StartSettings) -> Result<Vec<SettingChange>, Finding>;
 
 /// The settings that a member needs for a start. An empty value removes a setting.
 #[derive(Clone, Debug)]

@@ -1,10 +1,9 @@
 //! What an unfinished apply may have left on the hosts that a new plan no longer uses.
 
 use crate::base::finding::{Code, Finding};
-use crate::cluster::action::DataLocation;
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
-use crate::cluster::op::Op;
+use crate::cluster::op::{DataLocation, Op};
 use crate::evidence::intent::Intent;
 use crate::plan::Plan;
 use crate::plan::job::Job;

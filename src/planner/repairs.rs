@@ -246,12 +246,6 @@ impl Plan {
         crashing
     }
 
-    /// Whether a step starts, replaces or removes a member that is not healthy.
-    pub(crate) fn repairs_a_member(&self) -> bool {
-        let mut members = self.steps.iter().filter_map(|step| self.base.member(step.member_id?));
-        members.any(|member| member.health != Health::Healthy)
-    }
-
     /// Whether the plan only starts or restarts members, and `name` is one of them and was down at planning time.
     pub(crate) fn revives(&self, name: &Name) -> bool {
         let is_down = |id: MemberId| self.base.member(id).is_some_and(|it| !it.health.may_run());

@@ -147,7 +147,8 @@ fn bugs_of_next_version(plan: &Plan) -> Option<Finding> {
 fn programs_run_unchecked(plan: &Plan) -> Option<Finding> {
     let driver = &plan.topology.driver;
     let is_unchecked = |step: &Step| {
-        matches!(step.op(), Op::Stop { .. } | Op::Wipe { .. } | Op::PutAside { .. })
+        step.op().keeps_down()
+            && !step.op().moves_data()
             && driver.program(&step.op().without_reboot()).is_some()
     };
 

@@ -134,7 +134,7 @@ impl Intent {
     }
 
     fn may_have_moved_data(&self, now: StoppedChange<'_>) -> bool {
-        let is_move = |op: &&Op| matches!(op, Op::MoveData { .. });
+        let is_move = |op: &&Op| op.moves_data();
         let all = self.steps.iter().map(|step| step.op()).filter(is_move).count();
         let remaining = self.remaining(now.live, &ProcessComparison::default());
         let left = remaining.iter().map(|step| step.action.op()).filter(is_move).count();

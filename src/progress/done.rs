@@ -91,8 +91,7 @@ impl Progress<'_> {
             if self.last_observation.leader.is_none() && self.has_done(&name, Op::starts) {
                 member.health = assumed_health::started_without_leader(member.health);
             }
-            member.data_moved = self.has_done(&name, |op| matches!(op, Op::MoveData { .. }))
-                || has_moved(self.plan, live);
+            member.data_moved = self.has_done(&name, Op::moves_data) || has_moved(self.plan, live);
             member.settled = match self.process(live, member) {
                 ProcessOrigin::AsBefore => true,
                 ProcessOrigin::StartedByThisPlan | ProcessOrigin::Adopted => false,

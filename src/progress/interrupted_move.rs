@@ -43,7 +43,7 @@ pub(crate) fn has_moved(plan: &Plan, live: &LiveMember) -> bool {
 pub(crate) fn is_between_hosts(plan: &Plan, done: usize) -> bool {
     let Some(next) = plan.steps.get(done) else { return false };
     let own = || plan.steps_of(&next.action.member);
-    own().any(|step| matches!(step.op(), Op::MoveData { .. }))
+    own().any(|step| step.op().moves_data())
         && own().any(|step| step.id <= done && matches!(step.op(), Op::UpdatePeerUrls { .. }))
 }
 
@@ -51,7 +51,7 @@ pub(crate) fn is_between_hosts(plan: &Plan, done: usize) -> bool {
 /// started manually, because it may already have its new peer URLs.
 pub(crate) fn offer_to_continue(findings: &mut [Finding], now: &Recording) {
     let mut steps = now.evidence.intent.iter().flat_map(|intent| &intent.steps);
-    if steps.any(|step| matches!(step.op(), Op::MoveData { .. })) {
+    if steps.any(|step| step.op().moves_data()) {
         let with_loss = HintPremise::HostLostInMove.say("if a host was lost after a move was interrupted: run `etcdplan recover -f FILE` with exactly the members, each on the host that has its data").asks(HintTask::ListMembers).asks(HintTask::Run(HintSubcommand::Recover.into()));
         for finding in findings.iter_mut().filter(|it| it.is_any_of(Code::NO_QUORUM)) {
             finding.help.splice(0..0, [Hint::continue_the_move(), with_loss.clone()]);
@@ -146,9 +146,8 @@ pub(crate) fn needs_hosts(now: &Recording, topology: &Topology) -> bool {
 /// A member's state before its move, if an unfinished apply moves it and it has not started on its new host.
 fn before_move<'a>(now: &'a Recording, live: &LiveMember) -> Option<&'a LiveMember> {
     let intent = now.evidence.intent.as_ref()?;
-    let moves_it = |step: &Action| {
-        matches!(step.op(), Op::MoveData { .. }) && live.name.as_ref() == Some(&step.member)
-    };
+    let moves_it =
+        |step: &Action| step.op().moves_data() && live.name.as_ref() == Some(&step.member);
     let old = intent.base.member(live.id).filter(|old| old.client_urls == live.client_urls);
     if intent.steps.iter().any(moves_it) { old } else { None }
 }
@@ -156,7 +155,7 @@ fn before_move<'a>(now: &'a Recording, live: &LiveMember) -> Option<&'a LiveMemb
 /// Whether the plan streams the data of the only voter. While that voter is down, the intent cannot be read.
 pub(crate) fn moves_only_voter(plan: &Plan) -> bool {
     plan.steps.iter().zip(&plan.stages).any(|(step, before)| {
-        matches!(step.op(), Op::MoveData { .. })
+        step.op().moves_data()
             && before.voters().map(|(name, _)| name).eq([&step.action.member])
             && plan.streamed_move(&step.action.member).is_some()
     })

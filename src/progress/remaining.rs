@@ -71,7 +71,7 @@ impl Intent {
 
     /// Whether a step copies this member's data to another host.
     pub(crate) fn moves(&self, member: &Name) -> bool {
-        self.steps.iter().any(|it| it.member == *member && matches!(it.op(), Op::MoveData { .. }))
+        self.steps.iter().any(|it| it.member == *member && it.op().moves_data())
     }
 
     fn with_member<'a>(&'a self, action: &'a Action, live: &'a Observation) -> RemainingStep<'a> {

@@ -30,14 +30,6 @@ impl Plan {
         (without(&then, &now), without(&now, &then))
     }
 
-    /// Returns the number of the last step before a client URL goes away.
-    ///
-    /// `apply --until STEP` stops there, so that clients can be reconfigured. Returns `None` if the first step already
-    /// removes a URL, or if no step does.
-    pub fn last_step_before_departure(&self) -> Option<usize> {
-        self.departures().first().map(|first| first.id - 1).filter(|until| *until > 0)
-    }
-
     /// Returns the steps that take a client URL away, one for each member that loses one.
     pub(super) fn departures(&self) -> Vec<&Step> {
         let (_, leave) = self.endpoints();

@@ -40,7 +40,7 @@ const OUTAGE_LINES: usize = 14;
 /// The result of `doctor`: measurements and findings. Every output format and the exit code are derived from it.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct DoctorReport {
+pub struct DoctorReport {
     format_version: &'static str,
     /// The name of the cluster, its id, or the backup's file.
     #[serde(skip)]
@@ -66,16 +66,6 @@ pub(crate) struct DoctorReport {
     pub unanswered: Option<Vec<Finding>>,
     #[serde(flatten)]
     examination: Examination,
-}
-
-/// Diagnoses an examination and renders it as an HTML page, without the findings of `status`.
-pub fn checkup_page(name: &str, time: &str, examination: Examination) -> String {
-    DoctorReport::new(name, time, diagnose(&examination), examination).html()
-}
-
-/// Diagnoses an examination and renders it as non-verbose text, without the findings of `status`.
-pub fn checkup_text(name: &str, time: &str, examination: Examination) -> String {
-    DoctorReport::new(name, time, diagnose(&examination), examination).text(Depth::Normal)
 }
 
 /// Returns a preliminary summary of one observation, or `None` if all members are healthy. It gives no advice, because
@@ -232,7 +222,8 @@ impl DoctorReport {
         Self::new(file, &now(), [diagnose(&examination), notes].concat(), examination)
     }
 
-    fn new(subject: &str, time: &str, all: Vec<Finding>, examination: Examination) -> Self {
+    /// Sorts the findings about an examination into a report.
+    pub fn new(subject: &str, time: &str, all: Vec<Finding>, examination: Examination) -> Self {
         let (findings, warnings) = all.into_iter().partition(needs_action);
         let (subject, observed_at) = (code(subject).into(), time.to_owned());
         Self {
@@ -246,7 +237,8 @@ impl DoctorReport {
         }
     }
 
-    pub(crate) fn text(&self, depth: Depth) -> String {
+    /// Renders the report for a terminal.
+    pub fn text(&self, depth: Depth) -> String {
         let headline = paint(STRONG, &self.headline());
         let mut blocks = vec![vec![format!("{}: {headline}", paint(STRONG, &bare(&self.subject)))]];
         if depth == Depth::Normal && self.incidents() > 0 {

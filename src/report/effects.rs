@@ -3,13 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::text::Text;
-use crate::cluster::action::Origin;
-use crate::cluster::op::Op;
+use crate::cluster::op::{Op, Origin};
 use crate::evidence::hosts::{DataState, HostFacts, WalOwner};
-use crate::plan::Plan;
-use crate::plan::Step;
 use crate::plan::preparation::Preparation;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::{Plan, Step};
 use crate::report::footnotes::Footnote;
 use crate::report::{Depth, ReportAudience, alternatives, canaries, code, host_effects, settings};
 use crate::topology::{DriverKind, Hook};

@@ -87,11 +87,6 @@ fn quoted(text: impl Into<Text>) -> String {
     format!("\"{}\"", bare(&text.into()).chars().map(escape).collect::<String>())
 }
 
-/// Returns a plan's change counts as the JSON that GitLab shows in a merge request (`artifacts:reports:terraform`).
-pub fn gitlab(plan: &Plan) -> String {
-    totals(&[plan.summary], usize::from(!plan.applyable))
-}
-
 pub(crate) fn gitlab_totals(files: &[PlanOrFailure]) -> String {
     let plans = files.iter().flatten();
     let applyable = plans.clone().filter(|plan| plan.is_applyable()).count();
@@ -100,7 +95,7 @@ pub(crate) fn gitlab_totals(files: &[PlanOrFailure]) -> String {
 
 /// Sums the plans' change counts as JSON. `failed` counts the files with no plan or a refused one, whose zeros would
 /// otherwise read as no changes.
-fn totals(plans: &[Summary], failed: usize) -> String {
+pub fn totals(plans: &[Summary], failed: usize) -> String {
     let sum = |of: fn(Summary) -> usize| plans.iter().copied().map(of).sum::<usize>();
     let (add, change, destroy) =
         (sum(|summary| summary.add), sum(|summary| summary.change), sum(|summary| summary.destroy));

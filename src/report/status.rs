@@ -43,7 +43,7 @@ pub fn status(live: &Observation, cluster: &str) -> Report {
 
 /// A live cluster and its problems. Every output format of `status` and the exit code are derived from it.
 #[derive(Debug, Default)]
-pub(crate) struct ClusterStatus {
+pub struct ClusterStatus {
     pub live: Observation,
     /// The cluster's name in the topology file.
     name: Option<String>,

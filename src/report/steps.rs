@@ -2,9 +2,8 @@
 
 use crate::base::amount::Size;
 use crate::base::text::Text;
-use crate::cluster::action::Origin;
 use crate::cluster::observation::LiveMember;
-use crate::cluster::op::Op;
+use crate::cluster::op::{Op, Origin};
 use crate::cluster::quorum::Standing;
 use crate::plan::preparation::Preparation;
 use crate::plan::purpose::PlanPurpose;

@@ -48,7 +48,7 @@ pub(super) fn data_is_used_once(case: &RuleContext<'_>) -> Option<Finding> {
 
 /// Refuses to clear a member's data until it is removed and stopped. The data of a listed member holds its votes.
 pub(super) fn only_data_of_nobody_is_cleared(case: &RuleContext<'_>) -> Option<Finding> {
-    when(matches!(case.op, Op::Wipe { .. }) || puts_removed_aside(case))?;
+    when(case.op.deletes_data() || puts_removed_aside(case))?;
     when(case.cluster.leftover.contains(case.member) || case.target().is_some())?;
     Code::DataInUse
         .refusal(format!("the data of {} is still in use", case.member))

@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::secret_digest::SecretDigest;
 use crate::base::url::{Url, Urls};
-use crate::cluster::action::DataLocation;
 use crate::cluster::member::{MemberId, Name, Role};
 use crate::cluster::observation::LiveMember;
+use crate::cluster::op::DataLocation;
 use crate::topology::{Topology, legacy_keys};
 
 /// Defaults for every member's host.

@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
 
-use etcdplan::internal::{Finding, Severity, checkup_page, checkup_text, diagnose, members_differ};
+use etcdplan::internal::{
+    Depth, DoctorReport, Examination, Finding, Severity, diagnose, members_differ,
+};
 use serde_json::{Value, json};
 
 use crate::shared::notation::Notation as _;
@@ -222,4 +224,12 @@ fn members_that_differ_from_the_file_take_one_line() {
     ] {
         assert_eq!(told("voters=(m1* m3) learners=(m2)", file).unwrap(), difference);
     }
+}
+
+fn checkup_page(name: &str, time: &str, examination: Examination) -> String {
+    DoctorReport::new(name, time, diagnose(&examination), examination).html()
+}
+
+fn checkup_text(name: &str, time: &str, examination: Examination) -> String {
+    DoctorReport::new(name, time, diagnose(&examination), examination).text(Depth::Normal)
 }

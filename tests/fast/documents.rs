@@ -167,7 +167,7 @@ fn a_plan_names_the_endpoints_that_come_and_leave() {
     let (come, leave) = plan.endpoints();
     assert_eq!(come, Urls::observed(&["http://10.0.4.14:2379"]));
     assert_eq!(leave, Urls::observed(&["http://10.0.4.12:2379"]));
-    assert_eq!(plan.last_step_before_departure(), Some(4));
+    assert!(format!("{:?}", report_of_plan(&plan)).contains("--until 4"));
 }
 
 fn refused(

@@ -36,7 +36,7 @@ fn older_keys_keep_their_meaning() {
     assert_eq!(backup_dir("backup: before-apply, backupDir: b"), Ok(Some("b".into())));
     assert_eq!(backup_dir("backup: none, backupDir: b, onFailedJoin: keep"), Ok(None));
     assert_eq!(backup_dir("backup: before-apply"), Err("E0105".into()));
-    for wrong in ["backup: always", "backup: none, backupDir: []", "onFailedJoin: null"] {
+    for wrong in ["backup: always", "backup: none, backupDir: []", "onFailedJoin: stay"] {
         assert_eq!(backup_dir(wrong), Err("E0104".into()), "{wrong}");
     }
     assert_eq!(loaded("  data: discard").unwrap().topology.members[0].data, DataPolicy::Replace);

@@ -2,8 +2,10 @@
 
 use std::fs;
 
-use etcdplan::internal::{SettingsBase, host_findings, load};
+use etcdplan::internal::{SettingsBase, load};
 use serde_json::{Value, json};
+
+use crate::shared::diagnosis::host_findings;
 
 const CA: &str = "/etc/etcd/ca.crt";
 const QUOTA: &str = "ETCD_QUOTA_BACKEND_BYTES";

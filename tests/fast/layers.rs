@@ -1,4 +1,4 @@
-//! The structure of `src/`: each folder imports only those below it, and no files import each other in a circle.
+//! The structure of `src/`: each folder uses only those below it, drivers decide nothing, and no files import each other in a circle.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,28 +10,102 @@ use petgraph::graph::DiGraph;
 /// A path below `crate`, such as `["plan", "order", "Order"]`.
 type ItemPath = Vec<String>;
 
-/// A line with this text marks the `pub use` statements below it, which may lead to any folder.
-const RELEASED_PATHS: &str = "of earlier releases.";
+/// The folders of `src/`. Each may use only those after it.
+const LAYERS: [&str; 23] = [
+    "rollout",
+    "cli",
+    "format1",
+    "apply",
+    "gather",
+    "backend",
+    "report",
+    "reviews",
+    "drivers",
+    "etcd",
+    "storage",
+    "diagnosis",
+    "planner",
+    "host_checks",
+    "progress",
+    "plan_checks",
+    "plan",
+    "safety",
+    "evidence",
+    "topology",
+    "etcd_config",
+    "cluster",
+    "base",
+];
+
+/// The folders that decide. A driver reads facts and performs jobs, so it uses none of them.
+const DECIDERS: [&str; 6] =
+    ["diagnosis", "planner", "host_checks", "progress", "plan_checks", "safety"];
 
 const ARCHITECTURE: &str = include_str!("../../docs/internals/architecture.md");
 
-/// The table of layers defines the order.
 #[test]
-fn each_folder_imports_only_those_below_it() {
-    let rows = ARCHITECTURE.lines().filter_map(|it| it.strip_prefix("| `"));
-    let layers: Vec<&str> = rows.filter_map(|row| Some(row.split_once("/` |")?.0)).collect();
+fn each_folder_uses_only_those_below_it() {
     let entries = fs::read_dir("src").unwrap().map(|entry| entry.unwrap().path());
     let folders: BTreeSet<_> = entries.filter(|path| path.is_dir()).collect();
-    assert_eq!(folders, layers.iter().map(|name| Path::new("src").join(name)).collect());
-    assert_eq!(layers.len(), 19);
+    assert_eq!(folders, LAYERS.iter().map(|name| Path::new("src").join(name)).collect());
 
-    for (module, imports) in imports() {
-        let layer = layers.iter().position(|name| *name == module[0]);
-        let allowed = &layers[layer.unwrap_or_else(|| panic!("{module:?} is in no folder"))..];
-        for path in imports {
-            assert!(allowed.contains(&&*path[0]), "{module:?} imports {path:?}");
+    let depth = |path: &ItemPath| LAYERS.iter().position(|name| *name == path[0]).unwrap();
+    assert_none(|user, used| depth(used) < depth(user));
+}
+
+#[test]
+fn drivers_decide_nothing() {
+    assert_none(|user, used| user[0] == "drivers" && DECIDERS.contains(&&*used[0]));
+}
+
+/// Fails if a file imports a forbidden item, or calls a forbidden method.
+fn assert_none(is_forbidden: impl Fn(&ItemPath, &ItemPath) -> bool) {
+    let imports = imports()
+        .into_iter()
+        .flat_map(|(user, all)| all.into_iter().map(move |used| (user.clone(), used)));
+    let uses = imports.chain(calls()).filter(|(user, used)| is_forbidden(user, used));
+    let found: Vec<_> =
+        uses.map(|(user, used)| format!("{} uses {}", user.join("/"), used.join("::"))).collect();
+    assert!(found.is_empty(), "{found:#?}");
+}
+
+/// The calls of methods that a file adds to another file's type. They need no import, so they are found by their
+/// names, if no other function has the same.
+fn calls() -> Vec<(ItemPath, ItemPath)> {
+    let files = files();
+    let name_after = |text: &str| text.split(['(', '<', ' ', ':']).next().unwrap().to_owned();
+    let mut definitions = BTreeMap::<String, usize>::new();
+    let mut callers = BTreeMap::<String, BTreeSet<&ItemPath>>::new();
+    for (module, code) in &files {
+        code.split("fn ")
+            .skip(1)
+            .for_each(|rest| *definitions.entry(name_after(rest)).or_default() += 1);
+        let called = code.split('.').filter_map(|rest| rest.split_once('('));
+        called.for_each(|(name, _)| _ = callers.entry(name.to_owned()).or_default().insert(module));
+    }
+
+    let mut calls = Vec::new();
+    for (module, code) in &files {
+        let is_own = |name: String| {
+            ["struct", "enum"].iter().any(|kind| code.contains(&format!("{kind} {name}")))
+        };
+        let blocks = code.split("\nimpl ").skip(1).map(|rest| rest.split("\n}").next().unwrap());
+        let lines = blocks.filter(|block| !is_own(name_after(block))).flat_map(str::lines);
+        let methods = lines.filter_map(|line| line.strip_prefix("    pub")?.split_once("fn "));
+        for name in methods.map(|(_, rest)| name_after(rest)).filter(|name| definitions[name] == 1)
+        {
+            let method = [&module[..], std::slice::from_ref(&name)].concat();
+            calls.extend(
+                callers
+                    .get(&name)
+                    .into_iter()
+                    .flatten()
+                    .map(|user| ((*user).clone(), method.clone())),
+            );
         }
     }
+    assert!(!calls.is_empty());
+    calls
 }
 
 /// The tables of the architecture page name files and folders that exist.
@@ -79,34 +153,39 @@ fn defining_file(path: &[String], modules: &BTreeMap<ItemPath, Vec<ItemPath>>) -
     }
 }
 
-/// Every path into the crate that each file names, outside its tests.
-fn imports() -> BTreeMap<ItemPath, Vec<ItemPath>> {
+/// The code of each file, without its comments and its tests.
+fn files() -> BTreeMap<ItemPath, String> {
     let files = crate::sources(Path::new("src")).into_iter().map(|(path, text)| {
         let path = path.strip_prefix("src").unwrap().with_extension("");
-        (path.iter().map(|name| name.to_str().unwrap().to_owned()).collect::<ItemPath>(), text)
+        let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+        let lines: Vec<_> =
+            text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
+        (
+            path.iter().map(|name| name.to_str().unwrap().to_owned()).collect::<ItemPath>(),
+            lines.join("\n"),
+        )
     });
-    let mut files: BTreeMap<_, _> = files.collect();
-    files.retain(|module, _| !["lib", "main", "internal"].contains(&&*module[0]));
-    let imports = files.iter().map(|(module, text)| {
-        let code = code(text);
+    let is_test =
+        |module: &ItemPath| module.iter().any(|name| name.ends_with("tests") || name == "fixture");
+    files
+        .filter(|(module, _)| {
+            !is_test(module) && !["lib", "main", "internal"].contains(&&*module[0])
+        })
+        .collect()
+}
+
+/// Every path into the crate that each file names.
+fn imports() -> BTreeMap<ItemPath, Vec<ItemPath>> {
+    let files = files();
+    let imports = files.iter().map(|(module, code)| {
         let children =
             files.keys().filter(|it| it.len() == module.len() + 1 && it.starts_with(module));
         let mut roots = vec![("crate", &[][..]), ("super", &module[..module.len() - 1])];
         roots.extend(children.map(|child| (child[module.len()].as_str(), &child[..])));
-        let paths = roots.into_iter().flat_map(|(name, root)| paths_from(&code, name, root));
+        let paths = roots.into_iter().flat_map(|(name, root)| paths_from(code, name, root));
         (module.clone(), paths.collect())
     });
     imports.collect()
-}
-
-/// A file without its comments, its inline tests and its released paths.
-fn code(text: &str) -> String {
-    let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
-    let is_released = |block: &&str| {
-        block.starts_with("// The path") && block.lines().next().unwrap().ends_with(RELEASED_PATHS)
-    };
-    let lines = text.split("\n\n").filter(|block| !is_released(block)).flat_map(str::lines);
-    lines.filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n")
 }
 
 /// The paths in `code` that begin with `name`, which stands for `root`. `a::{b, c}` gives two paths.

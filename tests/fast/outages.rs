@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs;
 
-use etcdplan::internal::{host_problems, load};
+use etcdplan::internal::load;
 use serde_json::{Value, json};
+
+use crate::shared::diagnosis::host_problems;
 
 fn recorded(name: &str) -> Value {
     serde_json::from_slice(&fs::read(format!("tests/fast/outages/{name}.json")).unwrap()).unwrap()

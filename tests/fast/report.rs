@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use etcdplan::internal::{
     ClusterId, Depth, Disturbance, Finding, Location, Observation, Plan, Report, Source, Survey,
-    Topology, UnhealthyReason, Url, dot, failure, github, gitlab, html, markdown, report_of_plan,
-    status, text,
+    Topology, UnhealthyReason, Url, dot, failure, github, html, markdown, report_of_plan, status,
+    text, totals,
 };
 
 use crate::shared::notation::Notation as _;
@@ -56,7 +56,7 @@ fn reports() {
     tell("as a comment", &markdown(&report_of_plan(&replace)));
     tell("a refusal as a comment", &markdown(&report_of_plan(&plan(ONE_DEAD, "m2 m3 m4"))));
     tell("as a graph", &dot(&replace));
-    tell("in numbers for GitLab", &gitlab(&replace));
+    tell("in numbers for GitLab", &totals(&[replace.summary], 0));
 
     let invalid = failure("prod-eu.yaml", &[invalid_file()]);
     tell("an invalid file", &normal(&invalid));

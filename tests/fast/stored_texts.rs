@@ -60,7 +60,7 @@ fn lost_members_api_servers_and_restored_settings_keep_their_change_id() {
         "originals": { "892caafaea15ef98": { "ETCD_MAX_SNAPSHOTS": "7" } },
     });
     plan["planID"] = json!("84168f366cb796c7");
-    plan["changeID"] = json!("XXX");
+    plan["changeID"] = json!("f4d6c9502f42e1af6143763bb749ea3f");
 
     let plan = Plan::from_json(&plan.to_string()).unwrap();
     assert_eq!(plan.clone().with_change_id(), plan);

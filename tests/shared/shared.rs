@@ -2,5 +2,6 @@
 #![allow(dead_code, unreachable_pub, reason = "each test program uses only a part")]
 
 pub mod data;
+pub mod diagnosis;
 pub mod notation;
 pub mod planning;

@@ -15,10 +15,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use etcdplan::internal::{
-    Applied, ClusterId, DriftMode, EvidenceFlags, Exit, FileRequest, Finding, HostCheck, Name,
-    Observation, OnFailedJoin, Plan, PlanOrigin, PlanPurpose, PlanRequest, PlanTask, Recording,
-    SessionFlags, TimeSpan, Topology, TopologyFile, apply, client_for, host_problems, look, make,
-    plan_live, plan_recovery, report_of_plan, status_findings, survey,
+    Applied, ClusterId, DriftMode, Etcd, EvidenceFlags, Exit, FileRequest, Finding, HostCheck,
+    Name, Observation, OnFailedJoin, Plan, PlanOrigin, PlanPurpose, PlanRequest, PlanTask,
+    Recording, SessionFlags, TimeSpan, Topology, TopologyFile, apply, client_for, examine, look,
+    make, plan_live, plan_recovery, report_of_plan, survey,
 };
 use serde_json::json;
 
@@ -31,6 +31,8 @@ use crate::world::{SECOND, World};
 
 use desk::{Journals, SimulatedDesk};
 use inputs::{load, load_over_ssh, named_remains, task};
+
+use crate::shared::diagnosis::host_problems;
 
 pub use output::Output;
 
@@ -505,5 +507,13 @@ impl Life {
             exec.reboot = Some(vec!["reboot".to_owned()]);
         }
         topology.into()
+    }
+}
+
+/// The problems and warnings that `status` prints, or the errors if the cluster cannot be observed.
+async fn status_findings(cluster: &impl Etcd) -> Vec<Finding> {
+    match examine(cluster, None, false).await {
+        Ok(status) => [status.findings, status.warnings].concat(),
+        Err(findings) => findings,
     }
 }

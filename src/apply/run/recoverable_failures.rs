@@ -23,7 +23,7 @@ impl Run<'_> {
         // A move that has not definitely failed may still take effect.
         let has_failed =
             matches!(&self.turn.answer, Some(Err(failure)) if !failure.is(Code::MoveHalfDone));
-        let is_put_back = matches!(step.op(), Op::MoveData { .. }) && has_failed;
+        let is_put_back = step.op().moves_data() && has_failed;
         let goes_on = is_put_back || self.is_cleaning_up();
         if !goes_on || self.failed.contains_key(&step.id) {
             return false;
@@ -66,7 +66,7 @@ impl Run<'_> {
     ) -> Result<ClusterModel, Finding> {
         let mut cluster = observed.clone();
         for step in &self.plan.steps {
-            let is_move = matches!(step.op(), Op::MoveData { .. });
+            let is_move = step.op().moves_data();
             if self.failed.contains_key(&step.id) && !is_move {
                 cluster = cluster.after(&step.action)?;
             }
@@ -96,8 +96,7 @@ impl Run<'_> {
     /// Whether the current step is a failed move that is being rolled back.
     pub(super) fn is_putting_back(&self) -> bool {
         let has_failed = |step: &Step| self.failed.contains_key(&step.id);
-        self.current()
-            .is_some_and(|step| matches!(step.op(), Op::MoveData { .. }) && has_failed(step))
+        self.current().is_some_and(|step| step.op().moves_data() && has_failed(step))
     }
 
     /// Returns the step's action or, after a failed move, the next action of the rollback. Returns `None` once the

@@ -10,7 +10,6 @@ use crate::base::text::Text;
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::model::is_same_process;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::evidence::intent::Intent;
 use crate::evidence::last_change::RecordedFailure;
@@ -124,11 +123,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             intent,
             live: live.clone(),
             has_install_hook: self.plan.hooks().program(Hook::Install).is_some(),
-            has_copied_data: self
-                .progress
-                .done
-                .iter()
-                .any(|it| matches!(it.op(), Op::MoveData { .. })),
+            has_copied_data: self.progress.done.iter().any(|it| it.op().moves_data()),
         })
     }
 

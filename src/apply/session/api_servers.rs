@@ -22,7 +22,7 @@ use crate::cluster::member::{Health, Role};
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{ApiReadiness, ApiServer, ControlPlane};
 use crate::gather::look::look;
-use crate::planner::procedures::api_servers::PausedApiServer;
+use crate::plan::api_servers::PausedApiServer;
 use crate::progress::Progress;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

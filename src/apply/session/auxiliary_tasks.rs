@@ -28,11 +28,11 @@ use crate::cluster::member::{Health, MemberId, Role};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::host_checks::delete_or_rename_data::WhyUnverified;
+use crate::plan::api_servers::PausedApiServer;
 use crate::plan::hooks::takes_out_of_service;
 use crate::plan::preparation::{CompletedPreparations, Preparation};
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
-use crate::planner::procedures::api_servers::PausedApiServer;
 use crate::progress::Progress;
 use crate::topology::Hook;
 
@@ -374,7 +374,7 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
             return None;
         }
 
-        let wipes = self.plan.steps.iter().filter(|step| matches!(step.op(), Op::Wipe { .. }));
+        let wipes = self.plan.steps.iter().filter(|step| step.op().deletes_data());
         wipes.filter(|wipe| !self.state.checked_wipes.contains(&wipe.id)).find_map(|wipe| {
             let member = self.progress.last_observation.member(wipe.member_id?)?;
             let why = prepared.reason_to_keep_data(self.plan, member.id)?;

@@ -12,7 +12,6 @@ use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
 use crate::cluster::action::Action;
-use crate::cluster::op::Op;
 use crate::drivers::Script;
 use crate::host_checks::delete_or_rename_data::{ObstacleToKeeping, WhyUnverified};
 use crate::plan::Step;
@@ -39,9 +38,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let job = self.checked.approve(job);
 
         self.record_outage(action).await?;
-        if matches!(action.op(), Op::MoveData { .. })
-            && self.plan.streamed_move(&action.member).is_some()
-        {
+        if action.op().moves_data() && self.plan.streamed_move(&action.member).is_some() {
             return self.move_data(&job).await;
         }
 
@@ -106,7 +103,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Returns why a `wipe` job renames its data instead, or `None` if the job runs as planned.
     async fn reason_to_rename(&self, job: &Job) -> Option<WhyUnverified> {
-        let member = job.live.as_ref().filter(|_| matches!(job.op(), Op::Wipe { .. }))?;
+        let member = job.live.as_ref().filter(|_| job.op().deletes_data())?;
         let why = self.auxiliary.prepared.reason_to_keep_data(self.plan, member.id)?;
         // Without a `putAside` program, the operator would be asked to rename data that is gone.
         let is_gone =

@@ -154,7 +154,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             return;
         }
 
-        let needs_intent = |op: &Op| op.changes_members() || matches!(op, Op::MoveData { .. });
+        let needs_intent = |op: &Op| op.changes_members() || op.moves_data();
         let only_starts = self.plan.is_recovery()
             && !self.plan.has_step(|op| op.replaces_cluster() || needs_intent(op));
         let has_work_left = earlier.is_some_and(|intent| {

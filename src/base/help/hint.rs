@@ -327,6 +327,25 @@ impl InspectionSubject {
     }
 }
 
+impl HintPremise {
+    /// Creates a hint that has only this condition so far: see [`Hint::when`].
+    pub fn when(self, condition: impl Into<String>) -> Hint {
+        Hint::when(condition).provided(self)
+    }
+
+    /// Creates a hint whose words include this premise.
+    pub fn say(self, words: impl Into<String>) -> Hint {
+        Hint::new(words).provided(self)
+    }
+}
+
+impl HintTask {
+    /// Creates a hint whose words ask for this task.
+    pub fn say(self, words: impl Into<String>) -> Hint {
+        Hint::new(words).asks(self)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

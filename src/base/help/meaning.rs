@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Hint, HintCommand};
+use super::HintCommand;
 use crate::base::url::Urls;
 
 /// What must hold for a hint to apply.
@@ -133,23 +133,4 @@ pub enum HintTask {
     /// Stop an etcd that is not a member.
     StopForeignEtcd,
     MoveForeignData,
-}
-
-impl HintPremise {
-    /// Creates a hint that has only this condition so far: see [`Hint::when`].
-    pub fn when(self, condition: impl Into<String>) -> Hint {
-        Hint::when(condition).provided(self)
-    }
-
-    /// Creates a hint whose words include this premise.
-    pub fn say(self, words: impl Into<String>) -> Hint {
-        Hint::new(words).provided(self)
-    }
-}
-
-impl HintTask {
-    /// Creates a hint whose words ask for this task.
-    pub fn say(self, words: impl Into<String>) -> Hint {
-        Hint::new(words).asks(self)
-    }
 }

@@ -149,7 +149,7 @@ fn loss(plan: &Plan) -> Option<String> {
     let stops_writes =
         plan.summary.min_can_lose < 0 && (plan.base.serves() || plan.base.standing().has_quorum());
     let deletes = |step: &Step| {
-        matches!(step.op(), Op::Wipe { .. })
+        step.op().deletes_data()
             && plan.relocated_by(step).is_none()
             && !step.member_id.is_some_and(|id| plan.renames_unseen_data_of(id))
     };

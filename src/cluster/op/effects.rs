@@ -3,8 +3,7 @@
 //! One match without a wildcard answers all of that. A new kind of step would otherwise count as harmless, and pass the
 //! rules that protect the quorum and the data.
 
-use crate::cluster::action::DataLocation;
-use crate::cluster::op::Op;
+use crate::cluster::op::{DataLocation, Op};
 
 /// The one thing that a step does, as far as the quorum or the data can depend on it.
 #[derive(Clone, Copy)]
@@ -20,8 +19,10 @@ enum Effect<'a> {
     Reboots,
     /// The process runs on, but it serves no request and acknowledges no write until the step ends.
     Blocks,
-    /// The data at this place is deleted, renamed or moved away.
-    TakesDataFrom(&'a DataLocation),
+    DeletesData(&'a DataLocation),
+    RenamesData(&'a DataLocation),
+    /// The data at this place goes to another.
+    MovesData(&'a DataLocation),
     ReplacesCluster,
 }
 
@@ -37,9 +38,9 @@ impl Op {
             Self::Restart { .. } => Effect::Restarts,
             Self::Reboot { .. } => Effect::Reboots,
             Self::Defragment { .. } => Effect::Blocks,
-            Self::MoveData { from: at, .. } | Self::Wipe { at } | Self::PutAside { at, .. } => {
-                Effect::TakesDataFrom(at)
-            }
+            Self::Wipe { at } => Effect::DeletesData(at),
+            Self::PutAside { at, .. } => Effect::RenamesData(at),
+            Self::MoveData { from, .. } => Effect::MovesData(from),
             Self::Restore { .. } | Self::ForceNewCluster { .. } => Effect::ReplacesCluster,
             Self::MoveLeader { .. }
             | Self::Backup { .. }
@@ -82,12 +83,38 @@ impl Op {
 
     /// Returns the place whose data the step deletes, renames or moves away.
     pub(crate) const fn takes_data_from(&self) -> Option<&DataLocation> {
-        if let Effect::TakesDataFrom(at) = self.effect() { Some(at) } else { None }
+        if let Effect::DeletesData(at) | Effect::RenamesData(at) | Effect::MovesData(at) =
+            self.effect()
+        {
+            Some(at)
+        } else {
+            None
+        }
+    }
+
+    /// Whether the step deletes its member's data, unless `host_checks/delete_or_rename_data.rs` keeps it.
+    pub(crate) const fn deletes_data(&self) -> bool {
+        matches!(self.effect(), Effect::DeletesData(_))
+    }
+
+    /// Whether the step deletes or renames its member's data.
+    pub(crate) const fn clears_data(&self) -> bool {
+        matches!(self.effect(), Effect::DeletesData(_) | Effect::RenamesData(_))
+    }
+
+    /// Whether the step takes its member's data to another place.
+    pub(crate) const fn moves_data(&self) -> bool {
+        matches!(self.effect(), Effect::MovesData(_))
+    }
+
+    /// Whether the cluster loses the member's copy of the data.
+    pub(crate) const fn discards_data(&self) -> bool {
+        matches!(self.effect(), Effect::RemovesMember | Effect::DeletesData(_))
     }
 
     /// Whether the member must stay down after the step.
     pub(crate) const fn keeps_down(&self) -> bool {
-        matches!(self.effect(), Effect::Stops | Effect::TakesDataFrom(_))
+        matches!(self.effect(), Effect::Stops) || self.takes_data_from().is_some()
     }
 
     /// Whether the step ends the old cluster, and makes its member the only one of a new cluster.

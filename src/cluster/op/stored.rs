@@ -7,9 +7,8 @@
 
 use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer};
 
-use crate::cluster::action::Origin;
 use crate::cluster::member::MemberId;
-use crate::cluster::op::Op;
+use crate::cluster::op::{Op, Origin};
 
 const FORCE_NEW_CLUSTER: &str = "in-place-without-";
 
@@ -72,8 +71,9 @@ fn dropped_member(token: &str) -> Option<MemberId> {
 mod tests {
     use super::*;
     use crate::base::url::Urls;
-    use crate::cluster::action::{Action, DataLocation};
+    use crate::cluster::action::Action;
     use crate::cluster::member::ClusterId;
+    use crate::cluster::op::DataLocation;
 
     fn read_back(op: Op) -> (serde_json::Value, Op) {
         let json = serde_json::to_value(op.on(&"m1".into())).unwrap();

@@ -21,7 +21,7 @@ use commands::apply;
 
 /// A group of members that fail for the same cause, with their remedy and the finding that reports them.
 #[derive(Debug, Serialize)]
-pub(crate) struct Incident {
+pub struct Incident {
     pub members: Vec<Name>,
     pub cause: FailureCause,
     pub remedy: IncidentRemedy,
@@ -35,7 +35,7 @@ pub(crate) struct Incident {
 /// The kinds of remedy, in the order in which the operator can follow them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum IncidentRemedy {
+pub enum IncidentRemedy {
     /// The operator must say which data to keep.
     Choose,
     Repair,

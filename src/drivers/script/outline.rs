@@ -1,8 +1,7 @@
 //! What a script does, in a few lines. The operator reads this instead of the script.
 
 use crate::base::text::Text;
-use crate::cluster::action::Origin;
-use crate::cluster::op::Op;
+use crate::cluster::op::{Op, Origin};
 use crate::drivers::script::ScriptInputs;
 use crate::evidence::secret_values::WITHHELD;
 use crate::plan::job::Job;

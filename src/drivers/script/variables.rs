@@ -6,8 +6,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
 use crate::base::text::sha256;
-use crate::cluster::action;
-use crate::cluster::op::{Op, force_new_cluster_token};
+use crate::cluster::op::{Op, Origin, force_new_cluster_token};
 use crate::drivers::script::host::{
     ContainerMaker, FileWrite, OriginalsWrite, ScriptInputs, ScriptSupervisor,
 };
@@ -210,8 +209,8 @@ fn recovery_variables(job: &Job, host: &ScriptInputs) -> ScriptVariables {
         Op::ForceNewCluster { dropped, .. } => vec![("TOKEN", force_new_cluster_token(*dropped))],
         Op::Restore { token, peer_urls, from, raise_revisions, .. } => {
             let (backup, sha256) = match from {
-                action::Origin::Backup { path, sha256 } => (path.clone(), sha256.clone()),
-                action::Origin::Log => (String::new(), String::new()),
+                Origin::Backup { path, sha256 } => (path.clone(), sha256.clone()),
+                Origin::Log => (String::new(), String::new()),
             };
             vec![
                 ("BACKUP", backup),

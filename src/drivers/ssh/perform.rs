@@ -8,7 +8,6 @@ use tokio::time::{sleep, timeout};
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Say;
 use crate::cluster::observation::Observation;
-use crate::cluster::op::Op;
 use crate::drivers::script::{Script, ScriptInputs};
 use crate::drivers::ssh::SshDriver;
 use crate::drivers::ssh::probe::ProbedHost;
@@ -31,7 +30,7 @@ impl SshDriver {
         job: &Job,
         say: &mut Say<'_>,
     ) -> Result<(), Finding> {
-        if matches!(job.op(), Op::MoveData { .. }) {
+        if job.op().moves_data() {
             return Box::pin(self.move_data(job, &mut |_| {})).await.map(say);
         }
 

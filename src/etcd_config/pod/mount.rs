@@ -8,7 +8,7 @@ use crate::etcd_config::text::yaml::YamlNode;
 /// A host path that is mounted into a container.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Mount")]
-pub(crate) struct BindMount {
+pub struct BindMount {
     /// The path on the host.
     pub host: String,
     /// The path in the container.

@@ -29,7 +29,7 @@ const HOMES: [&str; 3] = ["/home", "/root", "/run/user"];
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(rename = "Sandbox")]
-pub(crate) struct UnitHardening {
+pub struct UnitHardening {
     /// The name of the unit's user if `DynamicUser=` is on. systemd allocates this user unless it already exists.
     #[serde(skip_serializing_if = "is_default")]
     pub dynamic_user: Option<String>,

@@ -11,7 +11,7 @@ use crate::etcd_config::{BindMount, ComposeProject, ContainerEngine};
 /// The container in which etcd will start next.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Container {
+pub struct Container {
     pub engine: ContainerEngine,
     pub is_engine_up: bool,
     /// The folder in which the engine keeps its containers.
@@ -43,7 +43,7 @@ pub(crate) struct Container {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Standalone")]
-pub(crate) struct StandaloneContainer {
+pub struct StandaloneContainer {
     /// The name in messages: `container NAME`, or `service NAME in FOLDER` for compose.
     pub name: String,
     pub container: Container,
@@ -59,7 +59,7 @@ pub(crate) struct StandaloneContainer {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Compose")]
-pub(crate) struct ComposeServiceRef {
+pub struct ComposeServiceRef {
     pub project: ComposeProject,
     pub service: String,
 }

@@ -32,7 +32,7 @@ pub(crate) struct FileSystem {
 /// A line of `/etc/fstab` or a mount unit, for the data, the WAL or a folder above them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ListedMount {
+pub struct ListedMount {
     pub point: String,
     pub file: String,
     /// The disk to mount, as `file` names it.
@@ -71,7 +71,7 @@ impl ListedMount {
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 #[schemars(rename = "AtBoot")]
-pub(crate) enum MountAtBoot {
+pub enum MountAtBoot {
     /// The next boot mounts the disk, as far as the host shows.
     Mounts,
     /// The next boot mounts another disk than the one that is there now.

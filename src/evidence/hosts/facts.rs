@@ -352,7 +352,7 @@ impl HostFacts {
         }
 
         let is_same_data = self.data.real_path == target.data.real_path;
-        if matches!(op, Op::Wipe { .. }) && !target.keeps_old_data() {
+        if op.deletes_data() && !target.keeps_old_data() {
             after.gain_room_of(target);
         }
 

@@ -41,7 +41,7 @@ impl HostFacts {
 impl MemberSites {
     /// Rewrites the hints of findings for static pods and kubeadm. Most findings are made without host facts, so their
     /// hints assume a unit and an unknown CA.
-    pub(crate) fn adapt_help<'f>(&self, findings: impl IntoIterator<Item = &'f mut Finding>) {
+    pub fn adapt_help<'f>(&self, findings: impl IntoIterator<Item = &'f mut Finding>) {
         let Some(manifest) = self.0.iter().find_map(|it| it.facts().ok()?.manifest()) else {
             return;
         };

@@ -4,8 +4,7 @@ use std::env::consts::{ARCH, OS};
 
 use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
-use crate::cluster::action::Origin;
-use crate::cluster::op::Op;
+use crate::cluster::op::{Op, Origin};
 use crate::evidence::hosts::{
     DataDirectory, DataState, EtcdTool, EtcdTools, HostFacts, Supervisor, WalOwner,
 };

@@ -12,7 +12,7 @@ use crate::evidence::hosts::{Container, StandaloneContainer};
 /// The service manager that starts a member's etcd.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum Supervisor {
+pub enum Supervisor {
     /// No supervisor was found.
     #[default]
     Unknown,
@@ -28,7 +28,7 @@ pub(crate) enum Supervisor {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(rename = "Unit")]
-pub(crate) struct SupervisingUnit {
+pub struct SupervisingUnit {
     pub name: String,
     pub is_masked: bool,
     /// Whether systemd refused to load the unit.
@@ -65,7 +65,7 @@ pub(crate) struct SupervisingUnit {
 /// A static pod.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Kubelet {
+pub struct Kubelet {
     /// Whether the kubelet runs.
     pub runs: bool,
     /// The path at which the kubelet reads the manifest.
@@ -84,7 +84,7 @@ pub(crate) struct Kubelet {
 /// Whether the kubelet sees a manifest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum ManifestState {
+pub enum ManifestState {
     /// The kubelet reads the manifest.
     Active,
     /// The member was stopped: its manifest has a name that the kubelet ignores.
@@ -114,7 +114,7 @@ impl ManifestState {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Starter")]
-pub(crate) enum EtcdStarter {
+pub enum EtcdStarter {
     /// A unit that runs or is enabled.
     Unit(String),
     /// A manifest that a kubelet reads.

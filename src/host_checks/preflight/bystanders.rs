@@ -5,8 +5,8 @@ use std::slice;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
-use crate::cluster::action::DataLocation;
 use crate::cluster::observation::LiveMember;
+use crate::cluster::op::DataLocation;
 use crate::etcd_config::SettingEffect;
 use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::hosts::{HostDifference, HostFacts, MemberSite, unchecked};

@@ -4,7 +4,6 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintPremise, HintTask};
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
-use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, HostFacts};
 use crate::host_checks::preflight::{PreflightChecker, PreflightResult};
 use crate::plan::Plan;
@@ -39,7 +38,7 @@ pub(super) fn without_data_of(member: &LiveMember, mut facts: HostFacts) -> Host
 impl PreflightChecker<'_> {
     /// The findings that block the moves themselves.
     pub(super) fn of_moves(&self, review: &PreflightResult) -> Vec<Finding> {
-        let moves = self.jobs.iter().filter(|job| matches!(job.op(), Op::MoveData { .. }));
+        let moves = self.jobs.iter().filter(|job| job.op().moves_data());
         moves.filter_map(|job| self.of_move(job, review).err()).collect()
     }
 

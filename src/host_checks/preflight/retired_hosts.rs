@@ -2,9 +2,8 @@
 
 use crate::base::finding::{Finding, Severity};
 use crate::base::help::{HintCommand, HintFlag, HintSubcommand};
-use crate::cluster::action::Origin;
 use crate::cluster::member::{Health, Name};
-use crate::cluster::op::Op;
+use crate::cluster::op::{Op, Origin};
 use crate::host_checks::preflight::PreflightChecker;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::retirement::Retirement;

@@ -3,7 +3,6 @@
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::cluster::member::Health;
-use crate::cluster::op::Op;
 use crate::evidence::hosts::{MemberSite, MemberSites};
 use crate::plan::Plan;
 use crate::plan::job::Job;
@@ -19,9 +18,7 @@ pub(crate) fn warnings(plan: &Plan, jobs: &[Job], hosts: &MemberSites) -> Vec<Fi
 
     let serving = plan.base.members.iter().filter(|member| member.health == Health::Healthy);
     let staying: Vec<_> = serving.filter_map(|member| hosts.of_member(member.id)).collect();
-    let takes_data = |job: &&Job| {
-        matches!(job.op(), Op::Wipe { .. } | Op::PutAside { .. }) || (job.starts() && job.is_new())
-    };
+    let takes_data = |job: &&Job| job.op().clears_data() || (job.starts() && job.is_new());
     let all: Vec<_> = hosts.0.iter().collect();
     let is_set_aside = |site: &&MemberSite| {
         jobs.iter().filter(takes_data).any(|job| hosts.of_job(job) == Some(site))

@@ -13,7 +13,7 @@ impl PreflightChecker<'_> {
     pub(super) fn of_side_effects(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
         for job in &self.jobs {
-            let is_move = matches!(job.op(), Op::MoveData { .. });
+            let is_move = job.op().moves_data();
             let target = is_move.then(|| job.start_there());
             for at in [job].into_iter().chain(&target) {
                 let Ok(facts) = self.facts(at) else { continue };
@@ -30,7 +30,7 @@ impl PreflightChecker<'_> {
 /// blocks the repair of the cluster.
 fn tools(job: &Job, host: &str, facts: &HostFacts) -> Option<Finding> {
     let mut lacking = facts.lacking.steps.clone();
-    if matches!(job.op(), Op::MoveData { .. }) {
+    if job.op().moves_data() {
         lacking.extend_from_slice(&facts.lacking.moves);
     }
 

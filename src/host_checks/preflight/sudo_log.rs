@@ -3,8 +3,7 @@
 //! A step that repairs a member or the cluster only gets a warning.
 
 use crate::base::finding::{Code, Finding};
-use crate::cluster::action::Origin;
-use crate::cluster::op::Op;
+use crate::cluster::op::{Op, Origin};
 use crate::evidence::hosts::MemberChanges;
 use crate::evidence::originals::is_placeholder;
 use crate::host_checks::preflight::PreflightChecker;
@@ -18,7 +17,7 @@ impl PreflightChecker<'_> {
         let mut findings = Vec::new();
         for job in &self.jobs {
             let Some(what) = confidential_part(job, settings) else { continue };
-            let is_move = matches!(job.op(), Op::MoveData { .. });
+            let is_move = job.op().moves_data();
             let target = is_move.then(|| job.start_there());
             for at in [job].into_iter().chain(&target) {
                 if self.facts(at).is_ok_and(|facts| facts.has_io_log) {

@@ -5,7 +5,7 @@ use serde::Serialize;
 /// The category of a problem that keeps a member from starting or serving.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum FailureCause {
+pub enum FailureCause {
     Supervisor,
     Settings,
     Program,

@@ -3,7 +3,6 @@
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintTask};
 use crate::cluster::member::Health;
-use crate::cluster::op::Op;
 use crate::evidence::hosts::{
     DataDirectory, DataState, EtcdStarter, HostFacts, Kubelet, ManifestState, SupervisingUnit,
     Supervisor,
@@ -176,14 +175,14 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: PlanPurpose) -> 
         return None;
     }
     // An earlier run has already moved the data, and the operator's confirmation file moved with it.
-    if data.owner.is_none() && matches!(job.op(), Op::MoveData { .. }) {
+    if data.owner.is_none() && job.op().moves_data() {
         return None;
     }
 
     // The host was reinstalled. `--destroy` needs proof, because it also stops members that no peer has seen die.
     if job.targets_dead_member() && facts.has_no_trace_of_etcd() && purpose != PlanPurpose::Destroy
     {
-        return (data.is_guess && matches!(job.op(), Op::Wipe { .. })).then(|| {
+        return (data.is_guess && job.op().deletes_data()).then(|| {
             Code::CheckSkipped
                 .warning(format!("`{host}`: no data of {member} was found, so none is deleted"))
                 .detail(format!(
@@ -255,7 +254,7 @@ fn how_to_disable_unknown_starter(data: &DataDirectory) -> String {
 /// Refuses a job if the member's data directory was not found. A script that finds no data has nothing to do and
 /// succeeds, which is correct only if it looked in the right directory.
 fn not_found(job: &Job, facts: &HostFacts, purpose: PlanPurpose) -> Option<Finding> {
-    let (data, deletes) = (&facts.data, matches!(job.op(), Op::Wipe { .. }));
+    let (data, deletes) = (&facts.data, job.op().deletes_data());
     let runs = job.live.as_ref().is_some_and(|live| live.health == Health::Healthy);
     let runs_elsewhere =
         runs && data.state == DataState::Empty && !facts.boot.other_etcds.is_empty();

@@ -4,8 +4,8 @@ use super::UnfinishedWork;
 use super::change::names_flag;
 use crate::base::finding::Finding;
 use crate::base::help::{Hint, HintCommand, HintFlag, HintSubcommand};
-use crate::cluster::action::Origin;
 use crate::cluster::member::{ClusterId, Name, Role};
+use crate::cluster::op::Origin;
 use crate::evidence::hosts::{DataState, DatabaseHistory, MemberSite};
 use crate::evidence::restored_data::UnstartedRestore;
 

@@ -1,6 +1,5 @@
 //! Which edit of the topology file undoes a plan. Only the plan shows that, so a run stores the answer in its intent.
 
-use crate::cluster::op::Op;
 use crate::etcd_config::SettingName;
 use crate::evidence::intent::{FileUndo, Intent, SettingsUndo};
 use crate::plan::start_settings::keeps_originals;
@@ -57,7 +56,7 @@ impl Plan {
 
     /// Whether the plan adds, promotes or removes a member, moves its data, or changes its name or URLs.
     fn changes_entries(&self) -> bool {
-        self.has_step(|op| op.changes_members() || matches!(op, Op::MoveData { .. }))
+        self.has_step(|op| op.changes_members() || op.moves_data())
             || self.changes.iter().any(|change| {
                 self.live(change).zip(self.wanted(change)).is_some_and(|(live, entry)| {
                     live.name.as_ref() != Some(&entry.name) || live.client_urls != entry.client_urls

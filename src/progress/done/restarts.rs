@@ -11,7 +11,6 @@ use crate::cluster::action::Action;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::model::{ClusterModel, is_same_start};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::op::Op;
 use crate::evidence::intent::{Intent, Restarted};
 use crate::plan::{Performer, Plan, Step};
 
@@ -38,7 +37,7 @@ impl RestartTracker {
         let finished = earlier.finished_restarts(observation, &seen, PlainRestart::NeedsRun);
         self.0.failed.extend(&earlier.restarted.failed);
         // While a member is down for its move, no restart can be repeated, and the move must not wait for one.
-        let moves = plan.steps.iter().filter(|step| matches!(step.op(), Op::MoveData { .. }));
+        let moves = plan.steps.iter().filter(|step| step.op().moves_data());
         let is_moving = moves
             .filter_map(|step| observation.member(step.member_id?))
             .any(|it| !it.health.may_run());

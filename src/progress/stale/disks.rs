@@ -5,10 +5,9 @@ use std::fmt::Display;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand, HintTask};
-use crate::cluster::action::Origin;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::model::ClusterModel;
-use crate::cluster::op::Op;
+use crate::cluster::op::{Op, Origin};
 use crate::cluster::survey::{Disk, DiskState, Survey};
 use crate::evidence::default_ids::{clear_the_host, is_unconfigured, obstruction};
 use crate::plan::Plan;

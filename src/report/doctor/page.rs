@@ -19,7 +19,8 @@ use crate::report::{Depth, counted};
 const SPAN: f64 = 100.0;
 
 impl DoctorReport {
-    pub(crate) fn html(&self) -> String {
+    /// Renders the report as a page.
+    pub fn html(&self) -> String {
         let examination = &self.examination;
         let headline = self.headline();
         let lists = examination.keyspace.iter().flat_map(|keys| {

@@ -16,7 +16,7 @@ const DAY: i64 = 24 * 60 * 60;
 /// The status of one member's host. Values that could not be read are `None`.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct HostStatus {
+pub struct HostStatus {
     member: String,
     #[serde(rename = "memberID")]
     member_id: Option<MemberId>,

@@ -1,8 +1,8 @@
 //! What a verdict must allow for: distance, maintenance, the members' settings, and too little evidence.
 
-use etcdplan::internal::checkup_page;
 use serde_json::{Value, json};
 
+use super::checkup_page;
 use super::{changed, times, verdicts, with};
 
 #[test]

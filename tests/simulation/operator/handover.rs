@@ -1,8 +1,8 @@
 //! Everyone sees the same unfinished work, and a colleague finishes it with the command that `status --hosts` prints.
 
 use etcdplan::internal::{
-    Etcd as _, Finding, Hint, HintFlag, HintSubcommand, LocalRun, Severity, UnfinishedApply,
-    UnfinishedWork, look,
+    Etcd as _, Finding, Hint, HintFlag, HintSubcommand, HostEvidence, LocalRun, RemedyPlanInput,
+    Severity, TopologyFile, UnfinishedApply, UnfinishedWork, look,
 };
 
 use crate::help::whole_command;
@@ -76,7 +76,7 @@ impl Life {
         let Some(apply) = self.read_unfinished() else { return Vec::new() };
         let topology = load_over_ssh(&self.file, &self.site);
         let hosts = self.world.host_evidence(&topology, apply.work.live.as_ref());
-        apply.with_host_problems(&hosts, &self.file_of(&topology))
+        with_host_problems(&apply, &hosts, &self.file_of(&topology))
     }
 
     fn read_unfinished(&self) -> Option<UnfinishedApply> {
@@ -114,4 +114,21 @@ fn first_command(finding: &Finding) -> Option<Command> {
     // A command that is only planned may need a different file.
     let is_ready = command.verb != Some(HintSubcommand::Plan) && !hint.order.is_alternative();
     whole_command(command).filter(|_| is_ready)
+}
+
+/// What `status --hosts` reports about an unfinished apply and the hosts.
+fn with_host_problems(
+    apply: &UnfinishedApply,
+    hosts: &HostEvidence,
+    topology: &TopologyFile,
+) -> Vec<Finding> {
+    let evidence = &apply.work.evidence;
+    let mut verdict =
+        hosts.verdict(RemedyPlanInput { topology, exists: true, evidence, recorded: None });
+    apply.overrule(&mut verdict);
+
+    let incidents = verdict.incidents.into_iter().map(|incident| incident.finding);
+    let mut findings = incidents.chain(verdict.risks).collect();
+    apply.report_in(&mut findings, Severity::Warning);
+    findings
 }

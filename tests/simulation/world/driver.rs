@@ -4,13 +4,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use etcdplan::internal::{
-    ApiReadiness, ApiServer, BootId, ClusterId, Disk, DiskInspections, DiskState, Finding, Flaw,
-    Health, Hint, HintFlag, HintMembers, HintPremise, HintTask, Hook, HookCall, HostOperations,
-    HostReport, HostSettings, HostWait, InspectedData, Inspection, Job, JobKind, ListedMember, Log,
-    MemberSites, Name, Observation, OldData, OldHost, OnCopy, Op, Origin, Plan, PlanFacts,
-    PlanPurpose, ProcessIds, Recording, Say, Script, SettingsBase, Size, StartOriginals,
-    StoredState, Text, Topology, UnstartedRestore, Urls, V2Keys, check_before_start, check_owner,
-    needs_own_data, old_host,
+    ApiReadiness, ApiServer, BootId, ClusterId, Disk, DiskInspections, DiskState, EtcdStarter,
+    Finding, Flaw, Health, Hint, HintFlag, HintMembers, HintPremise, HintTask, Hook, HookCall,
+    HostOperations, HostReport, HostSettings, HostWait, InspectedData, Inspection, Job, JobKind,
+    ListedMember, Log, MemberSites, Name, Observation, OldData, OldHost, OnCopy, Op, Origin, Plan,
+    PlanFacts, PlanPurpose, ProcessIds, Recording, RemainingEtcd, Say, Script, SettingsBase, Size,
+    StartOriginals, StoredState, Text, Topology, UnstartedRestore, Urls, V2Keys,
+    check_before_start, check_owner, needs_own_data, old_host,
 };
 
 use crate::laws::{Effect, warns_of_lost_writes};
@@ -537,18 +537,18 @@ impl HostOperations for Machines {
         let mut servers = self.0.with(|state| state.world.api_servers());
         for entry in &topology.members {
             if let Some(server) = servers.remove(entry.address()) {
-                all.add_api_server(entry.name.clone(), server);
+                all.hosts.api_servers.insert(entry.name.clone(), server);
             }
             if let Some(settings) = self.settings_on(entry.address()) {
-                all.add_settings(entry.name.clone(), settings);
+                all.hosts.settings.insert(entry.name.clone(), settings);
             }
             self.0.with(|State { world, site, .. }| {
                 let Ok(host) = world.reach(entry.address()) else { return };
                 if site.refreshes() && host.starts_at_boot {
-                    all.add_supervised(entry.name.clone());
+                    all.hosts.supervised.insert(entry.name.clone());
                 }
                 if site.refreshes() && host.is_looping() {
-                    all.add_crashing(entry.name.clone());
+                    all.hosts.crashing.insert(entry.name.clone());
                 }
             });
             match self.0.with(|state| state.world.inspect(entry.peer_urls.first_host())) {
@@ -557,7 +557,7 @@ impl HostOperations for Machines {
                     all.failures.insert(entry.name.clone(), failure);
                     // The hosts of these lives are read as over ssh.
                     if self.0.with(|state| state.world.was_meddled_with || state.site.refreshes()) {
-                        all.add_unreachable(entry.name.clone());
+                        all.hosts.unreachable.insert(entry.name.clone());
                     }
                 }
             }
@@ -576,11 +576,11 @@ impl HostOperations for Machines {
             && job.live.as_ref().is_some_and(|live| live.id == found.disk.member)
             && job.cluster.is_none_or(|cluster| cluster == found.disk.cluster)
         {
-            return OldHost::with_unit(
-                address,
-                "etcd.service",
-                found.disk.state == DiskState::Runs,
-            );
+            return OldHost::HasMember(RemainingEtcd {
+                host: address.to_owned(),
+                runs: found.disk.state == DiskState::Runs,
+                starter: Some(EtcdStarter::Unit("etcd.service".to_owned())),
+            });
         }
         old_host(job, inspected)
     }

@@ -3,8 +3,8 @@ use std::process::{Command, Stdio};
 
 use super::*;
 use crate::base::url::Urls;
-use crate::cluster::action::DataLocation;
 use crate::cluster::member::ClusterId;
+use crate::cluster::op::DataLocation;
 use crate::drivers::script::host::ContainerMaker;
 use crate::drivers::script::{FileWrite, Script, for_api_server, probe_functions, variables};
 use crate::evidence::hosts::{ApiServer, Kubelet, ManifestState};

@@ -1,9 +1,9 @@
 //! The member that a probe searches for on a host, and what is known about it beforehand.
 
 use crate::base::finding::Finding;
-use crate::cluster::action::DataLocation;
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::DataLocation;
 use crate::drivers::ssh::probe::parse::DataAndWalDirs;
 use crate::evidence::hosts::{HostFacts, MemberSite};
 use crate::plan::diff::pair::fits;

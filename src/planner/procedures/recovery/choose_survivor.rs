@@ -7,8 +7,8 @@ use std::cmp::Reverse;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintPremise, HintTask};
-use crate::cluster::action::Origin;
 use crate::cluster::member::{Name, Role};
+use crate::cluster::op::Origin;
 use crate::cluster::survey::{Disk, Flaw};
 use crate::planner::procedures::recovery::roster::{Roster, RosterEntry};
 use crate::topology::MemberSpec;

@@ -3,8 +3,8 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintPremise};
-use crate::cluster::action::Origin;
 use crate::cluster::member::{Name, first_member};
+use crate::cluster::op::Origin;
 use crate::cluster::survey::DiskState;
 use crate::evidence::remains::{HalfDoneRestore, RecoveryEvidence};
 use crate::evidence::restored_data::RestoreMarker;

@@ -2,10 +2,9 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintPremise, HintSubcommand};
-use crate::cluster::action::Origin;
 use crate::cluster::member::{ClusterId, Name, Role, first_member};
 use crate::cluster::observation::Observation;
-use crate::cluster::op::Op;
+use crate::cluster::op::{Op, Origin};
 use crate::cluster::survey::DiskState;
 use crate::evidence::remains::{RecoveryEvidence, Revisions};
 use crate::plan::caveats::Caveat;
@@ -16,13 +15,12 @@ use crate::planner::draft::{PlanDraft, ProposedSteps};
 use crate::planner::order::outside_the_graph::one_by_one;
 use crate::planner::procedures::new_cluster_joins::joins;
 use crate::planner::procedures::recovery::blockers::{RESTORE, a_disk_is_unseen, check};
-use crate::planner::procedures::recovery::choose_survivor::Survivor;
+use crate::planner::procedures::recovery::choose_survivor::{self, Survivor};
 use crate::planner::procedures::recovery::half_done::ContinuedRestore;
 use crate::planner::procedures::recovery::roster::{Roster, RosterEntry};
 use crate::planner::procedures::recovery::warnings::{data_was_put_aside, what_may_be_lost};
 use crate::planner::procedures::recovery::{
-    FirstMemberRestore, changes, choose_survivor, force_new_cluster, loss, roll_back, step, stop,
-    v2_keys,
+    FirstMemberRestore, changes, force_new_cluster, loss, roll_back, step, stop, v2_keys,
 };
 use crate::topology::{MemberSpec, MinCanLose, Topology};
 
