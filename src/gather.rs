@@ -1,4 +1,4 @@
-//! Gathers the evidence that a plan is made from. `planner/decision.rs` then judges it, without any I/O.
+//! Gathers the evidence that a plan is made from. `planner/plan_or_fetch.rs` then judges it, without any I/O.
 
 pub(crate) mod hosts;
 pub(crate) mod left_undone;

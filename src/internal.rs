@@ -89,9 +89,9 @@ pub use crate::plan::host_facts::{OldData, PlanFacts};
 pub use crate::plan::job::{Job, JobKind};
 pub use crate::plan::purpose::PlanPurpose;
 pub use crate::plan::{Plan, Step};
-pub use crate::planner::decision::EvidenceFlags;
 pub use crate::planner::make::make;
 pub use crate::planner::order::steps_of_a_change::sequences;
+pub use crate::planner::plan_or_fetch::EvidenceFlags;
 pub use crate::planner::request::{ChangeRequest, DriftMode, PlanRequest, PlanTask, UpkeepRequest};
 pub use crate::planner::unfinished::UnfinishedWork;
 pub use crate::progress::Progress;
@@ -106,12 +106,17 @@ pub use crate::report::plan::{failure, in_detail as detailed_report, of_plan as 
 pub use crate::report::status::status;
 pub use crate::report::text::text;
 pub use crate::report::{Depth, Report};
-pub use crate::reviews::decision::{
-    LiveClusterState, PlanStatus, Review, ReviewedPlan, RolloutCluster, RolloutDecision,
-    StopReason, decide, own_verdicts,
-};
 pub use crate::reviews::footprint::Footprint;
 pub use crate::reviews::markers::PullRequestComment;
+pub use crate::reviews::next_change::LiveClusterState;
+pub use crate::reviews::next_change::PlanStatus;
+pub use crate::reviews::next_change::Review;
+pub use crate::reviews::next_change::ReviewedPlan;
+pub use crate::reviews::next_change::RolloutCluster;
+pub use crate::reviews::next_change::RolloutDecision;
+pub use crate::reviews::next_change::StopReason;
+pub use crate::reviews::next_change::decide;
+pub use crate::reviews::next_change::own_verdicts;
 pub use crate::reviews::stop::{JobEnd, RolloutAttempt, RolloutStop, fixed_rollouts};
 pub use crate::safety::evidence::NamedEvidence;
 pub use crate::safety::{Limits, judge};

@@ -6,13 +6,13 @@ pub(crate) mod advice;
 pub(crate) mod cluster_identity;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 mod continuation;
-pub(crate) mod decision;
 mod draft;
 pub(crate) mod drift;
 pub(crate) mod inputs;
 pub(crate) mod left_undone;
 pub(crate) mod make;
 pub(crate) mod order;
+pub(crate) mod plan_or_fetch;
 pub(crate) mod procedures;
 pub(crate) mod repairs;
 pub(crate) mod request;

@@ -10,8 +10,8 @@
 //! that was not written, is no special case. `docs/reference/pipeline.md` has the invariants, and `tests/fast/rollouts.rs` explores
 //! them. Nothing here does I/O.
 
-pub(crate) mod decision;
 pub(crate) mod footprint;
 pub(crate) mod markers;
+pub(crate) mod next_change;
 pub(crate) mod revert;
 pub(crate) mod stop;

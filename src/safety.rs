@@ -16,7 +16,7 @@ pub(crate) mod evidence;
 mod install_hook;
 mod join_and_promote;
 mod known_bugs;
-mod leader_handover;
+mod leader_transfer_rules;
 mod next_leader;
 mod quorum;
 mod quota;
@@ -108,8 +108,8 @@ const RULES: &[SafetyRule] = &[
     join_and_promote::one_learner_at_a_time,
     join_and_promote::only_members_in_sync_vote,
     join_and_promote::learners_catch_up_undisturbed,
-    leader_handover::leader_moves_first,
-    leader_handover::leadership_can_move,
+    leader_transfer_rules::leader_moves_first,
+    leader_transfer_rules::leadership_can_move,
     addresses::peer_urls_are_valid,
     addresses::peer_urls_are_free,
     addresses::members_find_each_other,
@@ -135,7 +135,7 @@ const RULES: &[SafetyRule] = &[
 const EVIDENCE_RULES: &[SafetyRule] = &[
     certificates::member_can_come_back,
     quota::database_fits,
-    leader_handover::next_leader_reaches_everyone,
+    leader_transfer_rules::next_leader_reaches_everyone,
     install_hook::none_has_failed,
     v2_keys::none_block_the_upgrade,
     defragmentation::no_snapshot_is_under_way,

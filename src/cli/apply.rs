@@ -27,7 +27,7 @@ use crate::drivers::Machines;
 use crate::etcd::Cluster;
 use crate::gather::look::look;
 use crate::plan::Plan;
-use crate::planner::decision::EvidenceFlags;
+use crate::planner::plan_or_fetch::EvidenceFlags;
 use crate::planner::request::PlanRequest;
 use crate::topology::check_policy;
 

@@ -14,7 +14,7 @@ use crate::gather::planning::{plan_live, wait_for_defragmentation};
 use crate::host_checks::verdict::HostCheck;
 use crate::plan::{Plan, diff};
 use crate::planner::cluster_identity::offer_bootstrap;
-use crate::planner::decision::EvidenceFlags;
+use crate::planner::plan_or_fetch::EvidenceFlags;
 use crate::planner::request::{ChangeRequest, DriftMode, PlanRequest, PlanTask};
 
 /// Plans a file against its live cluster. May first wait up to `patience` for a running defragmentation to finish.

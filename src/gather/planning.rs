@@ -1,4 +1,4 @@
-//! Plans for a live cluster: fetches the evidence that `planner/decision.rs` asks for, until there is a plan.
+//! Plans for a live cluster: fetches the evidence that `planner/plan_or_fetch.rs` asks for, until there is a plan.
 
 use std::time::Duration;
 
@@ -17,7 +17,9 @@ use crate::gather::remains::survey;
 use crate::gather::{self, TopologyWithHosts, lost_members};
 use crate::host_checks::verdict::HostCheck;
 use crate::plan::Plan;
-use crate::planner::decision::{Decision, EvidenceFlags, EvidenceKind, Gathered, MissingEvidence};
+use crate::planner::plan_or_fetch::{
+    Decision, EvidenceFlags, EvidenceKind, Gathered, MissingEvidence,
+};
 use crate::planner::repairs;
 use crate::planner::request::{PlanRequest, PlanTask};
 use crate::planner::situation::Situation;

@@ -5,21 +5,21 @@
 //! step, and reported together.
 
 mod bystanders;
+pub(crate) mod compare_discarded_data;
 mod control_plane;
 pub(crate) mod emptiness;
 mod generated_files;
 pub(crate) mod installers;
-pub(crate) mod kept_data;
+mod join_over_old_data;
 pub(crate) mod lost_data;
 mod moves;
 mod new_hosts;
 mod peers;
 pub(crate) mod reboots;
-mod removed_data;
 mod restore;
 mod retired_hosts;
 pub(crate) mod reverts;
-pub(crate) mod set_aside;
+pub(crate) mod room_beside_kept_data;
 mod side_effects;
 mod sudo_log;
 mod unconfigured_data;
@@ -49,7 +49,7 @@ use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::start_settings::{SettingsSource, StartSettings, keeps_originals};
 use crate::plan_checks::invalid_settings::{self, ProblemsByMember};
-use crate::plan_checks::less_tls;
+use crate::plan_checks::weaker_tls;
 use crate::progress::stale::disks::another_recovery;
 use crate::progress::stale::settings::still_to_write;
 use crate::topology::{Hook, SettingsPolicy, Topology};
@@ -112,7 +112,7 @@ pub(crate) fn review(
     review.findings.extend(reviewer.of_side_effects());
     review.findings.extend(reviewer.of_other_etcds());
     review.findings.extend(reviewer.of_logs().err());
-    review.findings.extend(set_aside::warnings(plan, &reviewer.jobs, hosts));
+    review.findings.extend(compare_discarded_data::warnings(plan, &reviewer.jobs, hosts));
     review.findings.extend(reviewer.effects_on_api_servers());
     review.control_plane.api_servers = hosts.api_servers();
 
@@ -407,7 +407,7 @@ impl PreflightChecker<'_> {
                 if plan.prepares(&job.member) {
                     let (member, host) = (job.member.clone(), job.place().host.clone());
                     unprepared.push(UnpreparedHost { member, host, lacks });
-                    findings.extend(less_tls::on_hosts(plan, hosts, job, &values));
+                    findings.extend(weaker_tls::on_hosts(plan, hosts, job, &values));
                 } else {
                     findings.extend(refusal);
                 }
@@ -434,7 +434,7 @@ impl PreflightChecker<'_> {
         if let Ok(now) = self.facts(job) {
             findings.extend(start_obstacles::would_not_join(&start, now));
         }
-        findings.extend(less_tls::on_hosts(plan, hosts, job, &values));
+        findings.extend(weaker_tls::on_hosts(plan, hosts, job, &values));
         findings.extend(start_obstacles::peers_accept(&start, &self.peers_at(job)));
         if let Some(model) = &model {
             findings.extend(start_obstacles::unlike_its_peer(&start, model));

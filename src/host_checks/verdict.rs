@@ -16,7 +16,9 @@ use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::v2::WITHOUT_V2;
 use crate::host_checks::delete_or_rename_data::{self, ObstacleToKeeping};
 use crate::host_checks::preflight::reboots::own_host;
-use crate::host_checks::preflight::{emptiness, kept_data, review, set_aside};
+use crate::host_checks::preflight::{
+    compare_discarded_data, emptiness, review, room_beside_kept_data,
+};
 use crate::host_checks::start_obstacles::{StartContext, StartObstacle, StartTrigger, obstacles};
 use crate::plan::Plan;
 use crate::plan::data_owner::{refuse_other_owner, refuse_start_without_data};
@@ -116,7 +118,7 @@ impl HostCheck {
         wipe: &Job,
         data: &OldData,
     ) -> Option<ObstacleToKeeping> {
-        let on_host = || kept_data::lack_of_room(plan, self.sites()?, wipe);
+        let on_host = || room_beside_kept_data::lack_of_room(plan, self.sites()?, wipe);
         delete_or_rename_data::obstacle_to_keeping(plan, wipe, data).or_else(on_host)
     }
 }
@@ -141,7 +143,7 @@ fn without_probes(plan: &Plan, facts: &PlanFacts) -> Result<Vec<Finding>, Findin
     }
     findings.extend_from_slice(&facts.trials);
     if let Some(sites) = &facts.local_sites {
-        findings.extend(set_aside::warnings(plan, &Job::all(plan), sites));
+        findings.extend(compare_discarded_data::warnings(plan, &Job::all(plan), sites));
     }
 
     for (job, data) in &facts.data_to_stop {

@@ -1,7 +1,7 @@
 //! Listen addresses for members that advertise a host name, with the drivers that do not read the hosts.
 //!
 //! etcd cannot listen on a name, and the default `0.0.0.0` may open addresses that the member has never served. For the
-//! `ssh` driver, see `host_settings/listeners.rs`.
+//! `ssh` driver, see `start_settings/listeners.rs`.
 //!
 //! | the member | listens on |
 //! |---|---|

@@ -2,7 +2,7 @@
 
 use crate::base::finding::{Finding, permit};
 use crate::plan::{Plan, host_names};
-use crate::plan_checks::less_tls;
+use crate::plan_checks::weaker_tls;
 use crate::planner::draft::PlanDraft;
 use crate::planner::warnings;
 
@@ -12,7 +12,7 @@ impl Plan {
     pub(crate) fn check_safe_now(&self) -> Result<Vec<Finding>, Vec<Finding>> {
         let mut today = PlanDraft::reopen(self);
         today.set_steps(self.purpose, self.steps.clone())?;
-        permit(less_tls::of_saved_plan(self))?;
+        permit(weaker_tls::of_saved_plan(self))?;
         today.warn(permit(host_names::findings(self))?);
         today.warn(warnings::of_plan(&today, self.sites()));
         let is_new = |found: &&Finding| self.findings.iter().all(|saved| saved.code != found.code);

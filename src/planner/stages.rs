@@ -10,28 +10,28 @@ use crate::evidence::hosts::{HostSection, MemberSites};
 use crate::evidence::installs::InstallRecords;
 use crate::evidence::unread_keys::UnreadKeys;
 use crate::evidence::versions;
-use crate::host_checks::preflight::PreflightResult;
-use crate::host_checks::{kubespray, preflight};
+use crate::host_checks::kubespray;
+use crate::host_checks::preflight::{self, PreflightResult};
 use crate::plan::caveats::Caveat;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, host_names};
 use crate::plan_checks::{
-    abandoned_change, less_tls, misspelled_settings, one_way_upgrade, upgrade,
+    abandoned_change, misspelled_settings, one_way_upgrade, upgrade, weaker_tls,
 };
-use crate::planner::continuation::EarlierApply;
+use crate::planner::continuation::{self, EarlierApply};
 use crate::planner::draft::{PlanDraft, ProposedSteps};
 use crate::planner::drift::on_hosts::HostComparison;
 use crate::planner::drift::{consent, recorded, reverts, unrecorded};
 use crate::planner::inputs::{BegunRestarts, PlanScope, Planner};
-use crate::planner::procedures::change::{ImplicitRestarts, corruption};
-use crate::planner::procedures::recovery::{RecoveryMethod, stopped_members};
+use crate::planner::procedures::change::{self, ImplicitRestarts, corruption};
+use crate::planner::procedures::recovery::{self, RecoveryMethod, stopped_members};
 use crate::planner::procedures::{
-    api_servers, bootstrap, change, defragment_and_compact, destroy, divergence, failed_joins,
-    recovery, restart_outage,
+    api_servers, bootstrap, defragment_and_compact, destroy, divergence, failed_joins,
+    restart_outage,
 };
 use crate::planner::request::{ChangeRequest, DriftMode};
 use crate::planner::situation::Situation;
-use crate::planner::{cluster_identity, continuation, repairs, required_hooks, warnings};
+use crate::planner::{cluster_identity, repairs, required_hooks, warnings};
 use crate::progress::interrupted_move;
 use crate::topology::Hook;
 
@@ -265,10 +265,10 @@ impl Planner<'_> {
 fn check_tls(draft: &mut PlanDraft, Planner { file, recording, .. }: Planner<'_>) {
     // Only a host may show that a start needs the consent, and `apply` reads the hosts after the review.
     draft.requires.weaker_tls = file.policy.allow_weaker_tls && draft.has_step(Op::starts);
-    draft.reverted_members = less_tls::reverts::members(draft, file, recording);
+    draft.reverted_members = weaker_tls::reverts::members(draft, file, recording);
 
     let evidence = &recording.evidence;
-    draft.add(less_tls::in_file(draft, &evidence.local_settings, evidence.hosts.as_ref()));
+    draft.add(weaker_tls::in_file(draft, &evidence.local_settings, evidence.hosts.as_ref()));
 }
 
 /// Adds what was seen on the hosts to a plan, with the settings that it writes and the findings about both.

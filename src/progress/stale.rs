@@ -7,6 +7,7 @@
 //! | a member is down, or has come back | `health.rs` | before each action |
 //! | the disks of a lost cluster | `disks.rs` | before a recovery |
 //! | the settings on a host | `settings.rs` | before the first step, and before each start |
+//! | the cluster, by the `prepare` hook | `prepare_hook.rs` | after each call |
 
 pub(crate) mod cluster_id_and_members;
 pub(crate) mod disks;

@@ -6,7 +6,7 @@ use crate::report::markdown::inline;
 use crate::report::overview::{self, PlansOverview};
 use crate::report::text::{STRONG, paragraph, table};
 use crate::report::{Depth, PlanOrFailure, ReportAudience, code};
-use crate::reviews::decision::{RolloutDecision, StopReason};
+use crate::reviews::next_change::{RolloutDecision, StopReason};
 use crate::reviews::revert::RevertExtent;
 
 /// The hint for getting a pipeline past a cluster that is down. No pull request can be planned for such a cluster.

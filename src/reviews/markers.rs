@@ -19,8 +19,8 @@ use std::str::FromStr;
 
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-use crate::reviews::decision::{Review, ReviewedPlan};
 use crate::reviews::footprint::Footprint;
+use crate::reviews::next_change::{Review, ReviewedPlan};
 
 use results::JobResult;
 pub(crate) use results::{JobResultState, JobResultUpdate, OUTSIDE};

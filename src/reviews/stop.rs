@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::reviews::decision::{RolloutCluster, RolloutDecision};
+use crate::reviews::next_change::{RolloutCluster, RolloutDecision};
 
 /// The point in the commit history at which a rollout stopped, after a job began to apply it and did not succeed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -7,8 +7,10 @@ use crate::base::finding::Finding;
 use crate::cli::apply::rollout::RolloutStage;
 use crate::cli::fleet::Fleet;
 use crate::report::rollout::{IF_CLUSTER_IS_DOWN, alert, span};
-use crate::reviews::decision::{Review, RolloutCluster, RolloutDecision, StopReason, own_verdicts};
 use crate::reviews::markers::PullRequestComment;
+use crate::reviews::next_change::{
+    Review, RolloutCluster, RolloutDecision, StopReason, own_verdicts,
+};
 use crate::reviews::revert::RevertExtent;
 use crate::reviews::stop::fixed_rollouts;
 use crate::rollout::job::CiJob;

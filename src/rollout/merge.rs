@@ -14,7 +14,7 @@ use crate::cli::apply::several;
 use crate::cli::args::ApplyArgs;
 use crate::cli::console::Console;
 use crate::cli::fleet::Fleet;
-use crate::reviews::decision::RolloutDecision;
+use crate::reviews::next_change::RolloutDecision;
 use crate::reviews::revert::RevertExtent;
 use crate::reviews::stop::RolloutStop;
 use crate::rollout::job::CiJob;

@@ -6,8 +6,8 @@ use std::slice;
 
 use crate::base::finding::Finding;
 use crate::cli::fleet::{Fleet, FleetFile, resolved};
-use crate::reviews::decision::{Review, RolloutCluster};
 use crate::reviews::markers::PullRequestComment;
+use crate::reviews::next_change::{Review, RolloutCluster};
 use crate::rollout::history;
 use crate::rollout::reviews::{MergedPullRequest, ReviewFinder};
 use crate::topology::is_yaml;

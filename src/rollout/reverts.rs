@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use crate::base::finding::Finding;
 use crate::cli::file::ExtendedFiles;
 use crate::cli::fleet::{Fleet, FleetFile, resolved};
-use crate::reviews::decision::RolloutCluster;
+use crate::reviews::next_change::RolloutCluster;
 use crate::reviews::revert::{FileHistory, RevertExtent, TopologyValues};
 use crate::rollout::history::path_after;
 use crate::rollout::job::CiJob;

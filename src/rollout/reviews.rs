@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use crate::base::finding::Finding;
 use crate::cli::fleet::{FleetFile, resolved};
-use crate::reviews::decision::Review;
 use crate::reviews::markers::PullRequestComment;
+use crate::reviews::next_change::Review;
 use crate::reviews::stop::RolloutStop;
-use crate::rollout::history;
-use crate::rollout::history::Commit;
+use crate::rollout::history::{self, Commit};
 use crate::rollout::job::{ApiTimestamp, CiJob, MergeInfo, PostedComment};
 
 /// How many commits without a plan comment are looked up for one cluster. The limit is needed because a cluster that

@@ -18,13 +18,13 @@ use crate::cli::{Exit, block_on};
 use crate::evidence::last_change::LastChange;
 use crate::evidence::reviewed_scope::ReviewedScope;
 use crate::plan::Plan;
-use crate::planner::decision::EvidenceFlags;
+use crate::planner::plan_or_fetch::EvidenceFlags;
 use crate::report;
 use crate::report::rollout::{ClusterApplyResult, RolloutResultRow};
-use crate::reviews::decision::{
+use crate::reviews::footprint::members_digest;
+use crate::reviews::next_change::{
     LiveClusterState, PlanStatus, ReviewedPlan, RolloutCluster, RolloutDecision, StopReason, decide,
 };
-use crate::reviews::footprint::members_digest;
 use crate::safety::unfinished_apply;
 
 /// One cluster of a rollout.

@@ -15,7 +15,7 @@ use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
 use crate::plan::purpose::PlanPurpose;
 use crate::planner::advice::make_with_advice;
-use crate::planner::decision::EvidenceFlags;
+use crate::planner::plan_or_fetch::EvidenceFlags;
 use crate::planner::request::PlanRequest;
 use crate::report::{self, outage};
 use crate::topology::DriverKind;

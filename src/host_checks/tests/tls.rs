@@ -12,7 +12,7 @@ use crate::evidence::peer_certificates::PeerCertificateDefect;
 use crate::evidence::recording::Recording;
 use crate::host_checks::preflight::review;
 use crate::plan::Plan;
-use crate::plan_checks::less_tls;
+use crate::plan_checks::weaker_tls;
 use crate::planner::make::make;
 use crate::planner::request::{ChangeRequest, PlanRequest, PlanTask};
 use crate::topology::{DataPolicy, DriverKind};
@@ -231,7 +231,7 @@ fn a_local_member_without_a_record_is_compared_with_the_entries_of_its_peers() {
     for mut bed in [Bed::restart(), Bed::replacement_in_place()].map(Bed::with_listeners) {
         bed.topology.driver.kind = DriverKind::Process;
         bed.ask_for(CA, "/etc/ca.crt");
-        let found = |bed: &Bed| codes(&less_tls::in_file(&bed.plan(), &BTreeMap::new(), None));
+        let found = |bed: &Bed| codes(&weaker_tls::in_file(&bed.plan(), &BTreeMap::new(), None));
         assert_eq!(found(&bed), "");
         bed.topology.members[2].host.env.clear();
         assert_eq!(found(&bed), "W0347");

@@ -10,8 +10,8 @@ use crate::cli::console::Console;
 use crate::report::rollout::{
     IF_CLUSTER_IS_DOWN, RolloutResultRow, alert, list, span, spans, warnings,
 };
-use crate::reviews::decision::{PlanStatus, Review, RolloutDecision, StopReason};
 use crate::reviews::markers::OUTSIDE;
+use crate::reviews::next_change::{PlanStatus, Review, RolloutDecision, StopReason};
 use crate::reviews::stop::JobEnd;
 use crate::rollout::merge::ApplyJobRun;
 use crate::rollout::other_jobs::waiting_files;

@@ -1,4 +1,5 @@
-//! Refuses a start that weakens TLS, unless the file sets `policy.allowWeakerTLS`.
+//! Refuses a start that weakens TLS, unless the file sets `policy.allowWeakerTLS`, or the start reverts an unfinished
+//! change.
 //!
 //! A member is compared with its present self. One that is new or stopped is compared with its running peers too,
 //! because the settings on its host do not prove what it accepted. `weakening.rs` says what is weaker.
