@@ -199,7 +199,7 @@ impl Job {
     }
 
     /// A start job for a member of the topology file, regardless of the live cluster.
-    pub(crate) fn at_home(entry: &MemberSpec) -> Self {
+    pub fn at_home(entry: &MemberSpec) -> Self {
         Self { entry: Some(entry.clone()), ..Self::start(entry.name.clone(), entry.place()) }
     }
 

@@ -33,16 +33,11 @@ fn cluster(topology: &Topology) -> Cluster {
     Cluster::new(Settings { endpoints, ..Settings::default() }).unwrap()
 }
 
-fn on_member(
-    topology: &Topology,
-    live: &Observation,
-    i: usize,
-    task: fn(DataLocation) -> Op,
-) -> Job {
+fn on_member(topology: &Topology, live: &Observation, i: usize, op: fn(DataLocation) -> Op) -> Job {
     let entry = &topology.members[i];
     let listed = live.members.iter().find(|it| it.peer_urls == entry.peer_urls);
     Job {
-        task: task(entry.place()),
+        op: op(entry.place()),
         live: listed.cloned(),
         cluster: Some(live.cluster_id),
         ..Job::at_home(entry)
@@ -138,7 +133,7 @@ async fn a_cluster_is_restored_by_hand() {
             let is_stop = matches!(task, Op::Stop { .. });
             let (live, cluster) = (Some(restored.clone()), Some(cluster));
             let script = machines
-                .script_for_operator(&Job { task, live, cluster, ..Job::at_home(entry) })
+                .script_for_operator(&Job { op: task, live, cluster, ..Job::at_home(entry) })
                 .unwrap();
             if is_stop {
                 let seen = until(&connect(&servers), "voters=(m1)").await;

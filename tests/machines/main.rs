@@ -52,6 +52,8 @@ mod refusals;
 mod returning;
 mod reverts;
 mod settings;
+#[path = "../shared/shared.rs"]
+mod shared;
 mod starts;
 mod stories;
 mod supervisors;

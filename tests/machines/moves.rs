@@ -105,7 +105,7 @@ pub(crate) fn by_hand(layout: &Layout) {
     let machines = Machines::new(&plan.topology, &desk());
     for step in &plan.steps {
         if let Some(job) = Job::for_step(&plan, step, &plan.base) {
-            let script = machines.by_hand(&job).unwrap();
+            let script = machines.script_for_operator(&job).unwrap();
             let host = (1..=5).find(|&host| address(host) == script.host).unwrap();
             bed::run(host, &script.to_string());
         } else if let Op::UpdatePeerUrls { peer_urls } = &step.action.op {

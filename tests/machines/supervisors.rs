@@ -181,7 +181,8 @@ fn by_hand() -> String {
     let plan = build(&wanted, &live, &PlanOptions::default());
     let machines = Machines::new(&wanted, &folder());
     let jobs = plan.steps.iter().filter_map(|step| Job::for_step(&plan, step, &live));
-    let scripts: Vec<_> = jobs.map(|job| machines.by_hand(&job).unwrap().to_string()).collect();
+    let scripts: Vec<_> =
+        jobs.map(|job| machines.script_for_operator(&job).unwrap().to_string()).collect();
     assert_eq!(scripts.len(), 2, "stop and wipe: {:?}", plan.findings);
     run(5, &format!("exec 2>&1\n{}true", scripts.concat()))
 }

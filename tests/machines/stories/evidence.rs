@@ -36,8 +36,8 @@ pub(super) fn disks_are_found_for_a_recovery() {
         let file = variant(more);
         let wanted = etcdplan::internal::load(&file, &fs::read(&file).unwrap()).unwrap().topology;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        let (disks, findings) = runtime.block_on(Machines::new(&wanted, &folder()).disks(&wanted));
-        (disks.get("h1").is_some_and(Option::is_some), format!("{findings:?}"))
+        let found = runtime.block_on(Machines::new(&wanted, &folder()).inspect_disks(&wanted));
+        (found.disks().get("h1").is_some_and(Option::is_some), format!("{:?}", found.failures))
     };
     let (is_found, told) = disks("");
     assert!(is_found && told.contains("etcdplan is not installed there"), "{told}");
