@@ -339,7 +339,7 @@ impl Machines {
         on_progress: &mut OnProgress<'_>,
     ) -> Result<Text, Finding> {
         let HostDriver::Ssh(ssh) = &self.driver else { return Err(ssh::cannot_copy(job)) };
-        ssh.copy_ahead(&self.revealed(job), on_progress).await
+        Box::pin(ssh.copy_ahead(&self.revealed(job), on_progress)).await
     }
 
     /// Streams the data of a stopped member to its new host. Returns a line for the operator.

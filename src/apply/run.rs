@@ -114,6 +114,7 @@ impl From<&Finding> for StepCondition {
 }
 
 /// The decision of a run that no finding blocks: perform an action, or end.
+#[expect(clippy::large_enum_variant, reason = "it is returned, and never stored")]
 enum RunDecision {
     Perform(Action),
     AllDone,

@@ -81,7 +81,7 @@ impl CliInvocation {
 
             let command = self.command_line(&["apply"], &["lock", "lock_timeout"]);
             if is_shown_as_it_is(&command) {
-                *help = Hint::skip_lock(&format!("{command} --lock none")).into();
+                *help = Hint::skip_lock(&format!("{command} --lock none"));
             }
         }
     }

@@ -46,10 +46,10 @@ pub async fn plan_live(
     };
 
     let (gathered, last_check) = (recording.into(), HostCheck::default());
-    let mut gatherer = Gatherer { file, flags, cluster, hosts, gathered, silence, last_check };
-    let made = Box::pin(gatherer.plan(request)).await;
-    let plan = Box::pin(gatherer.with_way_out_of_outage(made, request)).await?;
-    Ok((plan, gatherer.last_check))
+    let mut planning = Gatherer { file, flags, cluster, hosts, gathered, silence, last_check };
+    let made = Box::pin(planning.plan(request)).await;
+    let plan = Box::pin(planning.with_way_out_of_outage(made, request)).await?;
+    Ok((plan, planning.last_check))
 }
 
 /// Plans a recovery from the `recording` of its remains, and checks its hosts as `apply` will.
@@ -62,8 +62,8 @@ pub async fn plan_recovery(
 ) -> Result<Plan, Vec<Finding>> {
     let (flags, silence, last_check) = Default::default();
     let gathered = recording.into();
-    let mut gatherer = Gatherer { file, flags, cluster, hosts, gathered, silence, last_check };
-    Box::pin(gatherer.plan(request)).await
+    let mut planning = Gatherer { file, flags, cluster, hosts, gathered, silence, last_check };
+    Box::pin(planning.plan(request)).await
 }
 
 /// Fetches the evidence for the plans of one command.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::version::Version;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
 use crate::etcd_config::{SettingName, intended_setting};
@@ -14,7 +15,7 @@ use crate::plan::Plan;
 pub(crate) fn refusals(plan: &Plan, evidence: &Evidence) -> Vec<Finding> {
     // A later etcd may have the name.
     let running = plan.base.members.iter().filter_map(|member| member.version).max();
-    if plan.topology.cluster.version.or(running).is_some_and(|version| version.is_unknown()) {
+    if plan.topology.cluster.version.or(running).is_some_and(Version::is_unknown) {
         return Vec::new();
     }
 

@@ -59,7 +59,7 @@ impl PlanDraft {
 
     /// A plan without steps, with the permissions and requirements that follow from the flags.
     pub(super) fn for_situation(planner: Planner<'_>) -> Self {
-        let Planner { file, recording, request, situation, .. } = planner;
+        let Planner { file, recording, request, situation } = planner;
         let is_bootstrap = matches!(situation, Situation::Bootstrap);
         let reboots = situation.change().is_some_and(|asked| asked.reboots);
 

@@ -15,6 +15,7 @@ use std::fmt;
 
 use crate::base::help::{HintFlag, HintMembers};
 use crate::base::version::Version;
+use crate::cluster::action::Action;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
@@ -135,7 +136,7 @@ impl Intent {
 
     fn may_have_moved_data(&self, now: StoppedChange<'_>) -> bool {
         let is_move = |op: &&Op| op.moves_data();
-        let all = self.steps.iter().map(|step| step.op()).filter(is_move).count();
+        let all = self.steps.iter().map(Action::op).filter(is_move).count();
         let remaining = self.remaining(now.live, &ProcessComparison::default());
         let left = remaining.iter().map(|step| step.action.op()).filter(is_move).count();
         all > 0 && (left < all || now.has_copied_data || !now.has_quorum)

@@ -175,6 +175,7 @@ fn has_shrunk(before: &LiveMember, now: &LiveMember) -> bool {
 
 /// Describes the step with its addresses, because the reader may not have the file that it came from.
 impl fmt::Display for RemainingStep<'_> {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "this only chooses words")]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let member = self.before.and_then(|old| old.name.as_ref()).unwrap_or(&self.action.member);
         match self.action.op() {

@@ -102,10 +102,7 @@ pub(crate) fn title(plan: &Plan, step: &Step) -> Text {
         Op::Backup { .. } => format!("save a backup from {member}"),
         Op::Compact { revision } => format!("compact the history to revision {revision}"),
         Op::Defragment { expected_size } => {
-            format!(
-                "defragment {member}{}",
-                sizes(plan, live, expected_size.clone()).unwrap_or_default()
-            )
+            format!("defragment {member}{}", sizes(plan, live, *expected_size).unwrap_or_default())
         }
         Op::Disarm { alarm } => format!("disarm the {alarm} alarm"),
         Op::EnableDowngrade { to } => {

@@ -751,7 +751,7 @@ fn a_lost_cluster_is_recovered() {
         let mut survey: Survey = left.notation();
         survey.lost = lost.split(' ').map(Into::into).collect();
         let plan = recover(&"m1 m2 m3".notation(), &survey, &Source::default());
-        let states = explore_plan(&plan.into(), None, 1).unwrap_or_else(|story| panic!("{story}"));
+        let states = explore_plan(&plan, None, 1).unwrap_or_else(|story| panic!("{story}"));
         println!("{left}: {states} states");
     }
 }

@@ -123,7 +123,7 @@ fn the_recorded_name_decides_which_backups_are_deleted() {
     stage.write("m1");
     let files = || {
         let entries = fs::read_dir(stage.folder.path().join("b")).unwrap();
-        Vec::from_iter(entries.map(|it| it.unwrap().file_name().into_string().unwrap()))
+        entries.map(|it| it.unwrap().file_name().into_string().unwrap()).collect::<Vec<_>>()
     };
     let without_file = format!("backup --endpoints {} b --keep 1", stage.servers.client_url(1));
     stage.run(&without_file, 0);

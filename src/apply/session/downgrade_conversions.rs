@@ -56,7 +56,7 @@ impl ConvertedMembers {
                 HintPremise::Goal
                     .say(format!("to cancel the downgrade: {call_off}"))
                     .asks(HintTask::CancelDowngrade)
-                    .asks(HintTask::Run(HintFlag::restart(&member).into())),
+                    .asks(HintTask::Run(HintFlag::restart(member).into())),
             ),
         )
     }

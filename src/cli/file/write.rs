@@ -83,10 +83,10 @@ mod tests {
         let (topology, live) = ("m1".notation(), "voters=(m1*)".notation());
         let mut plan = build(&topology, &live, &PlanOptions::default());
         let folder = tempfile::tempdir().unwrap();
-        assert_eq!(save(&plan.clone().into(), &folder.path().join("good.json")), Ok(()));
+        assert_eq!(save(&plan.clone(), &folder.path().join("good.json")), Ok(()));
         plan.summary.add += 1;
         let path = folder.path().join("bad.json");
-        assert_eq!(save(&plan.into(), &path).unwrap_err().code, "E0009");
+        assert_eq!(save(&plan, &path).unwrap_err().code, "E0009");
         assert!(!path.exists());
     }
 }

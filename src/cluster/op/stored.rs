@@ -18,6 +18,7 @@ impl Op {
         self.stored().into()
     }
 
+    #[expect(clippy::wildcard_enum_match_arm, reason = "any other step is stored as it is")]
     fn stored(&self) -> Self {
         match self.without_reboot() {
             Self::ForceNewCluster { at, cluster, survivor, peer_urls, dropped } => Self::Restore {

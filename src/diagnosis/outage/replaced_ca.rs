@@ -116,7 +116,7 @@ pub(super) fn name_changed_ca(faults: &mut HostFaults<'_>) {
             fault.evidence.insert(0, line.into());
             let undo = Hint::when("if that change was a mistake")
                 .say("put the previous CA file and certificates back before any restart");
-            fault.repairs.insert(0, undo.into());
+            fault.repairs.insert(0, undo);
         }
     }
 }

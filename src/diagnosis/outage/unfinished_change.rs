@@ -77,7 +77,7 @@ impl Incident {
 
         let rest = Hint::follow_unfinished_apply();
         help.retain(|help| *help != rest);
-        help.push(if help.is_empty() { rest } else { rest.next() }.into());
+        help.push(if help.is_empty() { rest } else { rest.next() });
         self.finding.details.clone_from(&self.evidence);
     }
 }

@@ -11,6 +11,7 @@ use crate::drivers::script::host::{
     ContainerMaker, FileWrite, OriginalsWrite, ScriptInputs, ScriptSupervisor,
 };
 use crate::drivers::script::{Script, quote};
+use crate::etcd_config::SettingName;
 use crate::evidence::given_settings::settings_of;
 use crate::evidence::hosts::{Container, EtcdStarter, ManifestState};
 use crate::evidence::originals::OriginalsFile;
@@ -58,7 +59,7 @@ pub(super) fn all(job: &Job, host: &ScriptInputs) -> ScriptVariables {
         ("CLOSED", job.closes.dropped.to_strings().join(" ")),
         (
             "NEW_LISTS",
-            Vec::from_iter(job.closes.new_lists.keys().map(|key| key.as_str())).join(" "),
+            job.closes.new_lists.keys().map(SettingName::as_str).collect::<Vec<_>>().join(" "),
         ),
         ("WRITES", yes_or_no(host.may_write_settings)),
         ("ETCD", host.etcd.as_deref().unwrap_or("etcd").to_owned()),

@@ -130,21 +130,7 @@ pub(super) fn belongs_to_member(start: &StartContext<'_>) -> Vec<Finding> {
     }
 
     if start.facts.process.as_ref().is_some_and(|it| it.has_deleted_database) && !job.is_new() {
-        // A snapshot of a deleted file hangs in etcd 3.4.23 and 3.5.16, so the backup comes from a peer.
-        let mut healthy = start
-            .members
-            .iter()
-            .filter(|it| it.health == Health::Healthy && it.role == Role::Voter);
-        let peer = healthy.find(|it| job.live.iter().all(|own| own.id != it.id));
-        let source =
-            peer.map(|peer| format!(" --trust {}", HintMembers::named([peer]))).unwrap_or_default();
-        return start
-            .refusal(format!("the database of {member} was deleted from `{path}`"))
-            .detail("it still serves from the open file, which is lost when its process ends")
-            .details(peer.is_none().then_some("if the backup fails, copy that file from `/proc/PID/fd`"))
-.help(format!("do not stop or restart it, and save a backup first: `etcdplan backup -f FILE --out backups{source}`"))
-            .help(Hint::new("replace it").run(HintFlag::replace(member)).next())
-            .into();
+        return deleted_database(start).into();
     }
 
     match data.state {
@@ -187,6 +173,22 @@ pub(super) fn belongs_to_member(start: &StartContext<'_>) -> Vec<Finding> {
             refusal.help(Hint::replace_if_lost(member)).into()
         }
     }
+}
+
+fn deleted_database(start: &StartContext<'_>) -> Finding {
+    let (job, member, path) = (start.job, &start.job.member, &start.facts.data.path);
+    // A snapshot of a deleted file hangs in etcd 3.4.23 and 3.5.16, so the backup comes from a peer.
+    let mut healthy =
+        start.members.iter().filter(|it| it.health == Health::Healthy && it.role == Role::Voter);
+    let peer = healthy.find(|it| job.live.iter().all(|own| own.id != it.id));
+    let source =
+        peer.map(|peer| format!(" --trust {}", HintMembers::named([peer]))).unwrap_or_default();
+    start
+            .refusal(format!("the database of {member} was deleted from `{path}`"))
+            .detail("it still serves from the open file, which is lost when its process ends")
+            .details(peer.is_none().then_some("if the backup fails, copy that file from `/proc/PID/fd`"))
+        .help(format!("do not stop or restart it, and save a backup first: `etcdplan backup -f FILE --out backups{source}`"))
+            .help(Hint::new("replace it").run(HintFlag::replace(member)).next())
 }
 
 /// Checks the owner and permissions of the data, and warns if a new member's directory does not exist yet.

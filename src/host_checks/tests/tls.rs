@@ -284,7 +284,8 @@ fn only_the_revert_of_an_unfinished_change_needs_no_consent() {
     let verdicts = |bed: &Bed, seen: &Recording| {
         let plan = planned(bed, seen);
         let on_hosts = review(&plan, &bed.hosts, None).findings;
-        [&plan.findings, &on_hosts].map(|all| about_tls(all).concat()[..5].to_owned())
+        [&plan.findings, &on_hosts]
+            .map(|all| about_tls(all).concat().chars().take(5).collect::<String>())
     };
     assert_eq!(verdicts(&bed, &seen), ["W0347"; 2]);
     assert_eq!(verdicts(&bed, &finished), ["E0347"; 2]);

@@ -37,7 +37,7 @@ pub(crate) fn record(planner: Planner<'_>) -> Option<SettingsBase> {
 
 /// Resolves the settings of each live member. `processes` has the comparison with the file, by member.
 fn resolve(planner: Planner<'_>, processes: &BTreeMap<MemberId, ProcessSettings>) -> SettingsBase {
-    let Planner { file, recording, request, situation, .. } = planner;
+    let Planner { file, recording, request, situation } = planner;
     let kept = kept(file, &recording.live);
 
     let mut base = recording.evidence.recorded_settings();

@@ -8,11 +8,11 @@ use crate::world::host_number;
 
 /// Each edit returns `None` if the operator cannot make it.
 impl Reader<'_> {
-    pub(super) fn without_edits(self, file: File) -> Option<File> {
+    pub(super) fn without_edits(self, file: &File) -> Option<File> {
         let running = self.world().hosts.values().filter_map(|host| host.process.as_ref());
         let minor =
             running.filter(|process| process.has_served).map(|process| process.minor).max()?;
-        Some(File { members: self.entries_as_they_are()?, minor, ..file })
+        Some(File { members: self.entries_as_they_are()?, minor, ..file.clone() })
     }
 
     /// Adds the first of these members that the file lacks.
@@ -48,22 +48,22 @@ impl Reader<'_> {
         file
     }
 
-    pub(super) fn with_another_voter(self, file: File) -> Option<File> {
+    pub(super) fn with_another_voter(self, file: &File) -> Option<File> {
         let mut members = self.entries_as_they_are()?;
         members
             .push(Entry { has_tls: members[0].has_tls, ..Entry::new(self.world().spare_host()) });
-        Some(File { members, ..file })
+        Some(File { members, ..file.clone() })
     }
 
     /// Only an operator who wants three voters has the hosts for them.
-    pub(super) fn with_three_voters(self, file: File) -> Option<File> {
+    pub(super) fn with_three_voters(self, file: &File) -> Option<File> {
         let mut members = self.entries_as_they_are()?;
         let is_new = |new: &&Entry| {
             members.iter().all(|old| old.number != new.number && old.host != new.host)
         };
         members.extend(voters(&self.goal.members).filter(is_new).copied().collect::<Vec<_>>());
         let is_wanted = voters(&self.goal.members).count().min(voters(&members).count()) >= 3;
-        is_wanted.then_some(File { members, minor: self.world().newest()?.version, ..file })
+        is_wanted.then_some(File { members, minor: self.world().newest()?.version, ..file.clone() })
     }
 
     /// The older version, if a downgrade is enabled.

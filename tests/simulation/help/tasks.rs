@@ -22,6 +22,7 @@ pub(super) enum Work {
 
 impl Reader<'_> {
     /// The `file` has the edits of the hint's earlier tasks.
+    #[expect(clippy::too_many_lines, reason = "one arm for each task")]
     pub(super) fn work(self, task: &HintTask, file: File) -> Work {
         let mend = |defect| chores(self.each_host().map(|host| Chore::Mend(host, defect)));
         let on_each_host = |chore: fn(u8) -> Chore| chores(self.each_host().map(chore));
@@ -37,8 +38,6 @@ impl Reader<'_> {
             HintTask::ContinueApply => self
                 .earlier_command()
                 .map_or(Work::Impossible, |(file, command)| Work::Continue(file, command)),
-            // `next_advice` asks `status --hosts` for that command.
-            HintTask::ContinueRestore => Work::Impossible,
             HintTask::PassEndpoints => chores([Chore::PassEndpoints]),
 
             HintTask::SetVersion(minor) => {
@@ -73,7 +72,7 @@ impl Reader<'_> {
             HintTask::ListMembers => {
                 edit(self.entries_as_they_are().map(|members| File { members, ..file }))
             }
-            HintTask::UndoEdits => edit(self.without_edits(file)),
+            HintTask::UndoEdits => edit(self.without_edits(&file)),
             HintTask::AddEntry { peers, clients } => {
                 edit(Some(edits::with_entry(file, peers, clients)))
             }
@@ -95,8 +94,8 @@ impl Reader<'_> {
             }
             HintTask::ReplaceHost => edit(Some(self.with_new_hosts(file))),
             HintTask::StayInPlace => edit(Some(self.with_data_in_place(file))),
-            HintTask::AddVoter => edit(self.with_another_voter(file)),
-            HintTask::GrowToThree => edit(self.with_three_voters(file)),
+            HintTask::AddVoter => edit(self.with_another_voter(&file)),
+            HintTask::GrowToThree => edit(self.with_three_voters(&file)),
             HintTask::RecordName => chores([Chore::RecordName]),
 
             HintTask::PowerOn => chores(self.power_on()),
@@ -109,8 +108,9 @@ impl Reader<'_> {
             }
             // The rest of the hint is still worth a try if no log shows a cause.
             HintTask::FixCause => Work::Chores(self.fix_causes()),
-            // The world has no firewalls, no wrong addresses and no unknown faults.
-            HintTask::CorrectSetup => Work::Impossible,
+            // The world has no firewalls, no wrong addresses and no unknown faults. `next_advice` asks `status --hosts` for
+            // the command that continues a restore.
+            HintTask::CorrectSetup | HintTask::ContinueRestore => Work::Impossible,
             HintTask::CorrectSetting => mend(FaultKind::BadSetting),
             HintTask::WriteOwnAddress => on_each_host(Chore::WriteOwnAddress),
             HintTask::DeleteForceNewCluster => on_each_host(Chore::DeleteForce),

@@ -215,7 +215,7 @@ fn starts_without_data(number: u8, plan: &Plan, world: &World) -> bool {
             Op::Start { .. } => is_started = true,
             Op::Restore { from: Origin::Log, .. } | Op::ForceNewCluster { .. } => keeps_data = true,
             Op::Wipe { .. } | Op::PutAside { .. } | Op::MoveData { .. } | Op::Restore { .. } => {
-                keeps_data = false
+                keeps_data = false;
             }
             _ => {}
         }

@@ -60,7 +60,7 @@ fn keep_down(place: &DiagnosedHost<'_>, fault: &MemberFault) -> Vec<Hint> {
         None => Hint::new("stop etcd").on_host(),
     };
     if !fault.needs_rename {
-        return vec![stop.into()];
+        return vec![stop];
     }
 
     let suffix = match fault.cause {

@@ -80,7 +80,7 @@ impl<'a> RemedyPlanner<'a> {
             condition = format!("{condition}, and you have lost {} too", listed(unread));
         }
 
-        finding.help.extend(retirement.steps_before_recovery(condition).into_iter());
+        finding.help.extend(retirement.steps_before_recovery(condition));
         later.offer(finding, Retirement::recovery(command));
     }
 

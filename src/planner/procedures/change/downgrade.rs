@@ -68,8 +68,7 @@ pub(crate) fn members_first(plan: &Plan, mut refusals: Vec<Finding>) -> Vec<Find
     let mut running = plan.base.members.iter().filter_map(|member| member.version);
     if pinned.is_some_and(|pinned| running.any(|runs| pinned.is_minor_before(runs))) {
         refusal.help = vec![
-            HintTask::ListMembers.say("first finish the downgrade: undo the edit of `members`, and apply only that change").asks(HintTask::Apply)
-                .into(),
+            HintTask::ListMembers.say("first finish the downgrade: undo the edit of `members`, and apply only that change").asks(HintTask::Apply),
         ];
     }
 

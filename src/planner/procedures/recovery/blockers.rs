@@ -5,7 +5,7 @@
 
 use crate::base::finding::{Code, Finding, permit};
 use crate::base::help::{Hint, HintFlag, HintPremise, HintSubcommand, HintTask};
-use crate::cluster::member::{Health, Name};
+use crate::cluster::member::{ClusterId, Health, Name};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::quorum::Standing;
 use crate::cluster::survey::{Disk, DiskState, Flaw};
@@ -252,7 +252,7 @@ pub(super) fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
             )
         },
     );
-    let new_id = only.map(|id| id.hint_after_recovery());
+    let new_id = only.map(ClusterId::hint_after_recovery);
     Finding {
         help: new_id.into_iter().collect(),
         ..Code::ConflictingDiskData.refusal("the data comes from more than one cluster")

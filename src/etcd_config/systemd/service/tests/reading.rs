@@ -100,7 +100,7 @@ fn a_bare_name_is_looked_up_in_one_round_trip() {
         .and("/usr/local/bin/etcd3", BINARY);
     assert_eq!(host.etcd().program, "/usr/local/bin/etcd3");
     let read = |files: &_| {
-        drop(crate::etcd_config::SystemdService::read(&host.names, &host.manager, files))
+        drop(crate::etcd_config::SystemdService::read(&host.names, &host.manager, files));
     };
     assert_eq!(host.fetch(read).1, 2);
 }
