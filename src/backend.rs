@@ -166,6 +166,9 @@ pub trait Etcd: Clock + Sized {
         topology: &Topology,
     ) -> impl Future<Output = Certificates>;
 
+    /// Returns the certificate that a URL shows in a new handshake, in Base64.
+    fn certificate_at(&self, url: &Url) -> impl Future<Output = Option<String>>;
+
     /// Returns the CA of each healthy member's peer certificate, from new handshakes.
     fn peer_issuers(&self, live: &Observation) -> impl Future<Output = PeerIssuers>;
 

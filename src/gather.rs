@@ -71,7 +71,7 @@ pub(crate) async fn recording(
 
     let has_hook = |hook| file.is_some_and(|file| file.topology.hooks.program(hook).is_some());
     let mut checks = Vec::new();
-    if has_hook(Hook::Install)
+    if topology.is_some_and(Topology::can_install)
         && let Err(unread) = &installs
     {
         checks.push(unread.clone());

@@ -5,8 +5,11 @@
 pub(crate) mod delete_or_rename_data;
 pub(crate) mod kubespray;
 pub(crate) mod preflight;
+pub(crate) mod provisioning;
 pub(crate) mod settings_to_write;
 pub(crate) mod start_obstacles;
 #[cfg(test)]
 pub(crate) mod tests;
+pub(crate) mod tls_files;
+mod unit_for_new_host;
 pub(crate) mod verdict;

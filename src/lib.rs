@@ -31,6 +31,7 @@ mod rollout;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 mod safety;
 mod storage;
+mod supplies;
 mod topology;
 
 /// Runs the program.

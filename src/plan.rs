@@ -24,6 +24,7 @@ mod new_cluster;
 pub(crate) mod outline;
 pub(crate) mod preparation;
 pub(crate) mod prepare_hook;
+pub(crate) mod provisioning;
 pub(crate) mod purpose;
 pub(crate) mod quotas;
 pub(crate) mod reboots;

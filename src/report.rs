@@ -33,6 +33,7 @@ mod notes;
 mod overview;
 pub(crate) mod pasteable_commands;
 pub(crate) mod plan;
+mod provisions;
 mod recorded_settings;
 mod repeats;
 pub(crate) mod rollout;
@@ -112,7 +113,7 @@ pub enum SectionKind {
     Table,
     /// The table of a plan's members.
     Members,
-    /// The diff of the settings.
+    /// A diff of what is written on the hosts: settings, binaries or certificates.
     Settings,
     /// Paragraphs, one in each row.
     Notes,

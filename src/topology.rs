@@ -11,6 +11,7 @@ mod extends;
 pub(crate) mod file;
 mod findings;
 pub(crate) mod hooks;
+mod install;
 mod legacy_keys;
 pub(crate) mod load;
 pub(crate) mod members;
@@ -20,8 +21,10 @@ mod paths;
 pub(crate) mod policy;
 mod reserved_variables;
 pub(crate) mod schema;
+mod short_forms;
 mod source;
 mod stored;
+mod tls;
 pub(crate) mod uncompared_settings;
 mod validate;
 mod yaml_positions;
@@ -43,6 +46,7 @@ pub(crate) use driver::{Driver, DriverKind, Exec, Process, Ssh};
 pub(crate) use extends::merged_values;
 pub(crate) use file::TopologyFile;
 pub(crate) use hooks::{Hook, Hooks};
+pub(crate) use install::Install;
 pub(crate) use load::load;
 pub(crate) use load::{TopologyContents, check_policy, errors_in, load_file, not_a_cluster};
 pub(crate) use members::SecretDigests;
@@ -50,6 +54,7 @@ pub(crate) use members::{DataPolicy, Host, HostDefaults, MemberSpec, SettingsPol
 pub(crate) use paths::{SharedFiles, is_yaml};
 pub(crate) use policy::{BackupPolicy, MinCanLose, OnFailedJoin, Policy, ZoneSpread};
 pub(crate) use reserved_variables::identity;
+pub(crate) use tls::{Authority, Tls, TlsSide};
 
 /// The desired state of an etcd cluster: its members, and how to reach and change them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -66,6 +71,12 @@ pub struct Topology {
     /// How etcd is started and stopped on the hosts.
     #[serde(default)]
     pub driver: Driver,
+    /// Where etcd's binaries come from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub install: Option<Install>,
+    /// The CAs that issue the members' certificates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<Tls>,
     /// Defaults for every member's host; a member's own entries win.
     #[serde(default)]
     pub host: HostDefaults,
@@ -100,6 +111,16 @@ impl Topology {
     /// Whether every plan reads the hosts, and corrects their settings.
     pub(crate) fn refreshes(&self) -> bool {
         self.policy.refresh.unwrap_or(self.driver.kind == DriverKind::Ssh)
+    }
+
+    /// Whether the file has an `install` or a `tls` section.
+    pub(crate) const fn provisions(&self) -> bool {
+        self.install.is_some() || self.tls.is_some()
+    }
+
+    /// Whether an apply can change the etcd on a member's host, by a hook or from `install.from`.
+    pub(crate) fn can_install(&self) -> bool {
+        self.install.is_some() || self.hooks.program(Hook::Install).is_some()
     }
 
     /// Returns the member with this name, if the file has one.

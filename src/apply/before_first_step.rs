@@ -227,7 +227,10 @@ async fn check_hosts_of_saved(
             driver.capabilities().probes_hosts || driver.has_check()
         }
         PlanPurpose::Bootstrap => true,
-        PlanPurpose::Recovery | PlanPurpose::RollBack | PlanPurpose::Destroy => false,
+        PlanPurpose::Recovery
+        | PlanPurpose::RollBack
+        | PlanPurpose::Renewal
+        | PlanPurpose::Destroy => false,
     };
 
     // If the cluster does not answer, the run reports that.

@@ -21,6 +21,7 @@ mod moves;
 mod observe;
 mod preparations;
 mod prepare_hook;
+mod provisions;
 mod reboot;
 mod settings;
 mod skipped_restarts;
@@ -51,6 +52,7 @@ use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{Op, StepChannel};
 use crate::host_checks::verdict::HostCheck;
 use crate::plan::preparation::CompletedPreparations;
+use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, assumed_health};
 use crate::progress::Progress;
 
@@ -139,7 +141,9 @@ pub async fn run_session<B: Backend>(
 
     session.history.stopped.since = session.backend.earlier_stops();
     session.auxiliary.api_servers.known.clone_from(&flags.hosts.control_plane);
-    session.auxiliary.prepare.note_check(flags.hosts.hosts.as_ref());
+    session.auxiliary.prepare.note_check(&flags.hosts);
+    session.auxiliary.renewals = flags.hosts.provisions.renewals.clone().into();
+    session.auxiliary.installs.note_check(&flags.hosts);
     session.choose_canaries();
 
     let result = Box::pin(session.run(options)).await;
@@ -181,7 +185,7 @@ struct ApplySession<'a, B: Backend, O> {
     lock: RunLock<B::Etcd>,
     progress: Progress<'a>,
     auxiliary: AuxiliaryTaskState,
-    /// The last check of the hosts. It is repeated around each `prepare` hook.
+    /// The last check of the hosts. It is repeated whenever hosts are prepared.
     checked: HostCheck,
     record: RecordState,
     history: RunHistory,
@@ -268,7 +272,9 @@ impl<B: Backend, O: Operator + Send> RunEnvironment for ApplySession<'_, B, O> {
 
     async fn get_ready_to_end(&mut self) -> Result<AfterAuxiliaryTasks, Finding> {
         let changed = &self.auxiliary.changed;
-        if self.plan.is_recovery() || (changed.tracked.is_empty() && changed.inherited.is_empty()) {
+        let has_none_to_watch =
+            self.plan.is_recovery() || (changed.tracked.is_empty() && changed.inherited.is_empty());
+        if has_none_to_watch && self.auxiliary.renewals.is_empty() {
             return Ok(AfterAuxiliaryTasks::Ready);
         }
         self.do_auxiliary_tasks(RunPhase::BeforeSuccess).await
@@ -362,6 +368,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Runs the plan, then finishes the hooks and API servers, records the result and releases the lock.
     async fn run(&mut self, options: RunOptions) -> Result<(), Vec<Finding>> {
         self.backend.write_journal(JournalLine::Begin(&self.etcd.holder(), self.plan))?;
+        if self.plan.purpose() == PlanPurpose::Renewal {
+            return Box::pin(self.renew_expired()).await;
+        }
         self.read_outage().await?;
 
         let mut end = run_plan(self.plan, options, self).await;
@@ -375,7 +384,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         let mut failure = end.as_mut().err().and_then(|findings| findings.first_mut());
         if let Some(failure) = &mut failure {
-            self.auxiliary.prepare.add_to(failure);
+            self.auxiliary.prepare.add_to(failure, self.plan);
             Box::pin(self.add_state_of_host(failure)).await;
             Box::pin(self.add_cause_on_host(failure)).await;
         }

@@ -18,6 +18,7 @@ use crate::plan::Plan;
 use crate::plan::hooks::HookCall;
 use crate::plan::host_facts::{OldData, PlanFacts};
 use crate::plan::job::Job;
+use crate::plan::provisioning::{InstallationAnswer, InstallationQuery, Provided, Provision};
 use crate::topology::Topology;
 
 /// A callback that receives the progress of a data copy.
@@ -55,6 +56,18 @@ pub trait HostOperations {
     /// Reads every host that a plan touches.
     fn read_for(&mut self, plan: &Plan) -> impl Future<Output = PlanFacts>;
 
+    /// Reads what is installed on a host, and who else uses the files that a run would replace there.
+    fn read_installation(
+        &self,
+        query: &InstallationQuery,
+    ) -> impl Future<Output = Result<InstallationAnswer, Finding>>;
+
+    /// Fetches and checks the release and the CA keys that a provision needs. Returns a refusal for each that is unusable.
+    fn fetch_supplies(&self, provision: &Provision) -> impl Future<Output = Vec<Finding>>;
+
+    /// Puts binaries, certificates and a unit on a host. Each file is replaced atomically, and this is safe to repeat.
+    fn provide(&self, provision: &Provision) -> impl Future<Output = Result<Provided, Finding>>;
+
     /// Reads the hosts of a plan's reboots afresh.
     fn read_for_reboots(&self, plan: &Plan) -> impl Future<Output = PlanFacts>;
 
@@ -85,7 +98,7 @@ pub trait HostOperations {
         server: &hosts::ApiServer,
     ) -> impl Future<Output = Result<bool, Finding>>;
 
-    /// Checks the etcd that the `install` hook has provided for a job.
+    /// Checks the etcd that was installed for a job.
     fn check_installed(&self, job: &Job) -> impl Future<Output = Result<(), Finding>>;
 
     /// Returns notices of what was uploaded to the hosts since the last call.

@@ -1,21 +1,30 @@
 //! ECDSA on the P-521 curve, which Go supports but the `ring` crate does not.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use p521::SecretKey;
 use p521::ecdsa::signature::Signer as _;
 use p521::ecdsa::signature::hazmat::PrehashVerifier as _;
 use p521::ecdsa::{Signature, SigningKey, VerifyingKey};
-use rustls::crypto::{WebPkiSupportedAlgorithms, ring};
+use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, ring};
 use rustls::pki_types::{
-    AlgorithmIdentifier, InvalidSignature, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer,
-    alg_id,
+    AlgorithmIdentifier, InvalidSignature, PrivateKeyDer, SignatureVerificationAlgorithm,
+    SubjectPublicKeyInfoDer, alg_id,
 };
 use rustls::sign::{self, public_key_to_spki};
 use rustls::{SignatureAlgorithm, SignatureScheme};
 use sha2::{Digest as _, Sha256, Sha384, Sha512};
 
 type VerificationAlgorithm = &'static dyn SignatureVerificationAlgorithm;
+
+/// Returns the cryptography for TLS.
+#[expect(
+    deprecated,
+    reason = "ring lacks post-quantum key exchange, but needs nothing more than a C compiler to build"
+)]
+pub(crate) fn provider() -> CryptoProvider {
+    ring::default_provider()
+}
 
 /// The signature algorithms that TLS verifies: those of `ring`, followed by those for P-521.
 ///
@@ -27,7 +36,7 @@ pub(crate) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::ne
     const SHA384: VerificationAlgorithm = &EcdsaP521::Sha384;
     const SHA512: VerificationAlgorithm = &EcdsaP521::Sha512;
 
-    let of_ring = ring::default_provider().signature_verification_algorithms;
+    let of_ring = provider().signature_verification_algorithms;
     let extended = of_ring.mapping.iter().map(|&(scheme, algorithms)| {
         let more: &[VerificationAlgorithm] = match scheme {
             SignatureScheme::ECDSA_NISTP256_SHA256 => &[SHA256],
@@ -84,16 +93,22 @@ impl SignatureVerificationAlgorithm for EcdsaP521 {
     }
 }
 
-/// The P-521 private key of a TLS client.
-#[derive(Clone, Debug)]
-pub(crate) struct P521PrivateKey(SigningKey);
-
-impl P521PrivateKey {
-    /// Reads PKCS #8 or SEC 1. Returns `None` if the data is not a key on this curve.
-    pub(crate) fn from_der(der: &[u8]) -> Option<Self> {
-        SecretKey::from_der(der).ok().map(|key| Self(key.into()))
-    }
+/// Reads a private key of any kind that `ring` supports, or on this curve.
+pub(crate) fn signing_key(der: &PrivateKeyDer<'_>) -> Option<Arc<dyn sign::SigningKey>> {
+    let own = || {
+        SecretKey::from_der(der.secret_der())
+            .ok()
+            .map(|key| -> Arc<dyn sign::SigningKey> { Arc::new(P521PrivateKey(key.into())) })
+    };
+    ring::sign::any_supported_type(der).ok().or_else(own)
 }
+
+/// The kinds of key that [`signing_key`] reads.
+pub(crate) const SUPPORTED_KEYS: &str =
+    "RSA with 2048 to 4096 bits, ECDSA on P-256, P-384 or P-521, or Ed25519";
+
+#[derive(Clone, Debug)]
+struct P521PrivateKey(SigningKey);
 
 impl sign::SigningKey for P521PrivateKey {
     fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn sign::Signer>> {

@@ -202,6 +202,18 @@ pub(super) fn for_api_server(function: &str, server: &ApiServer) -> String {
     format!("ADDRESS={}\n{functions}\n{function} {manifests} </dev/null", quote(&server.address))
 }
 
+/// Builds a script that makes these calls of the functions in `provide/write_files.sh`.
+pub(super) fn for_provision(calls: &[Vec<String>]) -> String {
+    let functions = ShellFile::joined(&[
+        ShellFile::MemberData,
+        ShellFile::LockHost,
+        ShellFile::Selinux,
+        ShellFile::WriteFiles,
+    ]);
+    let calls: Vec<_> = calls.iter().map(shell_words::join).collect();
+    format!("{functions}\nbegin\n{}", calls.join("\n"))
+}
+
 /// Returns the shell variable assignments that a stop's safety checks need, so that a probe can run those checks.
 pub(super) fn guard_variables(facts: &HostFacts) -> String {
     let mut all = variables::of_runner(Some(&ScriptSupervisor::of(&facts.supervisor, false)));

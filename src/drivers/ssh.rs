@@ -7,8 +7,10 @@ mod inspect;
 mod login;
 mod lost_members;
 mod mux;
+mod peer_programs;
 mod perform;
 mod probe;
+mod provide;
 mod reboot;
 mod recent_answers;
 mod restore_tools;
@@ -37,10 +39,12 @@ use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::start_settings::LastCheck;
 use crate::plan::start_settings::with_reverts;
+use crate::supplies::Supplies;
 use crate::topology::{MemberSpec, SshAccess, Topology};
 
 use host_program::HostProgramUploads;
 use login::SshLogin;
+use peer_programs::PeerPrograms;
 use probe::{ProbeDepth, ProbeFailure, ProbeResults, ProbeTarget, ProbedHost};
 use script_runner::SshClient;
 use transfer::DigestCache;
@@ -61,6 +65,8 @@ pub(super) struct SshDriver {
     last_check: LastCheck,
     uploads: HostProgramUploads,
     digests: DigestCache,
+    supplies: Supplies,
+    peer_programs: PeerPrograms,
 }
 
 impl Machines {
@@ -140,6 +146,8 @@ impl SshDriver {
             last_check,
             uploads: HostProgramUploads::default(),
             digests: DigestCache::default(),
+            supplies: Supplies::new(topology, folder),
+            peer_programs: PeerPrograms::default(),
         }
     }
 
@@ -162,7 +170,7 @@ impl SshDriver {
         live: &Observation,
         plan: &Plan,
     ) -> &MemberSites {
-        // The checks are repeated around each `prepare` hook, and a dead host must not delay each of them.
+        // The checks are repeated whenever hosts are prepared, and a dead host must not delay each of them.
         let depth =
             if plan.unprepared_hosts().is_empty() { ProbeDepth::Run } else { ProbeDepth::Plan };
         let planned = self.planned.get_mut().unwrap_or_else(PoisonError::into_inner).take();

@@ -124,14 +124,19 @@ impl Cluster {
         let healthy = live.members.iter().filter(|member| member.health == Health::Healthy);
         let issuers = healthy.map(async |member| {
             let url = member.peer_urls.iter().find(|url| url.is_https())?;
-            let handshakes = &self.connector().tls.handshakes;
-            handshakes.remove(url);
-            self.fetch(url, WAIT.1).await;
-            let HandshakeResult::Chain(chain) = handshakes.get(url)? else { return None };
-            let shown = parsed(&chain).into_iter().next().filter(|it| !it.is_automatic())?;
+            let shown = self.shown_at(url).await.filter(|it| !it.is_automatic())?;
             Some((member.id, shown.issuer))
         });
         PeerIssuers(join_all(issuers).await.into_iter().flatten().collect())
+    }
+
+    /// Returns the certificate that a URL shows in a new handshake.
+    pub(crate) async fn shown_at(&self, url: &Url) -> Option<Certificate> {
+        let handshakes = &self.connector().tls.handshakes;
+        handshakes.remove(url);
+        self.fetch(url, WAIT.1).await;
+        let HandshakeResult::Chain(chain) = handshakes.get(url)? else { return None };
+        parsed(&chain).into_iter().next()
     }
 
     /// Starts a handshake to record the server's certificate, or its internal error alert. The result only serves to

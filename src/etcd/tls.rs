@@ -8,7 +8,7 @@ mod verifier;
 use std::sync::Arc;
 
 use rustls::client::Resumption;
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::CertificateDer;
 use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, RootCertStore};
@@ -39,7 +39,7 @@ impl Tls {
         let trust = Arc::new(trust(settings, files)?);
         let provider = CryptoProvider {
             signature_verification_algorithms: *p521::ALGORITHMS,
-            ..ring::default_provider()
+            ..p521::provider()
         };
         let config = ClientConfig::builder_with_provider(Arc::new(provider))
             .with_safe_default_protocol_versions()

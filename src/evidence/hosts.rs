@@ -26,6 +26,7 @@ mod selinux;
 mod stored_members;
 pub(crate) mod supervisor;
 mod tls_files;
+mod tls_writes;
 mod unpublished;
 
 use schemars::JsonSchema;
@@ -33,6 +34,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
+use crate::base::version::Version;
 use crate::cluster::member::{MemberId, Name};
 
 pub(crate) use api_server::{ApiReadiness, ApiServer, ControlPlane};
@@ -65,6 +67,10 @@ pub(crate) use selinux::{FileAccess, Selinux, SelinuxDenial};
 pub(crate) use stored_members::{StoredCluster, StoredMembers, advertised_client_urls};
 pub(crate) use supervisor::{EtcdStarter, Kubelet, ManifestState, SupervisingUnit, Supervisor};
 pub(crate) use tls_files::{CertificateFile, TlsFiles};
+pub(crate) use tls_writes::{
+    CertificateSubject, CertifiedKey, NewAuthorities, NewCertificate, ReasonToIssue, TlsContent,
+    TlsWrite,
+};
 pub(crate) use unpublished::UnpublishedMember;
 
 /// Turns the failure to probe a host into a warning, for a plan that does not depend on that host.
@@ -117,13 +123,33 @@ pub struct HostSection {
     pub(crate) sites: MemberSites,
     /// The settings that `apply` writes, before it starts or restarts each of these members.
     pub(crate) settings: Vec<MemberChanges>,
-    /// The hosts that need the `prepare` hook. If there is one, the settings of all new members are final only once the
-    /// hook has run.
+    /// The hosts that lack software or certificates. If there is one, the settings of all new members are final only once
+    /// it is prepared.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unprepared: Vec<UnpreparedHost>,
+    /// What `apply` installs for the file's `install` section.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) installs: Vec<PlannedInstall>,
+    /// The certificates and CA files that `apply` writes for the file's `tls` section.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) tls: Vec<TlsWrite>,
 }
 
-/// A host that needs the `prepare` hook before its member can start.
+/// The software that one member's host gets.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct PlannedInstall {
+    pub member: Name,
+    pub host: String,
+    /// The version that the host has, if any.
+    pub from: Option<Version>,
+    /// The version that it gets. Absent if only the host can show it.
+    pub to: Option<Version>,
+    /// Whether the host also gets a systemd unit.
+    pub has_new_unit: bool,
+}
+
+/// A host that must be prepared before its member can start.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct UnpreparedHost {
     /// The member's name in the plan.

@@ -25,7 +25,7 @@ pub(crate) async fn left_undone(
     let unread_keys = record.as_ref().err().cloned();
     let record = record.unwrap_or_default();
     let reads_hosts =
-        request.drift.reads_hosts() && file.topology.driver.capabilities().probes_hosts;
+        request.reads_hosts(file.topology) && file.topology.driver.capabilities().probes_hosts;
     let evidence = Evidence {
         settings: record.given,
         originals: record.originals,

@@ -54,6 +54,10 @@ pub(super) fn hint_for_start(plan: &Plan) -> Option<Hint> {
         .then(|| help.run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL])).planned())
 }
 
+pub(super) fn hint_to_renew() -> Hint {
+    Hint::new("first renew the members' expired certificates").run(HintSubcommand::Apply).planned()
+}
+
 /// Adds the hint to start all members, in case they are only stopped.
 pub(super) fn suggest_start(silence: Vec<Finding>) -> Vec<Finding> {
     let help = HintPremise::OnlyStopped

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::backend::{Etcd, HostOperations};
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::base::json;
 use crate::cluster::observation::Observation;
@@ -20,8 +20,9 @@ use crate::plan::Plan;
 use crate::planner::plan_or_fetch::{
     Decision, EvidenceFlags, EvidenceKind, Gathered, MissingEvidence,
 };
+use crate::planner::procedures::expired_certificates;
 use crate::planner::repairs;
-use crate::planner::request::{PlanRequest, PlanTask};
+use crate::planner::request::{DriftMode, PlanRequest, PlanTask};
 use crate::planner::situation::Situation;
 use crate::topology::TopologyFile;
 
@@ -34,20 +35,31 @@ pub async fn plan_live(
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
 ) -> Result<(Plan, HostCheck), Vec<Finding>> {
-    if request.drift.reads_hosts() {
+    if request.reads_hosts(file) {
         hosts.log_in_ahead().await;
     }
 
     let with_hosts = TopologyWithHosts { topology: file, hosts: &*hosts };
     let (recording, silence) = match gather::recording(Some(with_hosts), cluster).await {
         Ok(recording) => (recording, None),
-        Err(silence) if is_no_answer(&silence) => (without_answer(cluster), Some(silence)),
+        // Expired certificates may be why the cluster cannot be observed.
+        Err(why) if is_no_answer(&why) || file.tls.is_some() => {
+            (without_answer(cluster), Some(why))
+        }
         Err(why) => return Err(why),
     };
 
     let (gathered, last_check) = (recording.into(), HostCheck::default());
     let mut planning = Gatherer { file, flags, cluster, hosts, gathered, silence, last_check };
-    let made = Box::pin(planning.plan(request)).await;
+    let made = Box::pin(planning.plan_without_needless_key(request)).await;
+    if let Some(renewal) = Box::pin(planning.renewal_of_expired(&made)).await {
+        if request.is_plain_change() {
+            let renewal = Box::pin(planning.with_check(renewal)).await;
+            return Ok((renewal, planning.last_check));
+        }
+        return Ok((outage::with_first_hint(made, outage::hint_to_renew())?, planning.last_check));
+    }
+
     let plan = Box::pin(planning.with_way_out_of_outage(made, request)).await?;
     Ok((plan, planning.last_check))
 }
@@ -73,7 +85,7 @@ struct Gatherer<'a, E, H> {
     cluster: &'a E,
     hosts: &'a mut H,
     gathered: Gathered,
-    /// Why no member answers, if none does.
+    /// Why the cluster could not be observed, if so.
     silence: Option<Vec<Finding>>,
     last_check: HostCheck,
 }
@@ -82,6 +94,9 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
     /// Returns the plan for a request. Fails if no member answers, and the situation has no plan without one.
     async fn plan(&mut self, request: &PlanRequest) -> PlanResult {
         let situation = Situation::of(request, &self.gathered.recording);
+        if let Some(why) = self.silence.clone().filter(|why| !is_no_answer(why)) {
+            return Err(why);
+        }
         if let Some(silence) = self.silence.clone().filter(|_| situation.needs_answer()) {
             let can_start = situation.change().is_some() && self.file.driver.reads_disks();
             return Err(if can_start { outage::suggest_start(silence) } else { silence });
@@ -94,6 +109,45 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
                 Err(missing) => self.fetch(missing, request).await?,
             }
         }
+    }
+
+    /// Like [`plan`](Self::plan), but a renewal that can wait blocks no other change for want of the CA's key.
+    async fn plan_without_needless_key(&mut self, request: &PlanRequest) -> PlanResult {
+        let whole = self.plan(request).await?;
+        if !whole.requires().renews_by_age
+            || !whole.findings.iter().any(|it| it.is(Code::CaKeyAbsent))
+        {
+            return Ok(whole);
+        }
+
+        self.gathered.forget_checks();
+        let narrower =
+            self.plan(&PlanRequest { drift: DriftMode::Report, ..request.clone() }).await?;
+        Ok(if narrower.applyable && narrower.needs_run() { narrower } else { whole })
+    }
+
+    /// Returns the plan that renews expired certificates, if there are any, and `made` cannot be performed.
+    async fn renewal_of_expired(&mut self, made: &PlanResult) -> Option<Plan> {
+        let can_run = made.as_ref().is_ok_and(|plan| {
+            plan.applyable && (plan.base.leader.is_some() || !plan.steps.is_empty())
+        });
+        let recording = &self.gathered.recording;
+        if can_run || self.file.tls.is_none() {
+            return None;
+        }
+
+        let hosts = match &recording.evidence.hosts {
+            Some(hosts) => hosts.clone(),
+            None => gather::host_facts(&*self.hosts, recording).await?,
+        };
+        expired_certificates::plan(self.file, recording, hosts)
+    }
+
+    /// Adds to a plan what the check of its hosts has found.
+    async fn with_check(&mut self, plan: Plan) -> Plan {
+        let mut findings = self.check_hosts(&plan).await.findings;
+        findings.retain(|finding| !finding.is_among(&plan.findings));
+        findings.into_iter().fold(plan, Plan::with_finding)
     }
 
     async fn fetch(
@@ -170,6 +224,9 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
 
     async fn check_hosts(&mut self, plan: &Plan) -> HostCheck {
         let mut check = Box::pin(check_hosts(plan, self.hosts)).await;
+        if !self.flags.is_for_apply {
+            check.leave_keys_to_apply();
+        }
         let known = self.gathered.recording.evidence.remains.lost_members.clone();
         let lost = Box::pin(lost_members::search(plan, known, self.cluster, &*self.hosts)).await;
         check.findings.extend(Box::pin(lost_members::refusals(plan, &lost, self.cluster)).await);

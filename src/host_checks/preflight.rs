@@ -38,12 +38,14 @@ use crate::etcd_config::SettingValues;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::hosts::{
     ControlPlane, DataState, HostFacts, HostReadiness, HostSection, MemberChanges, MemberSite,
-    MemberSites, SettingChange, UnpreparedHost, unchecked,
+    MemberSites, SettingChange, TlsWrite, UnpreparedHost, unchecked,
 };
 use crate::evidence::originals::StartOriginals;
+use crate::host_checks::provisioning::planned_installs;
 use crate::host_checks::start_obstacles::{
     self, NewHostObstacles, StartContext, StartTrigger, as_warning, obstacles,
 };
+use crate::host_checks::tls_files::{self, TlsReview};
 use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
@@ -68,11 +70,25 @@ pub(crate) struct PreflightResult {
     pub control_plane: ControlPlane,
     /// The bad settings that do not refuse the plan. `findings` has one warning for each.
     pub setting_problems: ProblemsByMember,
-    /// The hosts that need the `prepare` hook.
+    /// The hosts that must be prepared.
     pub unprepared: Vec<UnpreparedHost>,
+    /// The certificates and CA files to write.
+    pub tls: Vec<TlsWrite>,
 }
 
 impl PreflightResult {
+    /// Returns the `hosts` section of a plan that writes these `settings`.
+    pub(crate) fn section(
+        &self,
+        plan: &Plan,
+        sites: MemberSites,
+        settings: Vec<MemberChanges>,
+    ) -> HostSection {
+        let (unprepared, tls) = (self.unprepared.clone(), self.tls.clone());
+        let section = HostSection { sites, settings, unprepared, installs: Vec::new(), tls };
+        HostSection { installs: planned_installs(plan, &section), ..section }
+    }
+
     fn refusals(&self) -> usize {
         self.findings.iter().filter(|finding| finding.severity > Severity::Warning).count()
     }
@@ -85,6 +101,22 @@ impl PreflightResult {
 /// Checks the steps of a plan against the facts of its hosts, and computes the settings to write. If `approved` is set,
 /// exactly those settings must be sufficient.
 pub(crate) fn review(
+    plan: &Plan,
+    hosts: &MemberSites,
+    approved: Option<&[MemberChanges]>,
+) -> PreflightResult {
+    let TlsReview { writes: tls, mut findings, hosts_afterwards } = tls_files::review(plan, hosts);
+    // The steps would only repeat such a refusal in other words.
+    if findings.iter().any(|finding| finding.severity > Severity::Warning) {
+        return PreflightResult { findings, ..PreflightResult::default() };
+    }
+
+    let of_steps = review_steps(plan, hosts_afterwards.as_ref().unwrap_or(hosts), approved);
+    findings.splice(0..0, of_steps.findings);
+    PreflightResult { findings, tls, ..of_steps }
+}
+
+fn review_steps(
     plan: &Plan,
     hosts: &MemberSites,
     approved: Option<&[MemberChanges]>,
@@ -404,7 +436,7 @@ impl PreflightChecker<'_> {
             Some(new) if new.lacks.is_empty() => new.others,
             // The rest can be checked only once the host is prepared.
             Some(NewHostObstacles { lacks, refusal, others }) => {
-                if plan.prepares(&job.member) {
+                if refusal.is_none() {
                     let (member, host) = (job.member.clone(), job.place().host.clone());
                     unprepared.push(UnpreparedHost { member, host, lacks });
                     findings.extend(weaker_tls::on_hosts(plan, hosts, job, &values));
@@ -471,7 +503,8 @@ impl PreflightChecker<'_> {
             values,
             changes: &[],
             peers,
-            awaits_install: plan.awaits_install(job),
+            awaits_install: plan.awaits_install(job)
+                && (!plan.installs_releases() || plan.installs_release_on(facts)),
             lacks_install_hook: plan.hooks().program(Hook::Install).is_none(),
         }
     }

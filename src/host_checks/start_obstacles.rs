@@ -42,7 +42,7 @@ pub(crate) use peer_certificates::{FIT_THE_PEERS, PeerWithSettings, peers_accept
 pub(crate) use setting_rules::{current_problems, tolerated_problems};
 pub(crate) use settings::{changes_warning, forced, has_urls, unlike_its_peer, would_not_join};
 pub(crate) use supervisor::{PUT_MANIFEST_BACK, stays_down};
-pub(crate) use unprepared::{NewHost, NewHostObstacles};
+pub(crate) use unprepared::{NewHost, NewHostObstacles, Preparer};
 
 /// A start or restart to check, with its host in the state that the earlier steps leave behind.
 #[derive(Clone, Copy, Debug)]

@@ -19,6 +19,7 @@ use crate::host_checks::preflight::reboots::own_host;
 use crate::host_checks::preflight::{
     compare_discarded_data, emptiness, review, room_beside_kept_data,
 };
+use crate::host_checks::provisioning::Provisions;
 use crate::host_checks::start_obstacles::{StartContext, StartObstacle, StartTrigger, obstacles};
 use crate::plan::Plan;
 use crate::plan::data_owner::{refuse_other_owner, refuse_start_without_data};
@@ -37,6 +38,8 @@ pub struct HostCheck {
     pub findings: Vec<Finding>,
     /// The facts of the hosts, and the only settings that a run may write there. `None`: the driver probes no hosts.
     pub(crate) hosts: Option<HostSection>,
+    /// What the file's `install` and `tls` sections put on each host.
+    pub(crate) provisions: Provisions,
     /// The quota that each starting member will run with, where its host has one.
     pub(crate) quotas: BTreeMap<Name, Size>,
     pub(crate) control_plane: ControlPlane,
@@ -66,13 +69,12 @@ impl HostCheck {
     fn add_review(&mut self, plan: &Plan, sites: &MemberSites) {
         let review = review(plan, sites, plan.settings());
         let settings = review.settings_to_write(plan, plan.settings());
-        self.findings.extend(review.findings);
+        self.findings.extend_from_slice(&review.findings);
         if !plan.topology.driver.capabilities().probes_hosts {
             return;
         }
 
-        let unprepared = review.unprepared;
-        self.hosts = Some(HostSection { sites: sites.clone(), settings, unprepared });
+        self.hosts = Some(review.section(plan, sites.clone(), settings));
         (self.quotas, self.originals) = (review.quotas, review.originals);
         self.control_plane = review.control_plane;
         if !plan.is_recovery() {
@@ -83,6 +85,15 @@ impl HostCheck {
 
     pub(crate) fn is_refused(&self) -> bool {
         self.findings.iter().any(|finding| finding.severity > Severity::Warning)
+    }
+
+    /// Lets a plan pass without a CA's key, which may be only on the machine that applies it.
+    pub(crate) fn leave_keys_to_apply(&mut self) {
+        for absent in self.findings.iter_mut().filter(|finding| finding.is(Code::CaKeyAbsent)) {
+            *absent = Code::CheckSkipped
+                .warning("not checked until `apply`: the CA's key")
+                .detail(absent.message.clone());
+        }
     }
 
     /// Returns the warnings, or all findings if one is a refusal.

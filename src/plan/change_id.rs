@@ -215,6 +215,9 @@ impl Plan {
         );
         let parked = requires.start_api_servers.keys();
         all.extend(parked.map(|name| format!("start the API server of {name}")));
+        // What a new host gets follows from the file.
+        let renewed = self.tls_writes().iter().filter(|write| !self.prepares(&write.member));
+        all.extend(renewed.map(|write| format!("write {} of {}", write.path, write.member)));
         all.extend(self.confirm_lost.iter().map(|member| format!("give up {member}")));
         all
     }

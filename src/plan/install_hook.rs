@@ -1,7 +1,7 @@
-//! Decides before which steps the `install` hook runs.
+//! Decides before which steps etcd is installed: by the `install` hook, or else from `install.from`.
 //!
-//! The installed version is never inferred from the running one. The hook runs if a member that stays on its host does
-//! not run the wanted version, or if an earlier call may have left another.
+//! The installed version is never inferred from the running one. etcd is installed if a member that stays on its host
+//! does not run the wanted version, or if its host may have another.
 
 use crate::base::version::Version;
 use crate::cluster::member::{Health, Name};
@@ -9,12 +9,11 @@ use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
 use crate::plan::job::Job;
-use crate::topology::Hook;
 
 impl Plan {
-    /// Returns the version that the `install` hook installs before this step, or `None` if the hook does not run there.
+    /// Returns the version that is installed before this step, if any.
     pub(crate) fn version_to_install(&self, step: &Step) -> Option<Version> {
-        if self.hooks().program(Hook::Install).is_none() || !step.op().applies_settings() {
+        if !self.can_install() || !step.op().applies_settings() || self.keeps_software_of(step) {
             return None;
         }
 
@@ -28,14 +27,13 @@ impl Plan {
         (may_change || self.requires.reinstall.contains(&step.action.member)).then_some(wanted)
     }
 
-    /// Whether the `install` hook provides the etcd binary for this job, so that it cannot be checked before the first
-    /// step.
+    /// Whether the run installs the etcd binary for this job, so that it cannot be checked before the first step.
     pub fn awaits_install(&self, job: &Job) -> bool {
         let step = self.steps.iter().find(|step| Some(step.id) == job.step);
         step.is_some_and(|step| self.version_to_install(step).is_some())
     }
 
-    /// For a step that downgrades, returns the version that the `install` hook reinstalls if the older one fails.
+    /// For a step that downgrades, returns the version that is installed again if the older one fails.
     pub(crate) fn version_to_put_back(&self, step: &Step) -> Option<Version> {
         let older = self.version_to_install(step)?;
         let newer = match self.base.member(step.member_id?)?.version {
@@ -47,6 +45,13 @@ impl Plan {
             None => return None,
         };
         older.is_minor_before(newer).then_some(newer)
+    }
+
+    /// Whether a step's host is known to be one that `install.from` leaves alone.
+    fn keeps_software_of(&self, step: &Step) -> bool {
+        let facts =
+            self.sites().and_then(|sites| sites.of_entry(&step.action.member)?.facts().ok());
+        self.installs_releases() && facts.is_some_and(|facts| !self.installs_release_on(facts))
     }
 
     fn moves(&self, member: &Name) -> bool {

@@ -487,6 +487,7 @@ impl JobKind {
             }
             PlanPurpose::Change
             | PlanPurpose::Upkeep
+            | PlanPurpose::Renewal
             | PlanPurpose::Recovery
             | PlanPurpose::RollBack
             | PlanPurpose::Bootstrap

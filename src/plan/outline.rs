@@ -19,6 +19,7 @@ pub(crate) fn outline_without(plan: &Plan, skipped: &BTreeSet<Name>) -> String {
         PlanPurpose::Destroy => Some("stop all members"),
         _ if restores_backup(plan) => Some("restore a backup"),
         _ if plan.has_step(Op::replaces_cluster) => Some("recover the cluster"),
+        _ if plan.steps.is_empty() && !plan.tls_writes().is_empty() => Some("renew certificates"),
         _ if plan.steps.is_empty() => Some("finish pending work, and change no member"),
         _ => None,
     };

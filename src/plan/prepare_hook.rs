@@ -1,6 +1,6 @@
-//! Decides for which hosts the `prepare` hook runs, before which step, and what it is told.
+//! Decides which hosts are prepared, before which step, and what the `prepare` hook is told.
 //!
-//! The hook is for each host on which the plan starts a member that has no data there. The plan names those members
+//! The hook, or else the file's `install` and `tls` sections, are for each host on which the plan starts a member that has no data there. The plan names those members
 //! whether or not the hosts were read, so its `changeID` does not depend on them. `start_obstacles/unprepared.rs` decides
 //! whether a host still needs the hook.
 
@@ -39,12 +39,12 @@ impl Plan {
         step.member_id.and_then(|id| self.base.member(id)).is_none_or(|live| live.name.is_none())
     }
 
-    /// Whether the `prepare` hook may run for the host of this member.
+    /// Whether the host of this member may be prepared.
     pub fn prepares(&self, member: &Name) -> bool {
         self.requires.prepare.contains(member)
     }
 
-    /// The starts whose hosts the `prepare` hook may set up.
+    /// The starts whose hosts may be prepared.
     pub(crate) fn starts_to_prepare(&self) -> impl Iterator<Item = &Step> {
         let starts = self.steps.iter().filter(|step| matches!(step.op(), Op::Start { .. }));
         starts.filter(|start| self.prepares(&start.action.member))

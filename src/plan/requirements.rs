@@ -72,11 +72,11 @@ pub(crate) struct Requirements {
     /// The operator's programs that run around the steps.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) hooks: Hooks,
-    /// The `prepare` hook runs for the hosts of these members. With the `ssh` driver, it skips a host that is ready.
+    /// The hosts of these members are prepared: by the `prepare` hook, or else from `install` and `tls`. With the `ssh`
+    /// driver, a host that is ready is skipped.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) prepare: BTreeSet<Name>,
-    /// The hook `install` also runs before these members start, because an earlier call may have left another etcd on
-    /// their hosts.
+    /// etcd is also installed before these members start, because their hosts may have another version.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) reinstall: BTreeSet<Name>,
     /// Record the settings that each member is started with, and revert those that the file no
@@ -100,6 +100,15 @@ pub(crate) struct Requirements {
     /// The lost members whose peer ports may accept connections, because a proxy or another machine has the address.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) unrelated_peer_ports: BTreeSet<Name>,
+    /// The certificates in each CA file that `tls` names, as PEM.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) ca_certificates: BTreeMap<String, String>,
+    /// A certificate is also renewed if only time has made that due.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) renews_by_age: bool,
+    /// The plan only renews expired certificates, and needs no answer from the cluster.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) only_renews: bool,
 }
 
 /// How the hosts are rebooted.
@@ -118,7 +127,11 @@ impl Plan {
         if self.requires.reboot.is_some() {
             self.steps.iter_mut().for_each(|step| step.action.op.turn_into_reboot());
         }
+        if let Some(tls) = &mut self.topology.tls {
+            tls.certificates.clone_from(&self.requires.ca_certificates);
+        }
         for entry in &mut self.topology.members {
+            entry.host.has_tls_section = self.topology.tls.is_some();
             let listed = self.requires.listed_defaults.get(&entry.name);
             entry.host.listed_defaults.extend(listed.into_iter().flatten().cloned());
             let digests = self.requires.secret_digests.get(&entry.name);
@@ -169,10 +182,11 @@ impl Plan {
         self.findings.iter().any(|finding| finding.severity > Severity::Warning)
     }
 
-    /// Whether `apply` has steps to perform, hooks to run or API servers to start. A plan without steps has hooks only if
-    /// a member is still out of service.
+    /// Whether `apply` has steps to perform, certificates to write, hooks to run or API servers to start. A plan without
+    /// steps has hooks only if a member is still out of service.
     pub(crate) fn needs_run(&self) -> bool {
         !self.steps.is_empty()
+            || !self.tls_writes().is_empty()
             || self.hooks().programs().next().is_some()
             || !self.requires.start_api_servers.is_empty()
     }
@@ -273,6 +287,7 @@ impl Requirements {
         let purpose = match self {
             Self { destroy: true, .. } => PlanPurpose::Destroy,
             Self { bootstrap: true, .. } if !plan.steps.is_empty() => PlanPurpose::Bootstrap,
+            Self { only_renews: true, .. } => PlanPurpose::Renewal,
             Self { roll_back: true, .. } => PlanPurpose::RollBack,
             _ if is_upkeep(plan.steps.iter().map(|step| &step.action)) => PlanPurpose::Upkeep,
             _ => PlanPurpose::Change,

@@ -10,6 +10,7 @@ mod of_steps;
 mod renaming;
 pub(crate) mod resolution;
 pub(crate) mod skippable;
+pub(crate) mod tls_defaults;
 pub(crate) mod whole_lists;
 
 use std::collections::BTreeSet;
@@ -99,6 +100,13 @@ impl StartSettings {
         let asked = job.entry.iter().flat_map(variables).map(|(key, _)| key).collect();
         let mut wanted =
             Self { values, asked, peer_syntax: model.and_then(SettingsSource::syntax) };
+        if let Some(entry) = &job.entry {
+            wanted.values.extend(tls_defaults::for_start(
+                entry,
+                &wanted.effective(facts),
+                job.is_new(),
+            ));
+        }
         if facts.supervisor.mounts().is_some() {
             wanted.add_container_settings(job, facts);
         }

@@ -89,6 +89,7 @@ impl<'p> AffectedMembers<'p> {
             }
         }
 
+        changing.extend(plan.tls_writes().iter().map(|write| &write.member));
         if purpose == PlanPurpose::Bootstrap {
             joining.extend(plan.steps.first().map(|start| &start.action.member));
         }

@@ -140,7 +140,7 @@ impl Plan {
             PlanPurpose::Change => !self.leaves_file_out(),
             PlanPurpose::Bootstrap => true,
             PlanPurpose::Recovery | PlanPurpose::RollBack => self.has_step(Op::replaces_cluster),
-            PlanPurpose::Upkeep | PlanPurpose::Destroy => false,
+            PlanPurpose::Upkeep | PlanPurpose::Renewal | PlanPurpose::Destroy => false,
         }
     }
 

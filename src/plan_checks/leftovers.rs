@@ -12,6 +12,7 @@ use crate::evidence::hosts::{DataState, HostFacts, HostSection, ManifestState, S
 use crate::evidence::originals::ORIGINALS_FOLDER;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::start_settings::key_pairs;
 use crate::plan::{Plan, Step};
 
 /// The work of a run on its hosts.
@@ -47,6 +48,7 @@ impl FinishedWork<'_> {
                 let parts: Vec<_> = data
                     .into_iter()
                     .chain(facts.into_iter().flat_map(|it| installation(it, is_stopped)))
+                    .chain(facts.filter(|_| self.plan.topology.tls.is_some()).and_then(keys))
                     .collect();
                 if !parts.is_empty() {
                     lines.push(format!("Left on `{}`: {}.", job.place().host, listed(parts)));
@@ -173,6 +175,13 @@ fn installation(facts: &HostFacts, is_stopped: bool) -> Vec<String> {
         Supervisor::Unknown => None,
     };
     settings.into_iter().chain(supervisor).collect()
+}
+
+/// Names the private keys of a member that has left. Their certificates stay valid until they expire.
+fn keys(facts: &HostFacts) -> Option<String> {
+    let pairs = key_pairs(&facts.settings_in_use()?, &facts.supervisor);
+    let paths: BTreeSet<_> = pairs.into_iter().map(|(_, key)| format!("`{key}`")).collect();
+    (!paths.is_empty()).then(|| format!("its private keys in {}", listed(paths)))
 }
 
 fn settings_file(facts: &HostFacts) -> Option<&str> {

@@ -57,6 +57,7 @@ fn joins_without_upgrade(plan: &Plan, hosts: Option<&MemberSites>, to: Version) 
             && !is_checked
             && plan.is_first_start_of_learner(step)
             && plan.version_to_install(step).is_none()
+            && !(plan.topology.install.is_some() && plan.prepares(&step.action.member))
     });
 
     let warning = |name: &Name| {

@@ -66,6 +66,7 @@ impl PlanDraft {
         let mut draft = Self::new(file, &recording.live);
         draft.limits.allow_outage = request.allow_outage && !is_bootstrap;
         draft.requires.bootstrap = is_bootstrap;
+        draft.requires.renews_by_age = file.tls.is_some() && request.drift.reads_hosts();
         draft.requires.reboot =
             reboots.then(|| RebootMethod { program: file.driver.reboot_program() });
         draft
@@ -150,6 +151,13 @@ impl PlanDraft {
                 .collect(),
             maintenance: self.has_step(is_new_maintenance),
             downgrade: self.controls_downgrade(),
+            ca_certificates: self
+                .topology
+                .tls
+                .as_ref()
+                .map(|tls| tls.certificates.clone())
+                .unwrap_or_default(),
+            only_renews: self.purpose() == PlanPurpose::Renewal,
             destroy: self.purpose() == PlanPurpose::Destroy,
             force_new_cluster: self.survivor().is_some(),
             roll_back: self.purpose() == PlanPurpose::RollBack,
@@ -169,7 +177,7 @@ impl PlanDraft {
     }
 
     /// Sets the purpose, clears the steps, and resets the first stage, which depends on the purpose.
-    fn begin(&mut self, purpose: PlanPurpose) {
+    pub(super) fn begin(&mut self, purpose: PlanPurpose) {
         self.purpose = purpose.for_cluster(&self.base);
         self.steps.clear();
         self.stages = vec![self.first_stage()];

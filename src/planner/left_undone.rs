@@ -11,6 +11,7 @@ use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::recording::Recording;
 use crate::host_checks::preflight::unlisted_listeners;
+use crate::host_checks::tls_files;
 use crate::plan::diff::{self, Change, ChangeKind, Requests};
 use crate::planner::drift::recorded;
 use crate::planner::inputs::Planner;
@@ -38,6 +39,7 @@ pub(crate) fn find(file: &TopologyFile, now: &Recording, request: &PlanRequest) 
         };
     if let Some(hosts) = &now.evidence.hosts {
         lines.extend(unlisted_listeners::describe_unlisted(file, hosts));
+        lines.extend(tls_files::differences(file, hosts));
     }
     if lines.is_empty() {
         return None;

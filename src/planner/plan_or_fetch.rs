@@ -212,8 +212,8 @@ impl<'a> Decision<'a> {
     }
 
     /// Whether all hosts are read before the first plan is made.
-    const fn reads_hosts(self) -> bool {
-        self.request.drift.reads_hosts()
+    fn reads_hosts(self) -> bool {
+        self.request.reads_hosts(self.file)
     }
 
     /// Whether `--refresh` asks for more than the driver can do.

@@ -6,6 +6,7 @@ pub(crate) mod change;
 pub(crate) mod defragment_and_compact;
 pub(crate) mod destroy;
 pub(crate) mod divergence;
+pub(crate) mod expired_certificates;
 pub(crate) mod failed_joins;
 mod new_cluster_joins;
 pub(crate) mod reboots;

@@ -109,6 +109,16 @@ impl PlanRequest {
         Self { task, allow_outage: false, drift: self.drift }
     }
 
+    /// Whether the plan reads all hosts. Only they show whether the file's `tls` section has changed.
+    pub(crate) fn reads_hosts(&self, file: &TopologyFile) -> bool {
+        self.drift.reads_hosts() || (file.tls.is_some() && self.change().is_some())
+    }
+
+    /// Whether the request is only to match the file: no flag names members or asks for a bootstrap.
+    pub(crate) fn is_plain_change(&self) -> bool {
+        self.change().is_some_and(|asked| asked.members == Requests::default() && !asked.bootstrap)
+    }
+
     /// The flags of a change of members, if that is the task.
     pub(crate) const fn change(&self) -> Option<&ChangeRequest> {
         if let PlanTask::Change(change) = &self.task { Some(change) } else { None }

@@ -1,4 +1,4 @@
-//! Which of the file's hooks a plan requires `apply` to run.
+//! Which of the file's hooks a plan requires `apply` to run, and on which hosts it installs etcd.
 
 use crate::base::finding::Code;
 use crate::base::help::HintPremise;
@@ -16,11 +16,12 @@ use crate::topology::{Hook, Hooks};
 ///
 /// A recovery runs only `prepare`, and `--destroy` runs no hook: the others may depend on that very cluster.
 pub(crate) fn add_to(draft: &mut PlanDraft, hooks: &Hooks, evidence: &Evidence) {
-    if hooks.program(Hook::Prepare).is_some() {
+    let has_prepare_hook = hooks.program(Hook::Prepare).is_some();
+    if has_prepare_hook || draft.topology.provisions() {
         let starts = draft.steps.iter().filter(|step| draft.starts_without_data(step));
         draft.requires.prepare = starts.map(|step| step.action.member.clone()).collect();
     }
-    let prepares = !draft.requires.prepare.is_empty();
+    let prepares = has_prepare_hook && !draft.requires.prepare.is_empty();
     if prepares {
         draft.requires.hooks = hooks.only_prepare();
     }
@@ -80,18 +81,27 @@ pub(crate) fn restart_where_untried(draft: &mut PlanDraft, untried: &InstallReco
     }
 }
 
-/// Requires the `install` hook before each start on a host whose installed etcd may never have run. Warns of the
-/// members that the plan leaves in that state.
-pub(crate) fn require_install(draft: &mut PlanDraft, untried: &InstallRecords) {
-    let is_untried = |step: &&Step| match step.op() {
-        Op::Start { at } | Op::Restart { at, .. } => untried.0.contains_key(&at.host),
+/// Requires an install before each start on a host whose etcd may never have run, or is not the pinned one. Warns of the
+/// members that the plan leaves with an untried one.
+pub(crate) fn require_install(
+    draft: &mut PlanDraft,
+    Evidence { installs: untried, hosts, .. }: &Evidence,
+) {
+    let has_other_binary = |step: &Step| {
+        let facts = hosts.as_ref()?.facts_of_member(step.member_id?)?;
+        Some(step.op().restarts() && facts.has_other_binary_than(draft.topology.cluster.version?))
+    };
+    let is_due = |step: &&Step| match step.op() {
+        Op::Start { at } | Op::Restart { at, .. } => {
+            untried.0.contains_key(&at.host) || has_other_binary(step) == Some(true)
+        }
         _ => false,
     };
-    if draft.hooks().program(Hook::Install).is_some() {
+    if draft.can_install() {
         let steps = draft
             .steps
             .iter()
-            .filter(is_untried)
+            .filter(is_due)
             .filter(|step| draft.version_to_install(step).is_none());
         draft.requires.reinstall = steps.map(|step| step.action.member.clone()).collect();
     }

@@ -1,17 +1,17 @@
 //! The stages of one plan, of any kind. Each adds to a [`PlanDraft`], which is sealed once.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Finding, Severity};
 use crate::base::version::unknown;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{HostSection, MemberSites};
+use crate::evidence::hosts::MemberSites;
 use crate::evidence::installs::InstallRecords;
 use crate::evidence::unread_keys::UnreadKeys;
 use crate::evidence::versions;
-use crate::host_checks::kubespray;
 use crate::host_checks::preflight::{self, PreflightResult};
+use crate::host_checks::{kubespray, tls_files};
 use crate::plan::caveats::Caveat;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, host_names};
@@ -33,7 +33,6 @@ use crate::planner::request::{ChangeRequest, DriftMode};
 use crate::planner::situation::Situation;
 use crate::planner::{cluster_identity, repairs, required_hooks, warnings};
 use crate::progress::interrupted_move;
-use crate::topology::Hook;
 
 impl Planner<'_> {
     /// Compares each member's host with the file, if the plan is a change and the hosts were read.
@@ -133,8 +132,10 @@ impl Planner<'_> {
 
         draft.set_steps(proposal.purpose, proposal.steps)?;
         if let Situation::Change(asked) | Situation::Continuation(asked) = situation {
-            draft.skippable_restarts =
-                unrecorded::restarts(draft, self.recording, asked, scope.drift);
+            let mut skippable = unrecorded::restarts(draft, self.recording, asked, scope.drift);
+            let needed = self.restarts_for_files(draft, asked, scope);
+            skippable.retain(|member| !needed.contains_key(member));
+            draft.skippable_restarts = skippable;
         }
         draft.add(proposal.warnings);
         draft.caveats.extend(proposal.caveats);
@@ -162,16 +163,38 @@ impl Planner<'_> {
         }
         self.keep_dropped_settings(draft);
 
-        let has_hook = file.hooks.program(Hook::Install).is_some();
         let none = InstallRecords::default();
-        let untried = if has_hook { &recording.evidence.installs } else { &none };
+        let untried = if file.can_install() { &recording.evidence.installs } else { &none };
         let first = &repairs::first_to_restart(file, recording, begun);
-        let restarts = ImplicitRestarts { drifted: &drifted, untried, first };
+        let for_files = &self.restarts_for_files(draft, asked, scope);
+        let restarts = ImplicitRestarts { drifted: &drifted, untried, for_files, first };
 
         let mut proposal = change::propose(draft, recording, asked, restarts)?;
         corruption::disarm(&mut proposal, draft, &recording.evidence.removed_corrupt);
         cluster_identity::check_changes(draft, asked, recording.evidence.cluster_name.as_deref())?;
         Ok(proposal)
+    }
+
+    /// Returns the members that restart for their binary or their TLS files, each with the reason.
+    fn restarts_for_files(
+        self,
+        draft: &PlanDraft,
+        asked: &ChangeRequest,
+        scope: PlanScope<'_>,
+    ) -> BTreeMap<Name, &'static str> {
+        let hosts = self
+            .recording
+            .evidence
+            .hosts
+            .as_ref()
+            .filter(|_| !scope.only_repairs && !asked.reboots);
+        let Some(hosts) = hosts else { return BTreeMap::new() };
+
+        let may_correct = self.file.uncompared_settings.is_none() || asked.corrects_drift;
+        let binaries = scope.drift.other_binaries.iter().filter(|_| may_correct);
+        let binaries =
+            binaries.map(|name| (name.clone(), "its host has another etcd than it runs"));
+        binaries.chain(tls_files::restarts(draft, hosts)).collect()
     }
 
     fn keep_dropped_settings(self, draft: &mut PlanDraft) {
@@ -198,7 +221,7 @@ impl Planner<'_> {
         let Self { file, recording, .. } = self;
         failed_joins::require_removal(draft, file);
         required_hooks::add_to(draft, &file.hooks, &recording.evidence);
-        required_hooks::require_install(draft, &recording.evidence.installs);
+        required_hooks::require_install(draft, &recording.evidence);
         api_servers::require(draft, &recording.evidence.remains.hosts);
         api_servers::require_starts(draft, recording);
     }
@@ -278,7 +301,11 @@ fn add_host_findings(
     review: PreflightResult,
     sync: &HostComparison,
 ) {
-    let PreflightResult { mut findings, settings, unprepared, .. } = review;
+    let section = review.section(draft, sites.clone(), review.settings.clone());
+    let mut findings = review.findings;
+    let writes = !section.settings.is_empty() || !section.unprepared.is_empty();
+    draft.hosts = Some(section);
+
     let is_handled = |id| {
         draft.steps.iter().any(|step| {
             step.member_id == Some(id) && (step.op().applies_settings() || step.op() == &Op::Remove)
@@ -293,7 +320,5 @@ fn add_host_findings(
     draft.add(findings.into_iter().chain(new));
     preflight::lost_data::withdraw_starts(draft, &sites);
     sites.adapt_help(&mut draft.findings);
-    let writes = !settings.is_empty() || !unprepared.is_empty();
     draft.requires.exact_settings = sync.mode != DriftMode::Report && writes;
-    draft.hosts = Some(HostSection { sites, settings, unprepared });
 }

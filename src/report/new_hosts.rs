@@ -1,12 +1,16 @@
-//! What the `prepare` hook must provide on each host, and what the plan cannot know until it has run.
+//! What the `prepare` hook must provide on each host, and what a plan cannot know until its hosts are prepared.
 
 use crate::base::text::Text;
 use crate::plan::Plan;
 use crate::report::{Row, Section, Sign};
 
-/// Lists what each host that was read still lacks.
+/// Lists what each host that was read still needs from the hook.
 pub(super) fn section(plan: &Plan) -> Option<Section> {
-    let lines = plan.unprepared_hosts().iter().flat_map(|host| &host.lacks);
+    let lines = plan
+        .unprepared_hosts()
+        .iter()
+        .filter(|_| !plan.provisions_new_hosts())
+        .flat_map(|host| &host.lacks);
     Section::diff("Hosts to prepare", lines.map(|line| Row::new(Sign::Same, [line.clone()])))
 }
 
@@ -19,5 +23,12 @@ pub(super) fn note(plan: &Plan) -> Option<Text> {
     {
         return None;
     }
-    Some("Known only after `prepare`: the settings of new members, and whether etcd can start with them.".into())
+    let when =
+        if plan.provisions_new_hosts() { "once etcd is installed" } else { "after `prepare`" };
+    Some(
+        format!(
+            "Known only {when}: the settings of new members, and whether etcd can start with them."
+        )
+        .into(),
+    )
 }

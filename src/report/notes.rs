@@ -15,6 +15,16 @@ pub(super) fn summary(plan: &Plan, worst_problem: Option<&Finding>) -> Option<St
     if !plan.applyable || (plan.steps.is_empty() && plan.leaves_file_out()) {
         return None;
     }
+    if plan.purpose() == PlanPurpose::Renewal {
+        return Some(
+            "The plan only renews the expired certificates. No member restarts.".to_owned(),
+        );
+    }
+    if plan.steps.is_empty() && !plan.tls_writes().is_empty() {
+        return Some(
+            "The certificates are renewed one member at a time. No member restarts.".to_owned(),
+        );
+    }
     if plan.steps.is_empty() {
         return Some(what_matches(plan, worst_problem));
     }

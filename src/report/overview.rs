@@ -186,7 +186,7 @@ impl OverviewCluster {
             }
             Err(_) => PlanningOutcome::Failed,
             Ok(view) if !view.is_applyable() => PlanningOutcome::Refused,
-            _ if summary.steps > 0 => PlanningOutcome::Changes,
+            _ if summary.steps > 0 || summary.change > 0 => PlanningOutcome::Changes,
             _ if plan.is_some_and(|plan| outage(plan).is_some()) => PlanningOutcome::Down,
             _ if problem.is_some() => PlanningOutcome::NeedsAttention,
             _ if report.findings.is_empty() => PlanningOutcome::Unchanged,

@@ -33,7 +33,7 @@ pub(super) fn for_reader(plan: &Plan, reader: ReportAudience, depth: Depth) -> R
     let change = plan.change_id().map(|id| (CHANGE, id.into()));
     let state = outage(plan).map(|words| (STATE, words.into()));
 
-    let is_settled = plan.applyable && plan.steps.is_empty();
+    let is_settled = plan.applyable && plan.steps.is_empty() && plan.tls_writes().is_empty();
     let problems = if is_settled { problems(&plan.base) } else { Vec::new() };
     let mut findings =
         unreported(&problems, plan).chain(routine::findings(plan)).collect::<Vec<_>>();
@@ -72,7 +72,12 @@ pub(super) const STATE: &str = "state";
 /// Returns `None` if the cluster has a quorum or serves, or if the plan has steps or is refused.
 pub(crate) fn outage(plan: &Plan) -> Option<&'static str> {
     let standing = plan.base.standing();
-    if !plan.applyable || !plan.steps.is_empty() || standing.has_quorum() || plan.base.serves() {
+    if !plan.applyable
+        || !plan.steps.is_empty()
+        || !plan.tls_writes().is_empty()
+        || standing.has_quorum()
+        || plan.base.serves()
+    {
         return None;
     }
     if plan.base.overload().is_some() {
@@ -148,7 +153,7 @@ pub(crate) fn headline(summary: Summary, applyable: bool) -> Text {
     if !applyable {
         return REFUSED.into();
     }
-    if steps == 0 {
+    if steps == 0 && change == 0 {
         return NO_CHANGES.into();
     }
     format!("Plan: {add} to add, {change} to change, {destroy} to destroy.").into()

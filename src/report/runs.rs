@@ -116,7 +116,10 @@ pub(crate) fn change(plan: &Plan) -> String {
         PlanPurpose::Destroy => return "destroy the cluster".to_owned(),
         PlanPurpose::RollBack => return "roll back to a backup".to_owned(),
         PlanPurpose::Recovery => return "recover the quorum".to_owned(),
-        PlanPurpose::Change | PlanPurpose::Upkeep => {}
+        _ if plan.steps.is_empty() && !plan.tls_writes().is_empty() => {
+            return "renew certificates".to_owned();
+        }
+        PlanPurpose::Change | PlanPurpose::Upkeep | PlanPurpose::Renewal => {}
     }
 
     let mut groups: Vec<(&str, Vec<&Step>)> = Vec::new();

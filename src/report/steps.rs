@@ -27,7 +27,7 @@ pub(super) fn steps(plan: &Plan, reader: ReportAudience, depth: Depth) -> [Optio
         PlanPurpose::RollBack | PlanPurpose::Destroy => {
             vec![moment("now").at(plan.base.standing())]
         }
-        PlanPurpose::Bootstrap => Vec::new(),
+        PlanPurpose::Bootstrap | PlanPurpose::Renewal => Vec::new(),
     };
 
     let remark = |words: Text| Row::new(Sign::Same, ["".into(), words]);

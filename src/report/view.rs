@@ -9,7 +9,8 @@ use crate::report::effects::SideEffectWriter;
 use crate::report::plan::{STATE, for_reader};
 use crate::report::steps::checked_title;
 use crate::report::{
-    Depth, Report, ReportAudience, Section, members, new_hosts, recorded_settings, settings, title,
+    Depth, Report, ReportAudience, Section, members, new_hosts, provisions, recorded_settings,
+    settings, title,
 };
 
 /// A plan in either stored format: the current one, or format 1.
@@ -115,6 +116,7 @@ fn whole_report(plan: &Plan, reader: ReportAudience, depth: Depth) -> Report {
         members::versions(plan)
             .into_iter()
             .chain(new_hosts::section(plan))
+            .chain(provisions::sections(plan))
             .chain(settings::section(plan)),
     );
 
@@ -135,7 +137,7 @@ fn whole_graph(plan: &Plan) -> Vec<GraphStep> {
             .chain(effects.in_full(step));
         GraphStep { title: parts.collect::<Vec<_>>().join("; ").into(), ..shown }
     });
-    steps.collect()
+    provisions::added_to(steps.collect(), plan)
 }
 
 pub(super) fn graph(plan: &Plan) -> Vec<GraphStep> {

@@ -153,6 +153,14 @@ pub(super) fn add_placeholders(values: &mut Value, findings: &mut TopologyFindin
         "policy": { "backupDir": "backups" },
     });
     inherit(values, &mut PositionTree::default(), placeholders, PositionTree::default());
+
+    // Each cluster may have its own CA, and the driver may be in another file.
+    for section in ["/tls", "/tls/peer"] {
+        if let Some(tls) = values.pointer_mut(section) {
+            let authority = json!({ "ca": "ca.crt", "caKey": "ca.key" });
+            inherit(tls, &mut PositionTree::default(), authority, PositionTree::default());
+        }
+    }
 }
 
 /// Takes `extends` out of a file's values. An error ends the loading: without the inherited values, most other

@@ -11,10 +11,11 @@ use crate::topology::extends::{self, ExtendsChain};
 use crate::topology::file::{Source, TopologyFile};
 use crate::topology::findings::TopologyFindings;
 use crate::topology::parse::{self, ParsedFile};
-use crate::topology::paths::SharedFiles;
+use crate::topology::paths::{SharedFiles, folder_of};
 use crate::topology::source::SourceText;
 use crate::topology::{
-    Topology, api_version, deserialize, legacy_keys, paste_errors, uncompared_settings, validate,
+    Topology, api_version, deserialize, legacy_keys, paste_errors, short_forms,
+    uncompared_settings, validate,
 };
 
 const MAX_FINDINGS: usize = 100;
@@ -134,7 +135,10 @@ fn load_chain(
         read = without_locations(read).map_err(|_| error.into());
     }
 
-    let file = read?;
+    let mut file = read?;
+    if let Some(tls) = file.topology.tls.as_mut().filter(|_| !is_shared) {
+        tls.read_certificates(folder_of(source.file()), chain.files);
+    }
     Ok(if is_shared {
         TopologyContents::Shared { warnings: file.within_policy()?.warnings }
     } else {
@@ -172,6 +176,7 @@ fn validated(
 ) -> Result<TopologyFile, Vec<Finding>> {
     validate::no_nul("", &values, &mut findings);
     legacy_keys::migrate(&mut values, &mut findings);
+    short_forms::expand(&mut values, &mut findings);
     let version = api_version::take(&mut values);
     let uncompared_settings = uncompared_settings::of(&values, version, &findings);
     let topology = read(values, version, &mut findings);
@@ -209,6 +214,7 @@ fn read(values: Value, version: ApiVersion, findings: &mut TopologyFindings) -> 
     let services = topology.services();
     for member in &mut topology.members {
         member.note_listed_defaults();
+        member.host.has_tls_section = topology.tls.is_some();
         member.complete(&topology.host, &services);
     }
     is_whole.then_some(topology)

@@ -104,6 +104,9 @@ pub struct Host {
     /// The digest of each secret in `env`, once its value is withheld. Plans store them in `requires`.
     #[serde(skip)]
     pub secret_digests: BTreeMap<String, SecretDigest>,
+    /// Whether the file has a `tls` section, which gives a member without TLS its settings.
+    #[serde(skip)]
+    pub has_tls_section: bool,
 }
 
 /// The digests of the secrets in `host.env`, by member and variable.

@@ -7,9 +7,14 @@ use std::path::{Component, Path, PathBuf};
 use serde_json::Value;
 
 use crate::base::finding::Finding;
+use crate::topology::install::is_url;
 
 /// The fields that name a file or a directory on the machine where etcdplan runs.
-const LOCAL_PATHS: [&str; 7] = [
+const LOCAL_PATHS: [&str; 11] = [
+    "/tls/ca",
+    "/tls/caKey",
+    "/tls/peer/ca",
+    "/tls/peer/caKey",
     "/connect/caFile",
     "/connect/certFile",
     "/connect/keyFile",
@@ -19,10 +24,13 @@ const LOCAL_PATHS: [&str; 7] = [
     "/policy/backupDir",
 ];
 
+/// The fields that list such files.
+const LOCAL_PATH_LISTS: [&str; 2] = ["/tls/trust", "/tls/peer/trust"];
+
 /// The sections whose lists are a program and its arguments.
 const PROGRAM_SECTIONS: [&str; 2] = ["/driver/exec", "/hooks"];
 
-/// Access to the files that `extends` names.
+/// Access to the files that `extends` and `tls` name.
 pub(crate) trait SharedFiles {
     /// Reads up to `limit` bytes of a file.
     fn read(&mut self, path: &Path, limit: usize) -> Result<Vec<u8>, Finding>;
@@ -54,6 +62,16 @@ pub(super) fn rebase(shared: &mut Value, folder: &Path, to_shared: &Path, files:
         if let Some(path) = shared.pointer_mut(at).and_then(relative_path) {
             *path = rebased(path);
         }
+    }
+
+    for at in LOCAL_PATH_LISTS {
+        let paths = shared.pointer_mut(at).and_then(Value::as_array_mut).into_iter().flatten();
+        paths.filter_map(relative_path).for_each(|path| *path = rebased(path));
+    }
+    if let Some(from) =
+        shared.pointer_mut("/install/from").and_then(relative_path).filter(|from| !is_url(from))
+    {
+        *from = rebased(from);
     }
 
     if let Some(etcd) = shared.pointer_mut("/driver/process/etcd") {

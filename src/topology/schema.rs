@@ -3,21 +3,24 @@
 use schemars::{Schema, schema_for};
 use serde_json::{Value, json};
 
-use crate::topology::Topology;
 use crate::topology::api_version::{V1, V2};
+use crate::topology::{Topology, short_forms};
 
 /// The schema locations of the mappings that `extends` merges key by key.
-const MERGED: [&str; 10] = [
+const MERGED: [&str; 13] = [
     "",
+    "/$defs/Authority",
     "/$defs/Cluster",
     "/$defs/Connect",
     "/$defs/Driver",
     "/$defs/Exec",
     "/$defs/Hooks",
     "/$defs/HostDefaults",
+    "/$defs/Install",
     "/$defs/Policy",
     "/$defs/Process",
     "/$defs/Ssh",
+    "/$defs/Tls",
 ];
 
 /// Returns the schema of one file, which may be only a part of a topology. A plan holds a whole one, so
@@ -28,6 +31,12 @@ pub fn file_schema() -> Schema {
         if let Some(mapping) = schema.pointer_mut(at) {
             allow_part(mapping);
         }
+    }
+
+    if let Some(member) =
+        schema.pointer_mut("/$defs/MemberSpec").and_then(|it| <&mut Schema>::try_from(it).ok())
+    {
+        short_forms::member_schema(member);
     }
 
     let about = "The version of this format. Write `etcdplan/v2` in new files.";

@@ -10,8 +10,8 @@ use crate::base::json::{self, is_default};
 use crate::base::text::sha256;
 use crate::base::url::Urls;
 use crate::topology::{
-    Cluster, Connect, Driver, DriverKind, Exec, HostDefaults, MemberSpec, MinCanLose, OnFailedJoin,
-    Policy, Process, Ssh, Topology, TopologyFile, ZoneSpread,
+    Cluster, Connect, Driver, DriverKind, Exec, HostDefaults, Install, MemberSpec, MinCanLose,
+    OnFailedJoin, Policy, Process, Ssh, Tls, Topology, TopologyFile, ZoneSpread,
 };
 
 #[derive(Serialize)]
@@ -24,6 +24,10 @@ struct StoredTopology<'a> {
     host: &'a HostDefaults,
     members: &'a [MemberSpec],
     policy: StoredPolicy<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    install: Option<&'a Install>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tls: Option<&'a Tls>,
 }
 
 #[derive(Serialize)]
@@ -120,7 +124,7 @@ impl Topology {
         sha256_of(&self.stored())
     }
 
-    /// Returns the `source.sha256` of a file with `extends`: a digest of the merged result.
+    /// Returns the `source.sha256` of a file with `extends` or `tls`: a digest of the merged result.
     pub(crate) fn merged_digest(&self) -> String {
         let policy = &self.policy;
         let others = OtherPolicies {
@@ -132,7 +136,10 @@ impl Topology {
             backup_dir: policy.backup_dir.as_deref(),
             reboot_program: self.driver.reboot_program(),
         };
-        sha256_of(&(self.stored(), others, &self.hooks))
+        match &self.tls {
+            Some(tls) => sha256_of(&(self.stored(), others, &self.hooks, &tls.certificates)),
+            None => sha256_of(&(self.stored(), others, &self.hooks)),
+        }
     }
 
     fn stored(&self) -> StoredTopology<'_> {
@@ -144,6 +151,8 @@ impl Topology {
             host: &self.host,
             members: &self.members,
             policy: (&self.policy).into(),
+            install: self.install.as_ref(),
+            tls: self.tls.as_ref(),
         }
     }
 }
@@ -154,12 +163,15 @@ impl TopologyFile {
         self.file_digest(self.extras_digest().as_deref())
     }
 
-    /// Returns a digest of the hooks, `onFailedJoin` and ssh access, and of whether the file has ever compared its
+    /// Returns a digest of the hooks, `onFailedJoin`, ssh access and the CAs, and of whether the file has ever compared its
     /// settings. Returns `None` for a v1 file with none of these.
     pub(crate) fn extras_digest(&self) -> Option<String> {
         let removes_failed_joins = self.policy.on_failed_join == OnFailedJoin::Remove;
         let extras = (self.hooks.clone(), removes_failed_joins, !self.has_never_compared());
         let access = self.connect.ssh_access();
+        if let Some(tls) = &self.tls {
+            return Some(sha256_of(&(extras, access, &tls.certificates)));
+        }
         if access.is_needed() {
             return Some(sha256_of(&(extras, access)));
         }

@@ -1,6 +1,7 @@
 //! Validation beyond types: whether the values are consistent, and whether etcd accepts them.
 
 mod options;
+mod provisioning;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -71,6 +72,7 @@ pub(super) fn parts(file: &Topology, out: &mut TopologyFindings) {
     }
 
     driver(file, out);
+    provisioning::sections(file, out);
     urls("/connect/endpoints", &file.connect.endpoints, UnixSocketPolicy::Never, out);
 
     // etcd allows `:` in a name. Without a `passwordFile` it is more likely etcdctl's `name:password`.

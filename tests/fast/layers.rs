@@ -11,7 +11,7 @@ use petgraph::graph::DiGraph;
 type ItemPath = Vec<String>;
 
 /// The folders of `src/`. Each may use only those after it.
-const LAYERS: [&str; 23] = [
+const LAYERS: [&str; 24] = [
     "rollout",
     "cli",
     "format1",
@@ -21,6 +21,7 @@ const LAYERS: [&str; 23] = [
     "report",
     "reviews",
     "drivers",
+    "supplies",
     "etcd",
     "storage",
     "diagnosis",

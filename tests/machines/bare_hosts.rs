@@ -1,4 +1,5 @@
-//! Hosts that have only ssh and sudo become members with one `apply`. Only the example hook `prepare-host` works on them.
+//! Hosts that have only ssh and sudo become members with one `apply`. Only the file's `install` and `tls` sections work on
+//! them. These clusters are adopted or unusual; `provisions.rs` has the life of an ordinary one.
 
 use std::fs;
 use std::process::Command;
@@ -10,12 +11,10 @@ use crate::bed::{address, cut, reboot, reinstall, run, succeed, wait_for, write}
 use crate::cluster::{await_health, endpoint, etcdctl, leader, process, processes, status, voters};
 use crate::layouts::Layout;
 use crate::lifecycle::assert_is_like_its_peers;
-use crate::operator::{self, Run, TOPOLOGY, apply, assert_no_changes, desk, edit, etcdplan};
+use crate::operator::{self, TOPOLOGY, apply, assert_no_changes, desk, edit, etcdplan, plan};
 use crate::recovery::name_the_cluster;
 use crate::writers::Writers;
 use crate::{downgrades, moves};
-
-const HOOK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/hooks/prepare-host");
 
 /// Unlike any layout, a member has three certificates, and its data and log are in directories that no host has.
 const NEW_CLUSTER: &str = "
@@ -46,7 +45,7 @@ members: []
 pub(crate) fn replacement(layout: &Layout) {
     let writers = Writers::start();
     operator::adopt();
-    use_hook(&[HOOK, ".", "../ca.crt", "../ca.key"]);
+    use_sections("../ca.crt", "../ca.key");
     replace_h3_by_h4(layout);
     writers.verify(&[1, 2, 4]);
 }
@@ -67,7 +66,7 @@ pub(crate) fn layouts(layout: &Layout) {
     operator::adopt();
     operator::set_variable("ETCD_SNAPSHOT_COUNT", "20000");
     apply("", 0);
-    use_hook(&[HOOK, ".", "../ca.crt", "../ca.key"]);
+    use_sections("../ca.crt", "../ca.key");
     edit(|topology| {
         let connect = topology["connect"].as_mapping_mut().unwrap();
         connect.retain(|name, _| name == "endpoints");
@@ -85,7 +84,7 @@ pub(crate) fn layouts(layout: &Layout) {
     assert_is_like_its_peers(layout, 5);
 }
 
-/// No host ever gets anything except through the hook.
+/// No host ever gets anything by hand.
 pub(crate) fn life(_: &Layout) {
     let etcd = Program::release(&status(1).version);
     (1..=5).for_each(reinstall);
@@ -93,7 +92,11 @@ pub(crate) fn life(_: &Layout) {
     downgrades::pack(&etcd);
     make_ca("peer-ca");
     fs::write(desk().join(TOPOLOGY), NEW_CLUSTER).unwrap();
-    use_hook(&[HOOK, ".", "../ca.crt", "../ca.key", "peer-ca.crt", "peer-ca.key"]);
+    use_sections("../ca.crt", "../ca.key");
+    edit(|topology| {
+        topology["tls"]["peer"]["ca"] = "peer-ca.crt".into();
+        topology["tls"]["peer"]["caKey"] = "peer-ca.key".into();
+    });
     edit(|topology| topology["cluster"]["version"] = etcd.version.as_str().into());
 
     println!("== a cluster is created");
@@ -153,7 +156,7 @@ pub(crate) fn faults(layout: &Layout) {
     reinstall(4);
     operator::replace(3, 4);
     a_refusal_changes_nothing();
-    the_same_command_continues(layout);
+    the_same_command_continues();
     an_expired_certificate_is_renewed_under_a_running_etcd(layout);
     writers.verify(&[1, 2, 4]);
 }
@@ -161,60 +164,45 @@ pub(crate) fn faults(layout: &Layout) {
 fn a_refusal_changes_nothing() {
     let files = || run(4, "find /etc /usr/bin /usr/local /var/lib/etcd* -type f -ls 2>&1 || true");
     let before = files();
-    let assert_refuses = |hook: &[&str], why: &str| {
-        use_hook(hook);
-        apply("", 5).mentions(&[why]);
+    let assert_refuses = |ca: &str, key: &str, why: &str| {
+        use_sections(ca, key);
+        apply("", 3).mentions(&[why]);
         assert_eq!((files(), voters(1)), (before.clone(), vec![1, 2, 3]));
     };
 
     make_ca("other");
-    assert_refuses(&[HOOK, "."], "the cluster uses TLS");
-    assert_refuses(&[HOOK, ".", "other.crt", "other.key"], "does not trust other.crt");
-    assert_refuses(&[HOOK, ".", "../ca.crt", "other.key"], "cannot sign with other.key");
-    let with = |variable| ["env", variable, HOOK, ".", "../ca.crt", "../ca.key"];
-    assert_refuses(&with("ETCDPLAN_VERSION=3.5.99"), "no peer has etcd 3.5.99");
-    assert_refuses(&with("ETCDPLAN_UNIT="), "containers, pods");
+    assert_refuses("other.crt", "other.key", "E0361");
+    assert_refuses("../ca.crt", "other.key", "other.key is not the key of the CA");
+    assert_refuses("../ca.crt", "absent.key", "E0366");
+    plan("", 0).mentions(&["not checked until apply", "absent.key"]);
+
+    let version = status(1).version;
+    let later = format!("{}.99", version.rsplit_once('.').unwrap().0);
+    edit(|topology| topology["cluster"]["version"] = later.into());
+    assert_refuses("../ca.crt", "../ca.key", "belongs to the package etcd-server");
+    edit(|topology| topology["cluster"]["version"] = version.into());
 }
 
-/// The hook fails between the key and the certificate. Then etcdplan is killed just before the hook writes the unit.
-fn the_same_command_continues(layout: &Layout) {
-    // The second time, the hook must find nothing to do.
-    let twice = r#""$0" "$@" && again=$("$0" "$@") && [ -z "$again" ]"#;
-    use_hook(&["sh", "-c", twice, HOOK, ".", "../ca.crt", "../ca.key"]);
-    let line = format!("apply -f {TOPOLOGY} --yes --lock-timeout 2m");
-
+/// The host fails between the key and the certificate.
+fn the_same_command_continues() {
     fail_to_rename(4, "server.crt", "echo the disk is full >&2");
-    etcdplan(&line, 5).mentions(&["the disk is full"]);
-    assert_eq!(run(4, "ls -A /etc/etcd"), "ca.crt\nserver.key\n");
-    assert_eq!(voters(1), [1, 2, 3]);
-
-    let pause = "touch /run/paused; while [ -e /run/paused ]; do sleep 0.1; done";
-    fail_to_rename(4, "etcd.service", pause);
-    let mut killed = Run::start(&line);
-    wait_for("the hook", || {
-        assert!(!killed.has_ended());
-        run(4, "ls /run").contains("paused").then_some(())
-    });
-    drop(killed);
-    run(4, "rm /run/paused /usr/local/sbin/mv");
+    apply("", 5).mentions(&["the disk is full"]);
     assert_eq!((voters(1), processes(4)), (vec![1, 2, 3], vec![]));
 
-    let certificate = || run(4, &format!("cat {}", layout.certificate(4)));
-    let before = certificate();
-    etcdplan(&line, 0);
+    run(4, "rm /usr/local/sbin/mv");
+    apply("", 0);
     assert_members(&[1, 2, 4]);
-    assert_eq!(certificate(), before);
 }
 
 /// For a file of this name, `mv` runs a command instead, and fails.
 fn fail_to_rename(host: usize, name: &str, command: &str) {
     let script =
-        format!("#!/bin/sh\ncase $2 in */{name}) {command}; exit 1 ;; esac\nexec /bin/mv \"$@\"\n");
+        format!("#!/bin/sh\ncase $3 in */{name}) {command}; exit 1 ;; esac\nexec /bin/mv \"$@\"\n");
     write(host, "/usr/local/sbin/mv", &script);
     run(host, "chmod +x /usr/local/sbin/mv");
 }
 
-/// The member is replaced on its own host, and keeps running until its removal.
+/// Only the certificate changes, and the member keeps running.
 fn an_expired_certificate_is_renewed_under_a_running_etcd(layout: &Layout) {
     let (certificate, key) = (layout.certificate(2), layout.key(2));
     let expire =
@@ -229,12 +217,8 @@ fn an_expired_certificate_is_renewed_under_a_running_etcd(layout: &Layout) {
     };
     let before = untouched();
 
-    use_hook(&["sh", "-c", r#""$0" "$@"; exit 1"#, HOOK, ".", "../ca.crt", "../ca.key"]);
-    apply("--replace h2", 5).mentions(&[&format!("wrote {certificate}")]);
+    apply("", 0).mentions(&[&format!("renewed {certificate}")]);
     assert_eq!(untouched(), before);
-    await_health(2);
-    use_hook(&[HOOK, ".", "../ca.crt", "../ca.key"]);
-    apply("--replace h2", 0);
     assert_members(&[1, 2, 4]);
 }
 
@@ -272,8 +256,12 @@ fn recover(survivor: usize, lost: [usize; 2], new: [usize; 2]) {
     assert_eq!(members.map(count_keys), [keys; 3]);
 }
 
-fn use_hook(command: &[&str]) {
-    edit(|topology| topology["hooks"]["prepare"] = command.into());
+fn use_sections(ca: &str, key: &str) {
+    edit(|topology| {
+        topology["install"]["from"] = ".".into();
+        topology["tls"]["ca"] = ca.into();
+        topology["tls"]["caKey"] = key.into();
+    });
 }
 
 fn set_members(hosts: &[usize]) {
@@ -286,20 +274,20 @@ fn set_members(hosts: &[usize]) {
 }
 
 /// These are the voters, and the next plan is empty.
-fn assert_members(hosts: &[usize]) {
+pub(crate) fn assert_members(hosts: &[usize]) {
     assert_eq!(voters(hosts[0]), hosts);
     assert_no_changes();
 }
 
 /// How many keys the writers have left on a member.
-fn count_keys(host: usize) -> u64 {
+pub(crate) fn count_keys(host: usize) -> u64 {
     let found = wait_for("the keys", || etcdctl(host, &["get", "--prefix", "h", "--limit", "1"]));
     found["count"].as_u64().unwrap()
 }
 
 /// Writes `NAME.crt` and `NAME.key` beside the topology file.
-fn make_ca(name: &str) {
+pub(crate) fn make_ca(name: &str) {
     let request =
-        "openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=ca -out $0.crt -keyout $0.key";
+        "openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=$0 -out $0.crt -keyout $0.key";
     succeed(Command::new("sh").args(["-c", request, name]).current_dir(desk()));
 }

@@ -1,4 +1,4 @@
-//! One cluster goes from 3.5 to 3.7 and back under load. Only the example hook `install` works on its hosts.
+//! One cluster goes from 3.5 to 3.7 and back under load. Only `install.from` works on its hosts.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,7 +7,7 @@ use std::process::Command;
 
 use support::Program;
 
-use crate::bed::{self, succeed, wait_for};
+use crate::bed::{succeed, wait_for};
 use crate::layouts::Layout;
 use crate::operator::{self, Run, TOPOLOGY, apply, assert_no_changes, desk};
 use crate::upgrades::{assert_all_run, pin};
@@ -23,11 +23,7 @@ pub(crate) fn run(_: &Layout) {
     operator::adopt();
     let all = ["3.5.", "3.6.", "3.7."].map(Program::release);
     all.iter().for_each(pack);
-    let target = bed::run(1, r#"dirname "$(PATH=/usr/local/bin:$PATH command -v etcd)""#);
-    let hook = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/hooks/install-etcd");
-    operator::edit(|topology| {
-        topology["hooks"]["install"] = vec![hook, ".", target.trim()].into();
-    });
+    operator::edit(|topology| topology["install"]["from"] = ".".into());
     let [v5, v6, v7] = &all;
     for etcd in [v6, v7] {
         pin(etcd);
@@ -59,7 +55,7 @@ fn a_flag_of_the_newer_etcd_is_refused(old: &Program, new: &Program) {
     let before = fs::read(desk().join(TOPOLOGY)).unwrap();
     pin(old);
     operator::set_variable("ETCD_ONLY_IN_THE_NEWER_ETCD", "true");
-    apply("--downgrade", 5).mentions(&["only-in-the-newer-etcd", "has installed etcd"]);
+    apply("--downgrade", 5).mentions(&["only-in-the-newer-etcd", "is installed on the host"]);
     assert_all_run(new);
     fs::write(desk().join(TOPOLOGY), before).unwrap();
     apply("", 0).mentions(&["cancel the downgrade"]);

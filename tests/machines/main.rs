@@ -46,6 +46,7 @@ mod pace;
 mod packages;
 mod pods;
 mod power_cuts;
+mod provisions;
 mod reboots;
 mod recovery;
 mod refusals;
@@ -171,6 +172,9 @@ const STORIES: &[Story] = &[
     Story { name: "hidden-survivors", run: hidden_survivors::story, layouts: &[DEBIAN] },
     Story { name: "fresh-package", run: packages::fresh_hosts, layouts: &[DEBIAN] },
     Story { name: "bare-host", run: bare_hosts::replacement, layouts: &[DEBIAN] },
+    Story { name: "own-life", run: provisions::life, layouts: &[DEBIAN] },
+    Story { name: "own-life-killed", run: provisions::life_with_kills, layouts: &[DEBIAN] },
+    Story { name: "own-tls", run: provisions::from_http, layouts: &[DEBIAN] },
     Story { name: "bare-life", run: bare_hosts::life, layouts: &[DEBIAN] },
     Story { name: "bare-faults", run: bare_hosts::faults, layouts: &[DEBIAN] },
     Story {

@@ -17,7 +17,6 @@ use crate::plan::purpose::PlanPurpose;
 use crate::plan_checks::leftovers::FinishedWork;
 use crate::planner::way_back::reach::{BegunStarts, ChangeExtent, ChangeReach};
 use crate::planner::way_back::{StoppedChange, WayBack};
-use crate::topology::Hook;
 
 /// The state in which a run left the cluster, with warnings about it.
 #[derive(Debug, Default)]
@@ -122,7 +121,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             reach,
             intent,
             live: live.clone(),
-            has_install_hook: self.plan.hooks().program(Hook::Install).is_some(),
+            has_install_hook: self.plan.can_install(),
             has_copied_data: self.progress.done.iter().any(|it| it.op().moves_data()),
         })
     }

@@ -7,7 +7,7 @@
 //!    └──────────────── do the task <───────────────┘
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use crate::apply::session::api_servers::ApiServerState;
 use crate::apply::session::canaries::{CanaryGate, CanaryWatch, WatchTimer};
@@ -31,6 +31,7 @@ use crate::host_checks::delete_or_rename_data::WhyUnverified;
 use crate::plan::api_servers::PausedApiServer;
 use crate::plan::hooks::takes_out_of_service;
 use crate::plan::preparation::{CompletedPreparations, Preparation};
+use crate::plan::provisioning::Provision;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
 use crate::progress::Progress;
@@ -55,8 +56,10 @@ pub(super) enum AuxiliaryTask<'p> {
     ReturnToService(LiveMember),
     /// Lets the operator hold the run before this action.
     Pause(Action),
-    /// Runs the `prepare` hook for the host of this start, and checks the hosts and the cluster again.
-    PrepareHost(&'p Step),
+    /// Writes the TLS files of the next member that needs new ones, and confirms them.
+    Renew,
+    /// Prepares the hosts of these starts, and checks the hosts and the cluster again.
+    PrepareHosts(Vec<&'p Step>),
     StartApiServer(PausedApiServer<'p>),
     StopApiServers,
     /// Waits until the API servers that were ready are ready again.
@@ -68,7 +71,7 @@ pub(super) enum AuxiliaryTask<'p> {
     CheckKeepsData(&'p Step, WhyUnverified),
     /// Ends a downgrade in a recovered cluster that runs an etcd before 3.6, which does not report downgrades.
     EndUnseenDowngrade(&'p Step, Version),
-    /// Runs the `install` hook, and checks its result.
+    /// Installs etcd, and checks the result.
     Install(&'p Step, LiveMember, Version),
     /// Ends the run.
     Refuse(Finding),
@@ -94,6 +97,8 @@ pub(super) struct AuxiliaryTaskState {
     pub hooks: HookState,
     pub installs: InstallState,
     pub prepare: PrepareState,
+    /// The TLS files of existing members that are yet to be written.
+    pub renewals: VecDeque<Provision>,
     pub reboots: RebootState,
     pub api_servers: ApiServerState,
     pub changed: ChangedMembers,
@@ -135,7 +140,8 @@ pub(super) fn next<'p>(
         AuxiliaryTaskContext::refuse_unasked_upgrade,
         AuxiliaryTaskContext::check_keeps_data,
         AuxiliaryTaskContext::pause,
-        AuxiliaryTaskContext::prepare_host,
+        AuxiliaryTaskContext::renew,
+        AuxiliaryTaskContext::prepare_hosts,
         AuxiliaryTaskContext::await_api_servers,
         AuxiliaryTaskContext::end_unseen_downgrade,
         AuxiliaryTaskContext::gather_evidence,
@@ -314,11 +320,17 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
         (self.state.allowed.as_ref() != Some(action)).then(|| AuxiliaryTask::Pause(action.clone()))
     }
 
-    /// Picks a host that must be prepared before the next action. No hook delays the undoing of a failed step, and no
+    /// Requests a renewal before any step. None delays the undoing of a failed step.
+    fn renew(&self) -> Option<AuxiliaryTask<'p>> {
+        let is_due = self.gate.is_some() && !self.is_undoing() && !self.state.renewals.is_empty();
+        is_due.then_some(AuxiliaryTask::Renew)
+    }
+
+    /// Picks the hosts that must be prepared before the next action, of which a hook takes one at a time. Nothing delays the undoing of a failed step, and no
     /// join delays a restore that was interrupted with the cluster down.
-    fn prepare_host(&self) -> Option<AuxiliaryTask<'p>> {
+    fn prepare_hosts(&self) -> Option<AuxiliaryTask<'p>> {
         let (plan, done) = (self.plan, self.gate.as_ref()?.steps_done);
-        if self.planned().is_none() && !matches!(self.action?.op(), Op::MoveLeader { .. }) {
+        if self.action.is_none() || self.is_undoing() {
             return None;
         }
 
@@ -329,7 +341,9 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
                 && !(is_down && plan.is_join(start))
                 && self.state.prepare.is_due(&start.action.member)
         };
-        plan.starts_to_prepare().find(is_due).map(AuxiliaryTask::PrepareHost)
+        let at_once = if plan.provisions_new_hosts() { usize::MAX } else { 1 };
+        let starts: Vec<_> = plan.starts_to_prepare().filter(is_due).take(at_once).collect();
+        (!starts.is_empty()).then_some(AuxiliaryTask::PrepareHosts(starts))
     }
 
     /// Requests the end of a downgrade in a recovered cluster, where it would keep members from joining. etcd 3.5 does
@@ -385,7 +399,7 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
     fn install(&self) -> Option<AuxiliaryTask<'p>> {
         let (step, member) = self.step()?;
         let version = self.plan.version_to_install(step)?;
-        let is_due = !self.state.installs.called.contains(&step.action.member);
+        let is_due = self.state.installs.is_due(self.plan, &step.action.member);
         is_due.then(|| AuxiliaryTask::Install(step, member.clone(), version))
     }
 
@@ -435,6 +449,12 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
         let is_due =
             !reboots.record.is_done(member.id) && !reboots.checked.contains_key(&member.id);
         is_due.then(|| AuxiliaryTask::CheckHost(step, member.clone()))
+    }
+
+    /// Whether the next action undoes a failed step. A leadership transfer may also come before a planned one.
+    fn is_undoing(&self) -> bool {
+        self.planned().is_none()
+            && self.action.is_some_and(|it| !matches!(it.op(), Op::MoveLeader { .. }))
     }
 
     /// Returns the step of the next action, or `None` if that action is not in the plan.

@@ -58,12 +58,12 @@ impl RunLimits {
     ///
     /// On an abort, programs on this machine are terminated, and a backup leaves no partial file. etcd, and a script on
     /// another host, may finish their work.
-    pub(super) async fn unless_aborted(
+    pub(super) async fn unless_aborted<T>(
         mut self,
         awaited: impl Display,
-        work: impl Future<Output = Result<(), Finding>>,
+        work: impl Future<Output = Result<T, Finding>>,
         clock: &impl Clock,
-    ) -> Result<(), Finding> {
+    ) -> Result<T, Finding> {
         // After `--timeout`, a run begins only the actions that undo a failed step.
         let has_passed = self.deadline.time_left(clock) == Some(Duration::ZERO);
         let deadline =

@@ -46,7 +46,8 @@ impl<'p, B: Backend, O: Operator + Send> ApplySession<'p, B, O> {
             }
             AuxiliaryTask::ReturnToService(member) => self.return_to_service(&member).await?,
             AuxiliaryTask::Pause(action) => return self.pause(action).await,
-            AuxiliaryTask::PrepareHost(start) => Box::pin(self.prepare_host(start)).await?,
+            AuxiliaryTask::Renew => Box::pin(self.renew_next()).await?,
+            AuxiliaryTask::PrepareHosts(starts) => Box::pin(self.prepare_hosts(&starts)).await?,
             AuxiliaryTask::StartApiServer(paused) => self.start_api_server(paused).await?,
             AuxiliaryTask::StopApiServers => self.stop_api_servers().await?,
             AuxiliaryTask::AwaitApiServers(action) => self.await_api_servers_before(action).await?,

@@ -1,4 +1,5 @@
-//! How a run calls the `install` hook. `plan/install_hook.rs` says when it is due.
+//! How a run changes the etcd of an existing member: by the `install` hook, or else from `install.from`.
+//! `plan/install_hook.rs` says when that is due.
 //!
 //! ```text
 //! record it -> install -> check the host -> … the step … -> the member runs that version -> delete the record
@@ -6,7 +7,7 @@
 //!
 //! The hook may restart etcd. It runs only once the safety rules allow its step, so leadership has moved by then.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::apply::Event;
 use crate::apply::operator::Operator;
@@ -19,9 +20,11 @@ use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
 use crate::evidence::installs::{InstallRecord, InstallRecords};
-use crate::plan::Step;
+use crate::host_checks::verdict::HostCheck;
 use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
+use crate::plan::provisioning::{Binaries, BinarySource, Provision};
+use crate::plan::{Plan, Step};
 use crate::topology::Hook;
 
 /// The calls of the `install` hook by this run and by earlier ones.
@@ -31,6 +34,20 @@ pub(super) struct InstallState {
     pub records: InstallRecords,
     /// The members for which this run has called the `install` hook.
     pub called: BTreeSet<Name>,
+    /// What `install.from` puts on each member's host.
+    provisions: BTreeMap<Name, Provision>,
+}
+
+impl InstallState {
+    pub(super) fn note_check(&mut self, checked: &HostCheck) {
+        self.provisions.clone_from(&checked.provisions.installs);
+    }
+
+    /// Whether a member that the plan installs etcd for is still waiting. `install.from` leaves containers alone.
+    pub(super) fn is_due(&self, plan: &Plan, member: &Name) -> bool {
+        !self.called.contains(member)
+            && (!plan.installs_releases() || self.provisions.contains_key(member))
+    }
 }
 
 /// The step that the `install` hook is called for, with its member and its job.
@@ -162,6 +179,16 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         at: &InstallTarget<'_>,
     ) -> Result<(), Finding> {
         let InstallTarget { step, member, job } = at;
+        if let Some(provision) = self.auxiliary.installs.provisions.get(&step.action.member) {
+            let mut provision = provision.clone();
+            if self.plan.version_to_install(step) != Some(version) {
+                provision.binaries = self.previous_binaries(job, version);
+            }
+            self.record_intent().await?;
+            self.history.has_acted = true;
+            return Box::pin(self.provide(&[&provision])).await.map(drop);
+        }
+
         let start = if step.op().restarts() {
             Job::start_of(self.plan, Some(step), member, &self.progress.last_observation)
         } else {
@@ -169,6 +196,18 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         };
         let call = HookCall { hook: Hook::Install, version: Some(version), start, prepare: None };
         self.run_hook_for(&call, member).await
+    }
+
+    /// Returns the binaries that an install has replaced on the host of a job.
+    fn previous_binaries(&self, job: &Job, version: Version) -> Option<Binaries> {
+        let program =
+            self.checked.sites()?.facts_of(job)?.supervisor.plain_unit()?.program.clone()?;
+        Some(Binaries {
+            version,
+            program,
+            source: BinarySource::Previous,
+            packaged: BTreeSet::new(),
+        })
     }
 
     /// Installs the newer etcd again, after the older one has failed in a downgrade. Returns that failure with the result.
@@ -182,9 +221,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         // The host is recorded already, so this does not fail.
         let _ = self.record_install(newer, at).await;
         match self.call_install(newer, at).await {
-            Ok(()) => failure.detail(format!(
-                "the hook has installed etcd {newer} on the host of {member} again"
-            )),
+            Ok(()) => {
+                failure.detail(format!("etcd {newer} is installed on the host of {member} again"))
+            }
             Err(also) => failure
                 .detail(format!("etcd {newer} could not be put back: {}", also.message.as_str()))
                 .help(Hint::install_there(newer)),

@@ -1,10 +1,11 @@
-//! How a run calls the `prepare` hook. `plan/prepare_hook.rs` says for which hosts, and before which step.
+//! How a run prepares new hosts: by the `prepare` hook, or else from the file's `install` and `tls` sections.
+//! `plan/prepare_hook.rs` says which hosts, and before which step.
 //!
 //! ```text
 //! check the hosts -> prepare -> check the hosts -> compare their CAs -> reconnect -> compare the cluster
 //! ```
 //!
-//! The cluster has no record of this hook. The next run looks at the host again, and calls the hook if it is needed.
+//! The cluster has no record of this. The next run looks at the host again, and prepares it if that is needed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -27,7 +28,7 @@ use crate::evidence::hosts::{HostSection, MemberSites, SettingChange};
 use crate::evidence::peer_certificates::PeerIssuers;
 use crate::gather::hosts::check_hosts;
 use crate::host_checks::verdict::HostCheck;
-use crate::plan::Step;
+use crate::plan::{Plan, Step};
 use crate::progress::stale::prepare_hook as stale;
 
 /// How long new connections may fail after the hook. An installer that replaces the certificates of all members has
@@ -48,10 +49,12 @@ pub(super) struct PrepareState {
 }
 
 impl PrepareState {
-    pub(super) fn note_check(&mut self, checked: Option<&HostSection>) {
-        let members =
-            |hosts: &HostSection| hosts.unprepared.iter().map(|it| it.member.clone()).collect();
-        self.needed = checked.map(members);
+    pub(super) fn note_check(&mut self, checked: &HostCheck) {
+        let members = |hosts: &HostSection| {
+            let unprepared = hosts.unprepared.iter().map(|it| &it.member);
+            unprepared.chain(checked.provisions.new_hosts.keys()).cloned().collect()
+        };
+        self.needed = checked.hosts.as_ref().map(members);
     }
 
     pub(super) fn has_run(&self) -> bool {
@@ -64,11 +67,15 @@ impl PrepareState {
     }
 
     /// Adds to the error that ends a run that the hook has changed hosts, although no step has followed it.
-    pub(super) fn add_to(&self, failure: &mut Finding) {
+    pub(super) fn add_to(&self, failure: &mut Finding, plan: &Plan) {
         if !self.just_prepared.is_empty() {
             let members = listed(&self.just_prepared);
-            let line =
-                format!("the `prepare` hook has run for {members}, and no step has followed");
+            let done = if plan.provisions_new_hosts() {
+                "the hosts are prepared"
+            } else {
+                "the `prepare` hook has run"
+            };
+            let line = format!("{done} for {members}, and no step has followed");
             failure.details.push(line.into());
         }
     }
@@ -107,34 +114,42 @@ struct Reconnected {
 }
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
-    /// Runs the hook for the host of a start if that is still needed, and then repeats the checks of `apply`.
-    pub(super) async fn prepare_host(&mut self, start: &Step) -> Result<(), Finding> {
-        let member = &start.action.member;
+    /// Prepares the hosts of these starts if that is still needed, and then repeats the checks of `apply`.
+    pub(super) async fn prepare_hosts(&mut self, starts: &[&Step]) -> Result<(), Finding> {
         let warnings = self.check_hosts_again().await.verdict().map_err(as_one_error)?;
+        let mut due = starts.to_vec();
+        due.retain(|start| self.auxiliary.prepare.is_due(&start.action.member));
 
-        if self.auxiliary.prepare.is_due(member) {
+        if let Some(first) = due.first() {
+            let members: Vec<_> = due.iter().map(|start| start.action.member.clone()).collect();
+            self.auxiliary.prepare.called.extend(members.iter().cloned());
             let cluster = self.progress.last_observation.clone();
             let issuers = self.etcd.peer_issuers(&cluster).await;
             let sites = self.checked.sites().cloned();
             let before = &BeforeHook { cluster, issuers, sites, warnings };
-            self.call_prepare(start, before).await?;
-            self.check_after_prepare(member, before).await?;
+
+            if self.plan.provisions_new_hosts() {
+                let provisions = self.checked.provisions.new_hosts.clone();
+                let provisions: Vec<_> =
+                    members.iter().filter_map(|it| provisions.get(it)).collect();
+                Box::pin(self.provide(&provisions)).await?;
+            } else {
+                self.call_prepare(first, before).await?;
+            }
+            self.auxiliary.prepare.just_prepared.extend(members.iter().cloned());
+            self.check_after_prepare(&members, before).await?;
         }
-        self.check_what_was_deferred(start).await.map_err(as_one_error)
+        self.check_what_was_deferred(starts).await.map_err(as_one_error)
     }
 
     /// Runs the hook. A playbook may fail after it has replaced the CA, and only this run knows the old one, so a failure
     /// is followed by that check.
     async fn call_prepare(&mut self, start: &Step, before: &BeforeHook) -> Result<(), Finding> {
         let member = &start.action.member;
-        self.auxiliary.prepare.called.insert(member.clone());
         let call = self.plan.prepare_call(start, &before.cluster, before.sites.as_ref());
         let Some(call) = call else { return Ok(()) };
 
-        let Err(failed) = self.run_hook(&call, member).await else {
-            self.auxiliary.prepare.just_prepared.push(member.clone());
-            return Ok(());
-        };
+        let Err(failed) = self.run_hook(&call, member).await else { return Ok(()) };
         if failed.is(Code::HookFailed)
             && before.sites.is_some()
             && let Err(changed) = before.check_authorities(&self.check_hosts_again().await)
@@ -148,7 +163,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// make the new host look unprepared.
     async fn check_after_prepare(
         &mut self,
-        member: &Name,
+        members: &[Name],
         before: &BeforeHook,
     ) -> Result<(), Finding> {
         let mut after = self.check_hosts_again().await;
@@ -179,7 +194,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             warnings.extend(stale::replaced_binaries(self.plan, old, &new.sites));
         }
         self.warn(&warnings);
-        self.journal_settings(member, after.hosts.as_ref())
+        members.iter().try_for_each(|member| self.journal_settings(member, after.hosts.as_ref()))
     }
 
     /// Checks the hosts of the steps that are left. This also approves the settings of the new members.
@@ -192,7 +207,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         self.checked = Box::pin(check_hosts(&left, self.backend.hosts_mut())).await;
         self.backend.hosts().drain_notices().into_iter().for_each(|line| self.show(line));
 
-        self.auxiliary.prepare.note_check(self.checked.hosts.as_ref());
+        self.auxiliary.prepare.note_check(&self.checked);
         self.checked.clone()
     }
 
@@ -203,12 +218,27 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         else {
             return Ok(());
         };
+        let remedy =
+            if self.plan.provisions_new_hosts() { "set" } else { "correct the hook, or set" };
         Err(Code::HostNotReady
             .error(format!("`{}` is still not prepared for {}", left.host, left.member))
             .details(left.lacks.iter().cloned())
-            .help(HintTask::Repeat.say(
-                "correct the hook, or set that up on the host, and run the same command again",
-            )))
+            .help(
+                HintTask::Repeat
+                    .say(format!("{remedy} that up on the host, and run the same command again")),
+            ))
+    }
+
+    /// Replaces the client's connections after new TLS files, and waits until the cluster is as healthy as before.
+    pub(super) async fn reconnect_as_before(&mut self) -> Result<(), Finding> {
+        let cluster = self.progress.last_observation.clone();
+        let before = BeforeHook {
+            cluster,
+            issuers: PeerIssuers::default(),
+            sites: None,
+            warnings: Vec::new(),
+        };
+        self.reconnect(&before).await.map(drop)
     }
 
     /// Reloads the client's certificates, and replaces its connections, which outlive a broken certificate.
@@ -243,10 +273,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Repeats the other checks that come before the first step: the disks of a recovery, and the safety rules. The
     /// backup can be sent once its host is prepared.
-    async fn check_what_was_deferred(&mut self, start: &Step) -> Result<(), Vec<Finding>> {
+    async fn check_what_was_deferred(&mut self, starts: &[&Step]) -> Result<(), Vec<Finding>> {
         let (plan, etcd, hosts) = (self.plan, &*self.etcd, self.backend.hosts());
         let mut notices = CollectedNotices::default();
-        if plan.is_recovery() && plan.step_after_prepare(start) == 1 {
+        if plan.is_recovery() && starts.iter().any(|start| plan.step_after_prepare(start) == 1) {
             let files = RestoreFiles::when(plan, |member| self.auxiliary.prepare.is_due(member));
             Box::pin(check_disks_and_upload(plan, etcd, hosts, &self.checked, files, &mut notices))
                 .await?;

@@ -108,6 +108,10 @@ impl Etcd for Cluster {
         self.fresh_certificates(live, topology).await
     }
 
+    async fn certificate_at(&self, url: &Url) -> Option<String> {
+        Some(self.shown_at(url).await?.der)
+    }
+
     async fn peer_issuers(&self, live: &Observation) -> PeerIssuers {
         self.peer_issuers(live).await
     }

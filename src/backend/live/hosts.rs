@@ -21,6 +21,7 @@ use crate::plan::Plan;
 use crate::plan::hooks::HookCall;
 use crate::plan::host_facts::{OldData, PlanFacts};
 use crate::plan::job::Job;
+use crate::plan::provisioning::{InstallationAnswer, InstallationQuery, Provided, Provision};
 use crate::topology::Topology;
 
 impl Machines {
@@ -65,6 +66,21 @@ impl HostOperations for Machines {
 
     async fn read_for(&mut self, plan: &Plan) -> PlanFacts {
         Box::pin(self.read_for(plan)).await
+    }
+
+    async fn read_installation(
+        &self,
+        query: &InstallationQuery,
+    ) -> Result<InstallationAnswer, Finding> {
+        Box::pin(self.read_installation(query)).await
+    }
+
+    async fn fetch_supplies(&self, provision: &Provision) -> Vec<Finding> {
+        Box::pin(self.fetch_supplies(provision)).await
+    }
+
+    async fn provide(&self, provision: &Provision) -> Result<Provided, Finding> {
+        Box::pin(self.provide(provision)).await
     }
 
     async fn read_for_reboots(&self, plan: &Plan) -> PlanFacts {

@@ -119,7 +119,10 @@ impl<'a> FilePlanner<'a> {
             return Ok(Exit::after(&plan.findings));
         }
 
-        if plan.steps.is_empty() && plan.requires().start_api_servers.is_empty() {
+        if plan.steps.is_empty()
+            && plan.tls_writes().is_empty()
+            && plan.requires().start_api_servers.is_empty()
+        {
             // These formats have no place for a sentence.
             let is_data = matches!(
                 args.output.format,
@@ -145,7 +148,7 @@ impl<'a> FilePlanner<'a> {
     fn left_to_apply(self, plan: &Plan) -> Vec<&'static str> {
         let (Ok(wanted), None) = (self.file.wanted(), &self.args.live) else { return Vec::new() };
         let request = request(wanted, &self.args.requests, self.args.hosts);
-        let is_checked = request.drift.reads_hosts() || plan.purpose() == PlanPurpose::Bootstrap;
+        let is_checked = request.reads_hosts(wanted) || plan.purpose() == PlanPurpose::Bootstrap;
         let logs_in = self.args.connection.has_user() || wanted.topology.connect.user.is_some();
 
         let checks = [

@@ -52,6 +52,7 @@ pub(super) enum ShellFile {
     FindTools,
     Transfer,
     ApiServer,
+    WriteFiles,
     // Never over ssh: these read settings in the shell.
     UnitSettings,
     PodManifests,
@@ -344,6 +345,7 @@ impl ShellFile {
             Self::FindTools => file!("recover/find_tools"),
             Self::Transfer => file!("move_data/transfer_over_ssh"),
             Self::ApiServer => file!("kubernetes/api_server"),
+            Self::WriteFiles => file!("provide/write_files"),
             Self::UnitSettings => file!("discover/unit_settings"),
             Self::PodManifests => file!("discover/pod_manifests"),
             Self::OtherStartersByHand => file!("stop/other_starters_by_hand"),

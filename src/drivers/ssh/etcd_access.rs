@@ -18,6 +18,7 @@ use crate::drivers::ssh::script_runner::SshClient;
 use crate::drivers::ssh::tunnels::SshTunnels;
 use crate::etcd::{Cluster, CredentialSource, PemFiles, Settings, Tunnels, no_tunnel};
 use crate::evidence::hosts::variables;
+use crate::plan::start_settings::tls_defaults;
 use crate::topology::{Hook, Topology};
 
 pub(crate) use discovery::{DiscoveredCluster, DiscoveredRoute};
@@ -91,9 +92,9 @@ impl SshGateway {
 
         let source = HostCredentials { gateway, topology: topology.clone(), settings };
         let cluster = match source.read().await {
-            // The hosts of a new cluster get their certificates from the hook, and the run then reads them.
+            // The hosts of a new cluster get their certificates during the run, which then reads them.
             Err(NoCredentials::AllHostsAreBare(_))
-                if topology.hooks.program(Hook::Prepare).is_some() =>
+                if topology.tls.is_some() || topology.hooks.program(Hook::Prepare).is_some() =>
             {
                 source.gateway.client(source.settings.clone(), PemFiles::default())?
             }
@@ -162,7 +163,11 @@ impl SshGateway {
             let entries = topology.members.iter().filter(|entry| entry.address() == host);
             let installed =
                 CredentialProbe::new(root, host).installed(false).await.unwrap_or_default();
-            let planned = entries.map(variables).map(EtcdOnHost::planned);
+            let planned = entries.map(|entry| {
+                let mut values = variables(entry);
+                values.extend(tls_defaults::for_sides_without_tls(entry, &values));
+                EtcdOnHost::planned(values)
+            });
             for etcd in
                 planned.chain(installed).chain([EtcdOnHost::planned(kubeadm_certificates())])
             {

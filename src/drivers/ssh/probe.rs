@@ -16,6 +16,7 @@ mod credentials;
 mod database;
 mod disks;
 mod facts;
+mod file_owners;
 mod file_times;
 mod find_supervisor_and_data;
 mod first_pod;
@@ -68,6 +69,7 @@ use session::{ProbeSession, question};
 
 pub(super) use boot::boot_id;
 pub(super) use credentials::{CredentialProbe, EtcdOnHost, kubeadm_certificates};
+pub(super) use file_owners::read_installation;
 pub(super) use installation::InstallationTemplate;
 pub(super) use peer_connections::peers_have_connected;
 pub(super) use target::ProbeTarget;

@@ -6,7 +6,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rustls::crypto::ring;
 use rustls::pki_types::pem::{self, PemObject as _};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SigningKey};
@@ -100,15 +99,11 @@ fn private_key(file: &Path, text: &[u8]) -> Result<Arc<dyn SigningKey>, Finding>
         _ => unusable(file, DAMAGED),
     })?;
 
-    if let Ok(key) = ring::sign::any_supported_type(&der) {
-        return Ok(key);
-    }
-    let key = p521::P521PrivateKey::from_der(der.secret_der()).ok_or_else(|| {
+    p521::signing_key(&der).ok_or_else(|| {
         Code::UnsupportedPrivateKey
             .error(format!("the key `{path}` is of an unsupported kind or size"))
-            .help("use RSA with 2048 to 4096 bits, ECDSA on P-256, P-384 or P-521, or Ed25519")
-    })?;
-    Ok(Arc::new(key))
+            .help(format!("use {}", p521::SUPPORTED_KEYS))
+    })
 }
 
 fn has(text: &[u8], marker: &str) -> bool {

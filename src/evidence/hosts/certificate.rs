@@ -9,6 +9,7 @@ use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::parse_x509_certificate;
 use x509_parser::pem::Pem;
 use x509_parser::public_key::PublicKey;
+use x509_parser::x509::X509Version;
 
 use crate::base::json::is_default;
 use crate::base::p521::ALGORITHMS;
@@ -117,7 +118,7 @@ impl Certificate {
 
     /// Returns the type of the certificate's public key, if that is RSA or ECDSA.
     pub(crate) fn key_algorithm(&self) -> Option<KeyAlgorithm> {
-        let der = BASE64_STANDARD.decode(&self.der).ok()?;
+        let der = self.to_der();
         let (_, certificate) = parse_x509_certificate(&der).ok()?;
         match certificate.public_key().parsed().ok()? {
             PublicKey::RSA(_) => Some(KeyAlgorithm::Rsa),
@@ -132,7 +133,7 @@ impl Certificate {
     }
 
     fn public_key(&self) -> Option<Vec<u8>> {
-        let der = BASE64_STANDARD.decode(&self.der).ok()?;
+        let der = self.to_der();
         let (_, certificate) = parse_x509_certificate(&der).ok()?;
         Some(certificate.public_key().raw.to_vec())
     }
@@ -140,6 +141,29 @@ impl Certificate {
     /// Returns this certificate and those that follow it in its file.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Self> {
         [self].into_iter().chain(&self.following)
+    }
+
+    /// Returns the CAs in this file that are not self-signed, which a server must send with its own certificate.
+    pub(crate) fn intermediates(&self) -> impl Iterator<Item = &Self> {
+        self.all().filter(|ca| !ca.is_issued_by(ca))
+    }
+
+    /// Whether Go lets this certificate sign others. Those of version 1 have no extension that could say so.
+    pub(crate) fn is_authority(&self) -> bool {
+        let der = self.to_der();
+        parse_x509_certificate(&der).is_ok_and(|(_, it)| {
+            it.is_ca() || (it.version() == X509Version::V1 && it.subject() == it.issuer())
+        })
+    }
+
+    pub(crate) fn to_der(&self) -> Vec<u8> {
+        BASE64_STANDARD.decode(&self.der).unwrap_or_default()
+    }
+
+    /// Returns this certificate as PEM, without those that follow it.
+    pub(crate) fn to_pem(&self) -> String {
+        let block = pem::Pem::new("CERTIFICATE", self.to_der());
+        pem::encode_config(&block, pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF))
     }
 
     /// Whether Go would accept `ca` as the issuer.
@@ -193,7 +217,7 @@ impl Certificate {
 
     /// Whether this IP address was issued as a DNS name, which is a common mistake with openssl.
     pub(crate) fn has_as_dns_name(&self, address: &str) -> bool {
-        let der = BASE64_STANDARD.decode(&self.der).unwrap_or_default();
+        let der = self.to_der();
         let Ok((_, certificate)) = parse_x509_certificate(&der) else { return false };
         let Ok(Some(names)) = certificate.subject_alternative_name() else { return false };
         is_address(address) && names.value.general_names.contains(&GeneralName::DNSName(address))

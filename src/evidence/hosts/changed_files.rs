@@ -85,6 +85,11 @@ impl HostFacts {
         files.collect()
     }
 
+    /// Whether the process reads a copy of a TLS file that has changed since.
+    pub(crate) fn has_old_copy(&self) -> bool {
+        self.readiness.changed_files.values().any(|changed| changed.change == FileChange::OldCopy)
+    }
+
     /// Returns the path of a CA file that has changed since the process read it.
     pub(crate) fn unloaded_authority(&self) -> Option<String> {
         self.unloaded_files().into_iter().find(|file| file.is_ca).map(|file| file.path)

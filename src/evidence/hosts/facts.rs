@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintTask};
 use crate::base::json::is_default;
+use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::op::Op;
 use crate::cluster::survey::ListedMember;
@@ -437,6 +438,12 @@ impl HostFacts {
     /// Whether etcd has failed by itself and not recovered, as opposed to running or having been stopped.
     pub(crate) fn has_crashed(&self) -> bool {
         self.may_crash_again() || self.crash_history.iter().any(|history| history.has_given_up)
+    }
+
+    /// Whether the unit's etcd binary is missing, or has another version.
+    pub(crate) fn has_other_binary_than(&self, version: Version) -> bool {
+        let is_other = self.readiness.version.is_some_and(|installed| installed != version);
+        self.supervisor.plain_unit().is_some_and(|unit| unit.lacks_program || is_other)
     }
 
     /// Whether neither a supervisor, a process nor data was found for the member.

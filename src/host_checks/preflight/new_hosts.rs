@@ -1,8 +1,9 @@
 //! Checks the hosts on which the plan starts a member that has no data there.
 
 use crate::base::finding::Finding;
+use crate::evidence::hosts::{HostFacts, Supervisor};
 use crate::host_checks::preflight::PreflightChecker;
-use crate::host_checks::start_obstacles::{NewHost, NewHostObstacles, StartContext};
+use crate::host_checks::start_obstacles::{NewHost, NewHostObstacles, Preparer, StartContext};
 use crate::plan::job::Job;
 use crate::plan::start_settings::{SettingsSource, StartSettings};
 
@@ -15,14 +16,20 @@ impl PreflightChecker<'_> {
     ) -> Option<NewHostObstacles> {
         let Self { plan, hosts, .. } = self;
         let step = plan.steps.iter().find(|step| Some(step.id) == start.job.step)?;
-        let has_hook = plan.prepares(&step.action.member);
-        if !has_hook && !plan.starts_without_data(step) {
-            return None;
-        }
+        let preparer = match plan.prepares(&step.action.member) {
+            false if !plan.starts_without_data(step) => return None,
+            false => Preparer::Nobody,
+            true if !plan.provisions_new_hosts() => Preparer::Hook,
+            true if plan.topology.install.is_some() && can_get_unit(start.facts, model) => {
+                Preparer::InstallSection
+            }
+            // The facts already have the files that `tls` provides.
+            true => Preparer::Nobody,
+        };
 
         let version = plan.version_for_new_host(&plan.base, Some(hosts));
         let peers = &self.peers_at(start.job);
-        Some(NewHost { start: *start, model, peers, version, has_hook }.obstacles())
+        Some(NewHost { start: *start, model, peers, version, preparer }.obstacles())
     }
 
     /// Returns only the refusals for what new hosts lack, so that another refusal does not hide them.
@@ -34,6 +41,18 @@ impl PreflightChecker<'_> {
             self.of_new_host(&self.start(job, facts, &values, &peers), model.as_ref())?.refusal
         };
         let starts = self.jobs.iter().filter(|job| job.starts());
-        starts.filter(|job| !self.plan.prepares(&job.member)).filter_map(refusal).collect()
+        starts.filter_map(refusal).collect()
+    }
+}
+
+/// Whether a host has a unit that runs the etcd binary, or can get one: its peer's, or ours if it has no peer.
+fn can_get_unit(facts: &HostFacts, model: Option<&SettingsSource<'_>>) -> bool {
+    let runs_binary = |facts: &HostFacts| {
+        facts.supervisor.plain_unit().is_some_and(|unit| !unit.is_masked && unit.program.is_some())
+    };
+    if facts.supervisor == Supervisor::Unknown {
+        model.is_none_or(|model| runs_binary(model.facts))
+    } else {
+        runs_binary(facts)
     }
 }

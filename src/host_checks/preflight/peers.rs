@@ -19,6 +19,7 @@ impl PreflightChecker<'_> {
                 .is_some_and(|live| matches!(live.health, Health::Healthy | Health::Behind)),
             PlanPurpose::Recovery
             | PlanPurpose::RollBack
+            | PlanPurpose::Renewal
             | PlanPurpose::Bootstrap
             | PlanPurpose::Destroy => site.entry.is_some(),
         };

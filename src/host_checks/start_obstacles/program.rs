@@ -26,6 +26,9 @@ pub(super) fn exists(start: &StartContext<'_>) -> Vec<Finding> {
     else {
         return Vec::new();
     };
+    if start.awaits_install {
+        return Vec::new();
+    }
     let problem = format!("`{name}` starts `{program}`, which is missing");
     start.refusal(problem).help("install etcd at that path").into()
 }
@@ -280,7 +283,7 @@ fn needs_install(start: &StartContext<'_>, problem: &str, version: Version) -> F
     refusal
         .details(
             start.lacks_install_hook.then_some(
-                "an `install` hook in the file lets `apply` install it, one host at a time",
+                "`install.from` or an `install` hook in the file lets `apply` install it, one host at a time",
             ),
         )
         .detail(

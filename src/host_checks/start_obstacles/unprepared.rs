@@ -1,7 +1,7 @@
 //! What the host of a new member still lacks: etcd, its user, its supervisor, or valid certificates.
 //!
-//! The `prepare` hook can provide these. Without that hook, they are refused together, so that the operator sets the
-//! host up in one go. Every other obstacle refuses the plan either way.
+//! The file's `install` and `tls` sections or its `prepare` hook can provide these. The rest is refused together, so that
+//! the operator sets the host up in one go. Every other obstacle refuses the plan either way.
 
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::HintTask;
@@ -16,6 +16,8 @@ use crate::host_checks::start_obstacles::{
     StartObstacle, obstacles, peers_accept, program, supervisor,
 };
 use crate::plan::start_settings::SettingsSource;
+
+const USE_THE_SECTIONS: &str = "or let `apply` set the host up, with `install` and `tls` in the file: see `etcdplan explain E0512`";
 
 const USE_THE_HOOK: &str = "or let `apply` set the host up, with a `prepare` hook in the file: see `etcdplan explain E0512`";
 
@@ -37,15 +39,24 @@ pub(crate) struct NewHost<'a> {
     pub peers: &'a [PeerWithSettings<'a>],
     /// The etcd version that the host needs, if that is known.
     pub version: Option<Version>,
-    /// Whether the file has a `prepare` hook.
-    pub has_hook: bool,
+    pub preparer: Preparer,
 }
 
-/// The obstacles on a new host, divided by whether the `prepare` hook can remove them.
+/// Who provides what a new host lacks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Preparer {
+    Nobody,
+    /// The file's `install` section provides etcd, its user and its unit.
+    InstallSection,
+    /// The `prepare` hook provides the certificates too.
+    Hook,
+}
+
+/// The obstacles on a new host, divided by whether preparing it removes them.
 pub(crate) struct NewHostObstacles {
     /// What the host lacks, one item a line. Empty if the host is prepared.
     pub lacks: Vec<Text>,
-    /// The one refusal for all that the host lacks.
+    /// The one refusal for all that the host lacks, and that nothing provides.
     pub refusal: Option<Finding>,
     /// The findings that preparing the host would not resolve.
     pub others: Vec<Finding>,
@@ -57,31 +68,58 @@ impl NewHost<'_> {
         let software = self.missing_software();
         let others = self.other_obstacles(!software.is_empty());
         let needs = if software.is_empty() { None } else { self.needed_software() };
-        let missing = [software, self.unfit_certificates()].concat();
+        let certificates = self.unfit_certificates();
+        let missing = [&software[..], &certificates].concat();
+        let lacks = self.lines(needs.as_ref(), &missing);
 
-        // The line about the needs says the same as the finding that there is no supervisor.
-        let repeated =
-            if self.has_supervisor() { Vec::new() } else { supervisor::exists(&self.start) };
-        let problems = missing.iter().filter(|it| !it.is_among(&repeated)).map(one_line);
-        let lacks: Vec<_> = needs.iter().cloned().chain(problems).collect();
-        let refusal = match &missing[..] {
-            [] => None,
-            [only] => Some(only.clone().details(needs).help(USE_THE_HOOK)),
-            _ => Some(self.refusal_of_all(&lacks)),
+        let refusal = match self.preparer {
+            Preparer::Nobody => self.refusal(needs.as_ref(), &missing),
+            Preparer::InstallSection => self.refusal(None, &certificates),
+            Preparer::Hook => None,
         };
         let others = others.into_iter().map(|obstacle| obstacle.finding);
         let others = others.filter(|other| !other.is_among(&missing)).collect();
         NewHostObstacles { lacks, refusal, others }
     }
 
+    fn lines(&self, needs: Option<&Text>, missing: &[Finding]) -> Vec<Text> {
+        // The line about the needs says the same as the finding that there is no supervisor.
+        let repeated =
+            if self.has_supervisor() { Vec::new() } else { supervisor::exists(&self.start) };
+        let problems = missing.iter().filter(|it| !it.is_among(&repeated)).map(one_line);
+        needs.cloned().into_iter().chain(problems).collect()
+    }
+
+    fn refusal(&self, needs: Option<&Text>, missing: &[Finding]) -> Option<Finding> {
+        match missing {
+            [] => None,
+            [only] => Some(only.clone().details(needs.cloned()).help(self.way_to_automate())),
+            _ => Some(self.refusal_of_all(&self.lines(needs, missing))),
+        }
+    }
+
+    /// The file's sections provide no containers, and no files but certificates.
+    fn way_to_automate(&self) -> &'static str {
+        let StartContext { topology, facts, .. } = self.start;
+        let is_contained = [facts]
+            .into_iter()
+            .chain(self.model.map(|model| model.facts))
+            .any(|it| it.supervisor.mounts().is_some());
+        if is_contained || (topology.install.is_some() && topology.tls.is_some()) {
+            USE_THE_HOOK
+        } else {
+            USE_THE_SECTIONS
+        }
+    }
+
     /// Finds what is wrong with etcd, its user and its supervisor. A version that would only cause a warning counts too
-    /// if the hook can install the right one.
+    /// if the run can install the right one.
     fn missing_software(&self) -> Vec<Finding> {
         let found = self.start.run(SOFTWARE).into_iter().filter(StartObstacle::is_certain);
         let mut missing: Vec<_> = found.map(|obstacle| obstacle.finding).collect();
 
         let pinned = self.start.topology.cluster.version;
-        if self.has_hook
+        if self.preparer != Preparer::Nobody
             && missing.is_empty()
             && let Some((installed, needed)) =
                 program::installed_version(&self.start).zip(self.version)
@@ -124,7 +162,7 @@ impl NewHost<'_> {
         for (key, finding) in certificates::unreadable_files(start) {
             // Only a person needs to be told what belongs into the file.
             let details = match self.needed_content(key) {
-                _ if self.has_hook => Vec::new(),
+                _ if self.preparer == Preparer::Hook => Vec::new(),
                 Some(content) => vec![content.into()],
                 None => finding.details,
             };
@@ -229,8 +267,8 @@ impl NewHost<'_> {
             .refusal(format!("`{host}` is not prepared for {member}"))
             .details(lacks.iter().cloned())
             .help(HintTask::SetUpHost.say("set all of that up on the host, and do not start etcd"))
-            .help(USE_THE_HOOK);
-        if !self.has_supervisor() {
+            .help(self.way_to_automate());
+        if !self.has_supervisor() && self.preparer == Preparer::Nobody {
             refusal = refusal.help(format!(
                 "if etcd is installed there, {}",
                 supervisor::name_the_unit(&self.start)

@@ -29,6 +29,8 @@ pub(crate) struct HostComparison {
     pub mode: DriftMode,
     /// The members to restart, each with the settings that differ.
     pub restarts: BTreeMap<Name, BTreeSet<SettingName>>,
+    /// The members that run `cluster.version`, and restart because another etcd must be replaced on their hosts.
+    pub other_binaries: BTreeSet<Name>,
     /// The members that run with the settings of the file.
     pub matching: BTreeSet<MemberId>,
     /// The members whose hosts differ from the file, whether or not they are restarted.
@@ -97,6 +99,12 @@ impl HostComparison {
         let stays_down = stays_down.and_then(|id| recording.live.member(id));
         for member in &members {
             sync.compare(member, topology, &recording.live, stays_down);
+            if mode == DriftMode::Refresh
+                && stays_down.is_none()
+                && member.has_other_binary(topology)
+            {
+                sync.other_binaries.insert(member.entry.name.clone());
+            }
         }
 
         if asked.reboots {
@@ -110,7 +118,9 @@ impl HostComparison {
     pub(crate) fn only(&self, members: &BTreeSet<Name>) -> Option<Self> {
         let mut less = self.clone();
         less.restarts.retain(|name, _| members.contains(name));
-        (less.restarts != self.restarts).then_some(less)
+        less.other_binaries.retain(|name| members.contains(name));
+        (less.restarts != self.restarts || less.other_binaries != self.other_binaries)
+            .then_some(less)
     }
 
     /// Returns the refusals and warnings for the unresolved differences.
@@ -225,6 +235,16 @@ impl ComparedMember<'_> {
     /// Whether the member runs, or may be down because of its settings.
     fn may_restart(&self, facts: &HostFacts) -> bool {
         self.live.health.may_run() || self.was_restarted || facts.may_crash_again()
+    }
+
+    /// Whether the member runs the pinned version, its next start would not, and an apply can mend that.
+    fn has_other_binary(&self, topology: &Topology) -> bool {
+        let pinned = topology.cluster.version.filter(|pinned| self.live.version == Some(*pinned));
+        topology.can_install()
+            && self
+                .site
+                .facts()
+                .is_ok_and(|facts| pinned.is_some_and(|it| facts.has_other_binary_than(it)))
     }
 
     /// Whether the member gets new settings, and a restart for them.

@@ -3,7 +3,7 @@
 pub(crate) mod corruption;
 pub(crate) mod downgrade;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
 use crate::base::finding::{Code, Finding};
@@ -23,13 +23,15 @@ use crate::planner::request::ChangeRequest;
 use crate::planner::{order, required_hooks};
 use crate::safety::NamedEvidence;
 
-/// The restarts that settings drift or an earlier `install` hook makes necessary, and which members restart first.
+/// The restarts that the state of the hosts makes necessary, and which members restart first.
 #[derive(Clone, Copy)]
 pub(crate) struct ImplicitRestarts<'a> {
     /// The members whose settings differ from the file.
     pub drifted: &'a BTreeSet<Name>,
     /// The hosts on which the `install` hook must run again.
     pub untried: &'a InstallRecords,
+    /// The members that restart for their binary or their TLS files, each with the reason.
+    pub for_files: &'a BTreeMap<Name, &'static str>,
     /// The members that restart before the others, in their order.
     pub first: &'a [Name],
 }
@@ -85,6 +87,11 @@ fn steps_of_members(
         reboots::select(draft, recording, restarts.drifted, restarts.untried)?;
     }
     required_hooks::restart_where_untried(draft, restarts.untried);
+    for change in draft.changes.iter_mut().filter(|change| change.kind == ChangeKind::Keep) {
+        if let Some(reason) = restarts.for_files.get(&change.member) {
+            (change.kind, change.reason) = (ChangeKind::Restart, (*reason).into());
+        }
+    }
     divergence::check_consent(draft, &asked.members)?;
     assumed_health::count_the_ends_that_stay(draft, &recording.evidence.broken_links);
 

@@ -1,6 +1,6 @@
 //! How the other members of the file join the first one of a new cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Finding;
 use crate::cluster::member::{Health, MemberId, Role};
@@ -36,6 +36,7 @@ pub(super) fn joins(
     let none = ImplicitRestarts {
         drifted: &BTreeSet::new(),
         untried: &InstallRecords::default(),
+        for_files: &BTreeMap::new(),
         first: &[],
     };
     let mut steps =

@@ -8,7 +8,7 @@ use crate::evidence::hosts::MemberSite;
 use crate::evidence::intent::Intent;
 use crate::planner::way_back::reach::{BegunStarts, ChangeReach};
 use crate::planner::way_back::{StoppedChange, UndoTask, WayBack};
-use crate::topology::{Hook, MemberSpec, TopologyFile};
+use crate::topology::{MemberSpec, TopologyFile};
 
 impl UnfinishedWork {
     /// Returns the hints that undo the change, or an error that says why it cannot be undone. The list is empty if
@@ -28,7 +28,7 @@ impl UnfinishedWork {
             live,
             reach: &self.reach(intent, live),
             has_quorum: true,
-            has_install_hook: self.file.iter().any(|it| it.hooks.program(Hook::Install).is_some()),
+            has_install_hook: self.file.iter().any(|it| it.can_install()),
             has_copied_data: old_host.is_some_and(|facts| facts.data.owner.is_none()),
         })?;
 

@@ -1,0 +1,299 @@
+//! Puts an account, binaries, TLS files and a unit on a host, in one script. Every file travels on that script's input,
+//! so no key is ever in a command line or on this machine's disk.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::base::amount::{date, now, seconds};
+use crate::base::finding::{Code, Finding};
+use crate::drivers::script::for_provision;
+use crate::drivers::ssh::script_runner::log_sent;
+use crate::drivers::ssh::{SshDriver, peer_programs, probe};
+use crate::drivers::{HostDriver, Machines};
+use crate::evidence::hosts::{
+    Certificate, CertifiedKey, NewCertificate, ReasonToIssue, TlsContent, TlsWrite,
+};
+use crate::plan::provisioning::{
+    Account, Binaries, BinarySource, InstallationAnswer, InstallationQuery, PROGRAMS, Provided,
+    Provision,
+};
+use crate::supplies::issue::{self, Signer};
+use crate::supplies::release::{FileContent, Programs};
+use crate::topology::TlsSide;
+
+/// How long a host may take to accept one block of a file, or to sync them all.
+const SILENCE: Duration = Duration::from_secs(300);
+
+/// ring generates no RSA keys, and every host with sshd has ssh-keygen.
+const NEW_RSA_KEY: &str = r#"folder=$(mktemp -d) && trap 'rm -r "$folder"' EXIT &&
+ssh-keygen -q -t rsa -b 2048 -m PEM -N '' -f "$folder/key" </dev/null && cat "$folder/key""#;
+
+/// The script for one provision, and the files on its input.
+#[derive(Default)]
+struct ProvisionScript<'a> {
+    calls: Vec<Vec<String>>,
+    input: Vec<Content<'a>>,
+    /// The paths of the files, in the order in which they replace the old ones.
+    paths: Vec<String>,
+    provided: Provided,
+}
+
+enum Content<'a> {
+    Program(&'a FileContent),
+    Text(FileContent),
+}
+
+impl Machines {
+    pub(crate) async fn read_installation(
+        &self,
+        query: &InstallationQuery,
+    ) -> Result<InstallationAnswer, Finding> {
+        probe::read_installation(&self.ssh()?.client, query).await
+    }
+
+    /// Fetches the release and opens the CA keys that a provision needs. Returns a refusal for each failure.
+    pub(crate) async fn fetch_supplies(&self, provision: &Provision) -> Vec<Finding> {
+        let Ok(ssh) = self.ssh() else { return Vec::new() };
+        let issued = provision.tls.iter().filter(|write| write.certificate().is_some());
+        let sides: BTreeSet<_> = issued.map(TlsWrite::signing_side).collect();
+        let mut refusals: Vec<_> =
+            sides.into_iter().filter_map(|side| ssh.signer(side).err()).collect();
+        refusals.dedup();
+
+        if let Some(Binaries { version, source: BinarySource::Archive(architecture), .. }) =
+            &provision.binaries
+        {
+            refusals.extend(ssh.supplies.release(*version, architecture).await.err());
+        }
+        refusals
+    }
+
+    pub(crate) async fn provide(&self, provision: &Provision) -> Result<Provided, Finding> {
+        self.forget_answers();
+        let provided = self.ssh()?.provide(provision).await;
+        self.forget_answers();
+        provided
+    }
+
+    fn ssh(&self) -> Result<&SshDriver, Finding> {
+        let HostDriver::Ssh(ssh) = &self.driver else {
+            return Err(
+                Code::InconsistentDriverConfig.error("`install` and `tls` need the `ssh` driver")
+            );
+        };
+        Ok(ssh)
+    }
+}
+
+impl SshDriver {
+    fn signer(&self, side: TlsSide) -> Result<Signer, Finding> {
+        self.supplies
+            .signer(side, |question| self.client.login.terminal.as_ref()?.ask_secret(question))
+    }
+
+    async fn provide(&self, provision: &Provision) -> Result<Provided, Finding> {
+        let Provision { member, host, user, account, binaries, tls, unit } = provision;
+        let programs = match binaries {
+            Some(binaries) => Some(self.programs(binaries, host).await?),
+            None => None,
+        };
+
+        let mut script = ProvisionScript::default();
+        if let Some(account) = account {
+            script.create_account(user, account);
+        }
+        if let Some((binaries, programs)) = binaries.as_ref().zip(programs.as_deref()) {
+            script.install(binaries, programs, host);
+        }
+        for write in tls {
+            match &write.content {
+                TlsContent::Authorities(new) => script.write_authorities(write, &new.pem),
+                TlsContent::Certificate(new) => {
+                    let (certificate, key) = self.issue(write, new).await?;
+                    script.write_certificate(write, new, &certificate, key, user);
+                }
+            }
+        }
+        if let Some(unit) = unit {
+            script.receive_text(
+                &format!("/etc/systemd/system/{}", unit.name),
+                unit.text.clone(),
+                "644",
+                "root",
+            );
+            script.say(format!("created the unit `{}` on `{host}`", unit.name));
+        }
+        script.calls.push(["replace".to_owned()].into_iter().chain(script.paths.clone()).collect());
+        if unit.is_some() {
+            script.call(["systemctl", "daemon-reload"]);
+        }
+
+        let failed =
+            Code::HostTaskFailed.error(format!("cannot write the files of {member} on `{host}`"));
+        self.run_provision(script, host, failed).await
+    }
+
+    async fn run_provision(
+        &self,
+        script: ProvisionScript<'_>,
+        host: &str,
+        failed: Finding,
+    ) -> Result<Provided, Finding> {
+        let ProvisionScript { calls, input, mut provided, .. } = script;
+        let mut call =
+            self.client.start(host, &for_provision(&calls), SILENCE, "write files", failed).await?;
+        for FileContent { bytes, .. } in input.iter().map(Content::file) {
+            log_sent(host, bytes.len(), "fill a file");
+            for block in bytes.chunks(1 << 20) {
+                call.write(block).await?;
+            }
+        }
+
+        let said = call.lines().await?.into_iter().map(|line| format!("{line} on `{host}`").into());
+        provided.lines.splice(0..0, said);
+        Ok(provided)
+    }
+
+    async fn programs(
+        &self,
+        Binaries { version, program, source, .. }: &Binaries,
+        host: &str,
+    ) -> Result<Arc<Programs>, Finding> {
+        match source {
+            BinarySource::Archive(architecture) => {
+                self.supplies.release(*version, architecture).await
+            }
+            BinarySource::Peer { host, program } => {
+                self.peer_programs.current(&self.client, host, program).await
+            }
+            BinarySource::Previous => peer_programs::previous(&self.client, host, program).await,
+        }
+    }
+
+    /// Returns a new certificate, and its key as PEM unless the old one is kept.
+    async fn issue(
+        &self,
+        write: &TlsWrite,
+        new: &NewCertificate,
+    ) -> Result<(Certificate, Option<String>), Finding> {
+        let failed = || {
+            Code::CannotIssue.error(format!("cannot issue `{}` for {}", write.path, write.member))
+        };
+        let key = match new.key {
+            CertifiedKey::Kept(_) => None,
+            CertifiedKey::NewEcdsa => Some(issue::new_key().map_err(|why| failed().detail(why))?),
+            CertifiedKey::NewRsa => {
+                let call = self
+                    .client
+                    .start(&write.host, NEW_RSA_KEY, SILENCE, "generate a key", failed())
+                    .await?;
+                Some(call.lines().await?.join("\n") + "\n")
+            }
+        };
+
+        let now = seconds(&now()).unwrap_or_default().unsigned_abs();
+        let certificate = self.signer(write.signing_side())?.issue(new, key.as_deref(), now);
+        Ok((certificate.map_err(|why| failed().detail(why))?, key))
+    }
+}
+
+impl Content<'_> {
+    const fn file(&self) -> &FileContent {
+        match self {
+            Self::Program(file) => file,
+            Self::Text(file) => file,
+        }
+    }
+}
+
+impl<'a> ProvisionScript<'a> {
+    fn call<const N: usize>(&mut self, words: [&str; N]) {
+        self.calls.push(words.map(str::to_owned).into());
+    }
+
+    fn say(&mut self, line: String) {
+        self.provided.lines.push(line.into());
+    }
+
+    fn receive(&mut self, path: &str, content: Content<'a>, mode: &str, owner: &str) {
+        let FileContent { bytes, sha256 } = content.file();
+        self.call(["receive", path, &bytes.len().to_string(), sha256, mode, owner]);
+        self.input.push(content);
+        self.paths.push(path.to_owned());
+    }
+
+    fn receive_text(&mut self, path: &str, text: String, mode: &str, owner: &str) {
+        self.receive(path, Content::Text(text.into_bytes().into()), mode, owner);
+    }
+
+    fn create_account(
+        &mut self,
+        user: &str,
+        Account { groups, working_directory, environment_files, unused_unit }: &Account,
+    ) {
+        if let Some(unit) = unused_unit {
+            self.call(["disable_unit", unit]);
+        }
+        self.calls.push([&["create_user".to_owned(), user.to_owned()], &groups[..]].concat());
+        if let Some(folder) = working_directory.as_ref().filter(|folder| folder.starts_with('/')) {
+            self.call(["create_directory", user, folder]);
+        }
+        environment_files.iter().for_each(|file| self.call(["create_empty", file]));
+    }
+
+    fn install(
+        &mut self,
+        Binaries { version, program, packaged, .. }: &Binaries,
+        programs: &'a Programs,
+        host: &str,
+    ) {
+        for name in PROGRAMS.into_iter().filter(|name| !packaged.contains(name)) {
+            if let Some(content) = programs.get(name) {
+                self.receive(
+                    &Binaries::path_beside(program, name),
+                    Content::Program(content),
+                    "755",
+                    "root",
+                );
+            }
+        }
+        self.call(["check_version", program, &version.to_string()]);
+        self.say(format!("installed etcd {version} on `{host}`"));
+    }
+
+    fn write_authorities(&mut self, TlsWrite { path, host, .. }: &TlsWrite, pem: &str) {
+        self.receive_text(path, pem.to_owned(), "644", "root");
+        self.say(format!("wrote the CAs to `{path}` on `{host}`"));
+    }
+
+    fn write_certificate(
+        &mut self,
+        write: &TlsWrite,
+        new: &NewCertificate,
+        certificate: &Certificate,
+        key: Option<String>,
+        user: &str,
+    ) {
+        let TlsWrite { path, host, .. } = write;
+        let chain: String = certificate.all().map(Certificate::to_pem).collect();
+        match key {
+            Some(key) if new.key_path == *path => {
+                self.receive_text(path, chain + &key, "600", user)
+            }
+            Some(key) => {
+                self.receive_text(&new.key_path, key, "600", user);
+                self.receive_text(path, chain, "644", "root");
+            }
+            None => {
+                self.receive_text(path, chain, "644", "root");
+                self.call(["keep_rights", path]);
+            }
+        }
+
+        let day: String = date(certificate.expires).chars().take_while(|it| *it != 'T').collect();
+        let verb = if new.reason == ReasonToIssue::Missing { "issued" } else { "renewed" };
+        self.say(format!("{verb} `{path}` on `{host}`, until {day}"));
+        self.provided.certificates.insert(path.clone(), certificate.der.clone());
+    }
+}

@@ -1,0 +1,148 @@
+//! The certificates and CA files that a run writes for the file's `tls` section.
+
+use std::collections::BTreeSet;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::member::Name;
+use crate::topology::TlsSide;
+
+/// One certificate or CA file to write on a member's host.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct TlsWrite {
+    pub member: Name,
+    pub host: String,
+    /// The file's path on the host.
+    pub path: String,
+    /// Whom the member uses the file for.
+    pub sides: BTreeSet<TlsSide>,
+    pub content: TlsContent,
+}
+
+/// What a file will hold.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum TlsContent {
+    Certificate(NewCertificate),
+    Authorities(NewAuthorities),
+}
+
+/// A certificate to issue. It never has a CA's rights.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct NewCertificate {
+    pub reason: ReasonToIssue,
+    pub subject: CertificateSubject,
+    /// The host names and IP addresses that it is valid for.
+    pub names: BTreeSet<String>,
+    pub is_for_servers: bool,
+    pub is_for_clients: bool,
+    /// The path of its key on the host.
+    pub key_path: String,
+    pub key: CertifiedKey,
+}
+
+/// Why a certificate is issued.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema, strum::Display,
+)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum ReasonToIssue {
+    #[strum(to_string = "new")]
+    Missing,
+    #[strum(to_string = "does not match its key")]
+    OtherKey,
+    #[strum(to_string = "has expired")]
+    Expired,
+    #[strum(to_string = "is from another CA")]
+    OtherIssuer,
+    #[strum(to_string = "lacks a name")]
+    LacksName,
+    #[strum(to_string = "expires soon")]
+    Age,
+}
+
+/// The subject of a new certificate.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum CertificateSubject {
+    /// Only this common name.
+    CommonName(String),
+    /// The subject of an existing certificate.
+    Copied {
+        /// The distinguished name, as text.
+        name: String,
+        /// That certificate in Base64.
+        from: String,
+    },
+}
+
+/// The key that a new certificate is for.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum CertifiedKey {
+    /// The key of this existing certificate, in Base64. One rename then renews the pair.
+    Kept(String),
+    NewEcdsa,
+    /// The member's cipher suites allow no other kind.
+    NewRsa,
+}
+
+/// The CAs that a member will trust.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct NewAuthorities {
+    /// The file's content.
+    pub pem: String,
+    /// The subjects of the CAs that the file gains.
+    pub adds: Vec<String>,
+    /// The subjects of the CAs that the file loses.
+    pub drops: Vec<String>,
+}
+
+impl TlsWrite {
+    pub(crate) const fn certificate(&self) -> Option<&NewCertificate> {
+        if let TlsContent::Certificate(certificate) = &self.content {
+            Some(certificate)
+        } else {
+            None
+        }
+    }
+
+    pub(crate) const fn authorities(&self) -> Option<&NewAuthorities> {
+        if let TlsContent::Authorities(authorities) = &self.content {
+            Some(authorities)
+        } else {
+            None
+        }
+    }
+
+    /// Returns the side whose CA signs the certificate. If it serves both, they have one CA.
+    pub(crate) fn signing_side(&self) -> TlsSide {
+        self.sides.first().copied().unwrap_or(TlsSide::Clients)
+    }
+
+    /// Returns the path of the key, if a new one is written.
+    pub(crate) fn new_key_path(&self) -> Option<&str> {
+        let certificate =
+            self.certificate().filter(|it| !matches!(it.key, CertifiedKey::Kept(_)))?;
+        Some(&certificate.key_path)
+    }
+
+    /// Returns the paths of all files that are written.
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &str> {
+        [self.path.as_str()].into_iter().chain(self.new_key_path())
+    }
+}
+
+impl CertificateSubject {
+    /// Returns the distinguished name, such as `CN=infra0`.
+    pub(crate) fn name(&self) -> String {
+        match self {
+            Self::CommonName(name) => format!("CN={name}"),
+            Self::Copied { name, .. } => name.clone(),
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! The work of the file's `install` and `tls` sections: what a driver is asked about a host, and what it is told to put
+//! there. `host_checks/provisioning.rs` decides that.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::finding::Finding;
+use crate::base::text::Text;
+use crate::base::version::Version;
+use crate::cluster::member::Name;
+use crate::evidence::hosts::{HostFacts, TlsWrite};
+use crate::plan::Plan;
+use crate::topology::Hook;
+
+/// etcd's programs, in the order in which they are installed. A host that has the last has them all.
+pub(crate) const PROGRAMS: [&str; 3] = ["etcdctl", "etcdutl", "etcd"];
+
+/// What to find out about one member's installation, beyond the facts of a probe.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct InstallationQuery {
+    pub(crate) host: String,
+    /// The member's unit, which need not exist, or its manifest or container.
+    pub(crate) supervisor: Option<String>,
+    /// The member's process.
+    pub(crate) pid: Option<u32>,
+    /// The path of the etcd binary.
+    pub(crate) program: Option<String>,
+    /// The files that a run would replace.
+    pub(crate) files: BTreeSet<String>,
+}
+
+/// The answer to an [`InstallationQuery`].
+#[derive(Clone, Debug, Default)]
+pub struct InstallationAnswer {
+    /// The CPU, as etcd's releases name it.
+    pub(crate) architecture: String,
+    /// The version of the binary, if it runs.
+    pub(crate) version: Option<Version>,
+    /// Whether a script stands in the binary's place.
+    pub(crate) is_script: bool,
+    /// The unit and its drop-ins, as one text.
+    pub(crate) unit_text: String,
+    /// The groups of the unit's user, beginning with the primary one.
+    pub(crate) groups: Vec<String>,
+    /// The package that owns each file, if one does.
+    pub(crate) packages: BTreeMap<String, String>,
+    /// The unit or process of another etcd that uses each existing file, if one does.
+    pub(crate) other_users: BTreeMap<String, String>,
+}
+
+/// The answers to all queries of one check.
+pub(crate) type InstallationAnswers =
+    BTreeMap<InstallationQuery, Result<InstallationAnswer, Finding>>;
+
+/// All that a driver puts on one member's host, in the order of the fields. It starts nothing.
+#[derive(Clone, Debug, Default)]
+pub struct Provision {
+    pub(crate) member: Name,
+    pub(crate) host: String,
+    /// The user that runs etcd, and owns its new keys.
+    pub(crate) user: String,
+    pub(crate) account: Option<Account>,
+    pub(crate) binaries: Option<Binaries>,
+    pub(crate) tls: Vec<TlsWrite>,
+    pub(crate) unit: Option<UnitFile>,
+}
+
+/// What a new host's unit needs before systemd starts it. What exists already is left alone.
+#[derive(Clone, Debug)]
+pub(crate) struct Account {
+    /// The user's groups, beginning with the primary one.
+    pub groups: Vec<String>,
+    pub working_directory: Option<String>,
+    pub environment_files: Vec<String>,
+    /// The host's own unit, if it is to be disabled: a reboot before the join would start a cluster of its own.
+    pub unused_unit: Option<String>,
+}
+
+/// The programs of one release, to install beside each other.
+#[derive(Clone, Debug)]
+pub(crate) struct Binaries {
+    pub version: Version,
+    /// The path of the etcd binary.
+    pub program: String,
+    pub source: BinarySource,
+    /// The programs that a package owns, and that are left alone.
+    pub packaged: BTreeSet<&'static str>,
+}
+
+/// Where binaries come from.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum BinarySource {
+    /// The release archive for this architecture.
+    Archive(String),
+    Peer {
+        host: String,
+        program: String,
+    },
+    /// The files that the last install has replaced on the same host.
+    Previous,
+}
+
+/// A systemd unit for a host that has none.
+#[derive(Clone, Debug)]
+pub(crate) struct UnitFile {
+    pub name: String,
+    pub text: String,
+}
+
+/// What a driver has put on a host.
+#[derive(Debug, Default)]
+pub struct Provided {
+    /// One line for each install and each file.
+    pub lines: Vec<Text>,
+    /// The new certificates in Base64, by their paths.
+    pub certificates: BTreeMap<String, String>,
+}
+
+impl Binaries {
+    /// Returns the path of one of the [`PROGRAMS`].
+    pub(crate) fn path_beside(program: &str, name: &str) -> String {
+        match program.rsplit_once('/') {
+            Some((folder, _)) if name != "etcd" => format!("{folder}/{name}"),
+            _ => program.to_owned(),
+        }
+    }
+}
+
+impl Plan {
+    /// Whether the file's `install` and `tls` sections set up new hosts. A `prepare` hook wins over both.
+    pub(crate) fn provisions_new_hosts(&self) -> bool {
+        self.hooks().program(Hook::Prepare).is_none() && self.topology.provisions()
+    }
+
+    /// Whether `install.from` changes the version of existing members. An `install` hook wins over it, and a recovery
+    /// starts the etcd that it finds.
+    pub(crate) fn installs_releases(&self) -> bool {
+        self.topology.install.is_some()
+            && self.hooks().program(Hook::Install).is_none()
+            && !self.is_recovery()
+    }
+
+    /// Whether this run can change the etcd on a member's host, by a hook or from `install.from`.
+    pub(crate) fn can_install(&self) -> bool {
+        self.hooks().program(Hook::Install).is_some() || self.installs_releases()
+    }
+
+    /// Whether `install.from` applies to a host. A container keeps its image, and a wrapper script hides its binary.
+    pub(crate) fn installs_release_on(&self, facts: &HostFacts) -> bool {
+        self.installs_releases()
+            && facts.supervisor.plain_unit().is_some_and(|unit| unit.program.is_some())
+    }
+
+    /// The certificates and CA files that the plan writes.
+    pub(crate) fn tls_writes(&self) -> &[TlsWrite] {
+        self.hosts.as_ref().map_or(&[], |hosts| &hosts.tls)
+    }
+}

@@ -1,0 +1,112 @@
+//! The `tls` section: the CAs from which etcdplan issues the members' certificates.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::amount::TimeSpan;
+use crate::topology::SharedFiles;
+use crate::topology::paths::shortened;
+
+/// The size up to which a CA file is read.
+const LARGEST_CA_FILE: usize = 1 << 20;
+
+/// Lets etcdplan issue and renew the members' certificates. Paths are relative to this file.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Tls {
+    /// The certificate of the CA that signs the members' certificates.
+    pub ca: String,
+    /// That CA's key, which never leaves this machine. If it is encrypted, set `ETCDPLAN_CA_PASSWORD`.
+    pub ca_key: String,
+    /// The certificates of further CAs that the members trust.
+    #[serde(default)]
+    pub trust: Vec<String>,
+    /// Further host names and addresses for every server certificate.
+    #[serde(default)]
+    pub names: Vec<String>,
+    /// How long a new certificate is valid. It is renewed once less than a third of this is left.
+    #[serde(default = "one_year")]
+    pub lifetime: TimeSpan,
+    /// A separate CA for the connections among the members.
+    #[serde(default)]
+    pub peer: Option<Authority>,
+    /// The certificates in each CA file that could be read, as PEM. Plans store them in `requires`.
+    #[serde(skip)]
+    pub certificates: BTreeMap<String, String>,
+}
+
+/// A CA that issues certificates, and the others that are trusted beside it.
+#[derive(
+    Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Authority {
+    /// The certificate of the CA.
+    pub ca: String,
+    /// That CA's key.
+    pub ca_key: String,
+    /// The certificates of further CAs that the members trust.
+    #[serde(default)]
+    pub trust: Vec<String>,
+}
+
+/// Whom a member talks to. etcd has one set of TLS settings for each.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum TlsSide {
+    /// The cluster's clients.
+    Clients,
+    /// The other members.
+    Peers,
+}
+
+const fn one_year() -> TimeSpan {
+    TimeSpan::minutes::<{ 365 * 24 * 60 }>()
+}
+
+impl Tls {
+    /// Returns the CA for one side.
+    pub(crate) fn authority(&self, side: TlsSide) -> Authority {
+        match (&self.peer, side) {
+            (Some(peer), TlsSide::Peers) => peer.clone(),
+            _ => Authority {
+                ca: self.ca.clone(),
+                ca_key: self.ca_key.clone(),
+                trust: self.trust.clone(),
+            },
+        }
+    }
+
+    /// Reads the certificates of all CAs, and nothing else from their files: one may also hold a key. A file without
+    /// any refuses a plan, but no command that only reads the cluster.
+    pub(super) fn read_certificates(&mut self, folder: &Path, files: &mut dyn SharedFiles) {
+        for Authority { ca, trust, .. } in TlsSide::BOTH.map(|side| self.authority(side)) {
+            for path in [ca].into_iter().chain(trust) {
+                let file = shortened(Path::new(""), &folder.join(&path), files);
+                let bytes = files.read(&file, LARGEST_CA_FILE).unwrap_or_default();
+                let mut blocks = pem::parse_many(bytes).unwrap_or_default();
+                blocks.retain(|block| block.tag() == "CERTIFICATE");
+                if !blocks.is_empty() {
+                    self.certificates.insert(path, pem::encode_many(&blocks));
+                }
+            }
+        }
+    }
+}
+
+impl TlsSide {
+    pub(crate) const BOTH: [Self; 2] = [Self::Clients, Self::Peers];
+
+    /// Returns the name of one of this side's variables, such as `ETCD_PEER_CERT_FILE` for `CERT_FILE`.
+    pub(crate) fn variable(self, ending: &str) -> String {
+        match self {
+            Self::Clients => format!("ETCD_{ending}"),
+            Self::Peers => format!("ETCD_PEER_{ending}"),
+        }
+    }
+}

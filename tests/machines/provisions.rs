@@ -1,0 +1,352 @@
+//! A cluster whose file owns its binaries and certificates. Each change is one edit and one `apply`, under client load.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpListener;
+use std::process::Command;
+use std::thread;
+
+use serde_yaml::Value;
+use support::Program;
+
+use crate::bare_hosts::{assert_members, count_keys, make_ca};
+use crate::bed::{address, cut, reboot, reinstall, run, succeed, wait_for, write};
+use crate::cluster::{self, await_health, leader, process, status};
+use crate::downgrades::pack;
+use crate::layouts::Layout;
+use crate::operator::{self, Output, Run, TOPOLOGY, assert_no_changes, desk, edit, etcdplan, plan};
+use crate::recovery::name_the_cluster;
+use crate::upgrades::pin;
+use crate::writers::Writers;
+
+const FILE: &str = "
+apiVersion: etcdplan/v2
+cluster: { name: bed }
+driver: { kind: ssh, ssh: { configFile: ../ssh/config } }
+policy: { minHealthyTime: 0s, backup: none }
+tls: { ca: old.crt, caKey: old.key }
+";
+
+const CERTIFICATES: [&str; 2] = ["/etc/etcd/pki/server.crt", "/etc/etcd/pki/peer.crt"];
+
+/// Stands in for `mv`. It holds the first attempt to replace each file, and fails once the test has killed etcdplan.
+const HOLDING_MV: &str = r#"#!/bin/sh
+case $2 in */.*.new) ;; *) exec /bin/mv "$@" ;; esac
+! grep -qsxF "$3" /run/held || exec /bin/mv "$@"
+echo "$3" >>/run/held && touch /run/holding
+while [ -e /run/holding ]; do sleep 0.05; done
+exit 1
+"#;
+
+/// How each `apply` is run.
+#[derive(Clone, Copy)]
+enum Applies {
+    Undisturbed,
+    KilledAtEachWrite,
+}
+
+pub(crate) fn life(_: &Layout) {
+    whole_life(Applies::Undisturbed);
+}
+
+pub(crate) fn life_with_kills(_: &Layout) {
+    whole_life(Applies::KilledAtEachWrite);
+}
+
+fn whole_life(applies: Applies) {
+    let [old, new] = ["3.5.", "3.6."].map(Program::release);
+    begin(&[&old, &new]);
+
+    println!("== a cluster is created");
+    set_members(&[1, 2, 3]);
+    plan("--bootstrap", 0).mentions(&[&old.version, "with its user and unit", "CN=h1"]);
+    name_the_cluster(&applies.apply("--bootstrap").all);
+    assert_members(&[1, 2, 3]);
+    let writers = Writers::start();
+
+    println!("== it grows to five, and shrinks again");
+    set_members(&[1, 2, 3, 4, 5]);
+    applies.apply("");
+    assert_members(&[1, 2, 3, 4, 5]);
+    set_members(&[1, 2, 3]);
+    operator::apply("", 0).mentions(&["its private keys in /etc/etcd/pki/peer.key"]);
+
+    println!("== a dead member is replaced, without any archive");
+    reinstall(4);
+    cut(3);
+    leader(&[1, 2]);
+    let mirror = operator::topology()["install"]["from"].clone();
+    edit(|topology| topology["install"]["from"] = "no-archives".into());
+    let members = [1, 2, 4];
+    set_members(&members);
+    applies.apply("");
+    assert_members(&members);
+
+    println!("== it is upgraded");
+    pin(&new);
+    plan("", 3).mentions(&["E0365", "no-archives"]);
+    edit(|topology| topology["install"]["from"] = mirror);
+    applies.apply("");
+    assert_eq!(members.map(|host| status(host).version), [0; 3].map(|_| new.version.clone()));
+    assert!(run(1, "/usr/local/bin/.etcd.previous --version").contains(&old.version));
+
+    println!("== a binary that has drifted is mended");
+    run(
+        2,
+        "cp /usr/local/bin/.etcd.previous /usr/local/bin/old && /bin/mv /usr/local/bin/old /usr/local/bin/etcd",
+    );
+    applies.apply("");
+    assert!(run(2, "/usr/local/bin/etcd --version").contains(&new.version));
+
+    renew(applies, members);
+    rotate(applies, members);
+    writers.verify(&members);
+    recover(applies);
+}
+
+/// No renewal restarts a member, or changes a key.
+fn renew(applies: Applies, members: [usize; 3]) {
+    let untouched = || members.map(|host| (process(host), run(host, "cat /etc/etcd/pki/*.key")));
+    let before = untouched();
+
+    println!("== certificates that expire soon are renewed, but not by a merge");
+    members.into_iter().for_each(|host| set_days_left(host, "100"));
+    plan("--no-refresh --detailed-exitcode", 0).mentions(&["No changes.", "W0365"]);
+    plan("--detailed-exitcode", 2).mentions(&["expires soon", "3 to change"]);
+    applies.apply("");
+    assert_no_changes();
+
+    println!("== a name is added");
+    edit(|topology| topology["tls"]["names"] = vec!["etcd.example.org"].into());
+    applies.apply("--no-refresh");
+    assert_no_changes();
+    assert!(members.iter().all(|host| shown(*host).contains("DNS:etcd.example.org")));
+
+    println!("== expired certificates are renewed");
+    members.into_iter().for_each(|host| set_days_left(host, "-1"));
+    applies.apply("");
+    assert_no_changes();
+    assert_eq!(untouched(), before);
+}
+
+fn rotate(applies: Applies, members: [usize; 3]) {
+    let set_authorities = |ca: &str, trust: &[&str]| {
+        edit(|topology| {
+            topology["tls"]["ca"] = format!("{ca}.crt").into();
+            topology["tls"]["caKey"] = format!("{ca}.key").into();
+            topology["tls"]["trust"] = trust.into();
+        });
+    };
+    make_ca("new");
+
+    println!("== no stage of a rotation can be skipped");
+    for trust in [&["old.crt"][..], &[]] {
+        set_authorities("new", trust);
+        operator::apply("", 3).mentions(&["E0361"]);
+    }
+
+    println!("== the members trust the new CA");
+    set_authorities("old", &["new.crt"]);
+    plan("", 0).mentions(&["every client must trust"]);
+    applies.apply("");
+    assert_no_changes();
+    shell("cat old.crt new.crt >both && mv both ../ca.crt");
+
+    println!("== their certificates come from it");
+    set_authorities("new", &[]);
+    operator::apply("", 3).mentions(&["E0361"]);
+    set_authorities("new", &["old.crt"]);
+    applies.apply("");
+    assert_no_changes();
+    assert!(members.iter().all(|host| shown(*host).contains("Issuer: CN = new")));
+    shell("cp ../client.crt old-client.crt");
+    shell(
+        "openssl x509 -in old-client.crt -CA new.crt -CAkey new.key -out own && mv own ../client.crt",
+    );
+
+    println!("== they drop the old CA");
+    set_authorities("new", &[]);
+    applies.apply("");
+    assert_no_changes();
+    for host in members {
+        let health = format!(
+            "../etcdctl --endpoints {} --cacert new.crt --key ../client.key",
+            cluster::endpoint(host)
+        );
+        shell(&format!(
+            "{health} --cert ../client.crt get a && ! {health} --cert old-client.crt --command-timeout 1s get a"
+        ));
+    }
+}
+
+fn recover(applies: Applies) {
+    println!("== the cluster is recovered onto two bare hosts");
+    let keys = count_keys(1);
+    [3, 5].into_iter().for_each(reinstall);
+    [2, 4].into_iter().for_each(cut);
+    reboot(1);
+    set_members(&[1, 3, 5]);
+
+    etcdplan(&format!("recover -f {TOPOLOGY} --lost h2 --lost h4 -o lost.json"), 0);
+    name_the_cluster(
+        &applies.run("apply lost.json --yes --confirm-lost h2 --confirm-lost h4", &[1, 3, 5]).all,
+    );
+    assert_members(&[1, 3, 5]);
+    assert_eq!([1, 3, 5].map(count_keys), [keys; 3]);
+}
+
+/// A cluster without TLS gets it in three edits, and no flag.
+pub(crate) fn from_http(_: &Layout) {
+    begin(&[&Program::release("3.6.")]);
+    let tls = operator::topology()["tls"].clone();
+    edit(|topology| drop(topology.as_mapping_mut().unwrap().remove("tls")));
+    set_members(&[1, 2, 3]);
+    operator::apply("--bootstrap", 0);
+    cluster::use_https(false);
+    assert_members(&[1, 2, 3]);
+
+    println!("== the jump to https is refused");
+    edit(|topology| topology["tls"] = tls);
+    operator::apply("", 3).mentions(&["E0361"]);
+
+    println!("== the members get certificates, and serve https beside http");
+    let set_urls = |field: &str, scheme: &str, port: u16| {
+        for host in 1..=3 {
+            operator::edit_member(host, |member| {
+                member[field] = vec![format!("{scheme}://{}:{port}", address(host))].into()
+            });
+        }
+    };
+    set_urls("peerURLs", "http", 2380);
+    set_urls("clientURLs", "http", 2379);
+    operator::apply("", 0);
+    assert_members(&[1, 2, 3]);
+    cluster::use_https(true);
+    let writers = Writers::start();
+
+    println!("== their URLs become https");
+    set_members(&[1, 2, 3]);
+    operator::apply("", 0);
+    assert_members(&[1, 2, 3]);
+
+    println!("== http is closed");
+    for host in 1..=3 {
+        operator::edit_member(host, |member| {
+            member["host"]["listenClientURLs"] = vec![cluster::endpoint(host)].into()
+        });
+    }
+    operator::apply("", 0);
+    (1..=3).for_each(await_health);
+    writers.verify(&[1, 2, 3]);
+    cluster::use_https(false);
+    assert!(cluster::etcdctl(1, &["get", "a", "--command-timeout", "1s"]).is_none());
+}
+
+/// Empties all hosts, and writes the file for the first of these releases.
+fn begin(releases: &[&Program]) {
+    (1..=5).for_each(reinstall);
+    operator::install();
+    operator::export("XDG_CACHE_HOME", desk().join("cache").to_str().unwrap());
+    releases.iter().copied().for_each(pack);
+    shell(
+        "cp ../ca.crt old.crt && openssl pkey -in ../ca.key -aes256 -passout pass:secret -out old.key",
+    );
+    operator::export("ETCDPLAN_CA_PASSWORD", "secret");
+
+    fs::write(desk().join(TOPOLOGY), FILE).unwrap();
+    edit(|topology| topology["install"]["from"] = start_mirror().into());
+    pin(releases[0]);
+}
+
+/// Serves the operator's archives as GitHub does, with a redirect. Returns the URL.
+fn start_mirror() -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/download", listener.local_addr().unwrap());
+    thread::spawn(move || {
+        for mut client in listener.incoming().flatten() {
+            let head: Vec<_> = BufReader::new(&client)
+                .lines()
+                .map_while(Result::ok)
+                .take_while(|it| !it.is_empty())
+                .collect();
+            let path = head[0].split(' ').nth(1).unwrap();
+            let name = path.rsplit('/').next().unwrap();
+            let (status, body) = if path.starts_with("/download/v3.") {
+                (format!("302 Found\r\nLocation: /{name}"), Vec::new())
+            } else {
+                ("200 OK".to_owned(), fs::read(desk().join(name)).unwrap())
+            };
+            write!(
+                client,
+                "HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n",
+                body.len()
+            )
+            .unwrap();
+            client.write_all(&body).unwrap();
+        }
+    });
+    url
+}
+
+impl Applies {
+    fn apply(self, more: &str) -> Output {
+        self.run(&format!("apply -f {TOPOLOGY} --yes {more}"), &operator::hosts())
+    }
+
+    fn run(self, line: &str, hosts: &[usize]) -> Output {
+        if let Self::Undisturbed = self {
+            return etcdplan(line, 0);
+        }
+
+        for &host in hosts {
+            write(host, "/usr/local/sbin/mv", HOLDING_MV);
+            run(host, "chmod +x /usr/local/sbin/mv && rm -f /run/held");
+        }
+        let mut kills = 0;
+        loop {
+            // The lock of each killed run would only have to expire.
+            let mut attempt = Run::start(&format!("{line} --lock none"));
+            let is_holding = || hosts.iter().any(|&host| run(host, "ls /run").contains("holding"));
+            if wait_for("a write", || {
+                if attempt.has_ended() { Some(true) } else { is_holding().then_some(false) }
+            }) {
+                assert!(kills > 0, "nothing was written");
+                return attempt.finish().expect(0);
+            }
+            drop(attempt);
+            hosts.iter().for_each(|&host| drop(run(host, "rm -f /run/holding")));
+            kills += 1;
+        }
+    }
+}
+
+fn set_members(hosts: &[usize]) {
+    let entry = |&host: &usize| -> Value {
+        serde_yaml::from_str(&format!("{{ name: h{host}, address: {} }}", address(host))).unwrap()
+    };
+    edit(|topology| topology["members"] = hosts.iter().map(entry).collect());
+}
+
+/// Signs a host's certificates again, so that they end after this many days.
+fn set_days_left(host: usize, days: &str) {
+    for path in CERTIFICATES {
+        fs::write(desk().join("own.crt"), run(host, &format!("cat {path}"))).unwrap();
+        write(
+            host,
+            path,
+            &shell(&format!("openssl x509 -in own.crt -CA old.crt -CAkey ../ca.key -days {days}")),
+        );
+    }
+}
+
+/// The certificate that a member shows to its clients, as text.
+fn shown(host: usize) -> String {
+    shell(&format!(
+        "openssl s_client -connect {}:2379 </dev/null | openssl x509 -noout -text",
+        address(host)
+    ))
+}
+
+fn shell(command: &str) -> String {
+    succeed(Command::new("sh").args(["-c", command]).current_dir(desk()))
+}
