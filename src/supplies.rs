@@ -5,6 +5,8 @@ mod download;
 pub(crate) mod issue;
 mod limited;
 pub(crate) mod release;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::fmt;

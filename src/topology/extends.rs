@@ -144,6 +144,9 @@ pub(super) fn add_placeholders(values: &mut Value, findings: &mut TopologyFindin
 
     let driver = match driver_kind(values).as_deref() {
         Some("exec") => json!({ "exec": {} }),
+        _ if ["install", "tls"].iter().any(|it| values.get(it).is_some()) => {
+            json!({ "kind": "ssh" })
+        }
         _ => json!({ "kind": "manual" }),
     };
     let placeholders = json!({
@@ -154,7 +157,7 @@ pub(super) fn add_placeholders(values: &mut Value, findings: &mut TopologyFindin
     });
     inherit(values, &mut PositionTree::default(), placeholders, PositionTree::default());
 
-    // Each cluster may have its own CA, and the driver may be in another file.
+    // Each cluster may have its own CA.
     for section in ["/tls", "/tls/peer"] {
         if let Some(tls) = values.pointer_mut(section) {
             let authority = json!({ "ca": "ca.crt", "caKey": "ca.key" });

@@ -83,6 +83,24 @@ fn an_id_without_a_value_is_refused() {
 }
 
 #[test]
+fn an_address_is_short_for_both_urls() {
+    let topology = |more: &str, member: &str| {
+        let head = "apiVersion: etcdplan/v2\ncluster: { name: a }\ndriver: { kind: ssh }";
+        let text = format!("{head}\n{more}\nmembers:\n  - {{ name: m1, {member} }}\n");
+        load("file.yaml", text.as_bytes()).unwrap().topology
+    };
+    let urls = |at: &str| format!("peerURLs: ['{at}:2380'], clientURLs: ['{at}:2379']");
+    let tls = "tls: { ca: ca.crt, caKey: ca.key }";
+    let spelled_out = format!("{tls}\nconnect: {{ via: ssh, credentials: host }}");
+
+    assert_eq!(topology("", "address: a.example"), topology("", &urls("http://a.example")));
+    assert_eq!(
+        topology(tls, "address: '2001:db8::1'"),
+        topology(&spelled_out, &urls("https://[2001:db8::1]"))
+    );
+}
+
+#[test]
 fn an_adopted_cluster_has_no_changes() {
     let connect = Connect { ca_file: Some("pki/ca.crt".to_owned()), ..Connect::default() };
     for live in [

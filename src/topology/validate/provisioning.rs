@@ -8,8 +8,7 @@ use crate::topology::{DriverKind, Install, Tls, Topology};
 
 pub(super) fn sections(file: &Topology, out: &mut TopologyFindings) {
     for (section, is_set) in [("install", file.install.is_some()), ("tls", file.tls.is_some())] {
-        // A shared file may leave the driver to the files that extend it.
-        if is_set && file.driver.kind != DriverKind::Ssh && out.location("/driver/kind").is_some() {
+        if is_set && file.driver.kind != DriverKind::Ssh {
             out.report(
                 Code::InconsistentDriverConfig,
                 [&format!("/{section}#")],

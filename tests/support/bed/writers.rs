@@ -104,6 +104,7 @@ pub async fn connect(host: usize) -> Client {
     let mut roots = RootCertStore::empty();
     let authorities = CertificateDer::pem_file_iter(folder().join("ca.crt")).unwrap();
     roots.add_parsable_certificates(authorities.map(Result::unwrap));
+    #[expect(deprecated, reason = "ring is the only provider in this build")]
     let tls = ClientConfig::builder().with_root_certificates(roots);
     let mut tls = tls.with_client_auth_cert(vec![certificate("client.crt")], key).unwrap();
     tls.alpn_protocols = vec![b"h2".to_vec()];

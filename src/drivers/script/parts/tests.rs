@@ -6,7 +6,9 @@ use crate::base::url::Urls;
 use crate::cluster::member::ClusterId;
 use crate::cluster::op::DataLocation;
 use crate::drivers::script::host::ContainerMaker;
-use crate::drivers::script::{FileWrite, Script, for_api_server, probe_functions, variables};
+use crate::drivers::script::{
+    FileWrite, Script, for_api_server, for_provision, probe_functions, variables,
+};
 use crate::evidence::hosts::{ApiServer, Kubelet, ManifestState};
 
 /// Every job that runs over ssh, with a unit, a static pod and a container.
@@ -88,7 +90,9 @@ fn scripts_over_ssh_pass_shellcheck() {
     });
     let reboot =
         over_ssh().pop().map(|(job, host)| Script::reboot_over_ssh(&job, &host).to_string());
-    for script in scripts.chain(transfers).chain(reboot).chain([probe, api_server]) {
+    let installed = format!("{probe}\n{}", include_str!("../../shell/provide/installed.sh"));
+    let others = [probe, api_server, installed, for_provision(&[])];
+    for script in scripts.chain(transfers).chain(reboot).chain(others) {
         let mut shellcheck = Command::new("shellcheck");
         shellcheck.args(["--shell=sh", "--severity=warning", "-"]);
         let mut child = shellcheck.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
