@@ -22,6 +22,9 @@ use crate::topology::{Authority, Install, Tls, TlsSide, Topology};
 use issue::Signer;
 use release::{Programs, Release};
 
+/// The variable with the password of a CA's key.
+pub(crate) const CA_PASSWORD: &str = "ETCDPLAN_CA_PASSWORD";
+
 /// The releases and keys of one command. Each is fetched and checked only once.
 pub(crate) struct Supplies {
     /// The directory of the topology file.

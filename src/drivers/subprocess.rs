@@ -1,5 +1,6 @@
 //! Runs a program to completion, and streams its output to the caller.
 
+use crate::supplies::CA_PASSWORD;
 use std::io;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -32,8 +33,14 @@ pub(super) type OnLine<'a> = dyn FnMut(Pipe, String) + Send + 'a;
 pub(super) const SUDO_PASSWORD: &str = "ETCDPLAN_SUDO_PASSWORD";
 
 /// Variables that may hold a password. Child processes must not inherit them.
-const PASSWORD_VARIABLES: [&str; 5] =
-    ["ETCDPLAN_PASSWORD", "ETCDPLAN_USER", "ETCDCTL_PASSWORD", "ETCDCTL_USER", SUDO_PASSWORD];
+const PASSWORD_VARIABLES: [&str; 6] = [
+    "ETCDPLAN_PASSWORD",
+    "ETCDPLAN_USER",
+    "ETCDCTL_PASSWORD",
+    "ETCDCTL_USER",
+    SUDO_PASSWORD,
+    CA_PASSWORD,
+];
 
 /// Runs a program with `input` on stdin, and passes each line of output to `on_line`. Returns `None` if it timed out,
 /// in which case its process group is killed.

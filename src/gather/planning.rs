@@ -1,5 +1,6 @@
 //! Plans for a live cluster: fetches the evidence that `planner/plan_or_fetch.rs` asks for, until there is a plan.
 
+use crate::host_checks::tls_files;
 use std::time::Duration;
 
 use crate::backend::{Etcd, HostOperations};
@@ -52,12 +53,19 @@ pub async fn plan_live(
     let (gathered, last_check) = (recording.into(), HostCheck::default());
     let mut planning = Gatherer { file, flags, cluster, hosts, gathered, silence, last_check };
     let made = Box::pin(planning.plan_without_needless_key(request)).await;
-    if let Some(renewal) = Box::pin(planning.renewal_of_expired(&made)).await {
-        if request.is_plain_change() {
-            let renewal = Box::pin(planning.with_check(renewal)).await;
-            return Ok((renewal, planning.last_check));
+    if let Some(sites) = Box::pin(planning.hosts_if_tls_may_block(&made)).await {
+        if let Some(jump) = tls_files::jump_to_https(file, &sites).filter(|_| made.is_err()) {
+            return Err(jump.into());
         }
-        return Ok((outage::with_first_hint(made, outage::hint_to_renew())?, planning.last_check));
+        if let Some(renewal) = expired_certificates::plan(file, &planning.gathered.recording, sites)
+        {
+            let plan = if request.is_plain_change() {
+                Box::pin(planning.with_check(renewal)).await
+            } else {
+                outage::with_first_hint(made, outage::hint_to_renew())?
+            };
+            return Ok((plan, planning.last_check));
+        }
     }
 
     let plan = Box::pin(planning.with_way_out_of_outage(made, request)).await?;
@@ -126,8 +134,8 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
         Ok(if narrower.applyable && narrower.needs_run() { narrower } else { whole })
     }
 
-    /// Returns the plan that renews expired certificates, if there are any, and `made` cannot be performed.
-    async fn renewal_of_expired(&mut self, made: &PlanResult) -> Option<Plan> {
+    /// Returns the facts of the hosts if `made` cannot be performed, and the members' certificates may be why.
+    async fn hosts_if_tls_may_block(&self, made: &PlanResult) -> Option<MemberSites> {
         let can_run = made.as_ref().is_ok_and(|plan| {
             plan.applyable && (plan.base.leader.is_some() || !plan.steps.is_empty())
         });
@@ -136,11 +144,10 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
             return None;
         }
 
-        let hosts = match &recording.evidence.hosts {
-            Some(hosts) => hosts.clone(),
-            None => gather::host_facts(&*self.hosts, recording).await?,
-        };
-        expired_certificates::plan(self.file, recording, hosts)
+        match &recording.evidence.hosts {
+            Some(hosts) => Some(hosts.clone()),
+            None => gather::host_facts(&*self.hosts, recording).await,
+        }
     }
 
     /// Adds to a plan what the check of its hosts has found.

@@ -99,6 +99,13 @@ pub(crate) fn restarts(plan: &Plan, hosts: &MemberSites) -> BTreeMap<Name, &'sta
     cluster.members.iter().filter_map(restart).collect()
 }
 
+/// Refuses a file whose https URLs cannot work yet, which is why its cluster does not answer.
+pub(crate) fn jump_to_https(topology: &Topology, hosts: &MemberSites) -> Option<Finding> {
+    rotation::jump_to_https(
+        &ClusterTls::new(topology.tls.as_ref()?, topology, hosts, |_| true).ok()?,
+    )
+}
+
 /// Describes each file that still differs from the `tls` section, except by its age.
 pub(crate) fn differences(topology: &Topology, hosts: &MemberSites) -> Vec<String> {
     let Some(Ok(cluster)) =

@@ -48,7 +48,7 @@ impl FinishedWork<'_> {
                 let parts: Vec<_> = data
                     .into_iter()
                     .chain(facts.into_iter().flat_map(|it| installation(it, is_stopped)))
-                    .chain(facts.filter(|_| self.plan.topology.tls.is_some()).and_then(keys))
+                    .chain(keys(facts).filter(|_| self.plan.topology.tls.is_some()))
                     .collect();
                 if !parts.is_empty() {
                     lines.push(format!("Left on `{}`: {}.", job.place().host, listed(parts)));
@@ -178,7 +178,8 @@ fn installation(facts: &HostFacts, is_stopped: bool) -> Vec<String> {
 }
 
 /// Names the private keys of a member that has left. Their certificates stay valid until they expire.
-fn keys(facts: &HostFacts) -> Option<String> {
+fn keys(facts: Option<&HostFacts>) -> Option<String> {
+    let Some(facts) = facts else { return Some("its private keys".to_owned()) };
     let pairs = key_pairs(&facts.settings_in_use()?, &facts.supervisor);
     let paths: BTreeSet<_> = pairs.into_iter().map(|(_, key)| format!("`{key}`")).collect();
     (!paths.is_empty()).then(|| format!("its private keys in {}", listed(paths)))

@@ -72,7 +72,7 @@ fn joins_without_upgrade(plan: &Plan, hosts: Option<&MemberSites>, to: Version) 
         };
         let finding = Code::JoinMayMissUpgrade
             .warning(message)
-            .detail("etcdplan installs nothing for a new member");
+            .detail("without `install.from`, etcdplan installs nothing for a new member");
         Some(finding.help(HintTask::Install(to.minor).say(format!(
             "install etcd {to} there first, or apply the file again to upgrade that member"
         )).asks(HintTask::Apply)))

@@ -1,5 +1,6 @@
 //! Reads a CA's private key as openssl, cfssl and kubeadm write it: PKCS#1, SEC1 or PKCS#8, each also encrypted.
 
+use crate::supplies::CA_PASSWORD;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -15,8 +16,6 @@ use crate::base::finding::{Code, Finding};
 use crate::base::p521::{SUPPORTED_KEYS, signing_key};
 use crate::base::text::Text;
 use crate::supplies::limited::read_file;
-
-const PASSWORD: &str = "ETCDPLAN_CA_PASSWORD";
 
 /// The size up to which a key file is read.
 const LARGEST: u64 = 1 << 20;
@@ -47,18 +46,18 @@ pub(super) fn read(
         });
     }
 
-    let password = std::env::var(PASSWORD).ok().filter(|it| !it.is_empty());
+    let password = std::env::var(CA_PASSWORD).ok().filter(|it| !it.is_empty());
     let password = password
         .or_else(|| ask(format!("Password of the CA's key `{name}`: ").into()))
         .filter(|it| !it.is_empty());
     let password = password.ok_or_else(|| {
         Code::CaKeyAbsent
             .refusal(format!("the CA's key `{name}` is encrypted"))
-            .help(format!("set {PASSWORD}"))
+            .help(format!("set {CA_PASSWORD}"))
     })?;
     decrypt(&block, password.as_bytes()).and_then(parse).ok_or_else(|| {
         unusable("the password does not open it")
-            .help(format!("check {PASSWORD}"))
+            .help(format!("check {CA_PASSWORD}"))
             .help(format!("the key must be {SUPPORTED_KEYS}, encrypted with AES or 3DES"))
     })
 }

@@ -1,4 +1,4 @@
-//! The manual's page on certificates, block by block: from http to https, a renewal, and a new CA.
+//! Certificates without a `tls` section: from http to https, a renewal, and a new CA.
 
 use std::fs;
 use std::path::PathBuf;
@@ -13,9 +13,9 @@ use crate::layouts::Layout;
 use crate::operator::{self, TOPOLOGY, assert_no_changes, desk, etcdplan, plan};
 use crate::writers::Writers;
 
-const PAGE: &str = include_str!("../../docs/tasks/certificates.md");
+const PAGE: &str = include_str!("certificates.md");
 
-/// The directory of an etcd that is new enough for the page.
+/// The directory of an etcd that is new enough to serve http and https on one port.
 pub(crate) fn etcd() -> PathBuf {
     Program::release("3.5.").path("")
 }

@@ -160,9 +160,8 @@ fn rotate(applies: Applies, members: [usize; 3]) {
     assert_no_changes();
     assert!(members.iter().all(|host| shown(*host).contains("Issuer: CN = new")));
     shell("cp ../client.crt old-client.crt");
-    shell(
-        "openssl x509 -in old-client.crt -CA new.crt -CAkey new.key -out own && mv own ../client.crt",
-    );
+    fs::write(desk().join("own.crt"), signed("old-client.crt", "new.crt", "new.key", "9")).unwrap();
+    shell("mv own.crt ../client.crt");
 
     println!("== they drop the old CA");
     set_authorities("new", &[]);
@@ -331,12 +330,17 @@ fn set_members(hosts: &[usize]) {
 fn set_days_left(host: usize, days: &str) {
     for path in CERTIFICATES {
         fs::write(desk().join("own.crt"), run(host, &format!("cat {path}"))).unwrap();
-        write(
-            host,
-            path,
-            &shell(&format!("openssl x509 -in own.crt -CA old.crt -CAkey ../ca.key -days {days}")),
-        );
+        write(host, path, &signed("own.crt", "old.crt", "../ca.key", days));
     }
+}
+
+/// Returns a certificate like this one, from another CA or with another end.
+fn signed(certificate: &str, ca: &str, ca_key: &str, days: &str) -> String {
+    shell(&format!(
+        "openssl x509 -in {certificate} -signkey {ca_key} -x509toreq -copy_extensions copy -ext subjectAltName,extendedKeyUsage >own.csr
+        openssl x509 -in {certificate} -noout -pubkey >own.pub
+        openssl x509 -req -in own.csr -force_pubkey own.pub -copy_extensions copy -CA {ca} -CAkey {ca_key} -days {days}"
+    ))
 }
 
 /// The certificate that a member shows to its clients, as text.

@@ -32,7 +32,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         provisions: &[&Provision],
     ) -> Result<Vec<Provided>, Finding> {
         Box::pin(self.confirm_lock()).await?;
-        let doing = format!("providing for {}", listed(provisions.iter().map(|it| &it.member)));
+        let doing =
+            format!("writing the files of {}", listed(provisions.iter().map(|it| &it.member)));
         let hosts = self.backend.hosts();
         let all = async { Ok(join_all(provisions.iter().map(|it| hosts.provide(it))).await) };
         let results =

@@ -66,10 +66,17 @@ impl SideAuthorities {
 
     /// Whether a member with this CA file accepts the certificates that are issued now.
     pub(super) fn is_accepted_by(&self, file: &Certificate) -> bool {
-        self.issuer
-            .all()
-            .any(|ca| file.all().any(|trusted| ca.has_key_of(trusted) || ca.is_issued_by(trusted)))
+        self.issuer.all().any(|ca| accepts(file, ca))
     }
+
+    /// Whether any certificate that this CA file accepts would still be accepted.
+    pub(super) fn share_any_with(&self, file: &Certificate) -> bool {
+        self.all().any(|ca| accepts(file, ca) || file.all().any(|own| own.is_issued_by(ca)))
+    }
+}
+
+fn accepts(file: &Certificate, ca: &Certificate) -> bool {
+    file.all().any(|trusted| ca.has_key_of(trusted) || ca.is_issued_by(trusted))
 }
 
 /// Whether trusting one CA covers another: it is the same certificate, or the other is its intermediate.

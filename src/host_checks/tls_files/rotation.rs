@@ -11,7 +11,7 @@ use crate::base::text::listed;
 use crate::base::url::Url;
 use crate::evidence::hosts::{Certificate, MemberSites, TlsWrite};
 use crate::host_checks::tls_files::{ClusterTls, MemberTls};
-use crate::topology::TlsSide;
+use crate::topology::{MemberSpec, TlsSide};
 
 /// Returns the refusals for these writes, or else what the operator has to know about them.
 pub(super) fn findings(
@@ -19,6 +19,10 @@ pub(super) fn findings(
     writes: &[TlsWrite],
     hosts: &MemberSites,
 ) -> Vec<Finding> {
+    if let Some(jump) = jump_to_https(cluster) {
+        return vec![jump];
+    }
+
     let mut refusals = Vec::from_iter(two_issuers(cluster, writes));
     let mut warnings = Vec::new();
     for side in TlsSide::BOTH {
@@ -28,12 +32,12 @@ pub(super) fn findings(
             writes: writes.iter().filter(|it| it.sides.contains(&side)).collect(),
         };
         let refusal = change
-            .jump_to_https()
-            .or_else(|| change.expired_issuer())
-            .or_else(|| change.untrusted_issuer());
-        refusals.extend(
-            refusal.or_else(|| change.of_kubernetes(hosts)).or_else(|| change.dropped_too_early()),
-        );
+            .expired_issuer()
+            .or_else(|| change.untrusted_issuer())
+            .or_else(|| change.of_kubernetes(hosts))
+            .or_else(|| change.dropped_too_early())
+            .or_else(|| change.locks_clients_out());
+        refusals.extend(refusal);
         warnings.extend(change.expiring_issuer());
         warnings.extend(change.what_clients_need().filter(|_| side == TlsSide::Clients));
     }
@@ -41,6 +45,26 @@ pub(super) fn findings(
     let mut findings = if refusals.is_empty() { warnings } else { refusals };
     findings.dedup_by(|one, other| one.is_same_as(other));
     findings
+}
+
+/// Refuses https URLs for members that have no certificates yet.
+pub(super) fn jump_to_https(cluster: &ClusterTls<'_>) -> Option<Finding> {
+    let jumps = |member: &&MemberTls<'_>| {
+        let running = member.facts.settings_in_use().unwrap_or_default();
+        let has_tls = |side: TlsSide| {
+            ["CERT_FILE", "AUTO_TLS"].iter().any(|it| running.contains_key(&*side.variable(it)))
+        };
+        let MemberSpec { client_urls, peer_urls, .. } = member.entry;
+        let sides = [(TlsSide::Clients, client_urls), (TlsSide::Peers, peer_urls)];
+        sides.into_iter().any(|(side, urls)| !has_tls(side) && urls.iter().any(Url::is_https))
+    };
+    cluster.members.iter().find(jumps)?;
+    Some(
+        Code::SkippedTlsStage
+            .refusal("the members need their certificates before their URLs can be https")
+            .detail("with `tls`, an `address` stands for https URLs")
+            .help("first apply the file with the members' http URLs in `peerURLs` and `clientURLs`, and then switch them"),
+    )
 }
 
 /// One file cannot hold the certificates of two CAs.
@@ -113,28 +137,6 @@ impl SideChange<'_> {
             changes.iter().flat_map(|it| &it.adds).map(quoted).collect(),
             changes.iter().flat_map(|it| &it.drops).map(quoted).collect(),
         ]
-    }
-
-    fn jump_to_https(&self) -> Option<Finding> {
-        let jumps = |member: &&MemberTls<'_>| {
-            let running = member.facts.settings_in_use().unwrap_or_default();
-            let has_tls = ["CERT_FILE", "AUTO_TLS"]
-                .iter()
-                .any(|it| running.contains_key(&*self.side.variable(it)));
-            let urls = if self.side == TlsSide::Peers {
-                &member.entry.peer_urls
-            } else {
-                &member.entry.client_urls
-            };
-            !has_tls && urls.iter().any(Url::is_https)
-        };
-        self.cluster.members.iter().find(jumps)?;
-        Some(
-            Code::SkippedTlsStage
-                .refusal("the members need their certificates before their URLs can be https")
-                .detail("with `tls`, an `address` stands for https URLs")
-                .help("first apply the file with the members' http URLs in `peerURLs` and `clientURLs`, and then switch them"),
-        )
     }
 
     /// The hosts' clocks count, because they judge the certificates.
@@ -213,6 +215,29 @@ impl SideChange<'_> {
                 ))
                 .detail(format!("{member} has one, and clients may too"))
                 .help(format!("first apply the file with that CA in `{}.trust`", self.section())),
+        )
+    }
+
+    /// Refuses to drop every CA that a member trusts. Its clients may have another CA than its own certificate has.
+    fn locks_clients_out(&self) -> Option<Finding> {
+        let authorities = self.cluster.authorities.of(self.side);
+        let loses_all = |member: &MemberTls<'_>| {
+            let path = member.path(self.side, "TRUSTED_CA_FILE")?;
+            self.writes.iter().find(|it| it.member == member.entry.name && it.path == path)?;
+            let trusted = member.facts.certificate_at(&path)?;
+            (!authorities.share_any_with(trusted)).then(|| (path, trusted.subject.name.clone()))
+        };
+        let (path, name) = self.cluster.members.iter().find_map(loses_all)?;
+        Some(
+            Code::SkippedTlsStage
+                .refusal(format!(
+                    "the file drops `{name}`, and every other CA that the members trust"
+                ))
+                .detail("every client would be rejected")
+                .help(format!(
+                    "copy `{path}` from a host, and list it in `{}.trust`",
+                    self.section()
+                )),
         )
     }
 
