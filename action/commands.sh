@@ -64,6 +64,10 @@ check_drift() {
   if has_finding W0420; then
     fail 2 "An apply has not finished. If it is no longer running, re-run its job or its command."
   fi
+  if jq --slurp --exit-status 'any(.[]; .findings[]?.code == "W0365" or .hosts.tls[]?.content.certificate.reason == "age")' \
+    "$work/plans.json" >/dev/null; then
+    fail 2 "Certificates expire soon. Renew them with the manual run and the flag --refresh."
+  fi
   case $etcdplan_exit in
   0) ;;
   2) fail 2 "A cluster differs from its file, or an apply left work pending. Correct the file, or apply it with $repair." ;;

@@ -60,6 +60,9 @@ pub struct Limits {
     /// Whether restarts may cause an outage: `policy.allowOutage`. A saved plan has this in its `requires` section.
     #[serde(skip)]
     pub allow_restart_outage: bool,
+    /// Whether the file has `tls`. The check of the hosts then proves that the members have their certificates.
+    #[serde(skip)]
+    pub has_tls_section: bool,
 }
 
 /// Takes the limits from a topology file's `policy` section.

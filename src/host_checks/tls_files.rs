@@ -46,6 +46,7 @@ struct MemberTls<'a> {
 
 /// The file's CAs, and the members that have their data.
 struct ClusterTls<'a> {
+    topology: &'a Topology,
     tls: &'a Tls,
     authorities: FileAuthorities,
     members: Vec<MemberTls<'a>>,
@@ -244,7 +245,7 @@ impl<'a> ClusterTls<'a> {
             Some(MemberTls { entry, facts, values, is_new: false })
         };
         let members = topology.members.iter().filter_map(member).collect();
-        Ok(Self { tls, authorities: FileAuthorities::read(tls)?, members })
+        Ok(Self { topology, tls, authorities: FileAuthorities::read(tls)?, members })
     }
 
     /// Returns all that differs from the `tls` section on one host.

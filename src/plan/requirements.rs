@@ -124,6 +124,7 @@ impl Plan {
     /// Fills in what a stored plan has in another form, or derives from its other fields.
     pub(super) fn restore_unstored_fields(&mut self) {
         self.limits.allow_restart_outage = self.requires.restart_outage;
+        self.limits.has_tls_section = self.topology.tls.is_some();
         if self.requires.reboot.is_some() {
             self.steps.iter_mut().for_each(|step| step.action.op.turn_into_reboot());
         }

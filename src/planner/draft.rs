@@ -47,7 +47,7 @@ impl PlanDraft {
             source: file.source.clone(),
             topology: file.topology.clone(),
             base: base.clone(),
-            limits: Limits { allow_outage: false, ..Limits::from(&file.policy) },
+            limits: Limits { has_tls_section: file.tls.is_some(), ..Limits::from(&file.policy) },
             findings: file.warnings.clone(),
             extras_digest: file.extras_digest(),
             min_healthy_time: file.policy.min_healthy_time,

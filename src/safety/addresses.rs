@@ -96,10 +96,11 @@ pub(super) fn learners_keep_their_urls(case: &RuleContext<'_>) -> Option<Finding
 /// If its peers do not trust its certificate, a member that switches to https cannot hand over leadership, and writes
 /// fail for 3 to 4 s. A new member is promoted, and then lost seconds later.
 ///
-/// No API shows which members have certificates. The only evidence is a member that already uses https.
+/// No API shows which members have certificates. Without a `tls` section, the only evidence is a member that already
+/// uses https.
 pub(super) fn certificates_come_first(case: &RuleContext<'_>) -> Option<Finding> {
     let has_tls = |urls: &Urls| urls.iter().any(Url::is_https);
-    when(has_tls(new_peer_urls(case)?))?;
+    when(has_tls(new_peer_urls(case)?) && !case.limits.has_tls_section)?;
     when(!case.cluster.members.values().any(|member| has_tls(&member.peer_urls)))?;
     let (other, _) = case.other_members().next()?;
 

@@ -176,6 +176,11 @@ fn a_refusal_changes_nothing() {
     assert_refuses("../ca.crt", "absent.key", "E0366");
     plan("", 0).mentions(&["not checked until apply", "absent.key"]);
 
+    // The bed's etcd is only unpacked.
+    let package =
+        "Package: etcd-server\nStatus: install ok installed\nVersion: 1\nArchitecture: all\n";
+    run(1, &format!("echo '{package}' >>/var/lib/dpkg/status"));
+    write(1, "/var/lib/dpkg/info/etcd-server.list", "/usr/bin/etcd\n");
     let version = status(1).version;
     let later = format!("{}.99", version.rsplit_once('.').unwrap().0);
     edit(|topology| topology["cluster"]["version"] = later.into());

@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 use crate::base::amount::date;
 use crate::base::finding::{Code, Finding};
 use crate::base::text::listed;
-use crate::base::url::Url;
+use crate::base::url::{Url, Urls};
 use crate::evidence::hosts::{Certificate, MemberSites, TlsWrite};
 use crate::host_checks::tls_files::{ClusterTls, MemberTls};
-use crate::topology::{MemberSpec, TlsSide};
+use crate::topology::TlsSide;
 
 /// Returns the refusals for these writes, or else what the operator has to know about them.
 pub(super) fn findings(
@@ -47,16 +47,17 @@ pub(super) fn findings(
     findings
 }
 
-/// Refuses https URLs for members that have no certificates yet.
+/// Refuses https URLs while a member runs without the certificates for them. Each member dials all of its peers.
 pub(super) fn jump_to_https(cluster: &ClusterTls<'_>) -> Option<Finding> {
+    let is_https = |urls: &Urls| urls.iter().any(Url::is_https);
+    let has_https_peer = cluster.topology.members.iter().any(|entry| is_https(&entry.peer_urls));
     let jumps = |member: &&MemberTls<'_>| {
-        let running = member.facts.settings_in_use().unwrap_or_default();
-        let has_tls = |side: TlsSide| {
-            ["CERT_FILE", "AUTO_TLS"].iter().any(|it| running.contains_key(&*side.variable(it)))
+        let Some(running) = member.facts.running() else { return false };
+        let lacks = |side: TlsSide| {
+            !["CERT_FILE", "AUTO_TLS"].iter().any(|it| running.contains_key(&*side.variable(it)))
         };
-        let MemberSpec { client_urls, peer_urls, .. } = member.entry;
-        let sides = [(TlsSide::Clients, client_urls), (TlsSide::Peers, peer_urls)];
-        sides.into_iter().any(|(side, urls)| !has_tls(side) && urls.iter().any(Url::is_https))
+        (has_https_peer && lacks(TlsSide::Peers))
+            || (is_https(&member.entry.client_urls) && lacks(TlsSide::Clients))
     };
     cluster.members.iter().find(jumps)?;
     Some(

@@ -36,7 +36,7 @@ pub(crate) fn propose(
     }
 
     draft.topology.policy.min_can_lose = MinCanLose::Auto;
-    draft.limits = Limits { allow_outage: true, ..Limits::default() };
+    draft.limits = Limits { allow_outage: true, min_can_lose: None, ..draft.limits };
 
     let base = draft.base.clone();
     let listed =
