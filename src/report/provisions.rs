@@ -5,8 +5,8 @@ use crate::cluster::member::Name;
 use crate::evidence::hosts::{
     NewAuthorities, NewCertificate, PlannedInstall, ReasonToIssue, TlsContent, TlsWrite,
 };
-use crate::plan::{Dependency, Plan, Step};
-use crate::report::{GraphStep, Row, Section, SectionKind, Sign, code};
+use crate::plan::{Plan, Step};
+use crate::report::{Row, Section, SectionKind, Sign, code};
 
 /// One install or file on a member's host.
 struct ProvisionLine<'p> {
@@ -31,17 +31,9 @@ pub(super) fn sections(plan: &Plan) -> impl Iterator<Item = Section> {
     all.into_iter().flatten().map(|section| Section { kind: SectionKind::Settings, ..section })
 }
 
-/// Adds a node for each line to a graph, before the start of its member.
-pub(super) fn added_to(mut steps: Vec<GraphStep>, plan: &Plan) -> Vec<GraphStep> {
-    let mut nodes = Vec::new();
-    for (id, line) in (steps.len() + 1..).zip(installs(plan).into_iter().chain(tls_files(plan))) {
-        let start = plan.steps_of(line.member).find(|step| step.op().starts());
-        if let Some(start) = steps.iter_mut().find(|node| Some(node.id) == start.map(|it| it.id)) {
-            start.depends_on.push(Dependency { step: id, reason: "its start reads that".into() });
-        }
-        nodes.push(GraphStep { id, title: line.in_full(), depends_on: Vec::new() });
-    }
-    [nodes, steps].concat()
+/// Returns each line in full, with its member.
+pub(super) fn lines(plan: &Plan) -> impl Iterator<Item = (&Name, Text)> {
+    installs(plan).into_iter().chain(tls_files(plan)).map(|line| (line.member, line.in_full()))
 }
 
 impl ProvisionLine<'_> {

@@ -137,7 +137,20 @@ fn whole_graph(plan: &Plan) -> Vec<GraphStep> {
             .chain(effects.in_full(step));
         GraphStep { title: parts.collect::<Vec<_>>().join("; ").into(), ..shown }
     });
-    provisions::added_to(steps.collect(), plan)
+    with_provisions(steps.collect(), plan)
+}
+
+/// Adds a node for each install and TLS file, before the start of its member.
+fn with_provisions(mut steps: Vec<GraphStep>, plan: &Plan) -> Vec<GraphStep> {
+    let mut nodes = Vec::new();
+    for (id, (member, title)) in (steps.len() + 1..).zip(provisions::lines(plan)) {
+        let start = plan.steps_of(member).find(|step| step.op().starts());
+        if let Some(start) = steps.iter_mut().find(|node| Some(node.id) == start.map(|it| it.id)) {
+            start.depends_on.push(Dependency { step: id, reason: "its start reads that".into() });
+        }
+        nodes.push(GraphStep { id, title, depends_on: Vec::new() });
+    }
+    [nodes, steps].concat()
 }
 
 pub(super) fn graph(plan: &Plan) -> Vec<GraphStep> {

@@ -83,7 +83,9 @@ impl Desk {
     fn release(&self) -> Result<Vec<&'static str>, String> {
         let release = Release { version: "3.6.1".parse().unwrap(), architecture: "arm64".into() };
         let programs = release.programs(&Install { from: "archives".into() }, self.0.path());
-        programs.map(|all| all.into_keys().collect()).map_err(|why| why.details[0].to_string())
+        programs
+            .map(|all| all.into_keys().collect())
+            .map_err(|why| why.details[0].as_str().to_owned())
     }
 }
 

@@ -36,7 +36,7 @@ pub fn file_schema() -> Schema {
     if let Some(member) =
         schema.pointer_mut("/$defs/MemberSpec").and_then(|it| <&mut Schema>::try_from(it).ok())
     {
-        short_forms::member_schema(member);
+        add_address(member);
     }
 
     let about = "The version of this format. Write `etcdplan/v2` in new files.";
@@ -92,6 +92,15 @@ fn allow_null(property: &mut Value) {
     if let Some(variable) = property.get_mut("additionalProperties") {
         allow_null(variable);
     }
+}
+
+/// Adds `address` to the schema of a member, as an alternative to its URLs.
+fn add_address(schema: &mut Schema) {
+    let about = "Short for the peer URL on port 2380 and the client URL on port 2379, with https if the file has `tls`.";
+    add_property(schema, "address", json!({ "description": about, "type": "string" }));
+    schema.insert("required".into(), json!(["name"]));
+    let either = json!([{ "required": ["address"] }, { "required": short_forms::URLS.map(|(field, _)| field) }]);
+    schema.insert("anyOf".into(), either);
 }
 
 pub(super) fn add_property(schema: &mut Schema, name: &str, property: Value) {

@@ -2,16 +2,14 @@
 
 use std::net::Ipv6Addr;
 
-use schemars::Schema;
 use serde_json::{Value, json};
 
 use crate::base::finding::Code;
 use crate::base::url::Url;
 use crate::topology::findings::TopologyFindings;
-use crate::topology::schema::add_property;
 
 /// The fields that `address` stands for, with etcd's usual ports.
-const URLS: [(&str, u16); 2] = [("peerURLs", 2380), ("clientURLs", 2379)];
+pub(super) const URLS: [(&str, u16); 2] = [("peerURLs", 2380), ("clientURLs", 2379)];
 
 pub(super) fn expand(file: &mut Value, out: &mut TopologyFindings) {
     let has_tls = file.get("tls").is_some_and(|tls| !tls.is_null());
@@ -59,13 +57,4 @@ fn connect_as_adopted(file: &mut Value) {
     if !connect.contains_key("certFile") && !connect.contains_key("keyFile") {
         connect.entry("credentials").or_insert_with(|| "host".into());
     }
-}
-
-/// Adds `address` to the schema of a member, as an alternative to its URLs.
-pub(super) fn member_schema(schema: &mut Schema) {
-    let about = "Short for the peer URL on port 2380 and the client URL on port 2379, with https if the file has `tls`.";
-    add_property(schema, "address", json!({ "description": about, "type": "string" }));
-    schema.insert("required".into(), json!(["name"]));
-    let either = json!([{ "required": ["address"] }, { "required": URLS.map(|(field, _)| field) }]);
-    schema.insert("anyOf".into(), either);
 }

@@ -59,6 +59,7 @@ async fn a_named_certificate_is_nothing_without_its_key() {
         pki.issue("own", Order { extensions, ..Order::ca("own") });
         let chain = vec![CertificateDer::from_pem_file(pki.file("own.crt")).unwrap()];
         let shown = SingleCertAndKey::from(CertifiedKey::new(chain, Arc::new(WrongKey(scheme))));
+        #[expect(deprecated, reason = "ring is the only provider in this build")]
         let config = ServerConfig::builder_with_protocol_versions(&[version]).with_no_client_auth();
         let config = Arc::new(config.with_cert_resolver(Arc::new(shown)));
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();

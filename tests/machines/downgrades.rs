@@ -7,7 +7,7 @@ use std::process::Command;
 
 use support::Program;
 
-use crate::bed::{succeed, wait_for};
+use crate::bed::{self, succeed, wait_for};
 use crate::layouts::Layout;
 use crate::operator::{self, Run, TOPOLOGY, apply, assert_no_changes, desk};
 use crate::upgrades::{assert_all_run, pin};
@@ -78,6 +78,9 @@ fn downgrade_with_kills() {
             assert!(kills >= 4, "{kills} kills");
             return println!("{kills} kills");
         }
+        drop(run);
+        // The killed run's restart goes on. A plan made meanwhile may see the member up, and then find its port closed.
+        (1..=3).for_each(|host| drop(bed::run(host, "flock /var/lib true")));
     }
 }
 

@@ -43,7 +43,7 @@ fn one_refusal_lists_all_that_a_bare_host_lacks() {
       `10.0.0.4` needs etcd 3.5.30, the user `etcd` and the unit `etcd.service`
       `10.0.0.4`: `/pki/node4.pem` is missing; it must be a certificate for 10.0.0.4, with serverAuth and clientAuth
       help: set all of that up on the host, and do not start etcd
-      help: or let `apply` set the host up, with a `prepare` hook in the file: see `etcdplan explain E0512`
+      help: or let `apply` set the host up, with `install` and `tls` in the file: see `etcdplan explain E0512`
       help: if etcd is installed there, name its unit: `host.unit`
     ");
 }
