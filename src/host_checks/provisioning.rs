@@ -81,10 +81,10 @@ impl Provisions {
                 (Err(refusal), _) => refusals.push(refusal),
                 (Ok(provision), Occasion::Renewal) => all.renewals.push(provision),
                 (Ok(provision), Occasion::NewHost) => {
-                    _ = all.new_hosts.insert(need.member.clone(), provision)
+                    all.new_hosts.insert(need.member.clone(), provision);
                 }
                 (Ok(provision), Occasion::Restart) => {
-                    _ = all.installs.insert(need.member.clone(), provision)
+                    all.installs.insert(need.member.clone(), provision);
                 }
             }
         }

@@ -274,7 +274,7 @@ impl Planner<'_> {
         draft.add(one_way_upgrade::refusal(draft, self.file, recording));
         draft.add(cluster_identity::ports_in_use(draft, situation, &recording.evidence.listening));
         if let Some((hosts, review)) = hosts.zip(review) {
-            add_host_findings(draft, hosts, review, on_hosts);
+            add_host_findings(draft, &hosts, review, on_hosts);
         }
 
         // The driver has reviewed the same facts, so its findings may be duplicates.
@@ -297,7 +297,7 @@ fn check_tls(draft: &mut PlanDraft, Planner { file, recording, .. }: Planner<'_>
 /// Adds what was seen on the hosts to a plan, with the settings that it writes and the findings about both.
 fn add_host_findings(
     draft: &mut PlanDraft,
-    sites: MemberSites,
+    sites: &MemberSites,
     review: PreflightResult,
     sync: &HostComparison,
 ) {
@@ -318,7 +318,7 @@ fn add_host_findings(
     let new: Vec<_> = unresolved.into_iter().filter(|it| !it.is_among(&findings)).collect();
 
     draft.add(findings.into_iter().chain(new));
-    preflight::lost_data::withdraw_starts(draft, &sites);
+    preflight::lost_data::withdraw_starts(draft, sites);
     sites.adapt_help(&mut draft.findings);
     draft.requires.exact_settings = sync.mode != DriftMode::Report && writes;
 }

@@ -100,7 +100,7 @@ impl Signer {
         let scheme = |(scheme, id): (_, AlgorithmIdentifier)| {
             Some((self.key.choose_scheme(&[scheme])?, sequence(&[&id])))
         };
-        let (signer, algorithm) = SIGNATURES
+        let (key, algorithm) = SIGNATURES
             .into_iter()
             .find_map(scheme)
             .ok_or("the CA's key cannot sign certificates")?;
@@ -115,7 +115,7 @@ impl Signer {
             &public_key,
             extensions,
         ]);
-        let signature = signer.sign(&signed)?;
+        let signature = key.sign(&signed)?;
         let signature =
             yasna::construct_der(|der| der.write_bitvec_bytes(&signature, signature.len() * 8));
         let own = Certificate::from_der(&sequence(&[&signed, &algorithm, &signature]))

@@ -110,7 +110,9 @@ fn renew(applies: Applies, members: [usize; 3]) {
     let before = untouched();
 
     println!("== certificates that expire soon are renewed, but not by a merge");
-    members.into_iter().for_each(|host| set_days_left(host, "100"));
+    for host in members {
+        set_days_left(host, "100");
+    }
     plan("--no-refresh --detailed-exitcode", 0).mentions(&["No changes.", "W0365"]);
     plan("--detailed-exitcode", 2).mentions(&["expires soon", "3 to change"]);
     applies.apply("");
@@ -123,7 +125,9 @@ fn renew(applies: Applies, members: [usize; 3]) {
     assert!(members.iter().all(|host| shown(*host).contains("DNS:etcd.example.org")));
 
     println!("== expired certificates are renewed");
-    members.into_iter().for_each(|host| set_days_left(host, "-1"));
+    for host in members {
+        set_days_left(host, "-1");
+    }
     applies.apply("");
     assert_no_changes();
     assert_eq!(untouched(), before);
@@ -212,7 +216,7 @@ pub(crate) fn from_http(_: &Layout) {
     let set_urls = |field: &str, scheme: &str, port: u16| {
         for host in 1..=3 {
             operator::edit_member(host, |member| {
-                member[field] = vec![format!("{scheme}://{}:{port}", address(host))].into()
+                member[field] = vec![format!("{scheme}://{}:{port}", address(host))].into();
             });
         }
     };
@@ -231,7 +235,7 @@ pub(crate) fn from_http(_: &Layout) {
     println!("== http is closed");
     for host in 1..=3 {
         operator::edit_member(host, |member| {
-            member["host"]["listenClientURLs"] = vec![cluster::endpoint(host)].into()
+            member["host"]["listenClientURLs"] = vec![cluster::endpoint(host)].into();
         });
     }
     operator::apply("", 0);
@@ -313,7 +317,9 @@ impl Applies {
                 return attempt.finish().expect(0);
             }
             drop(attempt);
-            hosts.iter().for_each(|&host| drop(run(host, "rm -f /run/holding")));
+            for &host in hosts {
+                run(host, "rm -f /run/holding");
+            }
             kills += 1;
         }
     }

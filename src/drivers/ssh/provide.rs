@@ -239,7 +239,9 @@ impl<'a> ProvisionScript<'a> {
         if let Some(folder) = working_directory.as_ref().filter(|folder| folder.starts_with('/')) {
             self.call(["create_directory", user, folder]);
         }
-        environment_files.iter().for_each(|file| self.call(["create_empty", file]));
+        for file in environment_files {
+            self.call(["create_empty", file]);
+        }
     }
 
     fn install(
@@ -279,7 +281,7 @@ impl<'a> ProvisionScript<'a> {
         let chain: String = certificate.all().map(Certificate::to_pem).collect();
         match key {
             Some(key) if new.key_path == *path => {
-                self.receive_text(path, chain + &key, "600", user)
+                self.receive_text(path, chain + &key, "600", user);
             }
             Some(key) => {
                 self.receive_text(&new.key_path, key, "600", user);

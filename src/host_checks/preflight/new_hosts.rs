@@ -16,15 +16,17 @@ impl PreflightChecker<'_> {
     ) -> Option<NewHostObstacles> {
         let Self { plan, hosts, .. } = self;
         let step = plan.steps.iter().find(|step| Some(step.id) == start.job.step)?;
-        let preparer = match plan.prepares(&step.action.member) {
-            false if !plan.starts_without_data(step) => return None,
-            false => Preparer::Nobody,
-            true if !plan.provisions_new_hosts() => Preparer::Hook,
-            true if plan.topology.install.is_some() && can_get_unit(start.facts, model) => {
-                Preparer::InstallSection
-            }
+        let is_prepared = plan.prepares(&step.action.member);
+        if !is_prepared && !plan.starts_without_data(step) {
+            return None;
+        }
+
+        let installs = plan.topology.install.is_some() && can_get_unit(start.facts, model);
+        let preparer = match (is_prepared, plan.provisions_new_hosts()) {
+            (true, false) => Preparer::Hook,
+            (true, true) if installs => Preparer::InstallSection,
             // The facts already have the files that `tls` provides.
-            true => Preparer::Nobody,
+            _ => Preparer::Nobody,
         };
 
         let version = plan.version_for_new_host(&plan.base, Some(hosts));

@@ -45,6 +45,8 @@ impl Kind {
                 Self::RecoveryFromBackup,
             ],
             PlanPurpose::RollBack => &[Self::RollBack],
+            // It needs ssh, so `own-life` and `own-life-killed` in tests/machines have it.
+            PlanPurpose::Renewal => &[],
             PlanPurpose::Bootstrap => &[Self::Bootstrap],
             PlanPurpose::Destroy => &[Self::Destroy],
         }
