@@ -61,6 +61,8 @@ struct SoftwareNeed<'a> {
     version: Option<Version>,
     /// The peer whose unit a host without one gets.
     model: Option<(InstallationQuery, &'a SupervisingUnit)>,
+    /// Whether the file names the member's data directory.
+    has_own_data_dir: bool,
     /// The peers that have this version.
     suppliers: Vec<InstallationQuery>,
 }
@@ -131,6 +133,7 @@ pub(crate) fn needs<'a>(plan: &'a Plan, hosts: &'a HostSection) -> Vec<Need<'a>>
             Some(SoftwareNeed {
                 version,
                 model,
+                has_own_data_dir: entry.host.data_dir.is_some(),
                 suppliers: suppliers.filter(|it| it.program.is_some()).collect(),
             })
         };
@@ -359,7 +362,7 @@ impl Need<'_> {
                 );
                 (text, unit.user.as_str(), peer.groups.clone())
             }
-            (None, None) => (unit_for_new_host::OURS.to_owned(), OUR_USER, Vec::new()),
+            (None, None) => (unit_for_new_host::ours(need.has_own_data_dir), OUR_USER, Vec::new()),
         };
         if own.is_none() && !found.unit_text.is_empty() {
             return Err(Code::FileIsNotOurs

@@ -134,8 +134,9 @@ fn is_planned(plan: &Plan, hosts: &MemberSites, write: &TlsWrite) -> bool {
     match reason(write) {
         Some(ReasonToIssue::Expired | ReasonToIssue::OtherKey) => true,
         Some(ReasonToIssue::Age) => plan.requires().renews_by_age && !is_repair(plan),
-        Some(ReasonToIssue::LacksName) => !is_repair(plan),
-        Some(ReasonToIssue::OtherIssuer) => is_whole(plan, hosts),
+        Some(ReasonToIssue::LacksName | ReasonToIssue::OtherIssuer) => {
+            is_whole(plan, hosts) || (!is_repair(plan) && are_all_read(plan, hosts))
+        }
         Some(ReasonToIssue::Missing) | None => {
             let is_lost =
                 write.authorities().is_none_or(|it| it.drops.is_empty() && is_absent(hosts, write));
@@ -165,10 +166,14 @@ fn is_repair(plan: &Plan) -> bool {
 
 /// Whether every member is healthy, and its host was read.
 fn is_whole(plan: &Plan, hosts: &MemberSites) -> bool {
-    let mut members = plan.base.members.iter();
     plan.purpose() != PlanPurpose::Renewal
         && plan.base.leader.is_some()
-        && members.all(|it| it.health == Health::Healthy && hosts.facts_of_member(it.id).is_some())
+        && plan.base.members.iter().all(|it| it.health == Health::Healthy)
+        && are_all_read(plan, hosts)
+}
+
+fn are_all_read(plan: &Plan, hosts: &MemberSites) -> bool {
+    plan.base.members.iter().all(|it| hosts.facts_of_member(it.id).is_some())
 }
 
 /// Reports the files that a plan leaves as they are. That refuses a plan which would do nothing else, unless only time has
@@ -239,9 +244,9 @@ impl<'a> ClusterTls<'a> {
                 hosts.of_entry(&entry.name).filter(|_| is_kept(&entry.name))?.facts().ok()?;
             facts.data.owner?;
             let mut values = facts.settings()?;
+            values.extend(tls_defaults::for_sides_without_tls(entry, &values));
             values.extend(variables(entry));
             values.retain(|_, value| !value.is_empty());
-            values.extend(tls_defaults::for_sides_without_tls(entry, &values));
             Some(MemberTls { entry, facts, values, is_new: false })
         };
         let members = topology.members.iter().filter_map(member).collect();

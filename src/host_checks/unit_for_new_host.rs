@@ -1,7 +1,7 @@
 //! The systemd unit that a new host gets: its peers' without their settings, or ours.
 
 /// The unit of a cluster's first hosts.
-pub(super) const OURS: &str = "\
+const OURS: &str = "\
 [Unit]
 Description=etcd
 Wants=network-online.target
@@ -24,6 +24,12 @@ WantedBy=multi-user.target
 /// The binary and the user that [`OURS`] names.
 pub(super) const OUR_PROGRAM: &str = "/usr/local/bin/etcd";
 pub(super) const OUR_USER: &str = "etcd";
+
+/// Returns our unit. If the file names a data directory, the usual one may be another etcd's.
+pub(super) fn ours(has_own_data_dir: bool) -> String {
+    let lines = OURS.split_inclusive('\n');
+    lines.filter(|line| !(has_own_data_dir && line.contains("ETCD_DATA_DIR"))).collect()
+}
 
 /// Copies a peer's unit without that peer's identity and secrets. Of its variables, only Go's stay. The member gets its
 /// settings when it starts.

@@ -93,6 +93,8 @@ impl StartSettings {
             None => facts.defaults.clone(),
         };
         values.extend(listeners::merged(job, facts, &inherited));
+        let mut own = facts.settings().unwrap_or_default();
+        own.extend(inherited.clone());
         for (key, value) in inherited.into_iter().chain(leftovers) {
             values.entry(key).or_insert(value);
         }
@@ -103,6 +105,7 @@ impl StartSettings {
         if let Some(entry) = &job.entry {
             wanted.values.extend(tls_defaults::for_start(
                 entry,
+                &own,
                 &wanted.effective(facts),
                 job.is_new(),
             ));

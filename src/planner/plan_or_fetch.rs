@@ -167,7 +167,9 @@ impl<'a> Decision<'a> {
             // Without facts, only the check shows whether the hosts are empty.
             Situation::Bootstrap => {
                 fetched.contains(&EvidenceKind::NewHosts)
-                    && (self.flags.is_for_apply || recording.evidence.hosts.is_none())
+                    && (self.flags.is_for_apply
+                        || recording.evidence.hosts.is_none()
+                        || (plan.applyable && self.file.provisions()))
             }
             Situation::Recovery { .. } => plan.applyable && plan.needs_run(),
             _ => {

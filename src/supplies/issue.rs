@@ -13,13 +13,15 @@ use rcgen::{
 };
 use rustls::SignatureScheme;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{AlgorithmIdentifier, PrivateKeyDer, alg_id};
+use rustls::pki_types::{AlgorithmIdentifier, CertificateDer, PrivateKeyDer, UnixTime, alg_id};
 use rustls::sign::SigningKey;
 use sha2::{Digest as _, Sha256};
+use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 use x509_parser::extensions::ParsedExtension;
 use x509_parser::parse_x509_certificate;
 
-use crate::base::p521::signing_key;
+use crate::base::p521::{ALGORITHMS, signing_key};
+use crate::base::text::listed;
 use crate::evidence::hosts::{Certificate, CertificateSubject, CertifiedKey, NewCertificate};
 
 /// How long before its issue a certificate is valid, for hosts and clients whose clocks lag.
@@ -120,7 +122,27 @@ impl Signer {
             yasna::construct_der(|der| der.write_bitvec_bytes(&signature, signature.len() * 8));
         let own = Certificate::from_der(&sequence(&[&signed, &algorithm, &signature]))
             .ok_or("the result is unreadable")?;
+        if self.forbids_a_name(&own, now) == Some(true) {
+            let names = listed(new.names.iter().map(|name| format!("`{name}`")));
+            return Err(format!("the CA's name constraints do not allow all of {names}").into());
+        }
         Ok(Certificate { following: self.certificate.intermediates().cloned().collect(), ..own })
+    }
+
+    /// Whether a name constraint excludes the certificate. webpki rejects more than Go does, so no other verdict counts.
+    fn forbids_a_name(&self, own: &Certificate, now: u64) -> Option<bool> {
+        let mut chain: Vec<_> =
+            self.certificate.all().map(|ca| CertificateDer::from(ca.to_der())).collect();
+        let (root, own) = (chain.pop()?, CertificateDer::from(own.to_der()));
+        let (roots, own) =
+            ([anchor_from_trusted_cert(&root).ok()?], EndEntityCert::try_from(&own).ok()?);
+        let now = UnixTime::since_unix_epoch(Duration::from_secs(now));
+        let is_excluded = |usage| {
+            let verdict =
+                own.verify_for_usage(ALGORITHMS.all, &roots, &chain, now, usage, None, None);
+            matches!(verdict, Err(webpki::Error::NameConstraintViolation))
+        };
+        Some([KeyUsage::server_auth(), KeyUsage::client_auth()].into_iter().any(is_excluded))
     }
 
     /// Encodes the certificate with a stand-in for both keys.

@@ -60,15 +60,7 @@ impl Desk {
 
     /// Issues `own.crt`, and has openssl verify it for both usages.
     fn issue(&self, subject: CertificateSubject, key: CertifiedKey) {
-        let new = NewCertificate {
-            reason: ReasonToIssue::Missing,
-            subject,
-            names: BTreeSet::from(["192.0.2.1", "2001:db8::1", "*.example.org"].map(str::to_owned)),
-            is_for_servers: true,
-            is_for_clients: true,
-            key_path: "own.key".into(),
-            key,
-        };
+        let new = NewCertificate { subject, key, ..new_certificate() };
         let now = seconds(&now()).unwrap().unsigned_abs();
         let key = issue::new_key().unwrap();
         let own = self.signer("secret").unwrap().issue(&new, Some(&key), now).unwrap();
@@ -86,6 +78,18 @@ impl Desk {
         programs
             .map(|all| all.into_keys().collect())
             .map_err(|why| why.details[0].as_str().to_owned())
+    }
+}
+
+fn new_certificate() -> NewCertificate {
+    NewCertificate {
+        reason: ReasonToIssue::Missing,
+        subject: CertificateSubject::CommonName("m1".into()),
+        names: BTreeSet::from(["192.0.2.1", "2001:db8::1", "*.example.org"].map(str::to_owned)),
+        is_for_servers: true,
+        is_for_clients: true,
+        key_path: "own.key".into(),
+        key: CertifiedKey::NewEcdsa,
     }
 }
 
@@ -128,6 +132,19 @@ fn a_renewal_keeps_the_subject_and_the_key() {
 
     let identity = |file| desk.shell(&format!("openssl x509 -noout -subject -pubkey -in {file}"));
     assert_eq!(identity("own.crt"), identity("old.crt"));
+}
+
+#[test]
+fn no_name_is_signed_that_the_ca_may_not_sign() {
+    let desk = Desk::with_ca(EC_KEY, "cp plain.key ca.key");
+    desk.shell("openssl req -x509 -key ca.key -subj /CN=ca -addext 'nameConstraints=permitted;DNS:example.org' -out ca.crt");
+    let issue = |name: &str| {
+        let new = NewCertificate { names: [name.to_owned()].into(), ..new_certificate() };
+        let now = seconds(&now()).unwrap().unsigned_abs();
+        desk.signer("").unwrap().issue(&new, Some(&issue::new_key().unwrap()), now)
+    };
+    assert_eq!(issue("a.example.org").unwrap().names, ["a.example.org"]);
+    assert!(issue("example.com").unwrap_err().to_string().contains("name constraints"));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The `tls` section: the CAs from which etcdplan issues the members' certificates.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use schemars::JsonSchema;
@@ -85,8 +85,9 @@ impl Tls {
     /// Reads the certificates of all CAs, and nothing else from their files: one may also hold a key. A file without
     /// any refuses a plan, but no command that only reads the cluster.
     pub(super) fn read_certificates(&mut self, folder: &Path, files: &mut dyn SharedFiles) {
+        let mut seen = BTreeSet::new();
         for Authority { ca, trust, .. } in TlsSide::BOTH.map(|side| self.authority(side)) {
-            for path in [ca].into_iter().chain(trust) {
+            for path in [ca].into_iter().chain(trust).filter(|path| seen.insert(path.clone())) {
                 let file = shortened(Path::new(""), &folder.join(&path), files);
                 let bytes = files.read(&file, LARGEST_CA_FILE).unwrap_or_default();
                 let mut blocks = pem::parse_many(bytes).unwrap_or_default();

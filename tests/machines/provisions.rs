@@ -245,6 +245,62 @@ pub(crate) fn from_http(_: &Layout) {
     assert!(cluster::etcdctl(1, &["get", "a", "--command-timeout", "1s"]).is_none());
 }
 
+/// A second cluster on the hosts of the first, with its own unit and paths, and one key for both certificates.
+pub(crate) fn second_cluster(_: &Layout) {
+    begin(&[&Program::release("3.6.")]);
+    set_members(&[1]);
+
+    println!("== a plan refuses what could not be installed or issued");
+    let restricted = "openssl req -x509 -key ../ca.key -subj /CN=web -addext extendedKeyUsage=serverAuth -out web.crt";
+    shell(restricted);
+    make_ca("other");
+    let file = operator::topology();
+    for (section, field, value, cause) in [
+        ("install", "from", "nowhere", "E0365"),
+        ("tls", "caKey", "other.key", "is not the key of the CA"),
+        ("tls", "ca", "web.crt", "clientAuth"),
+    ] {
+        edit(|topology| topology[section][field] = value.into());
+        plan("--bootstrap", 3).mentions(&[cause]);
+        edit(|topology| topology.clone_from(&file));
+    }
+    operator::apply("--bootstrap", 0);
+    let untouched =
+        || run(1, "systemctl show -p MainPID etcd && cat /etc/etcd/pki/* /etc/default/etcd");
+    let before = untouched();
+
+    println!("== the second cluster cannot change the files of the first");
+    let url = |port| format!("https://{}:{port}", address(1));
+    edit(|topology| topology["cluster"]["name"] = "events".into());
+    edit(|topology| topology["tls"]["names"] = vec!["events.example.org"].into());
+    operator::edit_member(1, |member| {
+        member["peerURLs"] = vec![url(2382)].into();
+        member["clientURLs"] = vec![url(2381)].into();
+        member["host"]["unit"] = "etcd-events".into();
+        member["host"]["dataDir"] = "/var/lib/etcd-events".into();
+    });
+    plan("--bootstrap", 3).mentions(&["E0364"]);
+
+    println!("== with paths of its own, it still asks for client certificates");
+    for (variable, file) in
+        [("CERT", "server.crt"), ("PEER_CERT", "peer.crt"), ("KEY", "key"), ("PEER_KEY", "key")]
+    {
+        operator::set_variable(&format!("ETCD_{variable}_FILE"), &format!("/etc/events/{file}"));
+    }
+    operator::apply("--bootstrap", 0);
+    assert_no_changes();
+    let put = format!(
+        "../etcdctl --endpoints {} --cacert old.crt --command-timeout 1s put a b",
+        url(2381)
+    );
+    shell(&format!("! {put} && {put} --cert ../client.crt --key ../client.key"));
+
+    println!("== a lost certificate is issued for the key that the other one needs");
+    let key = run(1, "rm /etc/events/peer.crt && cat /etc/events/key");
+    operator::apply("", 0);
+    assert_eq!((run(1, "cat /etc/events/key"), untouched()), (key, before));
+}
+
 /// Empties all hosts, and writes the file for the first of these releases.
 fn begin(releases: &[&Program]) {
     (1..=5).for_each(reinstall);

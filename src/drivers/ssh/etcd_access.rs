@@ -2,6 +2,7 @@
 
 mod discovery;
 
+use crate::etcd_config::SettingValues;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
@@ -165,7 +166,7 @@ impl SshGateway {
                 CredentialProbe::new(root, host).installed(false).await.unwrap_or_default();
             let planned = entries.map(|entry| {
                 let mut values = variables(entry);
-                values.extend(tls_defaults::for_sides_without_tls(entry, &values));
+                values.extend(tls_defaults::for_sides_without_tls(entry, &SettingValues::new()));
                 EtcdOnHost::planned(values)
             });
             for etcd in

@@ -1,7 +1,7 @@
 //! Puts an account, binaries, TLS files and a unit on a host, in one script. Every file travels on that script's input,
 //! so no key is ever in a command line or on this machine's disk.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,13 +52,14 @@ impl Machines {
         probe::read_installation(&self.ssh()?.client, query).await
     }
 
-    /// Fetches the release and opens the CA keys that a provision needs. Returns a refusal for each failure.
+    /// Fetches the release that a provision needs, and issues each certificate as a trial. Returns a refusal for each failure.
     pub(crate) async fn fetch_supplies(&self, provision: &Provision) -> Vec<Finding> {
         let Ok(ssh) = self.ssh() else { return Vec::new() };
-        let issued = provision.tls.iter().filter(|write| write.certificate().is_some());
-        let sides: BTreeSet<_> = issued.map(TlsWrite::signing_side).collect();
-        let mut refusals: Vec<_> =
-            sides.into_iter().filter_map(|side| ssh.signer(side).err()).collect();
+        let trial = |write: &TlsWrite| {
+            let key = issue::new_key().ok()?;
+            ssh.issue(write, write.certificate()?, Some(&key)).err()
+        };
+        let mut refusals: Vec<_> = provision.tls.iter().filter_map(trial).collect();
         refusals.dedup();
 
         if let Some(Binaries { version, source: BinarySource::Archive(architecture), .. }) =
@@ -106,11 +107,14 @@ impl SshDriver {
         if let Some((binaries, programs)) = binaries.as_ref().zip(programs.as_deref()) {
             script.install(binaries, programs, host);
         }
+        let keys = self.new_keys(tls).await?;
         for write in tls {
             match &write.content {
                 TlsContent::Authorities(new) => script.write_authorities(write, &new.pem),
                 TlsContent::Certificate(new) => {
-                    let (certificate, key) = self.issue(write, new).await?;
+                    let key =
+                        write.new_key_path().and_then(|path| keys.get(path)).map(String::as_str);
+                    let certificate = self.issue(write, new, key)?;
                     script.write_certificate(write, new, &certificate, key, user);
                 }
             }
@@ -171,30 +175,44 @@ impl SshDriver {
         }
     }
 
-    /// Returns a new certificate, and its key as PEM unless the old one is kept.
-    async fn issue(
+    /// Generates each new key as PEM, by its path. Two certificates may share one.
+    async fn new_keys<'w>(
+        &self,
+        writes: &'w [TlsWrite],
+    ) -> Result<BTreeMap<&'w str, String>, Finding> {
+        let mut keys = BTreeMap::new();
+        for write in writes {
+            let Some(NewCertificate { key, key_path, .. }) = write.certificate() else { continue };
+            let failed = Code::CannotIssue
+                .error(format!("cannot generate `{key_path}` for {}", write.member));
+            let key = match key {
+                CertifiedKey::Kept(_) => continue,
+                CertifiedKey::NewEcdsa => issue::new_key().map_err(|why| failed.detail(why))?,
+                CertifiedKey::NewRsa => {
+                    let call = self
+                        .client
+                        .start(&write.host, NEW_RSA_KEY, SILENCE, "generate a key", failed)
+                        .await?;
+                    call.lines().await?.join("\n") + "\n"
+                }
+            };
+            keys.insert(key_path.as_str(), key);
+        }
+        Ok(keys)
+    }
+
+    fn issue(
         &self,
         write: &TlsWrite,
         new: &NewCertificate,
-    ) -> Result<(Certificate, Option<String>), Finding> {
-        let failed = || {
-            Code::CannotIssue.error(format!("cannot issue `{}` for {}", write.path, write.member))
-        };
-        let key = match new.key {
-            CertifiedKey::Kept(_) => None,
-            CertifiedKey::NewEcdsa => Some(issue::new_key().map_err(|why| failed().detail(why))?),
-            CertifiedKey::NewRsa => {
-                let call = self
-                    .client
-                    .start(&write.host, NEW_RSA_KEY, SILENCE, "generate a key", failed())
-                    .await?;
-                Some(call.lines().await?.join("\n") + "\n")
-            }
-        };
-
+        new_key: Option<&str>,
+    ) -> Result<Certificate, Finding> {
         let now = seconds(&now()).unwrap_or_default().unsigned_abs();
-        let certificate = self.signer(write.signing_side())?.issue(new, key.as_deref(), now);
-        Ok((certificate.map_err(|why| failed().detail(why))?, key))
+        self.signer(write.signing_side())?.issue(new, new_key, now).map_err(|why| {
+            Code::CannotIssue
+                .refusal(format!("cannot issue `{}` for {}", write.path, write.member))
+                .detail(why)
+        })
     }
 }
 
@@ -274,17 +292,19 @@ impl<'a> ProvisionScript<'a> {
         write: &TlsWrite,
         new: &NewCertificate,
         certificate: &Certificate,
-        key: Option<String>,
+        key: Option<&str>,
         user: &str,
     ) {
         let TlsWrite { path, host, .. } = write;
         let chain: String = certificate.all().map(Certificate::to_pem).collect();
         match key {
             Some(key) if new.key_path == *path => {
-                self.receive_text(path, chain + &key, "600", user);
+                self.receive_text(path, chain + key, "600", user);
             }
             Some(key) => {
-                self.receive_text(&new.key_path, key, "600", user);
+                if !self.paths.contains(&new.key_path) {
+                    self.receive_text(&new.key_path, key.to_owned(), "600", user);
+                }
                 self.receive_text(path, chain, "644", "root");
             }
             None => {

@@ -156,6 +156,14 @@ impl Certificate {
         })
     }
 
+    /// Whether the certificate has a key usage, and that does not allow signing certificates.
+    pub(crate) fn lacks_signing_usage(&self) -> bool {
+        let der = self.to_der();
+        parse_x509_certificate(&der).is_ok_and(|(_, it)| {
+            it.key_usage().ok().flatten().is_some_and(|usage| !usage.value.key_cert_sign())
+        })
+    }
+
     pub(crate) fn to_der(&self) -> Vec<u8> {
         BASE64_STANDARD.decode(&self.der).unwrap_or_default()
     }

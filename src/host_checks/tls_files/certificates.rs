@@ -48,6 +48,16 @@ impl CertificateFile {
         self.usages.iter().map(|usage| usage.side).collect()
     }
 
+    fn has_key(&self, member: &MemberTls<'_>) -> bool {
+        let key = member.facts.readiness.files.get(&self.key_path);
+        !matches!(key, Some(FileState::Missing | FileState::Empty))
+    }
+
+    fn has_other_key(&self, member: &MemberTls<'_>) -> bool {
+        let mut pairs = member.facts.readiness.key_pairs.iter();
+        pairs.any(|pair| pair.certificate == self.path && !pair.matches)
+    }
+
     fn serves(&self, side: TlsSide) -> bool {
         self.usages.iter().any(|usage| usage.side == side && !usage.is_for_dialing)
     }
@@ -82,10 +92,8 @@ impl ClusterTls<'_> {
 
         // Anybody can make a certificate, so only one from the file's CAs vouches for its subject, names and key.
         let old = member.facts.certificate_at(&file.path).filter(|old| self.vouches_for(old, file));
-        let keeps_key = file.key_path != file.path
-            && !matches!(reason, ReasonToIssue::Missing | ReasonToIssue::OtherKey);
-        let key = match old.filter(|_| keeps_key) {
-            Some(old) => CertifiedKey::Kept(old.der.clone()),
+        let key = match self.certificate_of_key(member, file) {
+            Some(holder) => CertifiedKey::Kept(holder.der.clone()),
             None if needs_rsa(member) => CertifiedKey::NewRsa,
             None => CertifiedKey::NewEcdsa,
         };
@@ -105,6 +113,19 @@ impl ClusterTls<'_> {
         })
     }
 
+    /// Returns a certificate that vouches for the key of this file: its own, or another that shares the key.
+    fn certificate_of_key<'m>(
+        &self,
+        member: &'m MemberTls<'_>,
+        file: &CertificateFile,
+    ) -> Option<&'m Certificate> {
+        let sharing =
+            files_of(member).filter(|it| it.key_path == file.key_path && it.key_path != it.path);
+        sharing.filter(|it| it.has_key(member) && !it.has_other_key(member)).find_map(|it| {
+            member.facts.certificate_at(&it.path).filter(|old| self.vouches_for(old, &it))
+        })
+    }
+
     fn reason_to_issue(
         &self,
         member: &MemberTls<'_>,
@@ -112,11 +133,7 @@ impl ClusterTls<'_> {
         names: &BTreeSet<String>,
     ) -> Option<ReasonToIssue> {
         let readiness = &member.facts.readiness;
-        let is_gone = |path: &String| {
-            matches!(readiness.files.get(path), Some(FileState::Missing | FileState::Empty))
-        };
-        let Some(old) =
-            member.facts.certificate_at(&file.path).filter(|_| !is_gone(&file.key_path))
+        let Some(old) = member.facts.certificate_at(&file.path).filter(|_| file.has_key(member))
         else {
             // A file that only the unit's user cannot read may be a good one.
             let is_unread =
@@ -128,13 +145,7 @@ impl ClusterTls<'_> {
         let third = i64::try_from(self.tls.lifetime.0.as_secs() / 3).unwrap_or(i64::MAX);
         let issuer = &self.authorities.of(*file.sides().first()?).issuer;
         let reasons = [
-            (
-                ReasonToIssue::OtherKey,
-                readiness
-                    .key_pairs
-                    .iter()
-                    .any(|pair| pair.certificate == file.path && !pair.matches),
-            ),
+            (ReasonToIssue::OtherKey, file.has_other_key(member)),
             (ReasonToIssue::Expired, seconds_left.is_some_and(|left| left < 0)),
             (ReasonToIssue::OtherIssuer, !old.is_issued_by(issuer)),
             (ReasonToIssue::LacksName, !names.iter().all(|name| old.is_for(name))),

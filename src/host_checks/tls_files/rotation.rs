@@ -33,6 +33,7 @@ pub(super) fn findings(
         };
         let refusal = change
             .expired_issuer()
+            .or_else(|| change.restricted_issuer())
             .or_else(|| change.untrusted_issuer())
             .or_else(|| change.of_kubernetes(hosts))
             .or_else(|| change.dropped_too_early())
@@ -155,6 +156,27 @@ impl SideChange<'_> {
                     self.section()
                 ))
         })
+    }
+
+    /// Go applies the usages of each CA to all certificates below it. Members would notice only at their next start.
+    fn restricted_issuer(&self) -> Option<Finding> {
+        let mut issued = self.writes.iter().filter_map(|write| write.certificate());
+        let (ca, usage) = issued.find_map(|new| {
+            self.issuer().all().find_map(|ca| {
+                let lacks = [
+                    ("keyCertSign", ca.lacks_signing_usage()),
+                    ("serverAuth", new.is_for_servers && ca.lacks_server_auth),
+                    ("clientAuth", new.is_for_clients && !ca.is_for_clients),
+                ];
+                lacks.into_iter().find_map(|(usage, is_lacking)| is_lacking.then_some((ca, usage)))
+            })
+        })?;
+        Some(
+            Code::CannotIssue
+                .refusal(format!("the usages of the CA `{}` lack `{usage}`", ca.subject.name))
+                .detail("etcd would reject the certificates that it signs")
+                .help(format!("name a CA without that restriction in `{}.ca`", self.section())),
+        )
     }
 
     /// A certificate may outlive its CA, so that an old CA causes no endless renewals.

@@ -2,19 +2,21 @@
 
 use crate::base::url::{Scheme, Url, Urls};
 use crate::etcd_config::{SettingName, SettingValues};
+use crate::evidence::hosts::variables;
 use crate::plan::start_settings::urls;
 use crate::topology::{MemberSpec, TlsSide};
 
 const FOLDER: &str = "/etc/etcd/pki";
 
-/// Returns the settings to add to the `present` ones of a start.
+/// Returns the settings to add to the `present` ones of a start. `own` has those of its host and its peer.
 pub(super) fn for_start(
     entry: &MemberSpec,
+    own: &SettingValues,
     present: &SettingValues,
     is_new: bool,
 ) -> SettingValues {
-    let mut added = for_sides_without_tls(entry, present);
-    if added.contains_key(&*TlsSide::Clients.variable("CERT_FILE"))
+    let mut added = for_sides_without_tls(entry, own);
+    if gets_tls(entry, own, TlsSide::Clients)
         && let Some(listeners) = client_listeners(entry, present, is_new)
     {
         added.insert(SettingName::LISTEN_CLIENT_URLS, listeners.to_string());
@@ -22,17 +24,16 @@ pub(super) fn for_start(
     added
 }
 
-/// Returns the settings for each side on which the `present` ones have no TLS. Peers get a CA file of their own, so that
-/// they can get a CA of their own later.
-pub(crate) fn for_sides_without_tls(entry: &MemberSpec, present: &SettingValues) -> SettingValues {
-    let has = |side: TlsSide, ending| {
-        present.get(&*side.variable(ending)).is_some_and(|it| it != "false")
-    };
+/// Returns the settings for each side on which a host's `own` ones have no TLS, except those in `host.env`. So a member
+/// whose paths the file names still asks for client certificates.
+///
+/// Peers get a CA file of their own, so that they can get a CA of their own later.
+pub(crate) fn for_sides_without_tls(entry: &MemberSpec, own: &SettingValues) -> SettingValues {
     let mut added = SettingValues::new();
     for (side, pair, ca) in
         [(TlsSide::Clients, "server", "ca"), (TlsSide::Peers, "peer", "peer-ca")]
     {
-        if entry.host.has_tls_section && !has(side, "CERT_FILE") && !has(side, "AUTO_TLS") {
+        if gets_tls(entry, own, side) {
             let settings = [
                 ("CERT_FILE", format!("{FOLDER}/{pair}.crt")),
                 ("KEY_FILE", format!("{FOLDER}/{pair}.key")),
@@ -44,8 +45,21 @@ pub(crate) fn for_sides_without_tls(entry: &MemberSpec, present: &SettingValues)
             }));
         }
     }
-    added.retain(|key, _| !present.contains_key(key));
+    let named = variables(entry);
+    added.retain(|key, _| !named.contains_key(key) && !is_set(own, key.as_str()));
     added
+}
+
+fn gets_tls(entry: &MemberSpec, own: &SettingValues, side: TlsSide) -> bool {
+    let [certificate, automatic] = ["CERT_FILE", "AUTO_TLS"].map(|ending| side.variable(ending));
+    let has_tls = is_set(own, &certificate)
+        || is_set(own, &automatic)
+        || is_set(&variables(entry), &automatic);
+    entry.host.has_tls_section && !has_tls
+}
+
+fn is_set(values: &SettingValues, variable: &str) -> bool {
+    values.get(variable).is_some_and(|value| !value.is_empty() && value != "false")
 }
 
 /// Returns the client listeners of a member that is getting its first certificates, unless the file lists them.

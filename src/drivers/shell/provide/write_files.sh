@@ -5,6 +5,14 @@ begin() {
   set -eu
   exec 3<&0 </dev/null 9</etc
   flock 9
+  received=
+  trap discard EXIT
+  trap exit HUP PIPE TERM
+}
+
+# Deletes the files that have replaced nothing, so that a failure leaves no key behind and fills no disk.
+discard() {
+  printf %s "$received" | while IFS= read -r new; do rm -f "$new"; done
 }
 
 # beside PATH ENDING: the hidden name of a file's next or previous content. A symbolic link is followed.
@@ -18,9 +26,10 @@ receive() {
   new=$(beside "$1" new)
   labelled mkdir -p "${new%/*}"
   rm -f "$new"
+  received="$received$new
+"
   digest=$(umask 077 && dd bs=256K count="$2" iflag=fullblock,count_bytes status=none <&3 | tee "$new" | sha256sum)
   if [ "${digest%% *}" != "$3" ] || [ "$(stat -c %s "$new")" != "$2" ]; then
-    rm -f "$new"
     fail "$1 did not arrive whole" "check the free space there, and run the same command again"
   fi
   chown "$5" "$new"
