@@ -118,6 +118,19 @@ fn adopt_does_not_repeat_a_quota_that_was_raised_by_hand() {
 }
 
 #[test]
+fn adopt_repeats_the_recorded_listeners() {
+    let given = json!({ "ETCD_LISTEN_CLIENT_URLS": "http://0.0.0.0:2379,http://0.0.0.0:4001" });
+    let mut recording = synced(THREE, &given, &json!({})).recording;
+    recording.live.observed_at = "2026-11-24T11:55:47Z".into();
+    recording.live.format_version = etcdplan::internal::json::FORMAT_VERSION.into();
+    let desk = tempfile::tempdir().unwrap();
+    std::fs::write(desk.path().join("live.json"), recording.to_json()).unwrap();
+    crate::sessions::run(desk.path(), "etcdplan adopt --live live.json -o own.yaml");
+    let told = crate::sessions::run(desk.path(), "etcdplan plan --live live.json -f own.yaml");
+    assert!(told.contains("No changes."), "{told}");
+}
+
+#[test]
 fn adopt_takes_the_recorded_name_if_it_is_usable() {
     for (recorded, flag, name) in
         [("prod", "", "prod"), ("prod", "--name eu", "eu"), ("a\nb", "", "my-cluster")]

@@ -45,7 +45,7 @@ fn a_revert_brings_back_the_member_and_its_own_value() {
 
         desk.edit("topology.yaml", "next.yaml", |file| {
             file["host"]["env"]["ETCD_MAX_WALS"] = "7".into();
-            file["host"]["env"]["ETCD_AUTH_TOKEN"] = "bogus".into();
+            file["host"]["env"]["ETCD_AUTH_TOKEN"] = "jwt,pub-key=/etc/passwd".into();
         });
         let told = desk.run(&format!("{APPLY} --allow-outage"), 5);
         assert!(
@@ -110,7 +110,7 @@ fn a_failed_rename_is_reverted() {
     let desk = Desk::with_sandbox(&Program::all().pop().unwrap());
     desk.edit("topology.yaml", "next.yaml", |file| {
         file["members"][0]["name"] = "renamed".into();
-        file["members"][0]["host"]["env"]["ETCD_AUTH_TOKEN"] = "bogus".into();
+        file["members"][0]["host"]["env"]["ETCD_AUTH_TOKEN"] = "jwt,pub-key=/etc/passwd".into();
     });
     let told = desk.run(APPLY, 5);
 

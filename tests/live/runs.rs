@@ -283,11 +283,14 @@ async fn a_wrong_address_costs_one_member_at_most() {
     assert!(told.contains("its peers cannot connect to it at `http://"), "{told}");
     let told = stage.run("status -f test.yaml", 3);
     assert!(told.contains("voters 3, healthy 2, quorum 2, can lose 0"), "{told}");
-    // A plan with no changes reports it too.
+    // So does the plan of an adopted file, which moves the listener to the member's URL.
     let endpoints = stage.endpoints().join(",");
     stage.run(&format!("adopt --endpoints {endpoints} -o seen.yaml"), 0);
     let told = stage.run("plan -f seen.yaml", 0);
-    assert!(told.contains(": m3 is unreachable for its peers\n"), "{told}");
+    assert!(
+        told.contains("voter, unreachable for its peers\n") && told.contains("restart m3"),
+        "{told}"
+    );
 
     fs::write(&file, right).unwrap();
     stage.run("apply -f test.yaml --yes", 0);

@@ -372,7 +372,9 @@ fn client_listener(layout: &Layout) {
     // An apply writes a listener and fails, and the whole edit is reverted.
     let file = operator::topology();
     set(2, "listenClientURLs", vec![endpoint(2), format!("https://{}:22379", address(2))]);
-    edit_member(2, |member| member["host"]["env"]["ETCD_AUTH_TOKEN"] = "bogus".into());
+    edit_member(2, |member| {
+        member["host"]["env"]["ETCD_AUTH_TOKEN"] = "jwt,pub-key=/etc/passwd".into()
+    });
     apply("", 5);
     edit(|topology| *topology = file);
     apply("", 0);

@@ -24,6 +24,8 @@ apiVersion: etcdplan/v2
 cluster: { name: bed }
 driver: { kind: ssh, ssh: { configFile: ../ssh/config } }
 policy: { minHealthyTime: 0s, backup: none }
+# The upgrade to 3.6 first makes each member write a raft snapshot.
+host: { env: { ETCD_SNAPSHOT_COUNT: 1000 } }
 tls: { ca: old.crt, caKey: old.key }
 ";
 

@@ -6,7 +6,7 @@ use crate::cluster::observation::LiveMember;
 use crate::drivers::DiscoveredRoute;
 use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{HostFacts, MemberSites, Supervisor, unchecked};
-use crate::report::adopt::{HostEnv, TopologyFileWriter, scalar};
+use crate::report::adopt::{HostEnv, TopologyFileWriter, list, scalar};
 use crate::topology::Ssh;
 
 /// The ssh options with which `adopt` reached the hosts, and the facts that it collected there.
@@ -91,11 +91,14 @@ impl TopologyFileWriter {
         let facts = hosts.of_member(member.id).map(|site| site.facts());
         let own = &facts.and_then(Result::ok).map(needs).unwrap_or_default() - &shared_needs(hosts);
         let alias = route.aliases.get(&member.id).map(|alias| ("address", alias.as_str()));
+        let listeners = recorded.listeners.get(&member.id).into_iter().flatten();
+        let listeners = listeners.map(|(name, urls)| format!("{name}: {}", list(urls)));
+        let fields = alias.into_iter().chain(own).map(field).chain(listeners).collect();
         let [recorded, offered] = [recorded, offered].map(|env| {
             let own = env.own.get(&member.id).into_iter().flatten();
             own.map(|(name, value)| field((name, value))).collect::<Vec<_>>()
         });
-        self.own_host(alias.into_iter().chain(own).map(field).collect(), recorded, offered);
+        self.own_host(fields, recorded, offered);
 
         match facts {
             Some(Ok(facts)) => {

@@ -1,5 +1,6 @@
-//! The `host.env` that an adopted file needs, so that a plan finds nothing to change.
+//! The `host.env` and the listeners that an adopted file needs, so that a plan finds nothing to change.
 
+use crate::base::url::{Url, Urls};
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding};
@@ -20,7 +21,14 @@ pub(super) type HostEnvVariables = BTreeSet<(String, String)>;
 pub(super) struct HostEnv {
     pub shared: HostEnvVariables,
     pub own: BTreeMap<MemberId, HostEnvVariables>,
+    /// Each member's lists of listeners, by their fields. `host.env` cannot set them.
+    pub listeners: BTreeMap<MemberId, Vec<(&'static str, Urls)>>,
 }
+
+const LISTENERS: [(&str, SettingName); 2] = [
+    ("listenPeerURLs", SettingName::LISTEN_PEER_URLS),
+    ("listenClientURLs", SettingName::LISTEN_CLIENT_URLS),
+];
 
 impl HostEnv {
     /// Splits each member's variables into those that all members share, and the rest.
@@ -29,7 +37,7 @@ impl HostEnv {
         for variables in own.values_mut() {
             *variables = &*variables - &shared;
         }
-        Self { shared, own }
+        Self { shared, own, listeners: BTreeMap::new() }
     }
 
     /// Returns the settings that an earlier apply recorded. A file without them would revert them.
@@ -70,8 +78,24 @@ impl HostEnv {
             }
         }
 
-        (Self::new(own), uncopied)
+        let listeners =
+            live.members.iter().map(|it| (it.id, recorded_listeners(record, it, hosts)));
+        (Self { listeners: listeners.collect(), ..Self::new(own) }, uncopied)
     }
+}
+
+/// Returns the lists that an earlier apply gave a member. A file without them would close those listeners.
+fn recorded_listeners(
+    record: &GivenSettings,
+    member: &LiveMember,
+    hosts: &MemberSites,
+) -> Vec<(&'static str, Urls)> {
+    let list = |(field, key)| {
+        let value =
+            record.get(member.id, &key).filter(|it| !was_edited(&key, it, member, hosts))?;
+        Some((field, value.split(',').map(|url| Url::parse(url).ok()).collect::<Option<_>>()?))
+    };
+    LISTENERS.into_iter().filter_map(list).collect()
 }
 
 /// Returns the settings that the host marks as written by etcdplan. The cluster's record lacks them after a restore, or

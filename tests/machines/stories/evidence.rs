@@ -79,7 +79,7 @@ pub(super) fn a_setting_that_stops_etcd_is_corrected() {
         sync("ETCD_LISTEN_METRICS_URLS: 'http://[fe80::1%25lo]:2381'", 3)
             .contains("expected IP in URL")
     );
-    assert!(sync("ETCD_AUTH_TOKEN: daily", 5).contains("invalid auth options"));
+    assert!(sync("ETCD_AUTH_TOKEN: 'jwt,pub-key=/etc/passwd'", 5).contains("invalid auth options"));
     assert!(sync("ETCD_AUTH_TOKEN: ''", 0).contains("0 added, 1 changed"));
 }
 
