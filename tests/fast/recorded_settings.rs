@@ -232,6 +232,15 @@ fn no_changes_says_what_was_not_compared() {
 }
 
 #[test]
+fn no_changes_names_a_member_that_its_peers_cannot_reach() {
+    let [text, ..] = shown(&synced("voters=(m1* m2 m3|)", &json!({}), &json!({})));
+    assert!(
+        says(&text, "No changes.") && says(&text, ": m3 is unreachable for its peers"),
+        "{text}"
+    );
+}
+
+#[test]
 fn values_that_etcd_rejects_late_in_its_start_are_refused() {
     let suite = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA";
     for (wanted, is_refused) in [

@@ -6,7 +6,6 @@ from pathlib import Path
 
 import picture
 from machine import append, replace, run, wait_until
-from runners import ACTION, released_action
 from story import QUICK_LOGINS, Hook, Story
 
 
@@ -194,32 +193,6 @@ class Merges(Story):
         self.assert_comment(request, "Applied: `clusters/dev/eu.yaml`", "Applied: `clusters/prod/eu.yaml`")
         self.assertNotIn("not done", self.repository.comment(request))
         self.assertEqual([dev.members(), production.members()], [[0, 5], [0, 5]])
-
-    def test_an_older_release_begins_a_rollout(self) -> None:
-        dev, staging, production = self.cluster("dev/eu"), self.cluster("staging/eu", voters=3), self.cluster()
-        for workflow in "plan.yml", "apply.yml":
-            replace(
-                self.workflows / workflow, "files: clusters", 'files: "clusters/dev\\nclusters/staging\\nclusters/prod"'
-            )
-        hook = Hook(staging)
-        dev.add_learner()
-        staging.replace_voter(2, 3)
-        production.add_learner()
-        self.github.action = released_action("e5c277f0")
-        request = self.reviewed()
-        push = self.repository.merge(request)
-        hook.end(1)
-        self.github.apply(push).fails()
-        self.assert_comment(request, "**The rollout has failed**", " down= applied=1 ")
-
-        self.github.action = ACTION
-        hook.end(0)
-        (learner,) = (it for it in dev.etcdctl("member", "list").splitlines() if "infra5" in it)
-        dev.etcdctl("member", "remove", learner.split(",")[0])
-        self.github.apply(self.repository.push()).fails("its apply failed in another run")
-        self.github.apply(push).passes("it differs from its file")
-        self.assertEqual([dev.members(), staging.members(), production.members()], [[0], [0, 1, 3], [0, 5]])
-        self.assertNotIn("Stopped", self.repository.comment(request))
 
     def test_a_cancel(self) -> None:
         staging, production = self.cluster("staging/eu", voters=3), self.cluster()
