@@ -87,6 +87,7 @@ pub use crate::plan::diff::{Change, ChangeKind, Requests};
 pub use crate::plan::hooks::{HookCall, PrepareInputs};
 pub use crate::plan::host_facts::{OldData, PlanFacts};
 pub use crate::plan::job::{Job, JobKind};
+pub use crate::plan::provisioning::{InstallationAnswer, InstallationQuery, Provided, Provision};
 pub use crate::plan::purpose::PlanPurpose;
 pub use crate::plan::{Plan, Step};
 pub use crate::planner::make::make;

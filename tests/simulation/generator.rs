@@ -96,6 +96,7 @@ pub const fn errand_for_step(kind: StepKind) -> Errand {
 pub const fn errand_for_plan(purpose: PlanPurpose) -> Errand {
     match purpose {
         PlanPurpose::Change => Errand::Add,
+        PlanPurpose::Renewal => Errand::Again,
         PlanPurpose::Upkeep => Errand::Defragment,
         PlanPurpose::Recovery => Errand::Recover,
         PlanPurpose::RollBack => Errand::RollBack,

@@ -267,6 +267,10 @@ impl Etcd for Client {
         Certificates::default()
     }
 
+    async fn certificate_at(&self, _: &Url) -> Option<String> {
+        None
+    }
+
     async fn peer_issuers(&self, _: &Observation) -> PeerIssuers {
         PeerIssuers::default()
     }

@@ -6,11 +6,12 @@ use std::time::Duration;
 use etcdplan::internal::{
     ApiReadiness, ApiServer, BootId, ClusterId, Disk, DiskInspections, DiskState, EtcdStarter,
     Finding, Flaw, Health, Hint, HintFlag, HintMembers, HintPremise, HintTask, Hook, HookCall,
-    HostOperations, HostReport, HostSettings, HostWait, InspectedData, Inspection, Job, JobKind,
-    ListedMember, Log, MemberSites, Name, Observation, OldData, OldHost, OnCopy, Op, Origin, Plan,
-    PlanFacts, PlanPurpose, ProcessIds, Recording, RemainingEtcd, Say, Script, SettingsBase, Size,
-    StartOriginals, StoredState, Text, Topology, UnstartedRestore, Urls, V2Keys,
-    check_before_start, check_owner, needs_own_data, old_host,
+    HostOperations, HostReport, HostSettings, HostWait, InspectedData, Inspection,
+    InstallationAnswer, InstallationQuery, Job, JobKind, ListedMember, Log, MemberSites, Name,
+    Observation, OldData, OldHost, OnCopy, Op, Origin, Plan, PlanFacts, PlanPurpose, ProcessIds,
+    Provided, Provision, Recording, RemainingEtcd, Say, Script, SettingsBase, Size, StartOriginals,
+    StoredState, Text, Topology, UnstartedRestore, Urls, V2Keys, check_before_start, check_owner,
+    needs_own_data, old_host,
 };
 
 use crate::laws::{Effect, warns_of_lost_writes};
@@ -613,6 +614,21 @@ impl HostOperations for Machines {
             }
         });
         facts
+    }
+
+    async fn read_installation(
+        &self,
+        _: &InstallationQuery,
+    ) -> Result<InstallationAnswer, Finding> {
+        Err(failed("only the `ssh` driver installs"))
+    }
+
+    async fn fetch_supplies(&self, _: &Provision) -> Vec<Finding> {
+        Vec::new()
+    }
+
+    async fn provide(&self, _: &Provision) -> Result<Provided, Finding> {
+        Err(failed("only the `ssh` driver installs"))
     }
 
     async fn old_data(&self, wipe: &Job) -> OldData {
