@@ -87,7 +87,9 @@ pub use crate::plan::diff::{Change, ChangeKind, Requests};
 pub use crate::plan::hooks::{HookCall, PrepareInputs};
 pub use crate::plan::host_facts::{OldData, PlanFacts};
 pub use crate::plan::job::{Job, JobKind};
-pub use crate::plan::provisioning::{InstallationAnswer, InstallationQuery, Provided, Provision};
+pub use crate::plan::provisioning::{
+    BinarySource, InstallationAnswer, InstallationQuery, Provided, Provision,
+};
 pub use crate::plan::purpose::PlanPurpose;
 pub use crate::plan::{Plan, Step};
 pub use crate::planner::make::make;
@@ -106,6 +108,7 @@ pub use crate::report::markdown::markdown;
 pub use crate::report::plan::{failure, in_detail as detailed_report, of_plan as report_of_plan};
 pub use crate::report::status::status;
 pub use crate::report::text::text;
+pub use crate::report::view::printed_report;
 pub use crate::report::{Depth, Report};
 pub use crate::reviews::footprint::Footprint;
 pub use crate::reviews::markers::PullRequestComment;

@@ -43,7 +43,7 @@ mod settings;
 pub(crate) mod status;
 mod steps;
 pub(crate) mod text;
-mod view;
+pub(crate) mod view;
 
 use std::fmt::Display;
 

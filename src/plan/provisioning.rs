@@ -17,7 +17,8 @@ pub(crate) const PROGRAMS: [&str; 3] = ["etcdctl", "etcdutl", "etcd"];
 /// What to find out about one member's installation, beyond the facts of a probe.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct InstallationQuery {
-    pub(crate) host: String,
+    /// The address of the host.
+    pub host: String,
     /// The member's unit, which need not exist, or its manifest or container.
     pub(crate) supervisor: Option<String>,
     /// The member's process.
@@ -32,9 +33,9 @@ pub struct InstallationQuery {
 #[derive(Clone, Debug, Default)]
 pub struct InstallationAnswer {
     /// The CPU, as etcd's releases name it.
-    pub(crate) architecture: String,
+    pub architecture: String,
     /// The version of the binary, if it runs.
-    pub(crate) version: Option<Version>,
+    pub version: Option<Version>,
     /// Whether a script stands in the binary's place.
     pub(crate) is_script: bool,
     /// The unit and its drop-ins, as one text.
@@ -54,14 +55,19 @@ pub(crate) type InstallationAnswers =
 /// All that a driver puts on one member's host, in the order of the fields. It starts nothing.
 #[derive(Clone, Debug, Default)]
 pub struct Provision {
-    pub(crate) member: Name,
-    pub(crate) host: String,
+    /// The member that the files are for.
+    pub member: Name,
+    /// The address of its host.
+    pub host: String,
     /// The user that runs etcd, and owns its new keys.
     pub(crate) user: String,
     pub(crate) account: Option<Account>,
-    pub(crate) binaries: Option<Binaries>,
-    pub(crate) tls: Vec<TlsWrite>,
-    pub(crate) unit: Option<UnitFile>,
+    /// `None` if the host keeps its binaries.
+    pub binaries: Option<Binaries>,
+    /// The certificates and CA files.
+    pub tls: Vec<TlsWrite>,
+    /// `None` if the host has a unit.
+    pub unit: Option<UnitFile>,
 }
 
 /// What a new host's unit needs before systemd starts it. What exists already is left alone.
@@ -77,7 +83,7 @@ pub(crate) struct Account {
 
 /// The programs of one release, to install beside each other.
 #[derive(Clone, Debug)]
-pub(crate) struct Binaries {
+pub struct Binaries {
     pub version: Version,
     /// The path of the etcd binary.
     pub program: String,
@@ -88,11 +94,14 @@ pub(crate) struct Binaries {
 
 /// Where binaries come from.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum BinarySource {
+pub enum BinarySource {
     /// The release archive for this architecture.
     Archive(String),
+    /// The programs that another member has.
     Peer {
+        /// The address of its host.
         host: String,
+        /// The path of its etcd binary.
         program: String,
     },
     /// The files that the last install has replaced on the same host.
@@ -101,7 +110,7 @@ pub(crate) enum BinarySource {
 
 /// A systemd unit for a host that has none.
 #[derive(Clone, Debug)]
-pub(crate) struct UnitFile {
+pub struct UnitFile {
     pub name: String,
     pub text: String,
 }

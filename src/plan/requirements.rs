@@ -185,7 +185,7 @@ impl Plan {
 
     /// Whether `apply` has steps to perform, certificates to write, hooks to run or API servers to start. A plan without
     /// steps has hooks only if a member is still out of service.
-    pub(crate) fn needs_run(&self) -> bool {
+    pub fn needs_run(&self) -> bool {
         !self.steps.is_empty()
             || !self.tls_writes().is_empty()
             || self.hooks().programs().next().is_some()

@@ -102,6 +102,11 @@ pub(crate) fn of_file(planned: &PlanOrFailure, reader: ReportAudience, depth: De
     planned.as_ref().map_or_else(Report::clone, |plan| plan.report(reader, depth))
 }
 
+/// Builds the report that `plan` and `apply` print.
+pub fn printed_report(plan: &Plan) -> Report {
+    whole_report(plan, ReportAudience::Operator, Depth::Normal)
+}
+
 /// Builds a plan's report, including its changes of version and settings.
 fn whole_report(plan: &Plan, reader: ReportAudience, depth: Depth) -> Report {
     let mut report = for_reader(plan, reader, depth);

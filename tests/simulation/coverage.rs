@@ -8,8 +8,10 @@ use strum::IntoEnumIterator as _;
 
 use crate::generator::{Errand, errand_for_plan, errand_for_step};
 use crate::laws::Alternative;
-use crate::laws::Exemption;
-use crate::story::{Accident, Blow, FaultKind, Misdeed, Poison, PoisonSource, RepairKind, Symptom};
+use crate::laws::{Exemption, ProvisionKind};
+use crate::story::{
+    Accident, Blow, FaultKind, Misdeed, Poison, PoisonSource, RepairKind, Supply, Symptom,
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Thing {
@@ -27,6 +29,12 @@ enum Thing {
     Prepare(PlanPurpose),
     AccidentInPrepare(Accident),
     Misdeed(Misdeed),
+    Provision(ProvisionKind),
+    /// `install` or `tls` has written a file in a plan with this purpose.
+    ProvisionIn(PlanPurpose),
+    AccidentInProvide(Accident),
+    /// A plan has needed this, and the operator's machine has lacked it.
+    Missing(Supply),
     /// A saved plan or an advised command was tried on a copy of the life.
     TriedAdvice,
     /// The remedies that `status --hosts` prints were compared.
@@ -70,6 +78,25 @@ impl Coverage {
         if let Blow::Accident(accident) = blow {
             self.count(Thing::AccidentInPrepare(accident), 1);
         }
+    }
+
+    pub fn count_provision(&mut self, kind: ProvisionKind, purpose: PlanPurpose) {
+        self.count(Thing::Provision(kind), 1);
+        self.count(Thing::ProvisionIn(purpose), 1);
+        // A renewal has no steps.
+        if purpose == PlanPurpose::Renewal {
+            self.count(Thing::Plan(purpose), 1);
+        }
+    }
+
+    pub fn count_blow_in_provide(&mut self, blow: Blow) {
+        if let Blow::Accident(accident) = blow {
+            self.count(Thing::AccidentInProvide(accident), 1);
+        }
+    }
+
+    pub fn count_missing(&mut self, supply: Supply) {
+        self.count(Thing::Missing(supply), 1);
     }
 
     pub fn count_blow(&mut self, blow: Blow) {
@@ -143,6 +170,10 @@ fn singles() -> impl Iterator<Item = Thing> {
         .chain([Change, Recovery, RollBack, Bootstrap].map(Thing::Prepare))
         .chain([CtrlC, CtrlCTwice, Kill, Fail, Hang].map(Thing::AccidentInPrepare))
         .chain(Misdeed::iter().map(Thing::Misdeed))
+        .chain(ProvisionKind::iter().map(Thing::Provision))
+        .chain([Change, Recovery, Bootstrap].map(Thing::ProvisionIn))
+        .chain([CtrlC, CtrlCTwice, Kill, Fail, Hang].map(Thing::AccidentInProvide))
+        .chain(Supply::iter().map(Thing::Missing))
         .chain(
             PoisonSource::iter()
                 .flat_map(|source| Symptom::iter().map(move |it| Thing::Poison(source, it))),

@@ -3,6 +3,7 @@
 mod bad_changes;
 mod bare_hosts;
 mod handovers;
+mod provisions;
 mod reverts;
 mod wrong_repairs;
 
@@ -29,6 +30,8 @@ pub const REVERTS: u64 = 23;
 pub const HANDOVERS: u64 = 29;
 /// One life in this many has bare hosts.
 pub const BARE_HOSTS: u64 = 31;
+/// One life in this many has `install` and `tls` in its file.
+pub const PROVISIONS: u64 = 37;
 /// The quotas that a file has in turn. The large ones are above etcd's default.
 const SMALL_QUOTAS: &[Option<u64>] = &[Some(1), Some(2), Some(3)];
 const LARGE_QUOTAS: &[Option<u64>] = &[Some(256), Some(512), None];
@@ -96,6 +99,7 @@ pub const fn errand_for_step(kind: StepKind) -> Errand {
 pub const fn errand_for_plan(purpose: PlanPurpose) -> Errand {
     match purpose {
         PlanPurpose::Change => Errand::Add,
+        // Any `apply` renews certificates that have expired.
         PlanPurpose::Renewal => Errand::Again,
         PlanPurpose::Upkeep => Errand::Defragment,
         PlanPurpose::Recovery => Errand::Recover,
@@ -108,6 +112,9 @@ pub const fn errand_for_plan(purpose: PlanPurpose) -> Errand {
 /// The life with this seed, and the errand of each of its commands.
 pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     let mut rng = Rng::with_seed(seed);
+    if seed >= REAL_SEEDS && seed.is_multiple_of(PROVISIONS) {
+        return provisions::life(rng);
+    }
     if seed >= REAL_SEEDS && seed.is_multiple_of(BARE_HOSTS) {
         return bare_hosts::life(rng);
     }
@@ -128,13 +135,20 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     let is_busy = seed >= REAL_SEEDS && (seed / 4).is_multiple_of(BUSY);
     let quota = if is_busy { pick(&mut rng, quotas) } else { quotas[0] };
     let drifts = seed >= REAL_SEEDS && seed.is_multiple_of(DRIFTING);
-    let file = File { members, minor: rng.u16(MINORS), quota, heartbeat: drifts.then_some(150) };
+    let file = File {
+        members,
+        minor: rng.u16(MINORS),
+        quota,
+        heartbeat: drifts.then_some(150),
+        tls: <_>::default(),
+    };
     let install = pick(&mut rng, &[None, Some(HookKind::Install), Some(HookKind::Package)]);
     let site = Site {
         stops_slowly: seed >= REAL_SEEDS && seed % 3 == 1,
         has_idle_clients: false,
         lacks_record: seed % 4 == 2,
         has_bare_hosts: false,
+        provisions: false,
         poison: None,
         joins_stall: seed >= REAL_SEEDS && seed % 5 == 3,
         is_kubernetes: seed >= REAL_SEEDS && seed % 7 == 2,
@@ -365,7 +379,7 @@ impl Operator {
     fn new_entry(&mut self) -> Entry {
         let is_free = |number: &u8| self.file.members.iter().all(|entry| entry.number != *number);
         let free: Vec<_> = (1..=9).filter(is_free).collect();
-        Entry::new(pick(&mut self.rng, &free))
+        Entry { has_tls: self.story.site.provisions, ..Entry::new(pick(&mut self.rng, &free)) }
     }
 
     fn fault(&mut self) -> Fault {
@@ -394,6 +408,7 @@ impl Operator {
             Target::BeforeStop | Target::AfterStart => site.has(HookKind::Drain),
             Target::Job | Target::Call | Target::Write => true,
             Target::Prepare => site.prepares(),
+            Target::Provide => site.provisions,
         };
         let targets: Vec<_> = Target::iter().filter(occurs).collect();
         let accidents: Vec<_> =

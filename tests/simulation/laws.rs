@@ -6,6 +6,7 @@ mod effects;
 mod endings;
 mod exemptions;
 mod prepare_hook;
+mod provisions;
 mod reboots;
 mod rescue;
 mod settings;
@@ -16,14 +17,18 @@ use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 
-use etcdplan::internal::{Action, Health, Hook, HookCall, Job, ListedMember, MemberId, Name, Plan};
+use etcdplan::internal::{
+    Action, Health, Hook, HookCall, Job, ListedMember, MemberId, Name, Plan, Provision,
+};
 use strum::Display;
 
 use crate::coverage::Coverage;
 use crate::story::{Blow, Fault, Target};
+use crate::world::provisions::HostFile;
 use crate::world::{Host, World};
 
 pub use exemptions::Exemption;
+pub use provisions::{PrintedPlan, ProvisionKind};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display)]
 pub enum Law {
@@ -76,6 +81,7 @@ pub enum Effect<'a> {
     Job(&'a Job),
     Reboot(&'a Job),
     Hook(&'a HookCall),
+    Provide(&'a Provision, HostFile),
     /// On this host.
     StopApiServer(&'a str),
     StartApiServer(&'a str),
@@ -128,6 +134,8 @@ struct CommandRecord {
     /// The members whose installed etcd has failed its check.
     rejected: BTreeSet<Name>,
     has_installed: bool,
+    /// What `apply` has printed as its plan, in a life with `install` and `tls`.
+    printed: PrintedPlan,
     prepare: prepare_hook::PrepareRecord,
     /// It has taken the lock, or an alarm has kept it from that.
     has_locked: bool,
@@ -153,6 +161,7 @@ impl Effect<'_> {
                 Target::Job
             }
             Self::Key => Target::Write,
+            Self::Provide(..) => Target::Provide,
             Self::Hook(call) => match call.hook {
                 Hook::Prepare => Target::Prepare,
                 Hook::Install | Hook::BeforeReboot => Target::Install,

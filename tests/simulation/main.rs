@@ -136,7 +136,9 @@ fn fixed_seeds_keep_the_laws() {
     let drifting = (1105..1500).filter(|seed: &u64| seed.is_multiple_of(generator::DRIFTING));
     let poisoned = (500..2500).filter(|seed: &u64| seed.is_multiple_of(generator::BAD_CHANGES));
     let bare = (500..5000).filter(|seed: &u64| seed.is_multiple_of(generator::BARE_HOSTS));
-    assert_eq!(simulate((0..500).chain(drifting).chain(poisoned).chain(bare)).gaps(false), [""; 0]);
+    let provided = (500..6000).filter(|seed: &u64| seed.is_multiple_of(generator::PROVISIONS));
+    let seeds = (0..500).chain(drifting).chain(poisoned).chain(bare).chain(provided);
+    assert_eq!(simulate(seeds).gaps(false), [""; 0]);
 }
 
 #[test]

@@ -6,6 +6,7 @@ mod handover;
 mod inputs;
 mod output;
 mod prepare_hook;
+mod renewals;
 mod revert;
 mod review;
 mod second;
@@ -70,6 +71,9 @@ impl Life {
             World::new(&story.file, !story.site.lacks_record && !story.site.refreshes());
         world.joins_stall = story.site.joins_stall;
         world.has_bare_hosts = story.site.has_bare_hosts;
+        if story.site.provisions {
+            world.add_certificates();
+        }
         world.poison = story.site.poison;
         if story.site.is_kubernetes {
             world.add_api_servers();
@@ -118,6 +122,7 @@ impl Life {
                 self.world.pass(6 * SECOND);
             }
             Line::NextPrepare(misdeed) => self.world.next_misdeed = Some(*misdeed),
+            Line::Incident(incident) => self.world.undergo(*incident),
             Line::Erase => self.world.erase(),
         }
         if let Some(disaster) = self.world.disasters.pop() {
@@ -145,7 +150,7 @@ impl Life {
             if !self.site.prepares() {
                 self.world.install_on_spare_hosts(file.minor);
             }
-        } else if file.minor != self.file.minor {
+        } else if file.minor != self.file.minor && !self.site.provisions {
             self.world.install_everywhere(file.minor);
         }
         (self.file, self.topology) = (file.clone(), Rc::new(load(file, &self.site)));
@@ -436,7 +441,9 @@ impl Life {
         let journals = (!self.stops_before_steps).then_some(&mut self.journals);
         let (interrupts, database_opens_in) =
             scene.with(|state| (state.interrupts.clone(), state.world.database_opens_in));
-        let mut desk = SimulatedDesk { interrupts, database_opens_in, until, output, journals };
+        let printed = scene.with(|state| state.judge.await_plan());
+        let mut desk =
+            SimulatedDesk { printed, interrupts, database_opens_in, until, output, journals };
         let ending =
             match apply(&plan, origin, flags, cluster, Machines(scene.clone()), &mut desk).await? {
                 Applied::Ran { ending, .. } => *ending,

@@ -173,6 +173,8 @@ impl State {
         let mishap = self.mishap.take_if(|mishap| mishap.nth == 0)?;
         if target == Target::Prepare {
             self.judge.coverage.count_blow_in_prepare(mishap.blow);
+        } else if target == Target::Provide {
+            self.judge.coverage.count_blow_in_provide(mishap.blow);
         }
         Some(mishap)
     }

@@ -16,6 +16,7 @@ fn simpler(story: &Story) -> Vec<Story> {
         let mut other = story.clone();
         change(&mut other);
         if other != *story
+            && keeps_what_sections_need(&mut other)
             && files(&mut other).all(|file| file.members.iter().any(|entry| !entry.is_learner))
         {
             all.push(other);
@@ -55,6 +56,12 @@ fn simpler(story: &Story) -> Vec<Story> {
     all
 }
 
+fn keeps_what_sections_need(story: &mut Story) -> bool {
+    !story.site.provisions
+        || (story.site.refreshes()
+            && files(story).flat_map(|file| &file.members).all(|entry| entry.has_tls))
+}
+
 fn files(story: &mut Story) -> impl Iterator<Item = &mut File> {
     let edits = story
         .lines
@@ -68,6 +75,7 @@ fn simpler_lines(line: &Line, first: &File) -> Vec<Line> {
         Line::File(file) => {
             vec![
                 Line::File(File { members: first.members.clone(), ..file.clone() }),
+                Line::File(File { tls: first.tls, ..file.clone() }),
                 Line::File(File { minor: first.minor, ..file.clone() }),
             ]
         }
@@ -89,6 +97,7 @@ fn simpler_lines(line: &Line, first: &File) -> Vec<Line> {
         Line::Fault(_)
         | Line::Repair(_)
         | Line::NextPrepare(_)
+        | Line::Incident(_)
         | Line::Erase
         | Line::Revert
         | Line::Handover => Vec::new(),

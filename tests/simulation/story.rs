@@ -11,6 +11,8 @@
 
 mod notation;
 
+use std::collections::BTreeSet;
+
 use etcdplan::internal::Version;
 use strum::{Display, EnumIter, EnumString};
 
@@ -48,6 +50,8 @@ pub struct Site {
     pub joins_stall: bool,
     /// Whether a host that has never had a member lacks etcd, its unit and its certificate.
     pub has_bare_hosts: bool,
+    /// Whether the file has `install` and `tls`. That needs bare hosts, `policy.refresh` and https.
+    pub provisions: bool,
     pub poison: Option<Poison>,
 }
 
@@ -146,6 +150,49 @@ pub struct File {
     pub quota: Option<u64>,
     /// In milliseconds. Unlike the quota, etcd does not report it.
     pub heartbeat: Option<u64>,
+    pub tls: TlsSection,
+}
+
+/// `ca=new trust=both names=1`: the file's `tls` section, if its life has one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TlsSection {
+    pub ca: Ca,
+    /// Whether `trust` has the other CA.
+    pub trusts_both: bool,
+    /// The length of `names`.
+    pub names: u8,
+}
+
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Display, EnumString, EnumIter,
+)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Ca {
+    /// Every cluster begins with this one.
+    #[default]
+    Old,
+    New,
+}
+
+/// What happens between two commands in a life with `install` and `tls`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Incident {
+    /// `days 250`.
+    DaysPass(u16),
+    /// `other-binary 2`: somebody installs another minor version on a host, and restarts nothing.
+    OtherBinary(u8),
+    /// `without ca-key`.
+    Without(Supply),
+    /// `with ca-key`.
+    With(Supply),
+}
+
+/// What `install` and `tls` need on the operator's machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, EnumString, EnumIter)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Supply {
+    Archives,
+    CaKey,
 }
 
 /// `m2`, or with all marks `m2@12:2390+/tls/copy/learner`. `+` is another client port.
@@ -170,6 +217,7 @@ pub enum Line {
     Fault(Fault),
     Repair(Repair),
     NextPrepare(Misdeed),
+    Incident(Incident),
     /// The operator ends every etcd, and deletes all data.
     Erase,
     /// A different operator reverts the last edit of the file, applies it, and follows at most one hint.
@@ -275,6 +323,8 @@ pub enum Target {
     /// One of etcdplan's keys is written or deleted.
     Write,
     Prepare,
+    /// A file that `install` or `tls` puts on a host.
+    Provide,
 }
 
 /// `reboot 2`: what happens to a host. `fill` and `grow` ignore the host.
@@ -435,6 +485,25 @@ impl File {
             )
         };
         format!("members:\n{}", self.members.iter().map(entry).collect::<String>())
+    }
+}
+
+impl TlsSection {
+    pub fn trusted(self) -> BTreeSet<Ca> {
+        [self.ca].into_iter().chain(self.trusts_both.then_some(self.ca.other())).collect()
+    }
+
+    pub fn names(self) -> impl Iterator<Item = String> {
+        (1..=self.names).map(|number| format!("lb{number}.example"))
+    }
+}
+
+impl Ca {
+    pub const fn other(self) -> Self {
+        match self {
+            Self::Old => Self::New,
+            Self::New => Self::Old,
+        }
     }
 }
 

@@ -4,10 +4,12 @@
 
 pub mod api_servers;
 pub mod bare_hosts;
+pub mod certificates;
 pub mod client;
 pub mod driver;
 mod facts;
 pub mod poison;
+pub mod provisions;
 mod raft;
 mod repairs;
 mod start;
@@ -23,9 +25,10 @@ use etcdplan::internal::{
 };
 
 use crate::costs::Costs;
-use crate::story::{Fault, FaultKind, File, Misdeed, Poison};
+use crate::story::{Ca, Fault, FaultKind, File, Misdeed, Poison, Supply};
 
 use bare_hosts::{Lack, Unconfigured};
+use certificates::TlsFiles;
 
 pub use raft::{Lock, Replica};
 
@@ -71,6 +74,10 @@ pub struct World {
     pub poison: Option<Poison>,
     /// Whether a host that nothing has touched yet is bare.
     pub has_bare_hosts: bool,
+    /// Whether etcd needs its TLS files, which is so in the lives with `install` and `tls`.
+    pub has_certificates: bool,
+    /// What the operator's machine lacks.
+    pub missing: BTreeSet<Supply>,
     /// Whether the file has `host.dataDir`. Otherwise a probe must guess that path on a bare host.
     pub is_data_dir_named: bool,
     pub next_misdeed: Option<Misdeed>,
@@ -106,6 +113,12 @@ pub struct Host {
     pub boots_at: Option<Duration>,
     pub installed: u16,
     pub lacks: Option<Lack>,
+    /// Whether it has got etcd, although it may still lack the unit.
+    pub has_got_binary: bool,
+    /// The minor version that `install.from` has last replaced.
+    pub previous_binary: Option<u16>,
+    /// By `Side`.
+    pub tls: [TlsFiles; 2],
     pub unconfigured: Option<Unconfigured>,
     /// Whether a `prepare` hook has replaced its CA file.
     pub has_other_ca: bool,
@@ -175,6 +188,10 @@ pub struct Process {
     pub leader: Option<u8>,
     /// Since when it could have won an election.
     stands_since: Option<Duration>,
+    /// The CAs that it has loaded at its start, by `Side`.
+    pub trusted: [BTreeSet<Ca>; 2],
+    /// Whether its certificate keeps every client out.
+    pub rejects_clients: bool,
     /// When its peer URLs were first changed. The connections that were open then stay open.
     readdressed_at: Option<Duration>,
 }
@@ -353,6 +370,7 @@ impl World {
     /// All faults end, but a process that has crashed stays down, and a host that is gone stays away.
     pub fn end_faults(&mut self) {
         (self.starts_slowly, self.poison) = (false, None);
+        self.missing.clear();
         for host in self.hosts.values_mut() {
             host.poisoning = <_>::default();
             (host.only_minor, host.gives_no_hash) = (None, false);
@@ -570,6 +588,11 @@ impl Data {
 /// The last number of an address.
 pub fn host_number(address: &str) -> u8 {
     address.rsplit('.').next().and_then(|last| last.parse().ok()).expect(address)
+}
+
+/// A number that tells a time from others.
+fn short_time(time: Duration) -> u32 {
+    u32::try_from(time.as_millis() % u128::from(u32::MAX)).unwrap()
 }
 
 /// An empty variable is one that was removed.

@@ -103,6 +103,10 @@ pub enum HintTask {
     AddVoter,
     GrowToThree,
     RecordName,
+    /// Keep the cluster's present CA in `tls.ca`, and name the new one in `tls.trust`.
+    TrustNewCa,
+    /// Name the CA that the file drops in `tls.trust`.
+    KeepOldCa,
 
     // Work on the hosts.
     PowerOn,

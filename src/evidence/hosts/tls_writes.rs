@@ -11,14 +11,14 @@ use crate::topology::TlsSide;
 /// One certificate or CA file to write on a member's host.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct TlsWrite {
+pub struct TlsWrite {
     pub member: Name,
     pub host: String,
     /// The file's path on the host.
     pub path: String,
     /// Whom the member uses the file for.
-    pub sides: BTreeSet<TlsSide>,
-    pub content: TlsContent,
+    pub(crate) sides: BTreeSet<TlsSide>,
+    pub(crate) content: TlsContent,
 }
 
 /// What a file will hold.
@@ -32,16 +32,16 @@ pub(crate) enum TlsContent {
 /// A certificate to issue. It never has a CA's rights.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct NewCertificate {
-    pub reason: ReasonToIssue,
-    pub subject: CertificateSubject,
+pub struct NewCertificate {
+    pub(crate) reason: ReasonToIssue,
+    pub(crate) subject: CertificateSubject,
     /// The host names and IP addresses that it is valid for.
     pub names: BTreeSet<String>,
     pub is_for_servers: bool,
     pub is_for_clients: bool,
     /// The path of its key on the host.
     pub key_path: String,
-    pub key: CertifiedKey,
+    pub(crate) key: CertifiedKey,
 }
 
 /// Why a certificate is issued.
@@ -93,7 +93,7 @@ pub(crate) enum CertifiedKey {
 /// The CAs that a member will trust.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct NewAuthorities {
+pub struct NewAuthorities {
     /// The file's content.
     pub pem: String,
     /// The subjects of the CAs that the file gains.
@@ -103,7 +103,7 @@ pub(crate) struct NewAuthorities {
 }
 
 impl TlsWrite {
-    pub(crate) const fn certificate(&self) -> Option<&NewCertificate> {
+    pub const fn certificate(&self) -> Option<&NewCertificate> {
         if let TlsContent::Certificate(certificate) = &self.content {
             Some(certificate)
         } else {
@@ -111,7 +111,7 @@ impl TlsWrite {
         }
     }
 
-    pub(crate) const fn authorities(&self) -> Option<&NewAuthorities> {
+    pub const fn authorities(&self) -> Option<&NewAuthorities> {
         if let TlsContent::Authorities(authorities) = &self.content {
             Some(authorities)
         } else {
@@ -125,7 +125,7 @@ impl TlsWrite {
     }
 
     /// Returns the path of the key, if a new one is written.
-    pub(crate) fn new_key_path(&self) -> Option<&str> {
+    pub fn new_key_path(&self) -> Option<&str> {
         let certificate =
             self.certificate().filter(|it| !matches!(it.key, CertifiedKey::Kept(_)))?;
         Some(&certificate.key_path)

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::base::amount::date;
 use crate::base::finding::{Code, Finding};
+use crate::base::help::{HintPremise, HintTask};
 use crate::base::text::listed;
 use crate::base::url::{Url, Urls};
 use crate::evidence::hosts::{Certificate, MemberSites, TlsWrite};
@@ -210,8 +211,8 @@ impl SideChange<'_> {
         let mut refusal = Code::SkippedTlsStage
             .refusal(format!("the members do not trust the CA `{name}` yet"))
             .details(old.map(|old| format!("the certificate of {} is from `{}`", member.entry.name, old.issuer.name)))
-            .help(format!("name the cluster's present CA in `{section}.ca`"))
-            .help(format!("to rotate the CA, keep the present one there, and first apply the file with the new one in `{section}.trust`"));
+            .help(HintPremise::Mistake.say(format!("name the cluster's present CA in `{section}.ca`")))
+            .help(HintTask::TrustNewCa.say(format!("to rotate the CA, keep the present one there, and first apply the file with the new one in `{section}.trust`")));
         if self.side == TlsSide::Peers && self.cluster.tls.peer.is_none() {
             refusal = refusal.help("if the peers have a CA of their own, name it in `tls.peer`");
         }
@@ -237,7 +238,10 @@ impl SideChange<'_> {
                     "the file drops the CA `{old}`, but the members' certificates are from it"
                 ))
                 .detail(format!("{member} has one, and clients may too"))
-                .help(format!("first apply the file with that CA in `{}.trust`", self.section())),
+                .help(HintTask::KeepOldCa.say(format!(
+                    "first apply the file with that CA in `{}.trust`",
+                    self.section()
+                ))),
         )
     }
 
@@ -257,10 +261,10 @@ impl SideChange<'_> {
                     "the file drops `{name}`, and every other CA that the members trust"
                 ))
                 .detail("every client would be rejected")
-                .help(format!(
+                .help(HintTask::KeepOldCa.say(format!(
                     "copy `{path}` from a host, and list it in `{}.trust`",
                     self.section()
-                )),
+                ))),
         )
     }
 

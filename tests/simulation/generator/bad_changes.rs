@@ -14,7 +14,8 @@ pub(super) fn story(rng: &mut Rng) -> Story {
     let site = site(rng);
     let count = pick(rng, &[3, 3, 4, 5]);
     let members = (1..=count).map(Entry::new).collect();
-    let good = File { members, minor: 6, quota: Some(1), heartbeat: Some(150) };
+    let good =
+        File { members, minor: 6, quota: Some(1), heartbeat: Some(150), tls: <_>::default() };
 
     let (mut bad, mut flags) = (good.clone(), Flags::default());
     if site.poison.is_some_and(|poison| poison.source == PoisonSource::Binary) {
@@ -62,7 +63,12 @@ pub(super) fn mishap(rng: &mut Rng) -> Mishap {
     Mishap {
         blow: Blow::Accident(pick(rng, &[CtrlC, CtrlCTwice, Fail, Hang, Kill, Kill, Slow])),
         moment: pick(rng, &[Moment::Before, Moment::After]),
-        target: pick(rng, &Target::iter().filter(|it| *it != Target::Prepare).collect::<Vec<_>>()),
+        target: pick(
+            rng,
+            &Target::iter()
+                .filter(|it| ![Target::Prepare, Target::Provide].contains(it))
+                .collect::<Vec<_>>(),
+        ),
         nth: pick(rng, &[1, 1, 1, 2, 3]),
     }
 }

@@ -10,7 +10,7 @@ use crate::story::{
 };
 
 /// The errands that start a member without data.
-const ARRIVALS: [Errand; 8] = [
+pub(super) const ARRIVALS: [Errand; 8] = [
     Errand::Add,
     Errand::Replace,
     Errand::ReplaceInPlace,
@@ -25,7 +25,8 @@ pub(super) fn life(mut rng: Rng) -> (Story, Vec<Errand>) {
     let site = site(&mut rng);
     let members = (1..=pick(&mut rng, &[1, 2, 3, 3, 3, 3, 4, 5])).map(Entry::new).collect();
     let heartbeat = site.refreshes().then_some(150);
-    let file = File { members, minor: rng.u16(MINORS), quota: Some(1), heartbeat };
+    let file =
+        File { members, minor: rng.u16(MINORS), quota: Some(1), heartbeat, tls: <_>::default() };
 
     let mut errands = vec![Errand::Again, Errand::Help];
     errands.extend((0..4).map(|_| pick(&mut rng, &ARRIVALS)));

@@ -18,8 +18,13 @@ pub(super) fn story(rng: &mut Rng) -> Story {
 
     // The hosts may have a value of their own, which the file may or may not name.
     let members = (1..=count).map(Entry::new).collect();
-    let on_hosts =
-        File { members, minor: 6, quota: Some(1), heartbeat: pick(rng, &[None, Some(150)]) };
+    let on_hosts = File {
+        members,
+        minor: 6,
+        quota: Some(1),
+        heartbeat: pick(rng, &[None, Some(150)]),
+        tls: <_>::default(),
+    };
     let good = File { heartbeat: pick(rng, &[None, on_hosts.heartbeat]), ..on_hosts.clone() };
     let mut lines = vec![Line::File(good.clone())];
     // Any start by the `process` driver drops the settings that the file lacks, so no revert could keep them.

@@ -44,7 +44,13 @@ const ON_A_SPARE_HOST: &[&[RepairKind]] = &[
 pub(super) fn story(rng: &mut Rng) -> Story {
     let (count, has_tls) = (pick(rng, &[1, 2, 3, 3, 3, 3, 3, 5]), rng.bool());
     let members = (1..=count).map(|number| Entry { has_tls, ..Entry::new(number) }).collect();
-    let file = File { members, minor: rng.u16(MINORS), quota: Some(1), heartbeat: None };
+    let file = File {
+        members,
+        minor: rng.u16(MINORS),
+        quota: Some(1),
+        heartbeat: None,
+        tls: <_>::default(),
+    };
     let site = Site { has_idle_clients: rng.bool(), ..Site::default() };
     let (mut lines, mut struck) = (Vec::new(), Vec::new());
     for _ in 0..rng.u8(1..=2) {

@@ -130,6 +130,8 @@ impl Life {
         let Some(last) = steps.last() else { return };
         let mut copy = self.clone();
         copy.transcript = self.transcript.as_ref().map(|_| Vec::new());
+        // Only `apply` checks the CA's key, and no archive is fetched for a plan that is merely advised.
+        copy.world.missing.clear();
         for step in steps {
             copy.prepare(step);
         }

@@ -6,7 +6,7 @@ use crate::help::chores::Chore;
 use crate::help::commands::{map_flags, members_in};
 use crate::help::edits::{self, voters};
 use crate::help::reading::Reader;
-use crate::story::{Command, FaultKind, File, Flags, MINORS};
+use crate::story::{Command, FaultKind, File, Flags, MINORS, TlsSection};
 use crate::world::{HEARTBEAT, QUOTA, in_effect};
 
 /// The effect of one task.
@@ -96,6 +96,13 @@ impl Reader<'_> {
             HintTask::StayInPlace => edit(Some(self.with_data_in_place(file))),
             HintTask::AddVoter => edit(self.with_another_voter(&file)),
             HintTask::GrowToThree => edit(self.with_three_voters(&file)),
+            HintTask::TrustNewCa => {
+                let tls = TlsSection { ca: file.tls.ca.other(), trusts_both: true, ..file.tls };
+                edit(Some(File { tls, ..file }))
+            }
+            HintTask::KeepOldCa => {
+                edit(Some(File { tls: TlsSection { trusts_both: true, ..file.tls }, ..file }))
+            }
             HintTask::RecordName => chores([Chore::RecordName]),
 
             HintTask::PowerOn => chores(self.power_on()),

@@ -47,6 +47,7 @@ impl Judge {
                 self.before_start(job, plan, world, site);
             }
             Effect::Hook(call) => self.before_hook(call, plan, world, site),
+            Effect::Provide(provision, file) => self.before_provide(provision, file, plan, world),
             Effect::Reboot(job) => {
                 let step = &plan.steps[job.step.unwrap() - 1];
                 self.require(
@@ -99,8 +100,11 @@ impl Judge {
             let name = step.member_id.and_then(|id| world.leading()?.member(id)?.name.as_ref());
             let is_drained = name.is_some_and(|name| world.drained.contains(name));
             let has_hooks = matches!(plan.purpose(), PlanPurpose::Change | PlanPurpose::Upkeep);
+            let home = step.member_id.and_then(|id| world.host_with_data_of(id));
+            let process = home.and_then(|number| world.hosts[&number].process.as_ref());
+            let has_no_clients = process.is_some_and(|process| process.rejects_clients);
             self.require(
-                is_drained || !has_hooks,
+                is_drained || !has_hooks || has_no_clients,
                 Law::ThePlanIsTheWholeTruth,
                 "a member is taken down without `beforeStop`",
             );
@@ -412,7 +416,7 @@ impl Judge {
         }
     }
 
-    fn before_install(
+    pub(super) fn before_install(
         &mut self,
         step: Option<&Step>,
         host: Option<&Host>,

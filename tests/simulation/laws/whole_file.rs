@@ -1,6 +1,6 @@
 //! Exit code 0 of an `apply -f` means that the cluster matches the file, unless a flag has asked for only a part.
 
-use etcdplan::internal::{Exit, ListedMember, MemberSpec, Plan, report_of_plan};
+use etcdplan::internal::{Exit, ListedMember, MemberSpec, Plan, PlanPurpose, report_of_plan};
 
 use crate::laws::{Exemption, Judge, Law};
 use crate::operator::Output;
@@ -84,6 +84,10 @@ impl Judge {
             "a member has another name, URL or version",
         );
 
+        if world.has_certificates && !is_named_as_down && !self.has_struck(number) {
+            self.check_provisions(plan, output, reads_hosts, host, world);
+        }
+
         for setting in [QUOTA, HEARTBEAT] {
             let (wanted, has) = (entry.host.env.get(setting), running.get(setting));
             // A setting that was never recorded is not etcdplan's to remove, and a dropped one keeps its original.
@@ -100,6 +104,10 @@ impl Judge {
                 output.warns_with("W0510")
             } else {
                 format!("{:?}", report_of_plan(plan)).contains("The hosts were not read")
+                    // With `tls`, the hosts are always read, but only a refresh corrects them.
+                    || (world.has_certificates && output.warns_with("W0515"))
+                    // A renewal of expired certificates compares no settings.
+                    || plan.purpose() == PlanPurpose::Renewal
             };
             let has_booted =
                 self.unrecorded.get(&member.id) == Some(&Exemption::BootedBeforeItsStart);
@@ -110,7 +118,7 @@ impl Judge {
         }
     }
 
-    fn matches(&mut self, holds: bool, how: &str) {
+    pub(super) fn matches(&mut self, holds: bool, how: &str) {
         self.require(holds, Law::SuccessMeansAMatch, format_args!("exit code 0, but {how}"));
     }
 }

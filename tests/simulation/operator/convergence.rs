@@ -34,7 +34,10 @@ impl Life {
         // A plan that only puts a member back into service has changes too.
         let runs_hook = next.findings.iter().any(|it| it.code == "W0424");
         self.require(
-            !is_empty || runs_hook || self.hosts_match_file(),
+            !is_empty
+                || runs_hook
+                || (self.site.provisions && next.needs_run())
+                || self.hosts_match_file(),
             "no changes, but a host has other settings",
         );
 
@@ -46,8 +49,12 @@ impl Life {
         let announces_more = output.warns_with("W0510");
         let all_run = members(&self.world).count() == self.file.members.len()
             && members(&self.world).all(|(_, host)| host.process.is_some());
-        if is_change && is_complete && all_run && !announces_more {
+        let leaves_drift = matches!(command, Command::Apply(flags) if flags.has(Switch::NoRefresh));
+        if is_change && is_complete && all_run && !announces_more && !leaves_drift {
             self.require(is_empty, "the plan after an apply is not empty");
+        }
+        if self.site.provisions && is_empty && !runs_hook {
+            self.check_renewals(&next);
         }
 
         let changes_members = by_record
@@ -76,9 +83,10 @@ impl Life {
         self.judge.require(holds, Law::TheFileConverges, how);
     }
 
-    /// What `apply` would show now.
-    fn plan_aside(&self, flags: &Flags) -> Option<Plan> {
+    /// What `apply` would show now, on a machine that has the archives and the CA's key.
+    pub(super) fn plan_aside(&self, flags: &Flags) -> Option<Plan> {
         let scene = Scene::new(self.world.clone(), self.judge.clone(), &self.site, None);
+        scene.with(|state| state.world.missing.clear());
         Some(scene.play(Box::pin(self.plan(flags, true, &scene)))?.ok()?.0)
     }
 
@@ -97,7 +105,11 @@ impl Life {
             let Some((process, stored)) = host.process.as_ref().zip(host.stored.as_ref()) else {
                 return false;
             };
+            // No record shows the age of a certificate, or the binary on a host.
+            let is_as_provided =
+                !host.has_due_certificate(self.world.now) && host.installed == process.minor;
             process.settings.client_urls == stored.client_urls
+                && (is_as_provided || !(self.site.provisions || self.site.installs()))
                 && [QUOTA, HEARTBEAT].into_iter().all(|name| {
                     let recorded = self.world.recorded(name).get(&member.id).copied();
                     [&process.settings, stored]

@@ -11,6 +11,7 @@ use etcdplan::internal::{
 use tokio::sync::watch;
 
 use super::Output;
+use crate::laws::PrintedPlan;
 use crate::world::client::Client;
 use crate::world::driver::Machines;
 
@@ -25,6 +26,7 @@ pub(super) struct Journals {
 }
 
 pub(super) struct SimulatedDesk<'a> {
+    pub printed: PrintedPlan,
     pub interrupts: watch::Sender<u32>,
     pub database_opens_in: Duration,
     pub until: Option<usize>,
@@ -60,10 +62,11 @@ impl<'a> Desk for SimulatedDesk<'a> {
 
     fn show_plan(
         &mut self,
-        _: &Plan,
+        plan: &Plan,
         warnings: Vec<Finding>,
-        _: Option<HostSection>,
+        hosts: Option<HostSection>,
     ) -> Result<(), Vec<Finding>> {
+        self.printed.note(plan, hosts);
         self.output.warn(&warnings);
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! What a story's file and flags mean to the engine.
 
-use crate::story::{Driver, File, Flags, Policy, Site, Switch, release};
+use crate::story::{Ca, Driver, File, Flags, Policy, Site, Switch, TlsSection, release};
 use crate::world::{HEARTBEAT, NETWORK, Power, QUOTA, World};
 use etcdplan::internal::{
     Backup, BackupFacts, ChangeRequest, Finding, Name, PlanTask, RecoveryEvidence, Requests, Size,
@@ -106,13 +106,29 @@ fn load_with(file: &File, site: &Site, driver: &str) -> Topology {
     let text = format!(
         "apiVersion: etcdplan/v2\ncluster: {{ name: life, version: \"{}\" }}\ndriver: {driver}\n\
          host: {{ env: {{ {} }} }}\n\
-         policy: {{ allowEvenVoters: true, stepTimeout: {step_timeout}, wipeRemoved: {}{backup} }}\n{}",
+         policy: {{ allowEvenVoters: true, stepTimeout: {step_timeout}, wipeRemoved: {}{backup} }}\n{}{}",
         release(file.minor),
         env.collect::<Vec<_>>().join(", "),
         site.policies.contains(&Policy::WipeRemoved),
         file.members_yaml(NETWORK),
+        if site.provisions { sections(file.tls) } else { String::new() },
     );
-    etcdplan::internal::load("life.yaml", text.as_bytes())
+    let mut topology = etcdplan::internal::load("life.yaml", text.as_bytes())
         .unwrap_or_else(|why| panic!("{text}\n{why:?}"))
-        .topology
+        .topology;
+    // `load` reads no other file.
+    if let Some(tls) = &mut topology.tls {
+        let read = |ca: Ca| (ca.path(), ca.certificate().pem());
+        tls.certificates = file.tls.trusted().into_iter().map(read).collect();
+    }
+    topology
+}
+
+fn sections(tls: TlsSection) -> String {
+    let trust = Vec::from_iter(tls.trusts_both.then(|| tls.ca.other().path()));
+    let names: Vec<_> = tls.names().collect();
+    format!(
+        "install: {{ from: releases }}\ntls: {{ ca: {}, caKey: ca.key, trust: {trust:?}, names: {names:?} }}\n",
+        tls.ca.path()
+    )
 }

@@ -86,7 +86,7 @@ impl Lockstep {
             }
             Line::Fault(fault) => self.desk.cluster.suffer(*fault),
             Line::Repair(_) | Line::Revert | Line::Handover => unreachable!("it is left out"),
-            Line::NextPrepare(_) => unreachable!("no real life has bare hosts"),
+            Line::NextPrepare(_) | Line::Incident(_) => unreachable!("no real life has bare hosts"),
             Line::Erase => {
                 self.desk.cluster.hosts.erase(self.desk.file.minor);
                 self.acknowledged.clear();

@@ -1,7 +1,8 @@
 //! Writes a story as text, and reads it back.
 
 use crate::story::{
-    Blow, Command, Entry, Fault, File, Flags, Line, Mishap, Poison, Repair, Site, Story,
+    Blow, Ca, Command, Entry, Fault, File, Flags, Incident, Line, Mishap, Poison, Repair, Site,
+    Story, TlsSection,
 };
 use std::fmt::{self, Display};
 use std::str::FromStr;
@@ -26,7 +27,9 @@ impl Display for Story {
         if let Some(Poison { source, symptom, seconds }) = self.site.poison {
             write!(f, " poison={source}/{symptom}/{seconds}")?;
         }
-        if self.site.has_bare_hosts {
+        if self.site.provisions {
+            f.write_str(" hosts=provided")?;
+        } else if self.site.has_bare_hosts {
             f.write_str(" hosts=bare")?;
         }
         if self.site.is_kubernetes {
@@ -66,6 +69,9 @@ impl FromStr for Story {
                 }
                 Some(("poison", poison)) => site.poison = Some(poison.parse()?),
                 Some(("hosts", "bare")) => site.has_bare_hosts = true,
+                Some(("hosts", "provided")) => {
+                    (site.has_bare_hosts, site.provisions) = (true, true)
+                }
                 Some(("record", "none")) => site.lacks_record = true,
                 Some(("joins", "stall")) => site.joins_stall = true,
                 Some(("stops", "slow")) => site.stops_slowly = true,
@@ -94,6 +100,16 @@ impl Display for File {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} version=3.{}", joined(&self.members, " "), self.minor)?;
         self.heartbeat.iter().try_for_each(|heartbeat| write!(f, " heartbeat={heartbeat}"))?;
+        let TlsSection { ca, trusts_both, names } = self.tls;
+        if ca != Ca::Old {
+            write!(f, " ca={ca}")?;
+        }
+        if trusts_both {
+            f.write_str(" trust=both")?;
+        }
+        if names > 0 {
+            write!(f, " names={names}")?;
+        }
         match self.quota {
             Some(1) => Ok(()),
             Some(units) => write!(f, " quota={units}"),
@@ -106,13 +122,22 @@ impl FromStr for File {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut file = Self { members: Vec::new(), minor: 5, quota: Some(1), heartbeat: None };
+        let mut file = Self {
+            members: Vec::new(),
+            minor: 5,
+            quota: Some(1),
+            heartbeat: None,
+            tls: TlsSection::default(),
+        };
         for word in text.split(' ') {
             match word.split_once('=') {
                 Some(("version", version)) => {
                     file.minor = parsed(version.trim_start_matches("3."))?;
                 }
                 Some(("heartbeat", heartbeat)) => file.heartbeat = Some(parsed(heartbeat)?),
+                Some(("ca", ca)) => file.tls.ca = parsed(ca)?,
+                Some(("trust", "both")) => file.tls.trusts_both = true,
+                Some(("names", names)) => file.tls.names = parsed(names)?,
                 Some(("quota", "none")) => file.quota = None,
                 Some(("quota", quota)) => file.quota = Some(parsed(quota)?),
                 _ => file.members.push(word.parse()?),
@@ -171,6 +196,7 @@ impl Display for Line {
             Self::Fault(fault) => fault.fmt(f),
             Self::Repair(Repair { kind, host }) => write!(f, "{kind} {host}"),
             Self::NextPrepare(misdeed) => write!(f, "next-prepare {misdeed}"),
+            Self::Incident(incident) => incident.fmt(f),
             Self::Revert => f.write_str("revert"),
             Self::Handover => f.write_str("handover"),
             Self::Erase => f.write_str("erase"),
@@ -196,6 +222,9 @@ impl FromStr for Line {
         }
         if text == "erase" {
             return Ok(Self::Erase);
+        }
+        if let Ok(incident) = text.parse() {
+            return Ok(Self::Incident(incident));
         }
         if let Ok(fault) = text.parse() {
             return Ok(Self::Fault(fault));
@@ -312,5 +341,30 @@ impl FromStr for Fault {
     fn from_str(text: &str) -> Result<Self, String> {
         let (kind, host) = text.split_once(' ').ok_or(format!("cannot read `{text}`"))?;
         Ok(Self { kind: parsed(kind)?, host: parsed(host)? })
+    }
+}
+
+impl Display for Incident {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::DaysPass(days) => write!(f, "days {days}"),
+            Self::OtherBinary(host) => write!(f, "other-binary {host}"),
+            Self::Without(supply) => write!(f, "without {supply}"),
+            Self::With(supply) => write!(f, "with {supply}"),
+        }
+    }
+}
+
+impl FromStr for Incident {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.split_once(' ') {
+            Some(("days", days)) => parsed(days).map(Self::DaysPass),
+            Some(("other-binary", host)) => parsed(host).map(Self::OtherBinary),
+            Some(("without", supply)) => parsed(supply).map(Self::Without),
+            Some(("with", supply)) => parsed(supply).map(Self::With),
+            _ => Err(format!("cannot read `{text}`")),
+        }
     }
 }

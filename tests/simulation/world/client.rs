@@ -23,7 +23,7 @@ use crate::world::{Data, Host, Lock, Power, Process, SECOND, World, host_number}
 use calls::not_yet;
 
 /// When a life begins, in seconds since 1970.
-const EPOCH: Duration = Duration::from_secs(1_800_000_000);
+pub(super) const EPOCH: Duration = Duration::from_secs(1_800_000_000);
 
 /// How long the client waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -51,7 +51,7 @@ struct Answer<'w> {
 
 impl<'w> Answer<'w> {
     fn of(host: &'w Host) -> Option<Self> {
-        let process = host.process.as_ref().filter(|process| process.has_served)?;
+        let process = host.process.as_ref().filter(|it| it.has_served && !it.rejects_clients)?;
         Some(Self { process, data: host.data.as_ref()? })
     }
 
@@ -267,8 +267,8 @@ impl Etcd for Client {
         Certificates::default()
     }
 
-    async fn certificate_at(&self, _: &Url) -> Option<String> {
-        None
+    async fn certificate_at(&self, url: &Url) -> Option<String> {
+        self.world(|world| world.hosts.get(&host_number(url.host()))?.certificate_at(url))
     }
 
     async fn peer_issuers(&self, _: &Observation) -> PeerIssuers {
@@ -344,6 +344,7 @@ impl Etcd for Client {
     async fn contact(&self, url: &Url, limit: Duration) -> Contact {
         self.sleep(limit).await;
         self.scene.with(|state| match &state.world.host(host_number(url.host())).process {
+            Some(process) if process.rejects_clients => Contact::Fails,
             Some(process) if process.has_served => Contact::Answers,
             Some(_) => Contact::Hangs,
             None => Contact::Fails,

@@ -16,12 +16,13 @@ use etcdplan::internal::{
 
 use crate::laws::{Effect, warns_of_lost_writes};
 use crate::scene::{Failed, Scene, State};
-use crate::story::{Driver, HookKind, Policy, Site, release};
+use crate::story::{Driver, HookKind, Policy, Site, Supply, release};
 use crate::world::api_servers::Pod;
 use crate::world::bare_hosts::{Lack, Unconfigured};
+use crate::world::provisions::HostFile;
 use crate::world::{
     Data, HEARTBEAT, Host, NETWORK, Power, QUOTA, Replica, SECOND, Settings, Wal, World,
-    host_number, in_effect,
+    host_number, in_effect, short_time,
 };
 
 /// How long a driver waits for a program that hangs.
@@ -32,7 +33,7 @@ const SLOW_STOP: Duration = Duration::from_secs(20);
 
 pub struct Machines(pub Scene);
 
-fn failed(problem: &str) -> Finding {
+pub(super) fn failed(problem: &str) -> Finding {
     Finding::error("E0511", problem)
 }
 
@@ -504,7 +505,7 @@ impl HostOperations for Machines {
                 return None;
             }
             let process = world.reach(&start.place().host).ok()?.process.iter();
-            Some(process.map(|it| u32::try_from(it.started_at.as_millis()).unwrap()).collect())
+            Some(process.map(|it| short_time(it.started_at)).collect())
         })
     }
 
@@ -618,17 +619,31 @@ impl HostOperations for Machines {
 
     async fn read_installation(
         &self,
-        _: &InstallationQuery,
+        query: &InstallationQuery,
     ) -> Result<InstallationAnswer, Finding> {
-        Err(failed("only the `ssh` driver installs"))
+        self.0.with(|state| state.world.read_installation(&query.host))
     }
 
-    async fn fetch_supplies(&self, _: &Provision) -> Vec<Finding> {
-        Vec::new()
+    async fn fetch_supplies(&self, provision: &Provision) -> Vec<Finding> {
+        self.0.with(|State { world, judge, .. }| {
+            let missing = world.missing_for(provision);
+            missing.iter().for_each(|supply| judge.coverage.count_missing(*supply));
+            missing.into_iter().map(Supply::refusal).collect()
+        })
     }
 
-    async fn provide(&self, _: &Provision) -> Result<Provided, Finding> {
-        Err(failed("only the `ssh` driver installs"))
+    /// Each file is an effect of its own, so a mishap may leave some of them written.
+    async fn provide(&self, provision: &Provision) -> Result<Provided, Finding> {
+        let mut provided = Provided::default();
+        for file in HostFile::all(provision) {
+            let write = |State { world, shown, .. }: &mut State| {
+                world.write_file(provision, file, &shown.as_ref().unwrap().topology, &mut provided)
+            };
+            let done = self.0.effect(Effect::Provide(provision, file), PATIENCE, write).await;
+            done.unwrap_or_else(|Failed| Err(failed("the program has failed")))?;
+        }
+        self.0.sleep(SECOND / 2).await;
+        Ok(provided)
     }
 
     async fn old_data(&self, wipe: &Job) -> OldData {

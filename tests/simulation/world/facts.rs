@@ -1,6 +1,7 @@
 //! What a probe finds on the simulated hosts, in the JSON of a recording.
 
 mod bare_hosts;
+mod provisions;
 mod reports;
 
 use etcdplan::internal::{Job, MemberSites, Plan};

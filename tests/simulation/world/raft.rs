@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use etcdplan::internal::{ClusterId, ListedMember, MemberId, Role};
 
-use crate::world::{Host, LIVE_DATA, SECOND, World};
+use crate::world::{Host, LIVE_DATA, SECOND, World, short_time};
 
 const ELECTION: Duration = Duration::from_millis(1200);
 
@@ -94,7 +94,7 @@ impl Replica {
 
     /// The index and the checksum of the first write.
     pub fn beginning(&self) -> Option<(u64, u32)> {
-        Some((5, u32::try_from(self.author_of(1)?.as_millis()).unwrap()))
+        Some((5, short_time(self.author_of(1)?)))
     }
 
     pub const fn in_use(&self) -> u64 {
@@ -232,6 +232,7 @@ impl World {
     /// Does all that the members do without being asked.
     pub fn settle(&mut self) {
         self.apply_poison();
+        self.try_handshakes();
         self.end_removed_members();
         self.follow_leaders();
         self.elect();
@@ -262,7 +263,8 @@ impl World {
                 && data.replica.cluster == own.cluster
                 && !data.is_copy
                 && (*number == of || Some(data.member) != own_id)
-                && !is_apart();
+                && !is_apart()
+                && (*number == of || self.can_shake_hands(of, *number));
             Some((*number, own.member(data.member).filter(|_| takes_part)?.role))
         })
     }

@@ -22,11 +22,16 @@ impl World {
     }
 
     fn start_process(&mut self, number: u8) -> Result<(), &'static str> {
+        let needs_tls_files = self.has_certificates;
         let host = self.host(number);
         let (settings, minor) = (host.stored.clone().ok_or("etcd is not set up")?, host.installed);
         if host.lacks.is_some() {
             return Err("open /etc/etcd/ca.crt: no such file or directory");
         }
+        if needs_tls_files {
+            host.check_tls_files()?;
+        }
+        let trusted = host.tls.each_ref().map(|files| files.trusted.clone());
         host.check_starts()?;
         host.check_defects()?;
         if host_number(settings.peer_urls.first_host()) != number {
@@ -49,6 +54,8 @@ impl World {
             scrapes: 0,
             leader,
             stands_since,
+            trusted,
+            rejects_clients: false,
             readdressed_at: None,
         });
         Ok(())

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::world::certificates::DAY;
 use crate::world::{Host, World};
 
 impl fmt::Display for World {
@@ -20,6 +21,15 @@ impl fmt::Display for Host {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "3.{} is installed", self.installed)?;
         self.lacks.iter().try_for_each(|lack| write!(f, ", lacks {lack:?}"))?;
+        for files in &self.tls {
+            let Some(own) = &files.certificate else { continue };
+            let day = own.expires_at.as_secs() / DAY.as_secs();
+            write!(
+                f,
+                ", a certificate of {} until day {day} beside {:?}",
+                own.issuer, files.trusted
+            )?;
+        }
         if let Some(process) = &self.process {
             write!(f, ", 3.{} runs with the leader {:?}", process.minor, process.leader)?;
         }

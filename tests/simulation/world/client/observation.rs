@@ -97,7 +97,10 @@ impl World {
                 Some(_) if !runs && (is_led || refuses) => Health::Dead,
                 Some(_) => Health::Unknown,
             };
-            return LiveMember { health, connected: runs, ..member };
+            let is_shut_out = self.home(replica.cluster, listed.id).is_some_and(|(number, _)| {
+                self.leader().is_some_and(|leader| !self.can_shake_hands(leader, number))
+            });
+            return LiveMember { health, connected: runs && !is_shut_out, ..member };
         };
         let has_to_dial = |peer: &&Answer<'_>| {
             peer.data.member != listed.id

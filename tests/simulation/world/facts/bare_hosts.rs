@@ -24,11 +24,7 @@ impl Host {
             facts["process"]["settings"][CA_SETTING] = CA_FILE.into();
         }
 
-        if self.lacks == Some(Lack::Everything) {
-            (facts["supervisor"], facts["stored"]) = ("unknown".into(), Value::Null);
-            (facts["boot"], facts["readiness"]["version"]) = (json!({}), Value::Null);
-            facts["data"]["isGuess"] = (!is_data_dir_named).into();
-        }
+        self.hide_what_is_lacking(facts, is_data_dir_named);
 
         if let Some(data) = self.unconfigured_data() {
             let (found, replica) = (&mut facts["data"], &data.replica);
@@ -39,6 +35,14 @@ impl Host {
         if self.unconfigured == Some(Unconfigured::Runs) {
             let settings = json!({ "ETCD_DATA_DIR": "/data" });
             facts["process"] = json!({ "pid": 130, "isSupervised": true, "settings": settings });
+        }
+    }
+
+    pub(super) fn hide_what_is_lacking(&self, facts: &mut Value, is_data_dir_named: bool) {
+        if self.lacks == Some(Lack::Everything) {
+            (facts["supervisor"], facts["stored"]) = ("unknown".into(), Value::Null);
+            (facts["boot"], facts["readiness"]["version"]) = (json!({}), Value::Null);
+            facts["data"]["isGuess"] = (!is_data_dir_named).into();
         }
     }
 }

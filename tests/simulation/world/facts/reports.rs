@@ -54,7 +54,9 @@ impl World {
                 let host = &self.hosts[&host_number(address)];
                 (report["facts"], report["lastStart"]) =
                     (self.all_facts(host, address), host.last_start());
-                if self.has_bare_hosts {
+                if self.has_certificates {
+                    host.add_provisions(&mut report["facts"], self.now, self.is_data_dir_named);
+                } else if self.has_bare_hosts {
                     host.add_setup(&mut report["facts"], self.is_data_dir_named);
                 }
             } else {
