@@ -5,6 +5,7 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
@@ -12,6 +13,7 @@ use crate::cluster::member::Name;
 use crate::evidence::hosts::{
     HostFacts, HostSection, PlannedInstall, SupervisingUnit, Supervisor, TlsWrite,
 };
+use crate::host_checks::tls_files::runs_member;
 use crate::host_checks::unit_for_new_host::{self, OUR_PROGRAM, OUR_USER};
 use crate::plan::Plan;
 use crate::plan::job::Job;
@@ -118,7 +120,7 @@ pub(crate) fn needs<'a>(plan: &'a Plan, hosts: &'a HostSection) -> Vec<Need<'a>>
             continue;
         };
 
-        let tls: Vec<_> =
+        let mut tls: Vec<_> =
             hosts.tls.iter().filter(|write| write.member == entry.name).cloned().collect();
         let own = InstallationQuery::of(entry.address(), facts);
         let need = |occasion, target, tls, software| {
@@ -138,6 +140,11 @@ pub(crate) fn needs<'a>(plan: &'a Plan, hosts: &'a HostSection) -> Vec<Need<'a>>
             })
         };
 
+        if !tls.is_empty()
+            && (!plan.prepares(&entry.name) || runs_member(&hosts.sites, &entry.name))
+        {
+            needs.push(need(Occasion::Renewal, own.clone(), mem::take(&mut tls), None));
+        }
         if plan.provisions_new_hosts()
             && hosts.unprepared.iter().any(|host| host.member == entry.name)
         {
@@ -172,9 +179,7 @@ pub(crate) fn needs<'a>(plan: &'a Plan, hosts: &'a HostSection) -> Vec<Need<'a>>
             needs.push(need(Occasion::Restart, own.clone(), Vec::new(), software(version, None)));
         }
         if !tls.is_empty() {
-            let occasion =
-                if plan.prepares(&entry.name) { Occasion::NewHost } else { Occasion::Renewal };
-            needs.push(need(occasion, own, tls, None));
+            needs.push(need(Occasion::NewHost, own, tls, None));
         }
     }
     needs

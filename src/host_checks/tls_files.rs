@@ -75,7 +75,9 @@ pub(crate) fn review(plan: &Plan, hosts: &MemberSites) -> TlsReview {
     let (mut writes, left_out): (Vec<_>, Vec<_>) =
         all.partition(|write| is_planned(plan, hosts, write) && was_shown(plan, write));
     if plan.provisions_new_hosts() {
-        writes.extend(new.iter().flat_map(|member| cluster.writes(member)));
+        // The old member may have run there when the plan was shown.
+        let all = new.iter().flat_map(|member| cluster.writes(member));
+        writes.extend(all.filter(|write| was_shown(plan, write) || is_vital(hosts, write)));
     }
 
     let mut findings = rotation::findings(&cluster, &writes, hosts);
@@ -155,6 +157,12 @@ fn was_shown(plan: &Plan, write: &TlsWrite) -> bool {
     plan.sites().is_none() || plan.tls_writes().iter().any(is_same)
 }
 
+/// Whether the member cannot run without this write.
+fn is_vital(hosts: &MemberSites, write: &TlsWrite) -> bool {
+    use ReasonToIssue::{Expired, Missing, OtherKey};
+    matches!(reason(write), Some(Missing | OtherKey | Expired)) || is_absent(hosts, write)
+}
+
 fn is_absent(hosts: &MemberSites, write: &TlsWrite) -> bool {
     let facts = hosts.of_entry(&write.member).and_then(|site| site.facts().ok());
     facts.is_some_and(|facts| facts.certificate_at(&write.path).is_none())
@@ -216,13 +224,17 @@ fn describe(write @ TlsWrite { member, path, .. }: &TlsWrite) -> String {
     }
 }
 
-/// Returns the members that the plan starts without data.
+/// Returns the members that the plan starts without data. On a host where the old member still runs, the files are that
+/// member's, and change only as those of a member that stays.
 fn new_members<'a>(plan: &'a Plan, hosts: &'a MemberSites) -> Vec<MemberTls<'a>> {
     let member = |job: Job| {
         plan.steps
             .iter()
             .find(|step| Some(step.id) == job.step && plan.starts_without_data(step))?;
         let (entry, facts) = (plan.topology.member(&job.member)?, hosts.facts_of(&job)?);
+        if runs_member(hosts, &entry.name) {
+            return None;
+        }
         let model = SettingsSource::choose(entry, &plan.topology, &plan.base, hosts);
         // A member that moves inherits its settings like a new one.
         let arriving = Job { live: job.live.clone().filter(|_| job.arrives()), ..job };
@@ -230,6 +242,12 @@ fn new_members<'a>(plan: &'a Plan, hosts: &'a MemberSites) -> Vec<MemberTls<'a>>
         Some(MemberTls { entry, facts, values, is_new: true })
     };
     Job::all(plan).into_iter().filter_map(member).collect()
+}
+
+/// Whether an etcd runs on the data that the host of this entry has.
+pub(super) fn runs_member(hosts: &MemberSites, entry: &Name) -> bool {
+    let facts = hosts.of_entry(entry).and_then(|site| site.facts().ok());
+    facts.is_some_and(|facts| facts.process.is_some() && facts.data.owner.is_some())
 }
 
 impl<'a> ClusterTls<'a> {
