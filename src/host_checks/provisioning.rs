@@ -11,7 +11,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::evidence::hosts::{
-    HostFacts, HostSection, PlannedInstall, SupervisingUnit, Supervisor, TlsWrite,
+    HostFacts, HostSection, MemberSite, PlannedInstall, SupervisingUnit, Supervisor, TlsWrite,
 };
 use crate::host_checks::tls_files::runs_member;
 use crate::host_checks::unit_for_new_host::{self, OUR_PROGRAM, OUR_USER};
@@ -120,8 +120,12 @@ pub(crate) fn needs<'a>(plan: &'a Plan, hosts: &'a HostSection) -> Vec<Need<'a>>
             continue;
         };
 
-        let mut tls: Vec<_> =
-            hosts.tls.iter().filter(|write| write.member == entry.name).cloned().collect();
+        let mut tls: Vec<_> = hosts
+            .tls
+            .iter()
+            .filter(|write| write.member == entry.name && write.host == entry.address())
+            .cloned()
+            .collect();
         let own = InstallationQuery::of(entry.address(), facts);
         let need = |occasion, target, tls, software| {
             Need { member: entry.name.clone(), occasion, facts, target, tls, software }.with_files()
@@ -182,7 +186,24 @@ pub(crate) fn needs<'a>(plan: &'a Plan, hosts: &'a HostSection) -> Vec<Need<'a>>
             needs.push(need(Occasion::NewHost, own, tls, None));
         }
     }
+    needs.extend(hosts.sites.0.iter().filter_map(|site| of_leaving_member(site, hosts)));
     needs
+}
+
+/// Returns the renewal for a member that the file no longer has.
+fn of_leaving_member<'a>(site: &'a MemberSite, hosts: &HostSection) -> Option<Need<'a>> {
+    let facts = site.facts().ok().filter(|_| site.entry.is_none())?;
+    let is_its = |write: &&TlsWrite| {
+        write.host == site.host
+            && facts.certificate_at(&write.path).is_some()
+            && hosts.sites.of_entry(&write.member).is_none_or(|own| own.host != site.host)
+    };
+    let tls: Vec<_> = hosts.tls.iter().filter(is_its).cloned().collect();
+    let (member, target) = (tls.first()?.member.clone(), InstallationQuery::of(&site.host, facts));
+    Some(
+        Need { member, occasion: Occasion::Renewal, facts, target, tls, software: None }
+            .with_files(),
+    )
 }
 
 /// Lists the software that each host gets, for the plan.

@@ -16,7 +16,7 @@ use crate::base::url::Url;
 use crate::cluster::member::{Health, Name};
 use crate::etcd_config::SettingValues;
 use crate::evidence::hosts::{
-    HostFacts, MemberSites, ReasonToIssue, Supervisor, TlsWrite, variables,
+    HostFacts, MemberSite, MemberSites, ReasonToIssue, Supervisor, TlsWrite, variables,
 };
 use crate::plan::Plan;
 use crate::plan::job::Job;
@@ -50,6 +50,8 @@ struct ClusterTls<'a> {
     tls: &'a Tls,
     authorities: FileAuthorities,
     members: Vec<MemberTls<'a>>,
+    /// The members that the file no longer has. Until they are removed, the others need their votes.
+    leaving: Vec<MemberTls<'a>>,
 }
 
 /// Decides which files a plan writes.
@@ -62,8 +64,9 @@ pub(crate) fn review(plan: &Plan, hosts: &MemberSites) -> TlsReview {
 
     let new = new_members(plan, hosts);
     let is_kept = |name: &Name| new.iter().all(|it| it.entry.name != *name);
+    let leaving = leaving_members(plan, hosts);
     let cluster = match ClusterTls::new(tls, &plan.topology, hosts, is_kept) {
-        Ok(cluster) => cluster,
+        Ok(cluster) => cluster.with_leaving(&leaving),
         // Only a new member cannot do without the CAs.
         Err(unread) if new.is_empty() && is_repair(plan) => {
             return TlsReview { findings: vec![unread.into_warning()], ..TlsReview::default() };
@@ -78,6 +81,13 @@ pub(crate) fn review(plan: &Plan, hosts: &MemberSites) -> TlsReview {
         // The old member may have run there when the plan was shown.
         let all = new.iter().flat_map(|member| cluster.writes(member));
         writes.extend(all.filter(|write| was_shown(plan, write) || is_vital(hosts, write)));
+    }
+    // A removal needs no CA's key, unless the cluster cannot do without that member.
+    if plan.purpose() == PlanPurpose::Renewal {
+        let all = cluster.leaving.iter().flat_map(|member| cluster.certificate_writes(member));
+        writes.extend(
+            all.filter(|it| reason(it) == Some(ReasonToIssue::Expired) && was_shown(plan, it)),
+        );
     }
 
     let mut findings = rotation::findings(&cluster, &writes, hosts);
@@ -244,6 +254,28 @@ fn new_members<'a>(plan: &'a Plan, hosts: &'a MemberSites) -> Vec<MemberTls<'a>>
     Job::all(plan).into_iter().filter_map(member).collect()
 }
 
+/// Returns an entry for each running member that the file does not have on its host, with the facts of that host.
+fn leaving_members<'a>(plan: &Plan, hosts: &'a MemberSites) -> Vec<(MemberSpec, &'a HostFacts)> {
+    let member = |site: &'a MemberSite| {
+        let (live, facts) = (plan.base.member(site.member_id?)?, site.facts().ok()?);
+        facts.process.as_ref()?;
+        let mut entry = MemberSpec {
+            name: plan.name(live),
+            peer_urls: live.peer_urls.clone(),
+            client_urls: live.client_urls.clone(),
+            ..MemberSpec::default()
+        };
+        entry.host.address.clone_from(&site.host);
+        Some((entry, facts))
+    };
+    hosts
+        .0
+        .iter()
+        .filter(|site| site.entry.is_none() && !plan.is_recovery())
+        .filter_map(member)
+        .collect()
+}
+
 /// Whether an etcd runs on the data that the host of this entry has.
 pub(super) fn runs_member(hosts: &MemberSites, entry: &Name) -> bool {
     let facts = hosts.of_entry(entry).and_then(|site| site.facts().ok());
@@ -268,7 +300,20 @@ impl<'a> ClusterTls<'a> {
             Some(MemberTls { entry, facts, values, is_new: false })
         };
         let members = topology.members.iter().filter_map(member).collect();
-        Ok(Self { topology, tls, authorities: FileAuthorities::read(tls)?, members })
+        let authorities = FileAuthorities::read(tls)?;
+        Ok(Self { topology, tls, authorities, members, leaving: Vec::new() })
+    }
+
+    fn with_leaving(self, all: &'a [(MemberSpec, &'a HostFacts)]) -> Self {
+        let member = |(entry, facts): &'a (MemberSpec, &'a HostFacts)| {
+            Some(MemberTls { entry, facts, values: facts.settings_in_use()?, is_new: false })
+        };
+        Self { leaving: all.iter().filter_map(member).collect(), ..self }
+    }
+
+    /// Returns the members that must accept each other while the files are written.
+    fn peers(&self) -> impl Iterator<Item = &MemberTls<'a>> {
+        self.members.iter().chain(&self.leaving)
     }
 
     /// Returns all that differs from the `tls` section on one host.
@@ -329,7 +374,8 @@ pub(crate) fn url_that_shows<'t>(
 ) -> Option<&'t Url> {
     let (entry, facts) =
         (topology.member(&write.member)?, hosts.of_entry(&write.member)?.facts().ok()?);
-    let running = facts.running().filter(|_| !reads_copy(facts, &write.path))?;
+    let is_shown = entry.address() == write.host && !reads_copy(facts, &write.path);
+    let running = facts.running().filter(|_| is_shown)?;
     let services = topology.services();
     let url_of = |side: TlsSide| {
         let served = facts.supervisor.host_path(running.get(&*side.variable("CERT_FILE"))?)?;

@@ -120,8 +120,7 @@ impl SideChange<'_> {
 
     /// Returns a member's certificate that is not from the issuer, if the plan issues any.
     fn of_other_issuer(&self) -> Option<&Certificate> {
-        let mut all =
-            self.cluster.members.iter().filter_map(|member| self.file(member, "CERT_FILE"));
+        let mut all = self.cluster.peers().filter_map(|member| self.file(member, "CERT_FILE"));
         all.find(|certificate| self.issues() && !certificate.is_issued_by(self.issuer()))
     }
 
@@ -206,7 +205,7 @@ impl SideChange<'_> {
             !authorities.is_accepted_by(trusted)
                 || (old.is_some() && member.facts.unloaded_authority().is_some())
         };
-        let member = self.cluster.members.iter().find(rejects)?;
+        let member = self.cluster.peers().find(rejects)?;
         let (section, name) = (self.section(), &self.issuer().subject.name);
         let mut refusal = Code::SkippedTlsStage
             .refusal(format!("the members do not trust the CA `{name}` yet"))
@@ -222,7 +221,7 @@ impl SideChange<'_> {
     /// Refuses to drop a CA while a member's certificate is from it.
     fn dropped_too_early(&self) -> Option<Finding> {
         let authorities = self.cluster.authorities.of(self.side);
-        let [_, drops] = self.changed_trust();
+        let changes_trust = self.writes.iter().any(|write| write.authorities().is_some());
         let depends = |member: &MemberTls<'_>| {
             let (own, trusted) =
                 (self.file(member, "CERT_FILE")?, self.file(member, "TRUSTED_CA_FILE")?);
@@ -230,8 +229,7 @@ impl SideChange<'_> {
             (is_trusted && !authorities.have_signed(own))
                 .then(|| (member.entry.name.clone(), own.issuer.name.clone()))
         };
-        let (member, old) =
-            self.cluster.members.iter().find_map(depends).filter(|_| !drops.is_empty())?;
+        let (member, old) = self.cluster.peers().find_map(depends).filter(|_| changes_trust)?;
         Some(
             Code::SkippedTlsStage
                 .refusal(format!(
