@@ -54,8 +54,10 @@ pub(super) fn hint_for_start(plan: &Plan) -> Option<Hint> {
         .then(|| help.run(HintSubcommand::Apply.with([HintFlag::RESTART_ALL])).planned())
 }
 
-pub(super) fn hint_to_renew() -> Hint {
-    Hint::new("first renew the members' expired certificates").run(HintSubcommand::Apply).planned()
+pub(super) fn hint_to_renew(renewal: &Plan) -> Hint {
+    let hint =
+        Hint::new("first renew the members' expired certificates").run(HintSubcommand::Apply);
+    if renewal.applyable { hint.planned() } else { hint.unchecked() }
 }
 
 /// Adds the hint to start all members, in case they are only stopped.

@@ -59,12 +59,13 @@ pub async fn plan_live(
         }
         if let Some(renewal) = expired_certificates::plan(file, &planning.gathered.recording, sites)
         {
-            let plan = if request.is_plain_change() {
-                Box::pin(planning.with_check(renewal)).await
-            } else {
-                outage::with_first_hint(made, outage::hint_to_renew())?
-            };
-            return Ok((plan, planning.last_check));
+            let check_of_made = planning.last_check.clone();
+            let renewal = Box::pin(planning.with_check(renewal)).await;
+            if request.is_plain_change() {
+                return Ok((renewal, planning.last_check));
+            }
+            let hint = outage::hint_to_renew(&renewal);
+            return Ok((outage::with_first_hint(made, hint)?, check_of_made));
         }
     }
 
