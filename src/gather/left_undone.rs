@@ -1,10 +1,11 @@
 //! Gathers what it takes to compare the file with the cluster after a run.
 
-use crate::backend::keys::last_apply;
+use crate::backend::keys::{installs, last_apply};
 use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::{Code, Finding};
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::MemberSites;
+use crate::evidence::installs::InstallRecords;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::gather::{TopologyWithHosts, host_facts, local_settings};
 use crate::plan::Plan;
@@ -26,7 +27,13 @@ pub(crate) async fn left_undone(
     let record = record.unwrap_or_default();
     let reads_hosts =
         request.reads_hosts(file.topology) && file.topology.driver.capabilities().probes_hosts;
+    let installs = if plan.installs_releases() && plan.topology.cluster.version.is_some() {
+        installs::read(cluster, &live).await.unwrap_or_default().unproven(&live)
+    } else {
+        InstallRecords::default()
+    };
     let evidence = Evidence {
+        installs,
         settings: record.given,
         originals: record.originals,
         unread_keys,

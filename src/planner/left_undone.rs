@@ -30,7 +30,8 @@ pub(crate) fn find(file: &TopologyFile, now: &Recording, request: &PlanRequest) 
     let names_members = request.change().is_some_and(|it| it.members != Requests::default());
     let request = request.for_other_task(PlanTask::default());
     let planner = Planner::new(file, now, &request);
-    let with_other_settings = recorded::differing(planner, &planner.compare_hosts());
+    let on_hosts = planner.compare_hosts();
+    let with_other_settings = recorded::differing(planner, &on_hosts);
 
     let mut lines: Vec<_> =
         match diff::between(file, &now.live, &Requests::default(), &with_other_settings) {
@@ -41,6 +42,11 @@ pub(crate) fn find(file: &TopologyFile, now: &Recording, request: &PlanRequest) 
         lines.extend(unlisted_listeners::describe_unlisted(file, hosts));
         lines.extend(tls_files::differences(file, hosts));
     }
+    let binaries =
+        on_hosts.differing_binaries.iter().filter(|_| file.uncompared_settings.is_none());
+    lines.extend(binaries.map(|name| format!("{name}: its host has another etcd than it runs")));
+    let untried = now.live.members.iter().filter(|it| now.evidence.installs.of(it).is_some());
+    lines.extend(untried.map(|it| format!("{it}: it has not started with the etcd on its host")));
     if lines.is_empty() {
         return None;
     }

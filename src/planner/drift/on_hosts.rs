@@ -31,6 +31,8 @@ pub(crate) struct HostComparison {
     pub restarts: BTreeMap<Name, BTreeSet<SettingName>>,
     /// The members that run `cluster.version`, and restart because another etcd must be replaced on their hosts.
     pub other_binaries: BTreeSet<Name>,
+    /// The members whose hosts have such an etcd, whether or not they are restarted.
+    pub differing_binaries: BTreeSet<Name>,
     /// The members that run with the settings of the file.
     pub matching: BTreeSet<MemberId>,
     /// The members whose hosts differ from the file, whether or not they are restarted.
@@ -99,11 +101,10 @@ impl HostComparison {
         let stays_down = stays_down.and_then(|id| recording.live.member(id));
         for member in &members {
             sync.compare(member, topology, &recording.live, stays_down);
-            if mode == DriftMode::Refresh
-                && stays_down.is_none()
-                && member.has_other_binary(topology)
-            {
-                sync.other_binaries.insert(member.entry.name.clone());
+            if mode == DriftMode::Refresh && member.has_other_binary(topology) {
+                let name = &member.entry.name;
+                sync.differing_binaries.insert(name.clone());
+                sync.other_binaries.extend(stays_down.is_none().then(|| name.clone()));
             }
         }
 
