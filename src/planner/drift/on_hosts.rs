@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::{Hint, HintFlag, HintTask};
+use crate::base::help::{Hint, HintFlag, HintPremise, HintTask};
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::etcd_config::SettingName;
@@ -159,7 +159,7 @@ impl HostComparison {
                 let refusal = Finding { severity: Severity::Refusal, ..why.clone() };
                 let refusal =
                     if live.health.may_run() { refusal } else { with_repairs(refusal, live) }
-                        .help(WITHOUT_HOSTS);
+                        .help(HintPremise::OtherGoal.say(WITHOUT_HOSTS));
                 return self.unresolved.push(UnresolvedDrift {
                     refusal,
                     warning: unchecked(why),
@@ -197,7 +197,7 @@ impl HostComparison {
             let unread = Code::UnsupportedConfigFormat
                 .refusal(format!("the settings of {name} were not compared"))
                 .details(why);
-            self.leave(member, unread.help(WITHOUT_HOSTS));
+            self.leave(member, unread.help(HintPremise::OtherGoal.say(WITHOUT_HOSTS)));
         } else if drift.from_file.is_empty() {
             self.matching.extend(facts.running().map(|_| member));
         } else if !may_write(topology, facts) && !is_written {
