@@ -89,7 +89,8 @@ impl Plan {
         checked: Option<HostSection>,
         called: &BTreeSet<Name>,
     ) -> Self {
-        let is_whole = self.is_recovery() || now.leader.is_none();
+        let replaces_cluster = self.steps.iter().any(|step| step.op().replaces_cluster());
+        let is_whole = replaces_cluster || now.leader.is_none();
         let mut left = if is_whole { self.clone() } else { self.rest(now) };
         if checked.is_none() {
             left.requires.prepare.retain(|member| !called.contains(member));
