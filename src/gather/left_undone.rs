@@ -54,9 +54,9 @@ pub(crate) async fn left_undone(
 
 /// Whether the plan's facts still hold for the hosts that the run has left alone. A start in an outage has compared no
 /// host, a continued plan has steps that this run has not verified, and the `prepare` hook may edit any host. A
-/// start may keep a difference that the plan has warned of.
+/// start may keep a setting or a TLS file that the plan has warned of.
 fn has_seen_all_hosts(plan: &Plan) -> bool {
-    let doubts = [Code::ResumingApply, Code::SettingsDifferFromFile];
+    let doubts = [Code::ResumingApply, Code::SettingsDifferFromFile, Code::RenewalLeftOut];
     !plan.is_recovery()
         && !plan.findings.iter().any(|finding| finding.is_any_of(&doubts))
         && plan.requires().prepare.is_empty()
