@@ -6,6 +6,7 @@ pub(crate) mod advice;
 pub(crate) mod cluster_identity;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 mod continuation;
+mod continued_renewals;
 mod draft;
 pub(crate) mod drift;
 pub(crate) mod inputs;

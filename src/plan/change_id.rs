@@ -11,6 +11,7 @@ use crate::cluster::op::{DataLocation, Op};
 use crate::etcd_config::SettingName;
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings};
+use crate::evidence::hosts::TlsWrite;
 use crate::evidence::last_change::{LastChange, RecordedStart};
 use crate::evidence::originals::is_placeholder;
 use crate::evidence::reviewed_scope::ReviewedScope;
@@ -217,7 +218,7 @@ impl Plan {
         all.extend(parked.map(|name| format!("start the API server of {name}")));
         // What a new host gets follows from the file.
         let renewed = self.tls_writes().iter().filter(|write| !self.prepares(&write.member));
-        all.extend(renewed.map(|write| format!("write {} of {}", write.path, write.member)));
+        all.extend(renewed.map(TlsWrite::effect));
         all.extend(self.confirm_lost.iter().map(|member| format!("give up {member}")));
         all
     }

@@ -31,7 +31,7 @@ use crate::planner::procedures::{
 };
 use crate::planner::request::{ChangeRequest, DriftMode};
 use crate::planner::situation::Situation;
-use crate::planner::{cluster_identity, repairs, required_hooks, warnings};
+use crate::planner::{cluster_identity, continued_renewals, repairs, required_hooks, warnings};
 use crate::progress::interrupted_move;
 
 impl Planner<'_> {
@@ -260,9 +260,8 @@ impl Planner<'_> {
     fn check_steps_and_hosts(self, draft: &mut PlanDraft, on_hosts: &HostComparison) {
         let Self { recording, situation, .. } = self;
         let hosts = recording.evidence.hosts.clone();
-        let review = hosts
-            .as_ref()
-            .map(|hosts| preflight::review(&draft.left_to_check(recording), hosts, None));
+        let review =
+            hosts.as_ref().map(|hosts| continued_renewals::review(draft, recording, hosts));
         let mut for_rules = recording.clone();
         for_rules.evidence.quotas_on_hosts.extend(review.iter().flat_map(|it| it.quotas.clone()));
         draft.add(draft.judge_remaining_steps(&for_rules));

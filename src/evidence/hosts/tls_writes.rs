@@ -131,6 +131,11 @@ impl TlsWrite {
         Some(&certificate.key_path)
     }
 
+    /// Names the write among the effects that a `changeID` covers.
+    pub(crate) fn effect(&self) -> String {
+        format!("write {} of {}", self.path, self.member)
+    }
+
     /// Returns the paths of all files that are written.
     pub(crate) fn paths(&self) -> impl Iterator<Item = &str> {
         [self.path.as_str()].into_iter().chain(self.new_key_path())

@@ -1,0 +1,47 @@
+//! Keeps the rest of an interrupted change to the renewals that were reviewed with it.
+//!
+//! A repair leaves renewals out, and time makes others due. With those, the rest would be more than its `changeID` covers.
+
+use crate::cluster::op::Op;
+use crate::evidence::hosts::{HostSection, MemberSites, ReasonToIssue, TlsWrite};
+use crate::evidence::intent::Intent;
+use crate::evidence::recording::Recording;
+use crate::host_checks::preflight::{self, PreflightResult};
+use crate::host_checks::tls_files;
+use crate::plan::{Plan, Step};
+
+/// Checks the hosts for the steps that are left.
+pub(super) fn review(plan: &Plan, recording: &Recording, hosts: &MemberSites) -> PreflightResult {
+    let mut left = plan.left_to_check(recording);
+    let whole = preflight::review(&left, hosts, None);
+    let intent = recording.evidence.intent.as_ref();
+    let Some(intent) = intent.filter(|it| !whole.tls.is_empty() && is_rest_of(it, plan)) else {
+        return whole;
+    };
+
+    let stays = |write: &&TlsWrite| {
+        !can_wait(write)
+            || plan.prepares(&write.member)
+            || intent.scopes.iter().any(|scope| scope.effects.contains(&write.effect()))
+    };
+    let tls: Vec<_> = whole.tls.iter().filter(stays).cloned().collect();
+    // A restart for a certificate would be in vain without it.
+    if tls.len() == whole.tls.len() || !tls_files::restarts(plan, hosts).is_empty() {
+        return whole;
+    }
+    left.hosts = Some(HostSection { sites: hosts.clone(), tls, ..HostSection::default() });
+    preflight::review(&left, hosts, None)
+}
+
+/// Whether the plan has steps, and all are those of the interrupted one. Leadership may have moved since.
+fn is_rest_of(intent: &Intent, plan: &Plan) -> bool {
+    let was_planned = |step: &Step| {
+        matches!(step.op(), Op::MoveLeader { .. }) || intent.steps.contains(&step.action)
+    };
+    !plan.steps.is_empty() && intent.is_for(&plan.topology) && plan.steps.iter().all(was_planned)
+}
+
+fn can_wait(write: &TlsWrite) -> bool {
+    use ReasonToIssue::{Age, LacksName, OtherIssuer};
+    write.certificate().is_some_and(|new| matches!(new.reason, Age | LacksName | OtherIssuer))
+}
