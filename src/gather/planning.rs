@@ -64,7 +64,8 @@ pub async fn plan_live(
             if request.is_plain_change() {
                 return Ok((renewal, planning.last_check));
             }
-            let hint = outage::hint_to_renew(&renewal);
+            let (made, hint) =
+                (made.map(Plan::with_unchecked_recovery), outage::hint_to_renew(&renewal));
             return Ok((outage::with_first_hint(made, hint)?, check_of_made));
         }
     }

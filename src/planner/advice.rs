@@ -11,6 +11,7 @@ mod remedy;
 use std::mem;
 
 use crate::base::finding::{Code, Finding, Severity};
+use crate::base::help::HintSubcommand;
 use crate::base::help::{Hint, HintCommand};
 use crate::cluster::observation::Observation;
 use crate::evidence::recording::{Evidence, Recording};
@@ -89,6 +90,16 @@ impl Plan {
                 first.details.truncate(1);
             }
             first.help.insert(0, hint);
+        }
+        draft.seal()
+    }
+
+    /// Marks all advice to recover as unchecked. Members with expired certificates still run, so `recover` may refuse.
+    pub(crate) fn with_unchecked_recovery(self) -> Self {
+        let mut draft = PlanDraft::of(self);
+        let hints = draft.findings.iter_mut().flat_map(|finding| &mut finding.help);
+        for hint in hints.filter(|hint| hint.runs(HintSubcommand::Recover)) {
+            *hint = hint.clone().unchecked();
         }
         draft.seal()
     }
