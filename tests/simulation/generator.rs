@@ -112,11 +112,11 @@ pub const fn errand_for_plan(purpose: PlanPurpose) -> Errand {
 /// The life with this seed, and the errand of each of its commands.
 pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     let mut rng = Rng::with_seed(seed);
-    if seed >= REAL_SEEDS && seed.is_multiple_of(PROVISIONS) {
-        return provisions::life(rng);
-    }
     if seed >= REAL_SEEDS && seed.is_multiple_of(BARE_HOSTS) {
         return bare_hosts::life(rng);
+    }
+    if seed >= REAL_SEEDS && seed.is_multiple_of(PROVISIONS) {
+        return provisions::life(rng);
     }
     if seed >= REAL_SEEDS && seed.is_multiple_of(WRONG_REPAIRS) {
         return (wrong_repairs::story(&mut rng), Vec::new());

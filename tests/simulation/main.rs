@@ -135,7 +135,7 @@ fn fixed_seeds_keep_the_laws() {
     // Few lives have hosts that drift, and fewer still in the middle of a command.
     let drifting = (1105..1500).filter(|seed: &u64| seed.is_multiple_of(generator::DRIFTING));
     let poisoned = (500..2500).filter(|seed: &u64| seed.is_multiple_of(generator::BAD_CHANGES));
-    let bare = (500..5000).filter(|seed: &u64| seed.is_multiple_of(generator::BARE_HOSTS));
+    let bare = (500..8000).filter(|seed: &u64| seed.is_multiple_of(generator::BARE_HOSTS));
     let provided = (500..6000).filter(|seed: &u64| seed.is_multiple_of(generator::PROVISIONS));
     let seeds = (0..500).chain(drifting).chain(poisoned).chain(bare).chain(provided);
     assert_eq!(simulate(seeds).gaps(false), [""; 0]);
