@@ -11,6 +11,7 @@
 pub(crate) mod file_edit;
 pub(crate) mod reach;
 
+use crate::evidence::hosts::TlsWrite;
 use std::fmt;
 
 use crate::base::help::{HintFlag, HintMembers};
@@ -95,6 +96,11 @@ impl Intent {
                 return Err(NO_DOWNGRADE_TO_3_4);
             }
             way.flags.extend(is_cluster_upgraded.then_some(HintFlag::Downgrade));
+        }
+
+        let mut effects = self.scopes.iter().flat_map(|scope| &scope.effects);
+        if way.tasks.is_empty() && effects.any(|effect| TlsWrite::is_effect(effect)) {
+            way.tasks.push(UndoTask::RevertFile);
         }
 
         // In these cases, no plan sees that a running member has the change.

@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::member::Name;
 use crate::topology::TlsSide;
 
+/// How the name of a write begins among the effects of a change.
+const EFFECT: &str = "write ";
+
 /// One certificate or CA file to write on a member's host.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -133,7 +136,11 @@ impl TlsWrite {
 
     /// Names the write among the effects that a `changeID` covers.
     pub(crate) fn effect(&self) -> String {
-        format!("write {} of {}", self.path, self.member)
+        format!("{EFFECT}{} of {}", self.path, self.member)
+    }
+
+    pub(crate) fn is_effect(effect: &str) -> bool {
+        effect.starts_with(EFFECT)
     }
 
     /// Returns the paths of all files that are written.
