@@ -80,9 +80,9 @@ impl InstallRecords {
             let is_older = member.version.is_some_and(|runs| version.is_minor_before(runs));
 
             Code::InstalledVersionUnknown.warning(message)
-                .detail(format!("the `install` hook was called for etcd {version} on its host, and {member} has not started with that since"))
+                .detail(format!("an apply began to install etcd {version} on its host, and {member} has not started with that since"))
                 .details(is_older.then(|| format!("etcd {version} cannot start there once a downgrade to it is cancelled")))
-                .help(HintPremise::Goal.say("to install `cluster.version` there and restart that member, apply a file that has this hook").asks(HintTask::Apply))
+                .help(HintPremise::Goal.say("to install `cluster.version` there and restart that member, apply a file that has `install.from` or an `install` hook").asks(HintTask::Apply))
                 .into()
         };
 

@@ -195,6 +195,7 @@ impl Plan {
 
     /// Returns the plan as `apply` shows it: with the same id, but with the warnings and host facts found since
     /// planning. A new warning about lost writes, or about the same unchecked host, replaces the saved one.
+    #[must_use]
     pub fn as_checked(&self, warnings: Vec<Finding>, hosts: Option<HostSection>) -> Self {
         let mut shown = Self { hosts: self.hosts.clone().or(hosts), ..self.clone() };
         let is_loss = |finding: &Finding| finding.is_any_of(Code::BACK_TO_BACKUP);

@@ -23,7 +23,7 @@ apply --restart m2";
 const SITUATIONS: [(&str, &str, &str); 9] = [
     (
         "cluster m1 m2 m3 version=3.5 hooks=install\nfile m1 m2 m3 version=3.6\napply ! kill after install 1\nstatus",
-        "apply a file that has this hook",
+        "apply a file that has `install.from` or an `install` hook",
         "apply",
     ),
     (

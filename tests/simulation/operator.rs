@@ -335,13 +335,13 @@ impl Life {
             self.topology_with(if flags.has(Switch::Destroy) { newest } else { self.cluster_id });
         let cluster = self.client(&topology, scene);
         scene.with(|state| state.probed_file = self.site.refreshes().then(|| Rc::clone(&topology)));
-        let (plan, checked) = plan_live(
+        let (plan, checked) = Box::pin(plan_live(
             &self.file_of(&topology),
             &request,
             EvidenceFlags { is_for_apply, ..EvidenceFlags::default() },
             &cluster,
             &mut Machines(scene.clone()),
-        )
+        ))
         .await?;
         scene.with(|state| state.judge.plan_is_made(&plan, &state.world));
         Ok((plan, request, checked))

@@ -24,7 +24,7 @@ pub(crate) async fn read(
     let found = etcd.read_keys(Keys::Below(PREFIX), observation.standing().has_quorum()).await;
     let found = found.map_err(|why| {
         let message =
-            "it is unknown whether the `install` hook has left a different etcd version on a host";
+            "it is unknown whether an earlier apply has left a different etcd version on a host";
         Code::InstalledVersionUnknown
             .warning(message)
             .detail(format!("the keys under `{PREFIX}` cannot be read: {why}"))

@@ -70,7 +70,7 @@ impl FromStr for Story {
                 Some(("poison", poison)) => site.poison = Some(poison.parse()?),
                 Some(("hosts", "bare")) => site.has_bare_hosts = true,
                 Some(("hosts", "provided")) => {
-                    (site.has_bare_hosts, site.provisions) = (true, true)
+                    (site.has_bare_hosts, site.provisions) = (true, true);
                 }
                 Some(("record", "none")) => site.lacks_record = true,
                 Some(("joins", "stall")) => site.joins_stall = true,

@@ -627,7 +627,9 @@ impl HostOperations for Machines {
     async fn fetch_supplies(&self, provision: &Provision) -> Vec<Finding> {
         self.0.with(|State { world, judge, .. }| {
             let missing = world.missing_for(provision);
-            missing.iter().for_each(|supply| judge.coverage.count_missing(*supply));
+            for supply in &missing {
+                judge.coverage.count_missing(*supply);
+            }
             missing.into_iter().map(Supply::refusal).collect()
         })
     }
