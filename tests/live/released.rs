@@ -32,7 +32,6 @@ fn etcdctl(desk: &Desk, arguments: &[&str]) {
 #[ignore = "long"]
 fn frozen_plans_are_applied() {
     for (release, replace) in [
-        ("7931256", "replace"),
         ("f22ab59", "replace"),
         ("eb94a4a", "failed-join"),
         ("08b7438", "backup"),

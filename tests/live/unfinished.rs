@@ -246,7 +246,8 @@ fn restored_data_replaces_newer_data_only_if_the_file_names_its_cluster() {
         String::from_utf8(output.stdout).unwrap()
     };
     etcdctl(&["put", "key", "older"]);
-    desk.run(&format!("backup {FILE} old.db"), 0);
+    let saved = desk.command(&format!("backup {FILE} -")).output().unwrap();
+    fs::write(desk.folder.path().join("old.db"), saved.stdout).unwrap();
     etcdctl(&["put", "key", "newer"]);
     let restore = format!("recover {FILE} --backup old.db --allow-outage");
     desk.run(&format!("{restore} -o restore.json"), 0);

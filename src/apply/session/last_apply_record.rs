@@ -10,7 +10,7 @@ use crate::backend::keys::last_apply::{self, ApplyStateToRecord, RecordDestinati
 use crate::backend::keys::{deferred, installs, out_of_service};
 use crate::backend::{Backend, Etcd as _};
 use crate::base::finding::{Code, Finding};
-use crate::cluster::member::MemberId;
+use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{LastApply, Observation};
 use crate::cluster::op::Op;
 use crate::etcd::lock::key_unavailable;
@@ -40,6 +40,8 @@ pub(super) struct RecordState {
     /// holds those already written to the record.
     pub started: BTreeSet<MemberId>,
     stored_started: BTreeSet<MemberId>,
+    /// The new members whose first start an interrupted run of this change has begun, and that have not failed since.
+    pub inherited_joins: BTreeSet<Name>,
     /// Whether the operator was told that the record is queued on this machine.
     was_deferred: bool,
 }
@@ -116,6 +118,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         self.record.continued = begun.filter(|begun| **begun != scope).cloned().collect();
 
         self.read_settings(observation).await;
+        if let Some(earlier) = earlier.as_ref().filter(|earlier| earlier.is_same_change(&own)) {
+            self.inherit_joins(earlier, observation);
+        }
         self.continue_review_without_hosts(&scope);
         self.record.read.clone_from(&observation.last_apply);
         self.record.earlier_change =
@@ -124,6 +129,15 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         self.classify_record(earlier.as_ref(), &own, continues_reboots, observation);
         Ok(())
+    }
+
+    /// Lets this run confirm the settings of a join, if the earlier one was killed before it could.
+    fn inherit_joins(&mut self, earlier: &Intent, observation: &Observation) {
+        let (plan, given) = (self.plan, &self.record.settings.stored.given);
+        let is_begun = |id| given.0.contains_key(&id) && !earlier.restarted.failed.contains(&id);
+        let begun = observation.members.iter().filter(|it| is_begun(it.id)).map(|it| plan.name(it));
+        let joins = |name: &Name| plan.steps_of(name).any(|it| plan.is_first_start_of_learner(it));
+        self.record.inherited_joins = begun.filter(joins).collect();
     }
 
     /// Lets a retry use the id of a review that was made without the hosts. Once this run has recorded the settings that

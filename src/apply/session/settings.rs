@@ -126,7 +126,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     pub(super) fn confirm_starts(&mut self) {
         for step in &self.plan.steps {
             let is_skipped = step.member_id.is_some_and(|id| self.progress.restarts.is_skipped(id));
-            if !is_skipped && !self.progress.done.contains(&step.action) {
+            let is_inherited = step.id <= self.history.steps_done
+                && self.record.inherited_joins.contains(&step.action.member)
+                && self.plan.is_first_start_of_learner(step);
+            if !is_skipped && !is_inherited && !self.progress.done.contains(&step.action) {
                 continue;
             }
             let Some(id) = self.recorded_member_started_by(&step.action) else { continue };
