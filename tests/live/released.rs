@@ -15,7 +15,11 @@ use crate::desk::Desk;
 
 /// The file is v1, and has no policy that the first releases lacked.
 fn sandbox(network: Network) -> Desk {
-    let desk = Desk::on(network, &Program::all().pop().unwrap());
+    sandbox_with(network, &Program::all().pop().unwrap())
+}
+
+fn sandbox_with(network: Network, etcd: &Program) -> Desk {
+    let desk = Desk::on(network, etcd);
     desk.start_sandbox(3);
     let file = desk.folder.path().join("sandbox/topology.yaml");
     let text = fs::read_to_string(&file).unwrap().replace("etcdplan/v2", "etcdplan/v1");
@@ -39,7 +43,8 @@ fn frozen_plans_are_applied() {
         ("e5c277f0", "replace"),
         ("2985948c", "replace"),
     ] {
-        let desk = sandbox(Network::of_the_samples());
+        // These plans were made for a cluster of 3.5, and start no later etcd.
+        let desk = sandbox_with(Network::of_the_samples(), &Program::release("3.5."));
         let folder = desk.folder.path();
         symlink("sandbox", folder.join("topologies")).unwrap();
         for (plan, copy) in [(replace, "replace.json"), ("shrink", "shrink.json")] {
