@@ -157,10 +157,7 @@ fn instead_of_recovery(stale: Finding, next: Hint) -> Finding {
 /// Builds the hint for the `next` step after a recovery. A file with the id of the lost cluster would be refused, and a
 /// plan does not show which id the file has now.
 fn with_new_id(plan: &Plan, next: &str) -> Hint {
-    let id = plan.goal().id;
-    if id == plan.base.cluster_id {
-        return Hint::new(next);
-    }
+    let Some(id) = plan.new_cluster() else { return Hint::new(next) };
     HintTask::SetClusterId(Some(id.number()))
         .say(format!("make sure that `cluster.id` in the file is `{id}`, and {next}"))
 }
