@@ -73,6 +73,11 @@ const STATELESS: &[(&str, &str)] = &[
     ),
 ];
 
+/// The fields that need bare hosts, and that `provisions.rs` therefore checks.
+const PROVISIONS: &str =
+    "members[].address install.from tls.ca tls.caKey tls.trust tls.names tls.lifetime
+    tls.peer.ca tls.peer.caKey tls.peer.trust";
+
 /// The rows of the default trial: a setting and its revert, the record, drift, and a new data directory.
 const BASIC_FIELDS: &str = "host.env policy.syncSettings policy.refresh members[].host.dataDir";
 
@@ -125,7 +130,12 @@ fn every_field_has_a_row() {
     let schema = serde_json::from_str(&etcdplan("schema topology", 0).stdout).unwrap();
     let stateless = STATELESS.iter().flat_map(|(_, fields)| fields.split_whitespace());
     let rows = [SETTING_ROWS, DRIFT_ROWS, OTHER_ROWS].concat();
-    let listed = rows.iter().map(|(field, _)| *field).chain(stateless).map(str::to_owned);
+    let listed = rows
+        .iter()
+        .map(|(field, _)| *field)
+        .chain(stateless)
+        .chain(PROVISIONS.split_whitespace())
+        .map(str::to_owned);
     assert_eq!(fields(&schema, &schema, ""), listed.collect());
 }
 

@@ -289,8 +289,17 @@ pub(crate) fn second_cluster(_: &Layout) {
     {
         operator::set_variable(&format!("ETCD_{variable}_FILE"), &format!("/etc/events/{file}"));
     }
+    let peer = "{ ca: other.crt, caKey: other.key, trust: [old.crt] }";
+    edit(|topology| topology["tls"]["peer"] = serde_yaml::from_str(peer).unwrap());
+    edit(|topology| topology["tls"]["lifetime"] = "30d".into());
+    operator::set_variable("ETCD_PEER_TRUSTED_CA_FILE", "/etc/events/peer-ca.crt");
     operator::apply("--bootstrap", 0);
     assert_no_changes();
+    fs::write(desk().join("own.crt"), run(1, "cat /etc/events/peer.crt")).unwrap();
+    shell(
+        "openssl verify -CAfile other.crt own.crt && ! openssl x509 -in own.crt -checkend 2600000",
+    );
+    assert_eq!(run(1, "grep -c BEGIN /etc/events/peer-ca.crt").trim(), "2");
     let put = format!(
         "../etcdctl --endpoints {} --cacert old.crt --command-timeout 1s put a b",
         url(2381)
