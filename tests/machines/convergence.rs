@@ -383,7 +383,7 @@ fn client_listener(layout: &Layout) {
     let file = operator::topology();
     set(2, "listenClientURLs", vec![endpoint(2), format!("https://{}:22379", address(2))]);
     edit_member(2, |member| {
-        member["host"]["env"]["ETCD_AUTH_TOKEN"] = "jwt,pub-key=/etc/passwd".into()
+        member["host"]["env"]["ETCD_AUTH_TOKEN"] = "jwt,pub-key=/etc/passwd".into();
     });
     apply("", 5);
     edit(|topology| *topology = file);

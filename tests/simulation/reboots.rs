@@ -93,9 +93,11 @@ fn moments(when: &str) -> impl Iterator<Item = String> {
 fn survives(command: &str, mishap: &str, delay: Duration) {
     let mut life = Life::begin(THREE);
     life.world.shutdown_delay = delay;
+    let earlier = life.world.last_apply();
     life.give("plan --reboot all");
     life.give(&format!("{command} ! {mishap}"));
-    assert!((0..10).any(|_| life.is_finished() || life.give(command)), "{}", life.told());
+    let has_ended = |life: &Life| life.is_finished() && life.world.last_apply() != earlier;
+    assert!((0..10).any(|_| has_ended(&life) || life.give(command)), "{}", life.told());
     life.world.pass(60 * SECOND);
     life.assert_boots(&[1, 1, 1]);
     assert!(life.world.drained.is_empty(), "{}", life.told());
