@@ -253,9 +253,14 @@ impl Round {
             if apply.status.success() {
                 break;
             }
+            let told = String::from_utf8([apply.stdout, apply.stderr].concat()).unwrap();
+            if told.contains("[E0544]") {
+                // No member is left at the file's URLs, so only the id can tie the file to its cluster.
+                self.stage.write_cluster_id();
+                continue;
+            }
             // An apply that was killed after removing a member is never resumed, so that member's data
             // remains. The operator has to put it aside, as the help says.
-            let told = String::from_utf8([apply.stdout, apply.stderr].concat()).unwrap();
             let mut words = told.split_whitespace().skip_while(|word| *word != "mv").skip(1);
             let [Some(from), Some(to)] = [words.next(), words.next()] else { panic!("{told}") };
             fs::rename(from, to).unwrap();
