@@ -4,6 +4,7 @@
 //! are printed and decide the exit code.
 
 mod activity;
+mod adopt;
 pub(crate) mod apply;
 pub(crate) mod args;
 mod backup;
@@ -20,11 +21,12 @@ mod guesses;
 mod hosts;
 mod invocation;
 mod journals;
-mod observe_and_adopt;
+pub(crate) mod observe;
 mod output;
 pub(crate) mod plan;
 mod planning;
 mod progress;
+pub(crate) mod recordings;
 mod recover;
 mod sandbox;
 mod show;
@@ -132,8 +134,8 @@ fn run(command: &CliCommand, console: Console, run_ci: RunCi) -> Result<Exit, Ve
         CliCommand::Validate(args) => validate::run(args, console),
         CliCommand::Status(args) => status::run(args, console),
         CliCommand::Doctor(args) => doctor::run(args, console),
-        CliCommand::Observe(args) => observe_and_adopt::observe(args, console),
-        CliCommand::Adopt(args) => observe_and_adopt::adopt(args, console),
+        CliCommand::Observe(args) => observe::run(args, console),
+        CliCommand::Adopt(args) => adopt::adopt(args, console),
         CliCommand::Backup(args) => backup::run(args, console),
         CliCommand::Recover(args) => recover::run(args, console),
         CliCommand::Inspect(args) => recover::inspect_disk(args, console),

@@ -12,6 +12,7 @@ pub(crate) mod disks;
 pub(crate) mod etcd_log;
 pub(crate) mod examination;
 pub(crate) mod features;
+pub(crate) mod fleet_recording;
 pub(crate) mod given_settings;
 pub(crate) mod histogram;
 pub(crate) mod hosts;

@@ -15,6 +15,7 @@ pub(crate) mod make;
 pub(crate) mod order;
 pub(crate) mod plan_or_fetch;
 pub(crate) mod procedures;
+pub(crate) mod recorded_hosts;
 pub(crate) mod repairs;
 pub(crate) mod request;
 pub(crate) mod required_hooks;

@@ -7,9 +7,12 @@ mod job;
 mod manual;
 mod merge;
 mod other_jobs;
+mod plans;
+mod record;
 mod request;
 mod reverts;
 mod reviews;
+mod store;
 
 use crate::base::exit_code::Exit;
 use crate::base::finding::Finding;
@@ -24,6 +27,7 @@ pub(super) fn run(command: &CiCommand, console: Console) -> Result<Exit, Vec<Fin
         CiCommand::Plan(args) => run_job(|job| request::run(args, job, console)),
         CiCommand::Apply(args) => run_job(|job| merge::run(args, job, console)),
         CiCommand::Manual(args) => run_job(|job| manual::run(args, job, console)),
+        CiCommand::Record(args) => run_job(|job| record::run(args, job, console)),
         CiCommand::Order(args) => check_order(args),
     }
 }

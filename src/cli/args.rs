@@ -27,7 +27,8 @@ pub(super) use apply::{ChangeIds, LockMode};
 pub(super) use backup::{BackupArgs, BackupCommand, VerifyArgs};
 pub(super) use doctor::{DoctorArgs, DoctorFormat};
 pub(super) use hosts::{HostFlags, HostLoginFlags};
-pub(super) use observe_and_adopt::{AdoptArgs, ClusterArgs, ObserveArgs};
+pub(crate) use observe_and_adopt::ObserveArgs;
+pub(super) use observe_and_adopt::{AdoptArgs, ClusterArgs};
 pub(crate) use output::PlanOutputFormat;
 pub(super) use output::{OutputFile, OutputFlags};
 pub(crate) use plan::PlanArgs;
@@ -171,6 +172,8 @@ pub(crate) enum CiCommand {
     Apply(ApplyArgs),
     /// Apply a change that was started by hand
     Manual(ApplyArgs),
+    /// Record the clusters for the plans of pull requests
+    Record(ObserveArgs),
     /// Check that the clusters have an order, before the drift job plans them
     Order(PlanArgs),
 }

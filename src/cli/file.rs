@@ -218,11 +218,14 @@ fn parse_contents(
 
 /// Reads a recorded observation.
 pub(super) fn observation(path: &Path) -> Result<Recording, Finding> {
-    let text = text(path)?;
-    let observation = if format1::is_format_of(&text) {
-        format1::observation(&text).map(Recording::from)
+    parse_observation(&text(path)?, path)
+}
+
+pub(super) fn parse_observation(text: &str, path: &Path) -> Result<Recording, Finding> {
+    let observation = if format1::is_format_of(text) {
+        format1::observation(text).map(Recording::from)
     } else {
-        Recording::from_json(&text)
+        Recording::from_json(text)
     };
     observation.map_err(|finding| finding.detail(path.display()))
 }

@@ -190,6 +190,11 @@ impl Fleet {
         DuplicateDetector { identities, refuses: self.is_recursive }
     }
 
+    /// Whether another file names the cluster of `file`, by its id or an address.
+    pub(crate) fn has_duplicate_of(&self, file: &FleetFile) -> bool {
+        self.duplicates(&[]).finding(file).is_some()
+    }
+
     /// Whether another invalid file extends `file`, and so already reports its errors. Files that extend each other
     /// both report their own.
     fn fails_through_another(&self, file: &FleetFile) -> bool {
@@ -199,7 +204,7 @@ impl Fleet {
 }
 
 impl FleetFile {
-    pub(super) fn wanted(&self) -> Result<&LoadedTopology, Vec<Finding>> {
+    pub(crate) fn wanted(&self) -> Result<&LoadedTopology, Vec<Finding>> {
         match self.contents.as_ref().map_err(Clone::clone)? {
             TopologyContents::Cluster(wanted) => Ok(wanted),
             TopologyContents::Shared { .. } => {

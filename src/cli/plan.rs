@@ -2,6 +2,7 @@
 
 mod file_planner;
 
+use crate::cli::recordings::Recordings;
 use std::path::Path;
 
 use crate::base::finding::{Code, Finding};
@@ -30,14 +31,21 @@ pub(super) fn run(args: &args::PlanArgs, console: Console) -> Result<Exit, Vec<F
     };
 
     let names = &FileNames::new(&fleet, &args.file);
-    let planning =
-        files.iter().map(|file| Box::pin(FilePlanner::new(file, names, args).plan(console)));
+    let recordings = recordings(args);
+    let planners = files.iter().map(|file| FilePlanner::new(file, names, args));
+    let planning = planners.map(|it| Box::pin(it.plan(recordings.as_ref(), console)));
     let plans = block_on(async { Ok(fleet::concurrently(planning).await) })?;
     let duplicates = find_duplicates(&plans, &files, &fleet);
     let plans = with_duplicates(plans, &files, &duplicates);
 
     let (_, exit) = report(&files, plans, names, args, console)?;
     Ok(exit)
+}
+
+/// Opens what `--live` names, if it is given.
+pub(crate) fn recordings(args: &args::PlanArgs) -> Option<Recordings> {
+    let is_one = !fleet::is_many(&args.file, args.recursive);
+    args.live.as_deref().map(|path| Recordings::open(path, is_one))
 }
 
 /// Prints and saves the plans of these files.

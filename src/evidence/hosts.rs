@@ -18,6 +18,7 @@ mod kubeadm;
 mod kubespray;
 pub(crate) mod last_start;
 mod own_writes;
+mod probed_entry;
 mod readiness;
 mod relocation;
 mod restore_tools;
@@ -57,6 +58,7 @@ pub(crate) use generated_files::GeneratedFile;
 pub(crate) use kubespray::{KubesprayFile, MemberCertificate};
 pub(crate) use last_start::HostReport;
 pub(crate) use last_start::{EtcdProcessState, LastStart, OpenFiles, UnusedData};
+pub(crate) use probed_entry::ProbedEntry;
 pub(crate) use readiness::{
     ChangedFile, CheckedKeyPair, EtcdTool, EtcdTools, FileChange, FileState, HostReadiness,
     ListeningSocket, PeerReachability, RejectedSettings, image_version,

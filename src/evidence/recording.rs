@@ -17,7 +17,7 @@ use crate::evidence::comparison::Comparison;
 use crate::evidence::databases::Databases;
 use crate::evidence::features::Features;
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::MemberSites;
+use crate::evidence::hosts::{MemberSites, ProbedEntry};
 use crate::evidence::installs::InstallRecords;
 use crate::evidence::intent::Intent;
 use crate::evidence::links::BrokenLink;
@@ -100,6 +100,9 @@ pub struct Evidence {
     /// The facts about the members' hosts, if they were probed, as with `observe --hosts`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hosts: Option<MemberSites>,
+    /// What the topology file said of each member when `hosts` was recorded.
+    #[serde(rename = "probedEntries", skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) probed_entries: BTreeMap<Name, ProbedEntry>,
     /// The features in use that affect an upgrade to the file's version.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) features: Features,
@@ -148,14 +151,18 @@ impl Evidence {
 }
 
 impl Recording {
-    /// Serializes the recording as JSON. If the members' data differs, it gets a newer format version, so that releases
-    /// which would overlook the difference reject it.
+    /// Serializes the recording as JSON.
     pub fn to_json(&self) -> String {
-        let mut written = self.clone();
+        json::write(&self.clone().with_format_version())
+    }
+
+    /// If the members' data differs, sets a newer format version, so that releases which would overlook the difference
+    /// reject the recording.
+    pub(super) fn with_format_version(mut self) -> Self {
         if self.evidence.data.by_majority().is_some() {
-            json::EXTENDED_FORMAT_VERSION.clone_into(&mut written.live.format_version);
+            json::EXTENDED_FORMAT_VERSION.clone_into(&mut self.live.format_version);
         }
-        json::write(&written)
+        self
     }
 
     /// Parses a recording in the base or the extended format version.

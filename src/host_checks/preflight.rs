@@ -171,7 +171,11 @@ fn review_steps(
                 }
                 changes
             }
-            Err(finding) if job.is_new() && moves::moved(plan, &job.member).is_none() => {
+            Err(finding)
+                if finding.severity > Severity::Warning
+                    && job.is_new()
+                    && moves::moved(plan, &job.member).is_none() =>
+            {
                 review.findings.push(finding.help(without_host_of(&job.member, &plan.topology)));
                 continue;
             }

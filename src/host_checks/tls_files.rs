@@ -136,6 +136,17 @@ pub(crate) fn differences(topology: &Topology, hosts: &MemberSites) -> Vec<Strin
     writes.chain(cluster.members.iter().filter_map(restart)).collect()
 }
 
+/// Returns the files that the `tls` section manages for an existing member, and that the probe has not looked for.
+pub(crate) fn unprobed_paths(entry: &MemberSpec, facts: &HostFacts) -> BTreeSet<String> {
+    const ENDINGS: [&str; 5] =
+        ["CERT_FILE", "KEY_FILE", "CLIENT_CERT_FILE", "CLIENT_KEY_FILE", "TRUSTED_CA_FILE"];
+    let member = MemberTls::with_data(entry, facts).filter(|_| entry.host.has_tls_section);
+    let Some(member) = member else { return BTreeSet::new() };
+
+    let paths = TlsSide::BOTH.into_iter().flat_map(|side| ENDINGS.map(|it| member.path(side, it)));
+    paths.flatten().filter(|path| !member.may_write(path)).collect()
+}
+
 fn reason(write: &TlsWrite) -> Option<ReasonToIssue> {
     Some(write.certificate()?.reason)
 }
@@ -292,12 +303,7 @@ impl<'a> ClusterTls<'a> {
         let member = |entry: &'a MemberSpec| {
             let facts =
                 hosts.of_entry(&entry.name).filter(|_| is_kept(&entry.name))?.facts().ok()?;
-            facts.data.owner?;
-            let mut values = facts.settings()?;
-            values.extend(tls_defaults::for_sides_without_tls(entry, &values));
-            values.extend(variables(entry));
-            values.retain(|_, value| !value.is_empty());
-            Some(MemberTls { entry, facts, values, is_new: false })
+            MemberTls::with_data(entry, facts)
         };
         let members = topology.members.iter().filter_map(member).collect();
         let authorities = FileAuthorities::read(tls)?;
@@ -322,7 +328,17 @@ impl<'a> ClusterTls<'a> {
     }
 }
 
-impl MemberTls<'_> {
+impl<'a> MemberTls<'a> {
+    /// Returns `None` unless the host has a member's data, and settings that could be read.
+    fn with_data(entry: &'a MemberSpec, facts: &'a HostFacts) -> Option<Self> {
+        facts.data.owner?;
+        let mut values = facts.settings()?;
+        values.extend(tls_defaults::for_sides_without_tls(entry, &values));
+        values.extend(variables(entry));
+        values.retain(|_, value| !value.is_empty());
+        Some(Self { entry, facts, values, is_new: false })
+    }
+
     /// Returns the path on the host that one of a side's settings names.
     fn path(&self, side: TlsSide, ending: &str) -> Option<String> {
         self.facts.supervisor.host_path(self.values.get(&*side.variable(ending))?)

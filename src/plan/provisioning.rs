@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::cluster::member::Name;
-use crate::evidence::hosts::{HostFacts, TlsWrite};
-use crate::plan::Plan;
+use crate::evidence::hosts::{HostFacts, MemberSites, TlsWrite};
+use crate::plan::{Plan, Step};
 use crate::topology::Hook;
 
 /// etcd's programs, in the order in which they are installed. A host that has the last has them all.
@@ -157,6 +157,15 @@ impl Plan {
     pub(crate) fn installs_release_on(&self, facts: &HostFacts) -> bool {
         self.installs_releases()
             && facts.supervisor.plain_unit().is_some_and(|unit| unit.program.is_some())
+    }
+
+    /// Whether this step starts a member on a host that the plan has left unchecked.
+    pub(crate) fn starts_on_unread_host(&self, step: &Step) -> bool {
+        let is_unread = |sites: &MemberSites| {
+            let failure = sites.of_entry(&step.action.member).and_then(|site| site.facts().err());
+            failure.is_some_and(|why| why.is(Code::CheckSkipped))
+        };
+        step.op().starts() && self.sites().is_none_or(is_unread)
     }
 
     /// The certificates and CA files that the plan writes.

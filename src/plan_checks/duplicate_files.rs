@@ -41,6 +41,13 @@ impl ClusterIdentity {
         }
     }
 
+    /// Whether `live` is the cluster of this file.
+    pub(crate) fn is_of(&self, live: &Observation) -> bool {
+        let mut observed = Self { file: String::new(), id: None, addresses: BTreeSet::new() };
+        observed.add_observed(live);
+        self.overlap(&observed).is_some()
+    }
+
     /// Returns a finding that names the other files for this cluster, if there are any. `refuses` makes it a refusal
     /// instead of a warning.
     pub(crate) fn duplicates<'o>(

@@ -17,7 +17,7 @@ pub(super) fn section(plan: &Plan) -> Option<Section> {
 /// Returns a note about what is known only after the hook, unless the hosts were read and are ready.
 pub(super) fn note(plan: &Plan) -> Option<Text> {
     plan.starts_to_prepare().next()?;
-    let is_read = plan.sites().is_some();
+    let is_read = !plan.starts_to_prepare().any(|start| plan.starts_on_unread_host(start));
     if !plan.topology.driver.capabilities().probes_hosts
         || (is_read && plan.unprepared_hosts().is_empty())
     {

@@ -47,10 +47,9 @@ impl ProvisionLine<'_> {
 }
 
 fn installs(plan: &Plan) -> Vec<ProvisionLine<'_>> {
-    match &plan.hosts {
-        Some(hosts) => hosts.installs.iter().map(install).collect(),
-        None => plan.steps.iter().filter_map(|step| install_on_unread_host(plan, step)).collect(),
-    }
+    let planned = plan.hosts.iter().flat_map(|hosts| &hosts.installs).map(install);
+    let unread = plan.steps.iter().filter(|step| plan.starts_on_unread_host(step));
+    planned.chain(unread.filter_map(|step| install_on_unread_host(plan, step))).collect()
 }
 
 fn install(
@@ -85,13 +84,8 @@ fn install_on_unread_host<'p>(plan: &'p Plan, step: &'p Step) -> Option<Provisio
 }
 
 fn tls_files(plan: &Plan) -> Vec<ProvisionLine<'_>> {
-    if plan.hosts.is_some() {
-        return plan.tls_writes().iter().map(tls_file).collect();
-    }
-
-    let starts = plan
-        .starts_to_prepare()
-        .filter(|_| plan.topology.tls.is_some() && plan.provisions_new_hosts());
+    let issues = plan.topology.tls.is_some() && plan.provisions_new_hosts();
+    let starts = plan.starts_to_prepare().filter(|it| issues && plan.starts_on_unread_host(it));
     let lines = starts.filter_map(|Step { action, .. }| {
         let what = "its certificates, unless that host has them".to_owned();
         Some(ProvisionLine {
@@ -101,7 +95,7 @@ fn tls_files(plan: &Plan) -> Vec<ProvisionLine<'_>> {
             what,
         })
     });
-    lines.collect()
+    plan.tls_writes().iter().map(tls_file).chain(lines).collect()
 }
 
 fn tls_file(TlsWrite { member, host, path, content, .. }: &TlsWrite) -> ProvisionLine<'_> {

@@ -9,11 +9,12 @@ use crate::base::text::sha256;
 use crate::cluster::observation::Observation;
 use crate::evidence::reviewed_scope::{CHANGE_ID_LENGTH, ReviewedScope};
 
-/// The number of hex digits in the digest of an effect or a member list.
-///
-/// A few are enough: an author cannot edit the file to craft a collision, because the topology's digest must match too,
-/// and that is as long as a change id.
-const EFFECT_LENGTH: usize = 6;
+/// The number of hex digits in the digest of an effect. With much fewer, a forged recording could show a harmless effect
+/// that has the digest of another.
+const EFFECT_LENGTH: usize = 16;
+
+/// The number of hex digits in the digest of a member list, and of an effect in a comment of etcdplan 0.8 or earlier.
+const SHORT_LENGTH: usize = 6;
 
 /// The [`ReviewedScope`] of a plan, shortened to digests.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +36,11 @@ impl Footprint {
 
     /// Whether `other` has no effects beyond this plan's, and no lower fault tolerance. The topologies may differ.
     pub(crate) fn covers_effects_of(&self, other: &Self) -> bool {
-        self.effects.is_superset(&other.effects) && self.can_lose <= other.can_lose
+        let has = |effect: &String| {
+            self.effects.contains(effect)
+                || effect.get(..SHORT_LENGTH).is_some_and(|short| self.effects.contains(short))
+        };
+        other.effects.iter().all(has) && self.can_lose <= other.can_lose
     }
 
     pub(crate) fn parse(text: &str) -> Option<Self> {
@@ -55,7 +60,7 @@ impl From<&ReviewedScope> for Footprint {
         Self {
             topology: scope.file.chars().take(CHANGE_ID_LENGTH).collect(),
             can_lose: scope.min_can_lose,
-            effects: effects.map(|it| short_digest(&json!((scope.cluster, it)))).collect(),
+            effects: effects.map(|it| digest(&json!((scope.cluster, it)), EFFECT_LENGTH)).collect(),
         }
     }
 }
@@ -72,9 +77,9 @@ pub(crate) fn members_digest(live: &Observation) -> String {
     let members = live.members.iter().map(|it| {
         json!((it.id, &it.name, it.role, &it.peer_urls, &it.client_urls, it.version, it.quota))
     });
-    short_digest(&members.collect())
+    digest(&members.collect(), SHORT_LENGTH)
 }
 
-fn short_digest(value: &Value) -> String {
-    sha256(value.to_string().as_bytes()).chars().take(EFFECT_LENGTH).collect()
+fn digest(value: &Value, length: usize) -> String {
+    sha256(value.to_string().as_bytes()).chars().take(length).collect()
 }

@@ -102,6 +102,7 @@ impl PullRequestComment {
                 .results
                 .iter()
                 .any(|it| list::<usize>(&it.marker, "used").contains(&position)),
+            ended: self.results.iter().filter_map(|it| it.ends().remove(&position)).max(),
             down_before: with_health
                 .map(|it| list(&it.marker, "down"))
                 .reduce(|all, own| &all | &own),

@@ -68,6 +68,8 @@ pub struct Review {
     /// Whether the comment records the change as applied. It is recorded there because the cluster remembers only its
     /// last change.
     pub is_used_up: bool,
+    /// When a job of this rollout last finished with the cluster, in seconds since 1970. An older recording is stale.
+    pub ended: Option<i64>,
     /// The number of commits known to be newer than the stop of the pull request's rollout. `None` if no stop applies.
     pub stop_age: Option<usize>,
     /// Whether a person has started or repeated this run to resume the pull request's stopped rollout.

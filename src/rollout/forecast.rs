@@ -1,6 +1,7 @@
 //! Predicts what the run after a merge will do besides the pull request's own plans, with the same decision function as
 //! that run.
 
+use crate::rollout::plans::PullRequestPlans;
 use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
@@ -36,15 +37,19 @@ pub(super) struct MergeForecast {
 }
 
 impl MergeForecast {
-    /// Predicts the run after the merge of pull request `number`. `stages` has all clusters, with `is_in_push` set for
-    /// those that the pull request touches.
-    pub(super) fn new(
+    /// Predicts the run after the merge of pull request `number`.
+    pub(super) fn new<'j>(
         number: u64,
-        stages: &[RolloutStage<'_>],
+        planned: &PullRequestPlans<'_>,
         fleet: &Fleet,
-        job: &CiJob,
+        mut reviews: ReviewFinder<'j>,
+        job: &'j CiJob,
     ) -> Result<Self, Finding> {
-        let (mut forecast, mut reviews) = (Self::default(), ReviewFinder::after_merge(job)?);
+        let (mut forecast, stages) = (Self::default(), &planned.stages);
+        if planned.is_recorded {
+            // A recording may hide a pending change. Its comment does not.
+            reviews.ask_about_earlier_changes(1, &fleet.clusters())?;
+        }
         let targets = stages.iter().map(|stage| after_merge(number, stage, &mut reviews));
         let mut targets = targets.collect::<Result<Vec<_>, _>>()?;
         let later = later_clusters(&targets, fleet, &mut reviews)?;
@@ -74,19 +79,26 @@ impl MergeForecast {
             stages.iter().zip(&targets).zip(own_verdicts(&targets, &later))
         {
             let file = span(&stage.file.path.to_string_lossy());
-            if let Some(mut what) = forecast.add(&file, target, verdict, &reviews, job) {
-                if matches!(verdict, RolloutDecision::Stop(_)) && stage.may_be_down() {
-                    what = format!("{what}. {IF_CLUSTER_IS_DOWN}");
-                }
+            let mut sentences = Vec::from_iter(forecast.add(&file, target, verdict, &reviews, job));
+            let is_stopped = matches!(verdict, RolloutDecision::Stop(_));
+            if !sentences.is_empty() && is_stopped && stage.may_be_down() {
+                sentences.push(IF_CLUSTER_IS_DOWN.to_owned());
+            }
+            if planned.is_recorded && !target.is_in_push && verdict != RolloutDecision::Apply {
+                sentences.extend(despite_recording(target, job));
+            }
+            if !sentences.is_empty() {
                 forecast.lines.push((
                     target.is_in_push && verdict == RolloutDecision::Apply,
-                    format!("- {file}: {what}."),
+                    format!("- {file}: {}.", sentences.join(". ")),
                 ));
             }
         }
 
         forecast.lines.sort_by_key(|(is_shown, _)| *is_shown);
-        let matters = !forecast.applies.is_empty() || targets.iter().any(|it| it.is_in_push);
+        let matters = !forecast.applies.is_empty()
+            || !planned.new_files.is_empty()
+            || targets.iter().any(|it| it.is_in_push);
         Ok(if matters { forecast } else { Self::default() })
     }
 
@@ -201,10 +213,26 @@ fn after_merge(
             ..Review::default()
         });
     }
-    if target.is_in_push || !target.is_settled() {
+    if target.is_in_push || !target.is_settled() || reviews.has_asked_about(stage.file) {
         target.reviews.extend(reviews.of(stage.file)?.into_iter().map(|(review, _)| review));
     }
     Ok(target)
+}
+
+/// Names the reviewed changes that only its recording keeps the next run from applying to a cluster.
+fn despite_recording(target: &RolloutCluster, job: &CiJob) -> Option<String> {
+    let is_free = |review: &&Review| {
+        review.is_change()
+            && !review.is_used_up
+            && review.stop_age.is_none()
+            && review.held_by_revert_in.is_none()
+    };
+    let requests: BTreeSet<_> =
+        target.open_reviews().filter(is_free).filter_map(|review| review.request).collect();
+    (!requests.is_empty()).then(|| {
+        let requests = names(&requests, job);
+        format!("{requests} is not marked as done, so the next run may apply that change here")
+    })
 }
 
 /// Formats pull request numbers as a list, such as `#12, #15`.

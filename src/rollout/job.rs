@@ -51,6 +51,17 @@ pub(super) struct CiJob {
     pub is_resume: bool,
     /// The instruction for starting a run that resumes rollouts. `None` if this workflow can only be re-run.
     pub how_to_resume: Option<String>,
+    pub plan_from: PlanFrom,
+    /// The instruction for starting the `record` job.
+    pub how_to_record: String,
+}
+
+/// Where the `plan` job learns the state of the clusters: the input `plan-from`.
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum PlanFrom {
+    Recording,
+    Cluster,
 }
 
 /// A merged pull request, as GitHub or GitLab reports it.
@@ -111,6 +122,19 @@ impl CiJob {
     pub(super) fn fetch_branch(&self) -> Result<String, Finding> {
         let commit = self.call("fetch", &[self.branch.as_ref()], "")?;
         Ok(String::from_utf8_lossy(&commit).trim().to_owned())
+    }
+
+    /// Fetches the stored recordings. Returns their version, which is empty if there are none, and their lines.
+    pub(super) fn fetch_recordings(&self) -> Result<(String, String), Finding> {
+        let answer = self.call("recordings", &[], "")?;
+        let answer = String::from_utf8_lossy(&answer);
+        let (version, lines) = answer.split_once('\n').unwrap_or_default();
+        Ok((version.to_owned(), lines.to_owned()))
+    }
+
+    /// Replaces the stored recordings. Fails unless they still have this `version`.
+    pub(super) fn store_recordings(&self, version: &str, lines: &str) -> Result<(), Finding> {
+        self.call("store_recordings", &[version.as_ref()], lines).map(drop)
     }
 
     pub(super) fn merges_of(&self, commit: &str) -> Result<Vec<MergeInfo>, Finding> {

@@ -7,37 +7,22 @@ use std::path::PathBuf;
 use crate::base::exit_code::Exit;
 use crate::base::finding::{Code, Finding};
 use crate::base::text::sha256;
-use crate::cli::apply::rollout::{Rollout, RolloutStage, SurveyedCluster};
-use crate::cli::args::{self, PlanOutputFormat};
+use crate::cli::apply::rollout::RolloutStage;
+use crate::cli::args;
 use crate::cli::console::Console;
 use crate::cli::file::unreadable;
-use crate::cli::fleet::{FileNames, Fleet};
-use crate::cli::plan::{self, FilePlanner};
+use crate::cli::fleet::Fleet;
 use crate::report::rollout::{alert, spans};
-use crate::report::{failure, markdown};
 use crate::reviews::markers::PullRequestComment;
 use crate::reviews::next_change::ReviewedPlan;
 use crate::rollout::forecast::MergeForecast;
 use crate::rollout::job::{CiJob, PostedComment};
-use crate::rollout::reviews::position_of;
+use crate::rollout::plans::PullRequestPlans;
+use crate::rollout::reviews::{ReviewFinder, position_of};
 use crate::topology::is_yaml;
 
 /// The start of the hidden marker in a comment that warns that a plan now has additional changes.
 const NOTICE: &str = "<!-- etcdplan:notice ";
-
-/// The plans made for a pull request, with their Markdown report and exit code.
-struct PullRequestPlans<'f> {
-    stages: Vec<RolloutStage<'f>>,
-    markdown: String,
-    exit: Exit,
-}
-
-impl PullRequestPlans<'_> {
-    /// Returns the clusters that the pull request touches.
-    fn own(&self) -> impl Iterator<Item = &RolloutStage<'_>> + Clone {
-        self.stages.iter().filter(|stage| stage.target.is_in_push)
-    }
-}
 
 pub(super) fn run(
     args: &args::PlanArgs,
@@ -48,15 +33,12 @@ pub(super) fn run(
 
     let fleet =
         check_paths_exist(&args.file).and_then(|()| Fleet::for_rollout(&args.file, args.recursive));
+    let mut reviews = ReviewFinder::after_merge(job)?;
     let planned = fleet
         .as_ref()
         .map_err(|why| why.clone().into())
-        .and_then(|it| plan(it, args, job, console));
-    let mut planned = planned.unwrap_or_else(|why| {
-        let file = args.file.first().cloned().unwrap_or_default();
-        let markdown = markdown(&failure(&file.to_string_lossy(), &why));
-        PullRequestPlans { stages: Vec::new(), markdown, exit: console.fail(&why) }
-    });
+        .and_then(|it| PullRequestPlans::new(it, args, job, &mut reviews, console));
+    let mut planned = planned.unwrap_or_else(|why| PullRequestPlans::failed(&why, args, console));
 
     job.set_outputs(planned.own());
     let objection = if job.is_merge_queue {
@@ -64,7 +46,7 @@ pub(super) fn run(
         check_queue(number, &planned, job)?
     } else {
         let forecast =
-            fleet.as_ref().ok().map(|it| MergeForecast::new(number, &planned.stages, it, job));
+            fleet.as_ref().ok().map(|it| MergeForecast::new(number, &planned, it, reviews, job));
         let forecast = forecast.transpose()?.unwrap_or_default();
         comment_on(number, &mut planned, &forecast, args, job)?
     };
@@ -92,54 +74,6 @@ fn check_paths_exist(paths: &[PathBuf]) -> Result<(), Finding> {
     Err(unreadable(path, &"it does not exist")
         .detail("if this pull request deletes the last file there, the workflows must no longer name that directory")
         .help("correct the job's `files`"))
-}
-
-/// Plans and reports the clusters that the pull request touches. Outside a merge queue, the other clusters are planned
-/// too, because the run after the merge also applies their pending changes.
-fn plan<'f>(
-    fleet: &'f Fleet,
-    args: &args::PlanArgs,
-    job: &CiJob,
-    console: Console,
-) -> Result<PullRequestPlans<'f>, Vec<Finding>> {
-    fleet.name_skipped(console);
-    let touched = plan::files_to_plan(fleet, args, console)?;
-    let files = if job.is_merge_queue { touched.clone() } else { fleet.clusters() };
-
-    let names = &FileNames::new(fleet, &args.file);
-    let see = async |file| match args.live {
-        Some(_) => {
-            FilePlanner::new(file, names, args).plan(console).await.map(SurveyedCluster::recorded)
-        }
-        None => {
-            SurveyedCluster::live(
-                file,
-                false,
-                (&args.requests, args.hosts, &args.connection),
-                console,
-            )
-            .await
-        }
-    };
-    let mut stages = Rollout::survey(fleet, &files, see)?.stages;
-    for stage in &mut stages {
-        stage.target.is_in_push = touched.iter().any(|file| file.path == stage.file.path);
-    }
-
-    let own = stages.iter().filter(|stage| stage.target.is_in_push);
-    let plans = own.clone().map(|stage| stage.plan.clone()).collect();
-    let (results, exit) = plan::report(&touched, plans, names, args, console)?;
-    let mut markdown = results.render(PlanOutputFormat::Markdown, false, console);
-
-    let changing: Vec<_> = own
-        .filter(|stage| stage.differs() || stage.plan.is_err())
-        .map(|stage| stage.file)
-        .collect();
-    if let Some(words) = job.warn_of_unknown_order(fleet, &args.file, &changing) {
-        markdown = format!("{markdown}\n{}\n", alert("WARNING", &[words]));
-    }
-
-    Ok(PullRequestPlans { stages, markdown, exit })
 }
 
 /// Returns an error message and exit code if a cluster would get a change that the comment did not show. A merge queue
@@ -176,19 +110,24 @@ fn comment_on(
     args: &args::PlanArgs,
     job: &CiJob,
 ) -> Result<Option<(String, Exit)>, Finding> {
-    let notes = [forecast.note(), deleted(planned, args, job)?];
+    let notes = [forecast.note(), deleted(planned, args, job)?, added(planned)];
     let mut posted = job.comments(number)?;
     let (id, earlier) = own_comment(&posted, job).map(|(it, comment)| (it.id, comment)).unzip();
 
     if planned.markdown.is_empty() {
-        planned.markdown = format!("This {} changes no cluster's file.\n", job.noun);
+        planned.markdown = if planned.new_files.is_empty() {
+            format!("This {} changes no cluster's file.\n", job.noun)
+        } else {
+            format!("This {} only adds clusters, so there is nothing to plan yet.\n", job.noun)
+        };
         Console::quote(&planned.markdown);
         if id.is_none() && notes.iter().all(Option::is_none) {
             return Ok(None);
         }
     }
 
-    let footer = format!("Planned for commit {} in {}.", job.request_commit, job.run_link());
+    let age = planned.age.as_ref().map(|age| format!(", {age}")).unwrap_or_default();
+    let footer = format!("Planned for commit {} in {}{age}.", job.request_commit, job.run_link());
     let mut comment = PullRequestComment::new(
         &job.name,
         Some(&job.request_commit),
@@ -338,6 +277,14 @@ fn deleted(
     let words = "A cluster without a file keeps running, and is no longer checked. To destroy it, use the manual run before you merge.";
     Ok((!files.is_empty())
         .then(|| alert("WARNING", &[format!("**Deleted:** {}", spans(&files)), words.to_owned()])))
+}
+
+/// Builds a note about the cluster files that the pull request adds.
+fn added(planned: &PullRequestPlans<'_>) -> Option<String> {
+    let words = "A new file has no recording yet, so the merge changes nothing in its cluster. If that cluster does not exist or differs from the file, the rollout stops there until you apply it with the manual run.";
+    let files = &planned.new_files;
+    (!files.is_empty())
+        .then(|| alert("NOTE", &[format!("**New:** {}", spans(files)), words.to_owned()]))
 }
 
 fn own_comment(

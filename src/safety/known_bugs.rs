@@ -80,6 +80,12 @@ const KNOWN_BUGS: &[KnownBug] = &[
     },
     KnownBug {
         trigger: BugTrigger::Nothing,
+        versions: &[v(4, 0)..v(4, 42), v(5, 0)..v(5, 28), v(6, 0)..v(6, 9)],
+        what: "with authentication, any user can read and write every key in a nested transaction",
+        source: "CVE-2026-33343",
+    },
+    KnownBug {
+        trigger: BugTrigger::Nothing,
         versions: &[v(4, 0)..v(4, 36), v(5, 0)..v(5, 18)],
         what: "a watch can miss events",
         source: "etcd issues 17529, 18089 and 19179",

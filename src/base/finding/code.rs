@@ -102,6 +102,7 @@ codes! {
         "E0128" NotUtf8,
         "E0130" CannotReadFile,
         "E0131" NotARecording,
+        "E0134" NoUsableRecording,
         "E0133" NotInspectOutput,
         "E0140" CircularExtends,
         "E0141" SharedFileNotCluster,

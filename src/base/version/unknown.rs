@@ -6,7 +6,7 @@ use crate::base::version::Version;
 
 /// The newest minor version of etcd that this release was tested with. Raising it fails the test below, which names
 /// what to review.
-const NEWEST_KNOWN: Version = Version::new(3, 7, 0);
+pub(crate) const NEWEST_KNOWN: Version = Version::new(3, 7, 0);
 
 /// An etcd version, and where it was seen.
 #[derive(Clone, Debug)]

@@ -1,5 +1,8 @@
 //! Carries out a rollout: plans all clusters, and then applies them one at a time, as their verdicts allow.
 
+use crate::evidence::fleet_recording::RecordedState;
+use crate::evidence::intent::Intent;
+use crate::evidence::recording::Recording;
 use std::collections::BTreeSet;
 
 use crate::apply::expected_change_id;
@@ -363,9 +366,7 @@ impl SurveyedCluster {
         } else {
             None
         };
-        let scope = plan.scope();
-        let continued =
-            intent.iter().flat_map(|it| it.continued_by(&scope)).map(ReviewedScope::id).collect();
+        let continued = continued_changes(&plan, intent.as_ref());
         let stamp = last_change.as_ref().ok().map(|last| LastChange::stamp(last.as_ref()));
         let last_change = last_change.unwrap_or_default();
 
@@ -384,8 +385,24 @@ impl SurveyedCluster {
         })
     }
 
-    /// Wraps a plan that was made from a recording, without any record of earlier applies.
-    pub(crate) const fn recorded(plan: Plan) -> Self {
+    /// Wraps a plan that was made from the recording in `state`.
+    pub(crate) fn recorded(plan: Plan, state: &RecordedState) -> Self {
+        let RecordedState { recording: Recording { evidence, .. }, last_change } = state;
+        Self {
+            last_change: last_change.clone(),
+            stamp: evidence.unread_keys.is_none().then(|| LastChange::stamp(last_change.as_ref())),
+            continued: continued_changes(
+                &plan,
+                evidence.intent.as_ref().filter(|_| plan.needs_run()),
+            ),
+            has_different_data: plan.requires().divergence.is_some(),
+            is_checked: false,
+            plan,
+        }
+    }
+
+    /// Wraps a plan for which the cluster's last change is not known.
+    pub(crate) const fn without_history(plan: Plan) -> Self {
         Self {
             plan,
             last_change: None,
@@ -417,4 +434,10 @@ impl SurveyedCluster {
             last_change: self.last_change,
         }
     }
+}
+
+/// Returns the ids of the interrupted changes that a plan continues.
+fn continued_changes(plan: &Plan, intent: Option<&Intent>) -> Vec<String> {
+    let scope = plan.scope();
+    intent.iter().flat_map(|it| it.continued_by(&scope)).map(ReviewedScope::id).collect()
 }

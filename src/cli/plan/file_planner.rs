@@ -7,16 +7,18 @@ use crate::base::text::listed;
 use crate::cli::Exit;
 use crate::cli::args::{self, PlanOutputFormat};
 use crate::cli::console::Console;
-use crate::cli::file::{self, LoadedTopology};
+use crate::cli::file;
 use crate::cli::fleet::{self, FileNames, FleetFile};
 use crate::cli::output::{fail, print};
 use crate::cli::planning::{plan_file, request};
+use crate::cli::recordings::Recordings;
+use crate::evidence::recording::Recording;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
 use crate::plan::purpose::PlanPurpose;
 use crate::planner::advice::make_with_advice;
 use crate::planner::plan_or_fetch::EvidenceFlags;
-use crate::planner::request::PlanRequest;
+use crate::planner::recorded_hosts::fitted_to;
 use crate::report::{self, outage};
 use crate::topology::DriverKind;
 
@@ -48,14 +50,19 @@ impl<'a> FilePlanner<'a> {
         Self { file, names, args, is_one: !fleet::is_many(&args.file, args.recursive) }
     }
 
-    pub(crate) async fn plan(self, console: Console) -> Result<Plan, Vec<Finding>> {
+    /// Plans against the `recordings` that `--live` names, or else against the cluster.
+    pub(crate) async fn plan(
+        self,
+        recordings: Option<&Recordings>,
+        console: Console,
+    ) -> Result<Plan, Vec<Finding>> {
         let args = self.args;
         let wanted = self.file.wanted()?;
-        let request = request(wanted, &args.requests, args.hosts);
-        if let Some(recording) = &args.live {
-            return self.plan_from_recording(wanted, &request, recording);
+        if let Some(recordings) = recordings {
+            return self.plan_from(recordings.of(self.file, self.names)?);
         }
 
+        let request = request(wanted, &args.requests, args.hosts);
         let cluster = args.connection.cluster(Some(wanted), console).await?;
         let flags = EvidenceFlags::default();
         let patience = wanted.topology.policy.step_timeout.0;
@@ -65,30 +72,19 @@ impl<'a> FilePlanner<'a> {
         Ok(plan)
     }
 
-    /// Plans against the recording that `--live` names, without contacting the cluster.
-    fn plan_from_recording(
-        self,
-        wanted: &LoadedTopology,
-        request: &PlanRequest,
-        recording: &Path,
-    ) -> Result<Plan, Vec<Finding>> {
-        let recording = if self.is_folder(recording) {
-            self.names.recording(recording, self.file)
-        } else {
-            recording.to_path_buf()
-        };
-        let live = file::observation(&recording)?;
-
+    /// Plans against a recording, without contacting the cluster.
+    pub(crate) fn plan_from(self, recording: Recording) -> Result<Plan, Vec<Finding>> {
+        let wanted = self.file.wanted()?;
         let probes_hosts = wanted.topology.driver.capabilities().probes_hosts;
-        if self.args.hosts.refresh && probes_hosts && live.evidence.hosts.is_none() {
-            let message = format!("`{}` contains no recording of the hosts", recording.display());
+        if self.args.hosts.refresh && probes_hosts && recording.evidence.hosts.is_none() {
             return Err(Code::Usage
-                .error(message)
+                .error("`--refresh` needs the hosts, and the recording has none")
                 .help("record the hosts of this file: `etcdplan observe -f FILE --hosts`")
                 .into());
         }
 
-        Ok(make_with_advice(&wanted.file, &live, request))
+        let request = request(wanted, &self.args.requests, self.args.hosts);
+        Ok(make_with_advice(&wanted.file, &fitted_to(wanted, recording), &request))
     }
 
     /// Prints and saves the plan, and suggests the next command.
@@ -201,7 +197,7 @@ impl<'a> FilePlanner<'a> {
         fail(&self.file.path, findings, format, console)
     }
 
-    /// Whether the value of `--out` or `--live` is a folder, with a file for each cluster.
+    /// Whether the value of `--out` is a folder, with a file for each cluster.
     fn is_folder(self, path: &Path) -> bool {
         !self.is_one || path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/")
     }

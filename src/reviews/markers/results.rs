@@ -7,8 +7,9 @@
 //! The clusters in `applied` and `unchanged` are done, and those in `used` have only had their change. `stop` may also be
 //! `none` or `undated`. A re-run of a run in `stopped` resumes the rollout. The optional `held=RUN,RUN` lists the runs
 //! that stopped because the change was reverted in an earlier cluster. No other re-run releases such a change.
+//! The optional `ended=1:TIME,2:TIME` says when the job last finished with each cluster, in seconds since 1970.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::reviews::markers::{PullRequestComment, RESULT, joined, list, word};
 use crate::reviews::stop::RolloutStop;
@@ -34,6 +35,8 @@ pub(crate) struct JobResultUpdate<'a> {
     /// The positions of the clusters that are done without a change by this job, or whose applied change was reverted.
     pub unchanged: BTreeSet<usize>,
     pub used_up: BTreeSet<usize>,
+    /// For each cluster that has had its turn in this run: when the run ended, in seconds since 1970.
+    pub ended: BTreeMap<usize, i64>,
     pub stop: Option<RolloutStop<String>>,
     /// Whether a re-run of this run resumes the rollout.
     pub may_resume: bool,
@@ -124,6 +127,7 @@ impl PullRequestComment {
             mut applied,
             mut unchanged,
             mut used_up,
+            ended,
             stop,
             may_resume,
             is_held,
@@ -143,6 +147,10 @@ impl PullRequestComment {
         let done = &applied | &unchanged;
         used_up.extend(earlier.iter().flat_map(|it| list::<usize>(&it.marker, "used")));
 
+        let mut ends = earlier.map(JobResult::ends).unwrap_or_default();
+        ends.extend(ended);
+        let ends = joined(ends.iter().map(|(position, time)| format!("{position}:{time}")));
+
         let stop = match &stop {
             None => "none",
             Some(RolloutStop::Undated) => "undated",
@@ -150,13 +158,14 @@ impl PullRequestComment {
         };
         let down = earlier.and_then(|earlier| word(&earlier.marker, "down"));
         let marker = format!(
-            "{RESULT}files={job} state={state} run={run} {}stopped={} applied={} unchanged={} used={} stop={stop} {}-->",
+            "{RESULT}files={job} state={state} run={run} {}stopped={} applied={} unchanged={} used={} stop={stop} {}{}-->",
             down.map(|down| format!("down={down} ")).unwrap_or_default(),
             joined(&stopped),
             joined(&applied),
             joined(&unchanged - &applied),
             joined(&used_up - &done),
             if held.is_empty() { String::new() } else { format!("held={} ", joined(&held)) },
+            if ends.is_empty() { ends } else { format!("ended={ends} ") },
         );
 
         // Once all is done, the failure of a job that had other `files` is no longer true.
@@ -213,6 +222,14 @@ impl JobResult {
 
     fn held_runs(&self) -> BTreeSet<String> {
         list(&self.marker, "held")
+    }
+
+    pub(super) fn ends(&self) -> BTreeMap<usize, i64> {
+        let parse = |item: &String| {
+            let (position, time) = item.split_once(':')?;
+            Some((position.parse().ok()?, time.parse().ok()?))
+        };
+        list::<String>(&self.marker, "ended").iter().filter_map(parse).collect()
     }
 
     /// Whether this result records the cluster at this position as done.

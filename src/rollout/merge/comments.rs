@@ -1,5 +1,6 @@
 //! What the `apply` job records in the comments: its beginning, and its result.
 
+use crate::base::amount::{now, seconds};
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -139,14 +140,17 @@ impl ApplyJobRun<'_> {
 
         for ClusterWithOpenReview { row, path, is_newly_used_up } in parts {
             let positions = match row.verdict {
-                RolloutDecision::Done if row.has_received_change() => &mut update.applied,
-                RolloutDecision::Done => &mut update.unchanged,
-                _ if is_newly_used_up => &mut update.used_up,
-                _ => continue,
+                RolloutDecision::Done if row.has_received_change() => Some(&mut update.applied),
+                RolloutDecision::Done => Some(&mut update.unchanged),
+                _ => is_newly_used_up.then_some(&mut update.used_up),
             };
             let file = path.strip_prefix(resolved(".".as_ref())).unwrap_or(path).to_string_lossy();
-            positions
-                .insert(position_of(&comment, path).unwrap_or_else(|| comment.add_file(&file)));
+            let position = position_of(&comment, path)
+                .or_else(|| positions.is_some().then(|| comment.add_file(&file)));
+            if let Some(positions) = positions {
+                positions.extend(position);
+            }
+            update.ended.extend(position.zip(row.turn.as_ref().and(seconds(&now()))));
         }
 
         comment.drop_outside_warnings();
@@ -218,7 +222,7 @@ impl ApplyJobRun<'_> {
     /// Builds a comment update with this state and text, which records no stop and no cluster as done.
     fn update(&self, number: u64, state: JobResultState, text: String) -> JobResultUpdate<'_> {
         let (job, run) = (self.job.files.as_str(), self.job.run.as_str());
-        let (applied, unchanged, used_up, stop, may_resume) = Default::default();
+        let (applied, unchanged, used_up, ended, stop, may_resume) = Default::default();
         let leaves_clusters = !self.outside(number).is_empty();
         JobResultUpdate {
             job,
@@ -227,6 +231,7 @@ impl ApplyJobRun<'_> {
             applied,
             unchanged,
             used_up,
+            ended,
             stop,
             may_resume,
             is_held: false,

@@ -1,4 +1,4 @@
-//! The commands that save a live cluster to a file: `observe` and `adopt`.
+//! `etcdplan adopt`: writes the topology file of a running cluster.
 
 use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
@@ -6,8 +6,7 @@ use std::io::{ErrorKind, Write as _};
 use std::path::Path;
 
 use crate::backend::keys::last_apply;
-use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintFlag};
+use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::cli::console::Console;
@@ -19,37 +18,8 @@ use crate::evidence::hosts::MemberSites;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsRecord;
 use crate::gather::look::look;
-use crate::gather::{self, TopologyWithHosts};
 use crate::report::adopt::{self, ReachedHosts};
 use crate::report::counted;
-
-/// Runs `etcdplan observe`: prints a JSON recording of the live cluster, for `plan --live`.
-pub(super) fn observe(args: &args::ObserveArgs, console: Console) -> Result<Exit, Vec<Finding>> {
-    let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
-    let machines = wanted.as_ref().map(|wanted| wanted.machines(console));
-
-    let live = block_on(async {
-        let cluster = args.cluster.connection.cluster(wanted.as_ref(), console).await?;
-        let file = wanted
-            .as_ref()
-            .zip(machines.as_ref())
-            .map(|(wanted, hosts)| TopologyWithHosts { topology: &wanted.file, hosts });
-
-        let mut live = Box::pin(gather::recording(file, &cluster)).await?;
-        if args.check_data {
-            live.evidence.data = cluster.verify(&live.live).await.comparison;
-        }
-        if args.hosts
-            && let Some(machines) = &machines
-        {
-            let facts = gather::host_facts(machines, &live).await;
-            live.evidence.hosts = Some(facts.ok_or_else(hosts_need_ssh)?);
-        }
-        Ok(live)
-    })?;
-
-    console.print_json(&live.to_json())
-}
 
 /// Runs `etcdplan adopt`: writes a topology file for a live or recorded cluster.
 pub(crate) fn adopt(args: &args::AdoptArgs, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -205,15 +175,4 @@ async fn hosts_to_adopt(
     let hosts = source.facts(live).await?;
     let failures: Vec<_> = hosts.0.iter().filter_map(|site| site.facts().err()).cloned().collect();
     if failures.len() == hosts.0.len() { Err(failures) } else { Ok(hosts) }
-}
-
-/// The refusal of `observe --hosts` for a driver that cannot read the hosts.
-fn hosts_need_ssh() -> Finding {
-    Code::SshDriverRequired
-        .refusal("`--hosts` needs the `ssh` driver")
-        .help("write `driver: { kind: ssh }` into the file")
-        .help(
-            Hint::when("to give every member the file's settings with this driver")
-                .run(HintFlag::RESTART_ALL),
-        )
 }

@@ -1,0 +1,98 @@
+//! Finds each topology file's recording: in a file, in a directory, or among the lines for a fleet.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use crate::base::finding::{Code, Finding};
+use crate::cli::file;
+use crate::cli::fleet::{FileNames, FleetFile, resolved};
+use crate::evidence::fleet_recording::RecordedCluster;
+use crate::evidence::recording::Recording;
+use crate::plan_checks::duplicate_files::ClusterIdentity;
+
+/// What `--live` names.
+pub(crate) enum Recordings {
+    /// A directory with a recording for each cluster.
+    Folder(PathBuf),
+    /// The recording of one cluster, or why the file has no recording for these clusters.
+    One(Result<Box<Recording>, Finding>),
+    Fleet(FleetRecording),
+}
+
+/// The recorded clusters of a fleet, by the [`resolved`] paths of their files.
+#[derive(Default)]
+pub(crate) struct FleetRecording(pub BTreeMap<PathBuf, RecordedCluster>);
+
+impl Recordings {
+    /// Reads `path` unless it is a directory. `is_one` says whether the command has a single topology file.
+    pub(crate) fn open(path: &Path, is_one: bool) -> Self {
+        if path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/") {
+            return Self::Folder(path.to_owned());
+        }
+        let text = match file::text(path) {
+            Ok(text) => text,
+            Err(unread) => return Self::One(Err(unread)),
+        };
+
+        let fleet = FleetRecording::parse(&text);
+        if !fleet.0.is_empty() {
+            Self::Fleet(fleet)
+        } else if is_one {
+            Self::One(file::parse_observation(&text, path).map(Box::new))
+        } else {
+            let message = format!("`{}` is not the recording of a fleet", path.display());
+            Self::One(Err(Code::NotARecording.error(message).help(RECORD_FLEET)))
+        }
+    }
+
+    pub(crate) fn of(
+        &self,
+        file: &FleetFile,
+        names: &FileNames<'_>,
+    ) -> Result<Recording, Vec<Finding>> {
+        match self {
+            Self::Folder(folder) => Ok(file::observation(&names.recording(folder, file))?),
+            Self::One(recording) => Ok(*recording.clone()?),
+            Self::Fleet(fleet) => {
+                let cluster = fleet.of(file).ok_or_else(|| missing(file).help(RECORD_FLEET))?;
+                match &cluster.state {
+                    Ok(state) => Ok(state.recording.clone()),
+                    Err(why) => Err(not_recorded(cluster, why).help(RECORD_FLEET).into()),
+                }
+            }
+        }
+    }
+}
+
+const RECORD_FLEET: &str = "record the clusters again, with `observe` on the same files";
+
+impl FleetRecording {
+    pub(crate) fn parse(text: &str) -> Self {
+        let clusters = RecordedCluster::from_lines(text).into_iter();
+        Self(clusters.map(|cluster| (resolved(cluster.file.as_ref()), cluster)).collect())
+    }
+
+    /// Returns the recording under the path of this file. A renamed file is recognized by its cluster's id or addresses.
+    pub(crate) fn of(&self, file: &FleetFile) -> Option<&RecordedCluster> {
+        self.0.get(&file.real_path).or_else(|| {
+            let wanted = file.wanted().ok()?;
+            let identity = ClusterIdentity::new(&wanted.source.file, &wanted.topology);
+            let mut all = self.0.values();
+            all.find(|it| it.state.as_ref().is_ok_and(|it| identity.is_of(&it.recording.live)))
+        })
+    }
+}
+
+pub(crate) fn missing(file: &FleetFile) -> Finding {
+    Code::NoUsableRecording.error(format!("there is no recording of `{}`", file.path.display()))
+}
+
+/// Builds the error for a cluster whose recording has only the reasons `why` it failed.
+pub(crate) fn not_recorded(cluster: &RecordedCluster, why: &[Finding]) -> Finding {
+    let RecordedCluster { file, observed_at, .. } = cluster;
+    let is_down = why.iter().any(|finding| finding.is(Code::NoMemberResponds));
+    let state = if is_down { "was down" } else { "could not be recorded" };
+    Code::NoUsableRecording
+        .error(format!("the cluster of `{file}` {state} at {observed_at}"))
+        .details(why.iter().map(|finding| finding.message.clone()))
+}

@@ -1,0 +1,78 @@
+//! The `record` job: stores the state of each cluster in the repository, so that the `plan` job needs no credentials.
+
+use crate::base::amount::now;
+use crate::base::exit_code::Exit;
+use crate::base::finding::Finding;
+use crate::cli::args::ObserveArgs;
+use crate::cli::console::Console;
+use crate::cli::fleet::{Fleet, resolved};
+use crate::cli::observe::record_fleet;
+use crate::cli::recordings::FleetRecording;
+use crate::evidence::fleet_recording::RecordedCluster;
+use crate::report::counted;
+use crate::report::rollout::spans;
+use crate::rollout::job::CiJob;
+
+/// How often the job tries to store its recordings. A job for other clusters may store its own at the same moment.
+const ATTEMPTS: usize = 5;
+
+pub(super) fn run(args: &ObserveArgs, job: &CiJob, console: Console) -> Result<Exit, Vec<Finding>> {
+    let fleet = Fleet::read(&args.file, args.recursive)?;
+    let (clusters, exit) = record_fleet(&fleet, args, console)?;
+    store(&clusters, &fleet, job)?;
+
+    let (seen, unseen): (Vec<_>, Vec<_>) = clusters.iter().partition(|it| it.state.is_ok());
+    let words = format!("Recorded {}.", counted(seen.len(), "cluster"));
+    Console::quote(&words);
+    job.summarize(&words);
+    if !unseen.is_empty() {
+        let files = spans(unseen.iter().map(|cluster| &cluster.file));
+        let words = format!(
+            "Down, or not recorded: {files}. Only their own plans are blocked. The log has the details."
+        );
+        job.annotate("error", &words);
+        job.summarize(&words);
+    }
+    Ok(exit)
+}
+
+fn store(clusters: &[RecordedCluster], fleet: &Fleet, job: &CiJob) -> Result<(), Finding> {
+    let mut attempts = 0;
+    loop {
+        let (version, lines) = job.fetch_recordings()?;
+        let all = merged(FleetRecording::parse(&lines), clusters, fleet);
+        let lines: String = all.0.values().map(RecordedCluster::to_line).collect();
+
+        attempts += 1;
+        match job.store_recordings(&version, &lines) {
+            Err(_) if attempts < ATTEMPTS => {}
+            stored => {
+                let help = "this job's token must be allowed to push to the repository";
+                return stored.map_err(|why| why.help(help));
+            }
+        }
+    }
+}
+
+/// Adds `clusters` to the `stored` ones, and drops those whose files are gone.
+fn merged(
+    mut stored: FleetRecording,
+    clusters: &[RecordedCluster],
+    fleet: &Fleet,
+) -> FleetRecording {
+    stored.0.retain(|path, _| path.is_file());
+    let now = now();
+    for cluster in clusters {
+        let path = resolved(cluster.file.as_ref());
+        // The pull request that repairs an invalid file needs the last recording of its cluster.
+        let is_invalid = fleet.files.iter().any(|it| it.real_path == path && it.contents.is_err());
+        // A job that began later may have finished first. A time in the future is forged.
+        let stays = stored.0.get(&path).is_some_and(|old| {
+            is_invalid || (cluster.observed_at < old.observed_at && old.observed_at <= now)
+        });
+        if !stays {
+            stored.0.insert(path, cluster.clone());
+        }
+    }
+    stored
+}
