@@ -5,19 +5,25 @@ branding:
   color: blue
 inputs:
   command:
-    description: "The job to run: `plan` (the default), `apply`, `drift` or `manual`"
+    description: "The job to run: `plan` (the default), `apply`, `record`, `drift` or `manual`"
   files:
     description: Topology files and directories, one per line. Clusters are applied in this order, unless `etcdplan-order.txt` defines one
   flags:
     description: Flags for both `etcdplan plan` and `etcdplan apply`, such as `--refresh`
   apply-flags:
     description: Flags for `etcdplan apply` only, such as `--timeout 2h`
+  plan-from:
+    description: For `plan`, `recording` (the default) or `cluster`. The second gives a cluster's credentials to unreviewed code
+  ssh-key:
+    description: A private ssh key without a passphrase. An agent holds it until the job ends
+  secret-files:
+    description: The output of `tar -cz .secrets | base64`. The checkout has that directory until the job ends
   expect:
     description: For `manual`, the ids of the changes to apply, as printed by an earlier run. Without them, the run only plans
   name:
     description: A name that gives this job a separate pull request comment. Use the same name for `plan` and `apply`
   token:
-    description: The token that reads the repository and writes the comment. Use the same account for `plan` and `apply`
+    description: The token that reads the repository and writes the comment. Use the same account for `plan` and `apply`. For `record`, it must be able to push
     default: ${{ github.token }}
   archive:
     description: The URL or path of a release archive to install
@@ -58,6 +64,9 @@ runs:
         ETCDPLAN_CI_FILES: ${{ inputs.files }}
         ETCDPLAN_CI_FLAGS: ${{ inputs.flags }}
         ETCDPLAN_CI_APPLY_FLAGS: ${{ inputs.apply-flags }}
+        ETCDPLAN_CI_PLAN_FROM: ${{ inputs.plan-from || env.ETCDPLAN_CI_PLAN_FROM }}
+        ETCDPLAN_CI_SSH_KEY: ${{ inputs.ssh-key }}
+        ETCDPLAN_CI_SECRET_FILES: ${{ inputs.secret-files }}
         ETCDPLAN_CI_EXPECT: ${{ inputs.expect }}
         ETCDPLAN_CI_NAME: ${{ inputs.name }}
         ETCDPLAN_CI_TOKEN: ${{ inputs.token }}

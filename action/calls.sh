@@ -10,6 +10,29 @@ call_fetch() {
   git rev-parse FETCH_HEAD
 }
 
+# The recordings are one file in a commit without parents, so they have no history. No clone fetches this ref by itself.
+recordings_ref=refs/etcdplan/recordings
+recordings_file=recordings.jsonl
+
+# call_recordings: prints the commit of the stored recordings on one line, and then their text. Both may be empty.
+call_recordings() {
+  # A pattern is no error if nothing matches it.
+  repeat forge_git fetch --quiet --no-tags --no-recurse-submodules --prune origin '+refs/etcdplan/*:refs/etcdplan/*'
+  git rev-parse --verify --quiet "$recordings_ref" || echo
+  git cat-file blob "$recordings_ref:$recordings_file" 2>/dev/null | head --bytes=64M || true
+}
+
+# call_store_recordings COMMIT: reads the text of the recordings. Fails if another job has replaced that commit.
+call_store_recordings() {
+  local blob tree commit
+  blob=$(git hash-object -w --stdin)
+  tree=$(printf '100644 blob %s\t%s\n' "$blob" "$recordings_file" | git mktree)
+  commit=$(git_as_etcdplan commit-tree --no-gpg-sign -m "Record the clusters" "$tree")
+  forge_push --quiet --no-verify "--force-with-lease=$recordings_ref:$1" origin "$commit:$recordings_ref"
+}
+
+git_as_etcdplan() { git -c user.name=etcdplan -c user.email=etcdplan@example.invalid "$@"; }
+
 # call_merges COMMIT: the merged requests that have brought this commit.
 call_merges() { repeat forge_merges "$1"; }
 

@@ -1,4 +1,4 @@
-# The four commands: each prepares the checkout, and runs etcdplan.
+# The commands: each prepares the checkout, and runs etcdplan.
 
 plan_request() {
   local last_commit
@@ -25,7 +25,7 @@ merge_target() {
   git merge-base --is-ancestor "$request_commit" HEAD ||
     stop 1 "The checkout lacks $request_commit, the last commit of the $request_noun. Do not check out another ref."
   git checkout --quiet --detach
-  git -c user.name=etcdplan -c user.email=etcdplan@example.invalid merge --quiet --ff --no-edit --no-gpg-sign "$base" ||
+  git_as_etcdplan merge --quiet --ff --no-edit --no-gpg-sign "$base" ||
     stop 1 "The $request_noun cannot be merged with $(code "$request_target"). Resolve the conflicts, and push again."
 }
 
@@ -41,13 +41,25 @@ apply_branch() {
   decide apply "$by_record" --yes "${apply_flags[@]}"
 }
 
-# A run that has waited, or is repeated, starts from an old commit. Its files would undo what was merged since.
 run_manually() {
+  check_out_newest
+  decide manual --yes ${expected_ids:+"--expect=$expected_ids"} "${apply_flags[@]}"
+}
+
+record_clusters() {
+  [ -n "${ETCDPLAN_CI_TOKEN:-}" ] || stop 64 "Set $(forge_input token) to a token that may push to the repository."
+  check_out_newest
+  # Those are flags of `plan`.
+  flags=()
+  decide record --hosts
+}
+
+# A run that has waited, or is repeated, starts from an old commit. Its files would undo what was merged since.
+check_out_newest() {
   local newest
   need git
   fetch_own_branch
   git checkout --quiet --detach "$newest"
-  decide manual --yes ${expected_ids:+"--expect=$expected_ids"} "${apply_flags[@]}"
 }
 
 check_drift() {
@@ -118,6 +130,7 @@ describe_job() {
     --arg branch "$branch" --arg base "${base:-}" --argjson request "${request:-null}" \
     --arg requestCommit "$request_commit" --arg queue "$is_merge_queue" \
     --argjson isResume "$is_resume" --arg resume "$(forge_how_to_resume)" \
+    --arg planFrom "$plan_from" --arg howToRecord "$(forge_how_to_record)" \
     '$ARGS.named + {token: env.TOKEN, isMergeQueue: ($queue != ""), howToResume: (($resume | select(. != "")) // null)}'
 }
 

@@ -35,6 +35,8 @@ forge_how_to_resume() {
   fi
 }
 
+forge_how_to_record() { echo "choose \"Run workflow\" for $(code record.yml)"; }
+
 # forge_end CODE: writes the summary and the outputs. Names are in JSON there, so none can begin a new line.
 forge_end() {
   echo "::$resume_commands::"
@@ -63,6 +65,8 @@ forge_git() {
   credentials=$(printf 'x-access-token:%s' "$ETCDPLAN_CI_TOKEN" | base64 | tr -d '\n')
   HEADER="Authorization: Basic $credentials" git -c "$key=" "--config-env=$key=HEADER" "$@"
 }
+
+forge_push() { forge_git push "$@"; }
 
 # The token of a workflow or an app may not read /user, but GraphQL names its account.
 forge_account() {

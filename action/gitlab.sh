@@ -26,18 +26,27 @@ forge_begin() {
 
 forge_how_to_resume() { [ -z "${ETCDPLAN_CI_RESUME:-}" ] || echo "start a new pipeline with the input $(code resume)"; }
 
+forge_how_to_record() { echo "start a new pipeline on the default branch with the input $(code record)"; }
+
 # GitLab has neither summaries nor outputs.
 forge_end() { :; }
 
 forge_log() { echo "${1^}: $2" >&2; }
 
-forge_input() { code "ETCDPLAN_CI_${1^^}"; }
+forge_input() { code "ETCDPLAN_CI_$(tr a-z- A-Z_ <<<"$1")"; }
 
 # If the job's image has a user other than root, the checkout belongs to another user.
 git() { command git -c "safe.directory=$CI_PROJECT_DIR" "$@"; }
 
 # The checkout already has the job's token.
 forge_git() { git "$@"; }
+
+# The job's own token may not push.
+forge_push() {
+  local credentials
+  credentials=$(printf 'etcdplan:%s' "$ETCDPLAN_CI_TOKEN" | base64 | tr -d '\n')
+  HEADER="Authorization: Basic $credentials" git --config-env=http.extraHeader=HEADER push "$@"
+}
 
 forge_account() { api user | jq --raw-output .username; }
 

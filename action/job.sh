@@ -13,10 +13,13 @@ begin_job() {
   forge_begin
   need etcdplan jq
   read_inputs
+  load_secrets
 }
 
 end_job() {
-  forge_end $?
+  local code=$?
+  forget_secrets
+  forge_end $code
   rm -rf "$work"
 }
 
@@ -37,9 +40,12 @@ read_inputs() {
   # These are only split into words. No shell ever evaluates them.
   read -ra flags <<<"$(tr '\n' ' ' <<<"${ETCDPLAN_CI_FLAGS:-}")"
   read -ra apply_flags <<<"$(tr '\n' ' ' <<<"${ETCDPLAN_CI_APPLY_FLAGS:-}")"
-  # Runners may lack sudo, and a review must have the same ids as its apply. A later --refresh overrides this.
+  # A review and its apply plan in the same mode, in which drift on a host changes no id. A later --refresh overrides this.
   by_record=--no-refresh
   read -r expected_ids <<<"$(tr '\n' ' ' <<<"${ETCDPLAN_CI_EXPECT:-}")"
+  plan_from=${ETCDPLAN_CI_PLAN_FROM:-recording}
+  [[ $plan_from = recording || $plan_from = cluster ]] ||
+    stop 64 "Set $(forge_input plan-from) to $(code recording) or $(code cluster), not $(code "$plan_from")."
   # Hooks and drivers do not inherit the token.
   export -n ETCDPLAN_CI_TOKEN
 }

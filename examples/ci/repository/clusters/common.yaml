@@ -1,8 +1,6 @@
 # What all clusters share. A change of this file is planned for every cluster.
 apiVersion: etcdplan/v2
-connect:
-  caFile: /etc/etcdplan/ca.crt # on the runner
-  user: reader
+connect: { via: ssh, credentials: host } # each cluster's own hosts supply its certificates
 driver: { kind: ssh }
 host:
   env:

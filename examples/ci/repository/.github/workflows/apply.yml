@@ -9,8 +9,8 @@ permissions: {}
 concurrency: etcd-apply
 jobs:
   apply:
-    runs-on: [self-hosted, etcd-apply] # only these runners have sudo on the hosts
-    environment: etcd # holds the root password; restrict it to the main branch
+    runs-on: [self-hosted, etcd-apply] # reaches the hosts; restrict it to the main branch
+    environment: etcd # holds the secrets; restrict it to the main branch
     permissions: { contents: read, pull-requests: write }
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -19,6 +19,8 @@ jobs:
         with:
           command: apply
           files: clusters # in the order of clusters/etcdplan-order.txt
+          ssh-key: ${{ secrets.ETCD_SSH_KEY }}
+          secret-files: ${{ secrets.ETCD_SECRET_FILES }}
         env:
-          ETCDPLAN_USER: root
-          ETCDPLAN_PASSWORD: ${{ secrets.ETCD_ROOT_PASSWORD }}
+          ETCDPLAN_SUDO_PASSWORD: ${{ secrets.ETCD_SUDO_PASSWORD }}
+          ETCDPLAN_CA_PASSWORD: ${{ secrets.ETCD_CA_PASSWORD }}

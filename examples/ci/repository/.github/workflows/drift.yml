@@ -7,7 +7,8 @@ on:
 permissions: { contents: read }
 jobs:
   drift:
-    runs-on: [self-hosted, etcd-apply] # these runners can read the hosts; on `etcd-plan`, leave out --refresh
+    runs-on: [self-hosted, etcd-apply] # reaches the hosts; restrict it to the main branch
+    environment: etcd # holds the secrets; restrict it to the main branch
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
@@ -16,5 +17,7 @@ jobs:
           command: drift
           files: clusters
           flags: --refresh # also finds settings that were edited on a host; needs the `ssh` driver
+          ssh-key: ${{ secrets.ETCD_SSH_KEY }}
+          secret-files: ${{ secrets.ETCD_SECRET_FILES }}
         env:
-          ETCDPLAN_PASSWORD: ${{ secrets.ETCD_READER_PASSWORD }}
+          ETCDPLAN_SUDO_PASSWORD: ${{ secrets.ETCD_SUDO_PASSWORD }}

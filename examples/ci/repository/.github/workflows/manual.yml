@@ -11,8 +11,8 @@ permissions: { contents: read }
 concurrency: etcd-manual # separate from apply.yml, so that a manual run cannot cancel a queued apply
 jobs:
   manual:
-    runs-on: [self-hosted, etcd-apply] # only these runners have sudo on the hosts
-    environment: etcd # holds the root password; restrict it to the main branch
+    runs-on: [self-hosted, etcd-apply] # reaches the hosts; restrict it to the main branch
+    environment: etcd # holds the secrets; restrict it to the main branch
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
@@ -23,6 +23,8 @@ jobs:
           flags: ${{ inputs.flags }}
           expect: ${{ inputs.expect }}
           apply-flags: ${{ inputs.apply-flags }}
+          ssh-key: ${{ secrets.ETCD_SSH_KEY }}
+          secret-files: ${{ secrets.ETCD_SECRET_FILES }}
         env:
-          ETCDPLAN_USER: root
-          ETCDPLAN_PASSWORD: ${{ secrets.ETCD_ROOT_PASSWORD }}
+          ETCDPLAN_SUDO_PASSWORD: ${{ secrets.ETCD_SUDO_PASSWORD }}
+          ETCDPLAN_CA_PASSWORD: ${{ secrets.ETCD_CA_PASSWORD }}

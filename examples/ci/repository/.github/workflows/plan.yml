@@ -1,4 +1,4 @@
-# Shows in a pull request what its merge would change in the clusters.
+# Shows in a pull request what its merge would change. It reads what record.yml has stored, and reaches no cluster.
 name: etcd plan
 on: # without `paths`: a push that reverts a file must update the comment too
   pull_request: { types: [opened, reopened, synchronize, edited] } # `edited` covers a change of the base branch
@@ -8,12 +8,10 @@ permissions: {}
 concurrency: etcd-plan-${{ github.ref }}
 jobs:
   plan:
-    # A fork gets no secrets, and no runner that reaches a cluster. Its check fails, because a skipped one counts as passed.
-    runs-on: >-
-      ${{ github.event.pull_request && github.event.pull_request.head.repo.full_name != github.repository
-      && 'ubuntu-latest' || fromJSON('["self-hosted", "etcd-plan"]') }}
+    runs-on: ubuntu-latest
     permissions: { contents: read, pull-requests: write }
     steps:
+      # A fork's token cannot write the comment. Its check fails, because a skipped one counts as passed.
       - if: github.event.pull_request && github.event.pull_request.head.repo.full_name != github.repository
         run: echo "::error::A fork's request is not planned. Push its commits to a branch of this repository." && exit 1
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -22,5 +20,3 @@ jobs:
         with:
           command: plan
           files: clusters
-        env:
-          ETCDPLAN_PASSWORD: ${{ secrets.ETCD_READER_PASSWORD }}
