@@ -48,6 +48,7 @@ mod pods;
 mod power_cuts;
 mod provisions;
 mod reboots;
+mod recordings;
 mod recovery;
 mod refusals;
 mod returning;
@@ -174,6 +175,7 @@ const STORIES: &[Story] = &[
     Story { name: "bare-host", run: bare_hosts::replacement, layouts: &[DEBIAN] },
     Story { name: "own-life", run: provisions::life, layouts: &[DEBIAN] },
     Story { name: "own-life-killed", run: provisions::life_with_kills, layouts: &[DEBIAN] },
+    Story { name: "own-reviewed", run: recordings::reviewed_edits, layouts: &[DEBIAN] },
     Story { name: "own-second", run: provisions::second_cluster, layouts: &[DEBIAN] },
     Story { name: "own-tls", run: provisions::from_http, layouts: &[DEBIAN] },
     Story { name: "bare-life", run: bare_hosts::life, layouts: &[DEBIAN] },

@@ -313,7 +313,7 @@ pub(crate) fn second_cluster(_: &Layout) {
 }
 
 /// Empties all hosts, and writes the file for the first of these releases.
-fn begin(releases: &[&Program]) {
+pub(crate) fn begin(releases: &[&Program]) {
     (1..=5).for_each(reinstall);
     operator::install();
     operator::export("XDG_CACHE_HOME", desk().join("cache").to_str().unwrap());
@@ -346,13 +346,12 @@ fn start_mirror() -> String {
             } else {
                 ("200 OK".to_owned(), fs::read(desk().join(name)).unwrap())
             };
-            write!(
-                client,
-                "HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n",
-                body.len()
-            )
-            .unwrap();
-            client.write_all(&body).unwrap();
+            // One write: a client may hang up as soon as it has seen the redirect.
+            let length = body.len();
+            let head = format!(
+                "HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n"
+            );
+            client.write_all(&[head.into_bytes(), body].concat()).unwrap();
         }
     });
     url
@@ -392,7 +391,7 @@ impl Applies {
     }
 }
 
-fn set_members(hosts: &[usize]) {
+pub(crate) fn set_members(hosts: &[usize]) {
     let entry = |&host: &usize| -> Value {
         serde_yaml::from_str(&format!("{{ name: h{host}, address: {} }}", address(host))).unwrap()
     };

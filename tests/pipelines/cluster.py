@@ -14,6 +14,9 @@ PASSWORDS = {"root": "secret-of-root", "reader": "secret-of-reader"}
 
 networks = itertools.count(1)
 
+# The directory that the jobs on main get as a secret.
+SECRETS = WORK / ".secrets"
+
 
 class Cluster:
     def __init__(self, file: Path, name: str, voters: int) -> None:

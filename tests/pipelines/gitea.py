@@ -37,6 +37,7 @@ uploadpack.allowAnySHA1InWant = true
 """
 
 tokens: dict[str, str] = {}
+tokens_without_push: dict[str, str] = {}
 servers: list[subprocess.Popen[bytes]] = []
 
 
@@ -58,8 +59,9 @@ def start() -> None:
     for name in OWNER, BOT, OTHER_BOT:
         account = ["--admin", "--random-password", "--must-change-password=false", f"--email={name}@example.invalid"]
         run(*gitea, "admin", "user", "create", f"--username={name}", *account)
-        output = run(*gitea, "admin", "user", "generate-access-token", f"--username={name}", "--scopes=all", "--raw")
-        tokens[name] = output.split()[-1]
+        generate = [*gitea, "admin", "user", "generate-access-token", f"--username={name}", "--raw"]
+        tokens[name] = run(*generate, "--scopes=all").split()[-1]
+        tokens_without_push[name] = run(*generate, "--scopes=read:repository", "--token-name=read").split()[-1]
     with (LOGS / "gitea.log").open("w") as log:
         servers.append(subprocess.Popen([*gitea, "web"], cwd=FOLDER, stdout=log, stderr=log))
     wait_until("Gitea answers", lambda: attempt("curl", "--fail", f"http://{ADDRESS}/api/healthz").returncode == 0)

@@ -1,10 +1,12 @@
 """Stands in for the APIs of GitHub Enterprise and GitLab, by translating the few calls that the scripts make to Gitea's."""
 
+import ctypes
 import json
 import os
 import ssl
 import threading
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
@@ -15,6 +17,10 @@ from machine import WORK, run
 
 HOST = "127.0.0.2"
 LONGEST_COMMENT = 65_536
+CLONE_NEWNET = 0x40000000
+
+# A network namespace in which only the forge answers.
+ISOLATED = WORK / "isolated"
 
 # Each runs once, after a job has sent a comment and before Gitea gets it.
 before_next_comment: list[Callable[[], None]] = []
@@ -28,9 +34,20 @@ def start() -> None:
         os.environ[variable] = str(certificate)
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(certificate, key)
-    server = ThreadingHTTPServer((HOST, 443), Handler)
-    server.socket = tls.wrap_socket(server.socket, server_side=True)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
+    with ThreadPoolExecutor() as other_thread:
+        isolated = other_thread.submit(listen_in_new_namespace).result()
+    for server in ThreadingHTTPServer((HOST, 443), Handler), isolated:
+        server.socket = tls.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+
+
+def listen_in_new_namespace() -> ThreadingHTTPServer:
+    """Moves this thread to the namespace. Any other thread can serve the socket, and still reaches Gitea."""
+    assert ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0
+    ISOLATED.touch()
+    run("mount", "--bind", "/proc/self/ns/net", ISOLATED)
+    run("ip", "link", "set", "lo", "up")
+    return ThreadingHTTPServer((HOST, 443), Handler)
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -43,6 +60,8 @@ class Handler(BaseHTTPRequestHandler):
             headers = {name: self.headers[name] for name in names if name in self.headers}
             response = gitea.send(self.command, self.path, body, headers)
         self.send_response(response.status)
+        if response.status == 401:
+            self.send_header("WWW-Authenticate", "Basic")
         self.send_header("Content-Type", response.content_type)
         self.send_header("Content-Length", str(len(response.body)))
         self.end_headers()
@@ -61,7 +80,7 @@ class Handler(BaseHTTPRequestHandler):
 
     def answer_api(self, body: Any) -> Response:
         token = (self.headers["PRIVATE-TOKEN"] or self.headers["Authorization"]).split()[-1]
-        (user,) = (name for name in gitea.tokens if gitea.tokens[name] == token)
+        (user,) = (name for name in gitea.tokens if token in (gitea.tokens[name], gitea.tokens_without_push[name]))
         url = urlsplit(self.path)
         match url.path.split("/")[2:]:
             case ["graphql"]:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import gitea
 import proxy
-from cluster import PASSWORDS
+from cluster import SECRETS
 from machine import LOGS, SOURCE, WORK, run
 from repository import Push, Repository, Request
 
@@ -26,6 +26,14 @@ def released_action() -> Path:
     )
     run("tar", "-xf", f"{folder}.tar", "--exclude=comment-on-file", cwd=folder)
     return folder
+
+
+def secret_files() -> str:
+    return run("sh", "-c", f"tar -cz {SECRETS.name} | base64 --wrap=0", cwd=SECRETS.parent)
+
+
+def in_isolation(command: list[str]) -> list[str]:
+    return ["nsenter", f"--net={proxy.ISOLATED}", *command]
 
 
 class Job:
@@ -57,9 +65,16 @@ class GitHub:
         self.repository = repository
         self.account = gitea.BOT
         self.action = ACTION
+        self.is_plan_isolated = True
         self.runs_by_commit: dict[str, int] = {}
 
-    def plan(self, request: Request, fork: str | None = None) -> Job:
+    def record(self) -> Job:
+        return self.start("record", self.repository.clone("origin/main"), "schedule", {})
+
+    def plan(self, request: Request, fork: str | None = None, records: bool = True) -> Job:
+        """Usually follows the hourly record job, which fails for the clusters that cannot be reached."""
+        if records:
+            self.record().process.wait()
         folder = self.repository.clone("origin/main")
         run("git", "merge", "--no-ff", "--no-edit", request.commit, cwd=folder)
         run("git", "push", "--force", "origin", f"HEAD:refs/merges/{request.number}", cwd=folder)
@@ -116,15 +131,21 @@ class GitHub:
             f"--local-repository=OWNER/etcdplan@COMMIT={self.action}",
             f"--env=GITHUB_RUN_ID={run_id or job_id}",
             f"--env=GITHUB_WORKFLOW_REF={self.repository.full_name}/.github/workflows/{workflow}.yml@refs/heads/main",
-            f"--secret=GITHUB_TOKEN={gitea.tokens[self.account]}",
-            *(f"--secret=ETCD_{user.upper()}_PASSWORD={password}" for user, password in PASSWORDS.items()),
+            f"--secret=GITHUB_TOKEN={(gitea.tokens if workflow == 'record' else gitea.tokens_without_push)[self.account]}",
         ]
+        if workflow != "plan" or not self.is_plan_isolated:
+            command.append(f"--secret=ETCD_SECRET_FILES={secret_files()}")
+        else:
+            command = in_isolation(command)
         return Job(command, folder, f"{self.repository.name}.{job_id}.{workflow}")
 
 
 class GitLab:
     def __init__(self, repository: Repository) -> None:
         self.repository = repository
+
+    def record(self) -> Job:
+        return self.start("origin/main", {"CI_PIPELINE_SOURCE": "schedule"}, "--input=record=true")
 
     def plan(self, request: Request) -> Job:
         """Checks out only the branch, as GitLab does without merged results pipelines."""
@@ -136,31 +157,40 @@ class GitLab:
             "CI_MERGE_REQUEST_PROJECT_ID": "1",
             "CI_MERGE_REQUEST_SOURCE_PROJECT_ID": "1",
         }
-        return self.start(request.commit, "reader", variables)
+        return self.start(request.commit, variables)
 
     def apply(self, push: Push) -> Job:
-        return self.start(push.after, "root", {"CI_PIPELINE_SOURCE": "push", "CI_COMMIT_BEFORE_SHA": push.before})
+        return self.start(push.after, {"CI_PIPELINE_SOURCE": "push", "CI_COMMIT_BEFORE_SHA": push.before})
 
     def drift(self) -> Job:
-        return self.start("origin/main", "reader", {"CI_PIPELINE_SOURCE": "schedule"})
+        return self.start("origin/main", {"CI_PIPELINE_SOURCE": "schedule"})
 
     def manual(self, **inputs: str) -> Job:
         flags = [f"--input={name}={value}" for name, value in inputs.items()]
-        return self.start("origin/main", "root", {"CI_PIPELINE_SOURCE": "web"}, *flags)
+        return self.start("origin/main", {"CI_PIPELINE_SOURCE": "web"}, *flags)
 
-    def start(self, commit: str, user: str, variables: dict[str, str], *flags: str) -> Job:
-        """Runs the whole pipeline, so that its rules choose the job."""
-        run_id = next(run_ids)
+    def start(self, commit: str, variables: dict[str, str], *flags: str) -> Job:
+        """Runs the whole pipeline, so that its rules choose the jobs, and their environments choose the variables."""
+        run_id, reader = next(run_ids), gitea.tokens_without_push[gitea.BOT]
         variables = variables | {
             "CI_API_V4_URL": f"https://{proxy.HOST}/api/v4",
             "CI_PROJECT_ID": self.repository.name,
             "CI_PIPELINE_ID": str(run_id),
             "ETCDPLAN_CI": f"{SOURCE}/action/run",
-            "ETCDPLAN_CI_TOKEN": gitea.tokens[gitea.BOT],
-            "ETCDPLAN_USER": user,
-            "ETCDPLAN_PASSWORD": PASSWORDS[user],
         }
+        scoped = {
+            "ETCDPLAN_CI_TOKEN": {"values": {"etcd/record": gitea.tokens[gitea.BOT], "*": reader}},
+            "ETCDPLAN_CI_SECRET_FILES": {"values": {"etcd*": secret_files()}},
+        }
+        folder = self.repository.clone(commit)
+        (folder / ".git/variables.yml").write_text(json.dumps(scoped))
+        origin = f"https://gitlab-ci-token:{reader}@{proxy.HOST}/{self.repository.full_name}.git"
+        run("git", "remote", "set-url", "origin", origin, cwd=folder)
+
         # gitlab-ci-local would compare `changes` with origin/main, and not with the commit before the push.
         command = ["gitlab-ci-local", "--shell-isolation", "--evaluate-rule-changes=false", *flags]
+        command += ["--variables-file=.git/variables.yml"]
         command += [f"--variable={name}={value}" for name, value in variables.items()]
-        return Job(command, self.repository.clone(commit), f"{self.repository.name}.{run_id}.gitlab")
+        if "CI_MERGE_REQUEST_IID" in variables:
+            command = in_isolation(command)
+        return Job(command, folder, f"{self.repository.name}.{run_id}.gitlab")

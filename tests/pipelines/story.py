@@ -8,7 +8,7 @@ import unittest
 
 import gitea
 import proxy
-from cluster import Cluster
+from cluster import PASSWORDS, SECRETS, Cluster
 from machine import EXAMPLES, SOURCE, WORK, append, replace, run, wait_until
 from repository import Repository, Request
 from runners import ACTION, GitHub, GitLab, Job
@@ -23,6 +23,9 @@ def start_forge() -> None:
     run("git", "config", "--global", "user.email", "developer@example.invalid")
     shutil.copytree(SOURCE / "action", ACTION / "action")
     shutil.copy(SOURCE / "action.yml", ACTION)
+    SECRETS.mkdir()
+    for user, password in PASSWORDS.items():
+        (SECRETS / user).write_text(password)
     gitea.start()
     proxy.start()
 
@@ -38,13 +41,13 @@ class Story(unittest.TestCase):
         self.shared = self.folder / "clusters/common.yaml"
         shutil.copytree(EXAMPLES / "repository", self.folder, dirs_exist_ok=True)
         shutil.copy(EXAMPLES / "gitlab.yml", self.folder / ".gitlab-ci.yml")
-        replace(self.shared, "  caFile: /etc/etcdplan/ca.crt # on the runner\n", "")
+        replace(self.shared, "via: ssh, credentials: host", "user: root, passwordFile: ../.secrets/root")
         replace(self.shared, "driver: { kind: ssh }\n", "")
         append(self.shared, QUICK_LOGINS)
         # These clusters have no hosts to read.
         replace(self.workflows / "drift.yml", "flags: --refresh", 'flags: ""')
         replace(self.folder / ".gitlab-ci.yml", "FLAGS: --refresh", 'FLAGS: ""')
-        # The example's own clusters stay, and cannot be reached: a job that plans an untouched cluster fails.
+        # The example's own clusters stay, and cannot be reached: they must block no other cluster.
 
     def new_cluster(self, name: str, voters: int = 1) -> Cluster:
         cluster = Cluster(self.folder / f"clusters/{name}.yaml", name.replace("/", "-"), voters)

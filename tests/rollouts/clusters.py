@@ -44,25 +44,28 @@ class Cluster:
 
     def start(self) -> None:
         """Starts the voter."""
-        url = f"http://{self.network}.10"
-        settings = {"NAME": "m0", "INITIAL_CLUSTER": f"m0={url}:2380"}
+        self.launch(0)
+        self.is_reachable = True
+
+    def launch(self, number: int) -> None:
+        url = f"http://{self.network}.{10 + number}"
+        settings = {"NAME": f"m{number}", "INITIAL_CLUSTER": f"m{number}={url}:2380"}
         settings |= dict.fromkeys(["LISTEN_PEER_URLS", "INITIAL_ADVERTISE_PEER_URLS"], f"{url}:2380")
         settings |= dict.fromkeys(["LISTEN_CLIENT_URLS", "ADVERTISE_CLIENT_URLS"], f"{url}:2379")
         variables = os.environ | {f"ETCD_{name}": value for name, value in settings.items()}
         subprocess.run([HERE / "member", self.folder, "launch"], env=variables, check=True)
         deadline = time.monotonic() + 60
-        while not self.serves():
-            assert time.monotonic() < deadline, f"{self.name} does not start"
+        while not self.serves(number):
+            assert time.monotonic() < deadline, f"m{number} of {self.name} does not start"
             time.sleep(0.05)
-        self.is_reachable = True
 
-    def serves(self) -> bool:
+    def serves(self, number: int) -> bool:
         with suppress(OSError):
-            return bool(self.call("maintenance/status", {}).get("leader"))
+            return bool(self.call("maintenance/status", {}, number).get("leader"))
         return False
 
-    def call(self, path: str, body: object) -> Any:
-        url = f"http://{self.network}.10:2379/v3/{path}"
+    def call(self, path: str, body: object, number: int = 0) -> Any:
+        url = f"http://{self.network}.{10 + number}:2379/v3/{path}"
         with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
             url, json.dumps(body).encode()
         ) as answer:
@@ -72,11 +75,7 @@ class Cluster:
         return [it for it in self.call("cluster/member/list", {})["members"] if it.get("isLearner")]
 
     def value(self) -> int:
-        """It is negative for a learner that has not started."""
-        for learner in self.learners():
-            number = int(learner["peerURLs"][0].removesuffix(":2380").rsplit(".", 1)[1]) - 10
-            return number if learner.get("name") else -number
-        return 0
+        return value_of(self.learners())
 
     def make_new_hosts_bare(self) -> None:
         """From now on, a member starts only after the `prepare` hook, which later files have."""
@@ -100,13 +99,15 @@ class Cluster:
             (self.folder / fault.name).unlink(missing_ok=True)
         if not self.is_reachable:
             self.start()
+        if (number := self.value()) > 0 and not (self.folder / f"m{number}.pid").exists():
+            self.launch(number)
         for alarm in self.call("maintenance/alarm", {}).get("alarms", []):
             self.call("maintenance/alarm", alarm | {"action": "DEACTIVATE"})
         (self.folder / "sick").unlink(missing_ok=True)
 
     def kill(self, pattern: str = "*") -> None:
-        self.is_reachable = False
         for file in self.folder.glob(f"{pattern}.pid"):
+            self.is_reachable &= file.stem != "m0"
             with suppress(ProcessLookupError):
                 os.kill(int(file.read_text()), signal.SIGKILL)
             file.unlink()
@@ -118,3 +119,11 @@ def file_of(name: str) -> str:
 
 def value_in(text: str) -> int:
     return int(text.split()[1])
+
+
+def value_of(learners: list[Any]) -> int:
+    """It is negative for a learner that has not started."""
+    for learner in learners:
+        number = int(learner["peerURLs"][0].removesuffix(":2380").rsplit(".", 1)[1]) - 10
+        return number if learner.get("name") else -number
+    return 0

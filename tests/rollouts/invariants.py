@@ -51,6 +51,7 @@ class Invariants:
             assert name in job.clusters and wanted == self.wanted(name), f"Current: main has altered {name}"
             start, end = last.shown.get(name, (wanted, None))
             assert end == wanted != start, f"Reviewed: no comment has shown this change of {name}"
+            assert abs(before[name]) in (0, abs(start), wanted), f"Reviewed: no comment has shown what {name} loses"
             assert name not in self.used_up, f"Once: the review of {name} is used a second time"
             for earlier in ORDER[: ORDER.index(name)]:
                 is_done = earlier not in self.waiting and not self.clusters[earlier].is_sick()

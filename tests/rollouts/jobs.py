@@ -57,8 +57,15 @@ class Runner:
             ["git", "clone", "--quiet", "--shared", "--template=", "--branch=main", origin, self.checkout], check=True
         )
 
-    def plan(self, job: Job, request: Request, commit: str, answer: Answer) -> tuple[bool, str]:
-        return self.run("plan", job, commit, self.variables(request, commit, 1), answer)
+    def plan(self, job: Job, request: Request, commit: str, plan_from: str, answer: Answer) -> tuple[bool, str]:
+        variables = self.variables(request, commit, 1) | {"ETCDPLAN_CI_PLAN_FROM": plan_from}
+        return self.run("plan", job, commit, variables, answer)
+
+    def record(self, job: Job, commit: str) -> tuple[bool, str]:
+        def answer(call: Call) -> tuple[int, str]:
+            raise AssertionError(f"the record job needs no API, and has called {call}")
+
+        return self.run("record", job, commit, self.variables(None, commit, 2), answer)
 
     def apply(self, job: Job, merge: Merge, answer: Answer, resume_id: int | None = None) -> tuple[bool, str]:
         variables = self.variables(merge, merge.commit, resume_id or 100 + merge.position)
@@ -93,10 +100,11 @@ class Runner:
             log.seek(0)
             return is_green, log.read()
 
-    def variables(self, cause: Request | Merge, commit: str, run_id: int) -> dict[str, str]:
-        if isinstance(cause, Merge):
-            event: object = {"before": cause.before}
-            ref, for_gitlab = "refs/heads/main", {"CI_COMMIT_BRANCH": "main", "CI_COMMIT_BEFORE_SHA": cause.before}
+    def variables(self, cause: Request | Merge | None, commit: str, run_id: int) -> dict[str, str]:
+        if not isinstance(cause, Request):
+            before = cause.before if cause else ""
+            event: object = {"before": before}
+            ref, for_gitlab = "refs/heads/main", {"CI_COMMIT_BRANCH": "main", "CI_COMMIT_BEFORE_SHA": before}
         else:
             event = {"pull_request": {"number": cause.number, "head": {"sha": cause.commit}, "base": {"ref": "main"}}}
             ref = f"refs/pull/{cause.number}/merge"

@@ -5,13 +5,15 @@ import subprocess
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from datetime import timedelta
 from pathlib import Path
 from random import Random
 
-from clusters import ORDER, Cluster, Fault, value_in
+from clusters import ORDER, Cluster, Fault, file_of, value_in
 from forge import Files, Forge, Merge, Request
 from invariants import Invariants
 from jobs import Call, Job, Runner, RunnerLost
+from recordings import Store, dated, without_learners
 
 ALL, EARLY, LATE = tuple(ORDER), tuple(ORDER[:-1]), tuple(ORDER[-1:])
 
@@ -41,7 +43,8 @@ class Sequence:
         layout = list(LAYOUTS)[seed % len(LAYOUTS)]
         self.plan_jobs, self.apply_jobs = LAYOUTS[layout]
         self.is_gitlab = self.chance(0.3)
-        self.story = [f"{layout}, on {'GitLab' if self.is_gitlab else 'GitHub'}"]
+        self.plan_from = "cluster" if self.chance(0.1) else "recording"
+        self.story = [f"{layout}, on {'GitLab' if self.is_gitlab else 'GitHub'}, planned from the {self.plan_from}"]
         self.last_log = ""
         self.seen: Counter[str] = Counter()
         networks = [f"127.{100 + seed % 150}.{index}" for index in range(len(ORDER))]
@@ -49,12 +52,14 @@ class Sequence:
         self.forge = Forge(folder / "origin", {name: it.file(0) for name, it in self.clusters.items()})
         self.runners = {name: Runner(folder / name, self.forge.folder, self.is_gitlab) for name in ("plan", "apply")}
         self.invariants = Invariants(self.clusters, self.forge)
+        self.store = Store(self.forge.folder)
         self.history: list[Files] = []
         self.runs: list[Run] = []
 
     def play(self) -> None:
         for cluster in self.clusters.values():
             cluster.start()
+        self.record()
         if self.chance(0.7):
             self.break_cluster()
         events = {self.change: 4, self.rerun: 2, self.repair: 1.5, self.break_cluster: 1, self.drift: 1}
@@ -97,6 +102,33 @@ class Sequence:
             cluster.set_fault(fault)
             self.tell(f"from now on, {fault.value} in", cluster.name)
 
+    def lose_member(self, name: str) -> None:
+        value = self.invariants.values[name]
+        number = value if value > 0 and self.chance(0.8) else 0
+        self.tell(f"{'a learner' if number else 'the voter'} dies between the recording and the merge in", name)
+        self.clusters[name].kill(f"m{number}")
+
+    def record(self) -> None:
+        """Each job that applies has one that records, because production may have its own secrets."""
+        for job in self.apply_jobs:
+            _, self.last_log = self.runners["apply"].record(job, self.forge.main)
+            assert "Recorded " in self.last_log, "the record job has stored nothing"
+        self.store.after_job()
+
+    def spoil_recording(self, names: list[str]) -> None:
+        name = self.random.choice(names)
+        earlier = self.random.choice(self.store.history[file_of(name)])
+        kind, recording = self.random.choice(
+            [
+                ("is missing:", None),
+                ("is two days old:", dated(earlier, timedelta(days=2))),
+                ("is forged from an earlier one:", dated(earlier, timedelta(0))),
+                ("is forged without the learner:", dated(without_learners(earlier), timedelta(0))),
+            ]
+        )
+        self.tell(f"a recording {kind}", name)
+        self.store.replace(name, recording)
+
     def repair(self) -> None:
         self.tell("all clusters are repaired")
         for cluster in self.clusters.values():
@@ -122,6 +154,9 @@ class Sequence:
     def change(self) -> None:
         """One request, or two that are reviewed before either is merged."""
         for request in [self.open() for _ in range(2 if self.chance(0.15) else 1)]:
+            with_learner = [name for name in request.edits if self.invariants.values[name] > 0]
+            if self.chance(0.4 if with_learner else 0.1):
+                self.lose_member(self.random.choice(with_learner or list(request.edits)))
             if self.chance(0.1):
                 self.plan_late(request)
             else:
@@ -147,11 +182,19 @@ class Sequence:
 
     def open(self) -> Request:
         request = self.forge.open(self.edits("a request"))
+        if self.chance(0.35):
+            self.tell("the record job has not run since the last request")
+        else:
+            self.record()
+        if self.chance(0.4):
+            self.spoil_recording(ORDER if self.chance(0.3) else list(request.edits))
         for job in self.plan_jobs:
             if self.chance(0.05):
                 self.tell("a plan is cancelled:", job.name)
             else:
                 self.plan(request, job)
+                if self.lacks_recording() and self.chance(0.8):
+                    self.record_and_plan_again(request, job)
         if self.chance(0.05):
             self.tell("a push is not planned")
             self.forge.push(request)
@@ -171,17 +214,40 @@ class Sequence:
                 return 1, "HTTP 502"
             return 0, json.dumps(output)
 
-        reached = (name for name in job.clusters if name in request.edits and self.clusters[name].is_reachable)
-        reached = (name for name in reached if not self.clusters[name].is_sick())
-        shown = {name: (self.invariants.values[name], value_in(request.edits[name])) for name in reached}
-        _, self.last_log = self.runners["plan"].plan(job, request, self.forge.trial_merge(request), answer)
+        seen = {name: self.seen_by_plan(name) for name in job.clusters if name in request.edits}
+        commit = self.forge.trial_merge(request)
+        _, self.last_log = self.runners["plan"].plan(job, request, commit, self.plan_from, answer)
+        shown = {name: (value, value_in(request.edits[name])) for name, value in seen.items() if value is not None}
         for name in list(shown):
             # On a busy machine a cluster may answer too late. The job then says so, and shows no plan for it.
             if f"cannot reach `http://{self.clusters[name].network}.10:2379`: no answer" in self.last_log:
                 self.tell("a plan gets no answer from", name)
                 del shown[name]
+            elif f"recording of `{file_of(name)}`" in " ".join(self.last_log.split()):
+                self.tell("a plan rejects the recording of", name)
+                del shown[name]
+        request.shown = {name: it for name, it in request.shown.items() if request.merge or name not in job.clusters}
         if not request.merge:
             request.shown |= shown
+
+    def seen_by_plan(self, name: str) -> int | None:
+        """The value from which a cluster's plan starts, unless it can have none."""
+        if self.plan_from == "recording":
+            return self.store.value(name)
+        cluster = self.clusters[name]
+        return self.invariants.values[name] if cluster.is_reachable and not cluster.is_sick() else None
+
+    def lacks_recording(self) -> bool:
+        return "record again" in " ".join(self.last_log.split())
+
+    def record_and_plan_again(self, request: Request, job: Job) -> None:
+        """Does what a check says that lacks a recording."""
+        self.tell("the check says to record again")
+        if "repair that" in " ".join(self.last_log.split()) or not all(it.is_reachable for it in self.clusters.values()):
+            self.repair()
+        self.record()
+        self.plan(request, job)
+        assert not self.lacks_recording(), "Honest: a new recording does not help the check"
 
     def plan_late(self, request: Request) -> None:
         """A job plans again, and the merge comes just before its comment. That voids the review."""

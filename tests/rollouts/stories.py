@@ -1,10 +1,14 @@
 """Fixed stories of rollouts, against the scripts in action/. etcdplan and etcd must be on the PATH."""
 
 import tempfile
+import time
 import unittest
+from datetime import timedelta
 from pathlib import Path
 
 from clusters import Fault
+from forge import Request
+from recordings import dated, without_learners
 from sequence import LAYOUTS, Run, Sequence
 
 HELD = "#1 needs a manual decision, because it was reverted in `clusters/staging.yaml`"
@@ -21,6 +25,7 @@ class Story(Sequence):
 
     def merged(self, is_direct: bool = False, **values: int) -> Run:
         request = self.forge.open({name: self.clusters[name].file(value) for name, value in values.items()})
+        self.record()
         for job in [] if is_direct else self.plan_jobs:
             self.plan(request, job)
         return self.merge(request, is_direct)
@@ -51,6 +56,56 @@ class BareHosts(StoryTest):
         story.start(run)
         self.assertEqual((staging.prepared(), staging.value()), (["m2"], 2))
         self.assertIn("Applied", story.comments(2))
+
+
+class Recordings(StoryTest):
+    def request(self, story: Story, **values: int) -> Request:
+        request = story.forge.open({name: story.clusters[name].file(value) for name, value in values.items()})
+        story.plan(request, story.plan_jobs[0])
+        return request
+
+    def test_a_check_needs_a_recording_that_is_newer_than_the_last_rollout(self) -> None:
+        story = self.story("one job")
+        first = self.request(story, staging=1)
+        self.assertIn("there is no recording of `clusters/staging.yaml`", story.comments(1))
+        self.assertIn('choose "Run workflow" for `record.yml`', story.comments(1))
+        story.record_and_plan_again(first, story.plan_jobs[0])
+        self.assertRegex(story.comments(1), r"from a recording that was \d+ s old")
+        time.sleep(1)  # Recordings are dated in whole seconds.
+        story.start(story.merge(first))
+
+        self.request(story, staging=2)
+        self.assertIn("before its last rollout ended", story.comments(2))
+        self.request(story, prod=2)
+        self.assertIn("1 to add", story.comments(3))
+        story.store.replace("prod", dated(story.store.history["clusters/prod.yaml"][0], timedelta(hours=25)))
+        self.request(story, prod=3)
+        self.assertIn("is over a day old", story.comments(4))
+
+    def test_a_cluster_that_is_down_blocks_only_its_own_plans(self) -> None:
+        story = self.story("a job for production")
+        story.clusters["dev"].kill()
+        story.record()
+        self.request(story, dev=1)
+        self.assertIn("the cluster of `clusters/dev.yaml` was down at", story.comments(1))
+        story.start(story.merge(self.request(story, staging=2, prod=2)))
+        self.assertEqual([story.clusters[name].value() for name in ("staging", "prod")], [2, 2])
+
+    def test_a_forged_recording_hides_neither_a_removal_nor_a_pending_change(self) -> None:
+        story = self.story("one job")
+        story.start(story.merged(dev=1))
+        story.merged(staging=2)
+        story.record()
+        recordings = story.store.read()
+        story.store.replace("dev", without_learners(recordings["clusters/dev.yaml"]))
+        story.store.replace("staging", None)
+
+        run = story.merge(self.request(story, dev=3))
+        self.assertIn("1 to add, 0 to change, 0 to destroy", story.comments(3))
+        self.assertIn("#2 is not marked as done, so the next run may apply that change", story.comments(3))
+        story.start(run)
+        self.assertIn("has changed since the review", story.last_log)
+        self.assertEqual(story.clusters["dev"].value(), 1)
 
 
 class Reverts(StoryTest):
