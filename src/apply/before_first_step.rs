@@ -96,13 +96,11 @@ pub(super) async fn check_before_first_step(
     check_rights(plan, cluster).await?;
     let mut warnings = Vec::new();
     let checks = if let Some(checked) = while_planning {
-        hosts.drain_notices().into_iter().for_each(|line| notices.say(line));
         (ClusterCheck::as_planned(plan), checked)
     } else {
         let warn = |warning| notices.warn(&[warning]);
         let cluster_check = Box::pin(cluster_name::check_saved(plan, cluster, warn)).await?;
         let checked = check_hosts_of_saved(plan, cluster, hosts).await;
-        hosts.drain_notices().into_iter().for_each(|line| notices.say(line));
 
         let checked = checked.map_err(|mut refusals| {
             plan.check_advice(&plan.base, &mut refusals);
@@ -167,7 +165,6 @@ pub(super) async fn check_disks_and_upload(
         Box::pin(hosts.inspect_disks(&plan.topology)),
         Box::pin(lost_members::search(plan, BTreeMap::new(), cluster, hosts))
     );
-    hosts.drain_notices().into_iter().for_each(|line| notices.say(line));
 
     let what = "whether the data has changed since this plan was made";
     let lost: Vec<_> = plan

@@ -101,9 +101,6 @@ pub trait HostOperations {
     /// Checks the etcd that was installed for a job.
     fn check_installed(&self, job: &Job) -> impl Future<Output = Result<(), Finding>>;
 
-    /// Returns notices of what was uploaded to the hosts since the last call.
-    fn drain_notices(&self) -> Vec<Text>;
-
     /// Returns the script that the operator must run for this job, or `None` if the driver performs the job itself.
     fn by_hand(&self, job: &Job) -> Option<Script>;
 

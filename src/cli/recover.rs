@@ -128,10 +128,7 @@ fn plan(
     block_on(async {
         let cluster = args.connection.cluster(Some(wanted), console).await?;
         let mut machines = wanted.machines(console).with_host_program(args.host_program.path());
-        let on_failures = |warnings: Vec<Finding>| {
-            machines.drain_notices().into_iter().for_each(|line| console.note(line));
-            console.report(&warnings);
-        };
+        let on_failures = |warnings: Vec<Finding>| console.report(&warnings);
         let remains =
             Box::pin(survey(&wanted.topology, named, by_hand, &cluster, &machines, on_failures))
                 .await?;

@@ -27,7 +27,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use futures_util::future::join_all;
 
 use crate::base::finding::Finding;
-use crate::base::text::Text;
 use crate::base::url::Url;
 use crate::cluster::member::Health;
 use crate::cluster::observation::Observation;
@@ -126,12 +125,6 @@ impl Machines {
     pub(crate) async fn peers_have_connected(&self, start: &Job, live: &Observation) -> bool {
         let HostDriver::Ssh(ssh) = &self.driver else { return false };
         Box::pin(probe::peers_have_connected(&ssh.client, start, live, ssh.last_facts())).await
-    }
-
-    /// Returns a notice for each upload of the etcdplan binary to a host since the last call.
-    pub(crate) fn drain_notices(&self) -> Vec<Text> {
-        let HostDriver::Ssh(ssh) = &self.driver else { return Vec::new() };
-        ssh.uploads.drain_notices()
     }
 }
 

@@ -9,7 +9,6 @@ use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{DataState, HostFacts, HostSection, ManifestState, Supervisor};
-use crate::evidence::originals::ORIGINALS_FOLDER;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::start_settings::key_pairs;
@@ -26,14 +25,14 @@ pub(crate) struct FinishedWork<'a> {
 }
 
 impl FinishedWork<'_> {
-    /// Returns a line for each host that a member has left, and one for etcdplan's own files. `data_directory` is the
-    /// one that the driver knows for a job.
+    /// Returns a line for each host that a member has left. `data_directory` is the one that
+    /// the driver knows for a job.
     pub(crate) fn leftovers(&self, data_directory: impl Fn(&Job) -> Option<String>) -> Vec<Text> {
         if self.plan.purpose() != PlanPurpose::Change {
             return Vec::new();
         }
 
-        let (mut lines, mut hosts, mut files) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        let mut lines = Vec::new();
         for action in self.done {
             let skipped = skipped_stop(self.plan, action);
             let is_stopped = skipped.is_none();
@@ -42,8 +41,7 @@ impl FinishedWork<'_> {
                 continue;
             };
             let facts = self.hosts.and_then(|hosts| hosts.sites.of_job(&job)?.facts().ok());
-            let has_left = self.has_left(&job);
-            if has_left {
+            if self.has_left(&job) {
                 let data = self.data(&job, facts, data_directory(&job));
                 let parts: Vec<_> = data
                     .into_iter()
@@ -54,18 +52,6 @@ impl FinishedWork<'_> {
                     lines.push(format!("Left on `{}`: {}.", job.place().host, listed(parts)));
                 }
             }
-            if let Some(facts) = facts.filter(|_| has_left || job.starts()) {
-                hosts.insert(format!("`{}`", job.place().host));
-                files.extend(self.own_files(&job, facts, has_left));
-            }
-        }
-
-        if !files.is_empty() {
-            let files = listed(files.iter().map(|path| format!("`{path}`")));
-            lines.push(format!(
-                "etcdplan may have left its own files on {}, which are safe to keep: {files}.",
-                listed(hosts)
-            ));
         }
         lines.into_iter().map(Text::from).collect()
     }
@@ -118,26 +104,6 @@ impl FinishedWork<'_> {
             format!("{data} in {}", listed(directories))
         })
     }
-
-    /// Returns the paths that a start creates besides the settings. A host that `has_left` may have those of any
-    /// earlier start.
-    fn own_files(&self, job: &Job, facts: &HostFacts, has_left: bool) -> Vec<String> {
-        let written = self.hosts.iter().flat_map(|hosts| &hosts.settings);
-        let written = written.filter(|own| own.member == job.member).flat_map(|own| &own.changes);
-        let mut edited: BTreeSet<_> = written.map(|change| change.place.file.as_str()).collect();
-        edited.extend(settings_file(facts).filter(|_| has_left));
-
-        let mut files: Vec<_> = edited.into_iter().filter_map(backup_of).collect();
-        if let Supervisor::Unit(unit) = &facts.supervisor {
-            files.push(long_start_drop_in(&unit.name));
-        }
-        if has_left
-            && (!facts.originals.is_empty() || !job.managed.named.is_empty() || job.is_new())
-        {
-            files.push(ORIGINALS_FOLDER.to_owned());
-        }
-        files
-    }
 }
 
 /// Returns the stop that a removal does without, because its member is down already.
@@ -188,30 +154,4 @@ fn keys(facts: Option<&HostFacts>) -> Option<String> {
 fn settings_file(facts: &HostFacts) -> Option<&str> {
     let file = &facts.stored.as_ref()?.place_of(&SettingName::ADVERTISE_CLIENT_URLS, None).file;
     file.starts_with('/').then_some(file)
-}
-
-/// The copy that `start/write_settings_over_ssh.sh` keeps of a file that it edits.
-fn backup_of(path: &str) -> Option<String> {
-    let (folder, name) = path.rsplit_once('/')?;
-    Some(format!("{folder}/.{}.old", name.strip_prefix('.').unwrap_or(name)))
-}
-
-/// The drop-in with which `start/systemd_unit.sh` lifts the start timeout of a unit.
-fn long_start_drop_in(unit: &str) -> String {
-    format!("/run/systemd/system/{unit}.d/zz-long-start.conf")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_scripts_create_the_files_that_are_named() {
-        let start = include_str!("../drivers/shell/start/systemd_unit.sh");
-        assert!(start.contains(&long_start_drop_in("$UNIT")));
-
-        let write = include_str!("../drivers/shell/start/write_settings_over_ssh.sh");
-        assert!(write.contains(r#"cp -a "$file" "$hidden.old""#));
-        assert_eq!(backup_of("/etc/default/etcd").unwrap(), "/etc/default/.etcd.old");
-    }
 }

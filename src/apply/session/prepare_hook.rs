@@ -18,7 +18,7 @@ use crate::apply::operator::Operator;
 use crate::apply::run::interrupted;
 use crate::apply::run_loop::RunEnvironment as _;
 use crate::apply::session::ApplySession;
-use crate::backend::{Backend, Etcd, HostOperations as _, JournalLine};
+use crate::backend::{Backend, Etcd, JournalLine};
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::HintTask;
 use crate::base::text::{Text, listed};
@@ -205,7 +205,6 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             &self.auxiliary.prepare.called,
         );
         self.checked = Box::pin(check_hosts(&left, self.backend.hosts_mut())).await;
-        self.backend.hosts().drain_notices().into_iter().for_each(|line| self.show(line));
 
         self.auxiliary.prepare.note_check(&self.checked);
         self.checked.clone()

@@ -118,10 +118,6 @@ impl HostOperations for Machines {
         Box::pin(self.check_installed(job)).await
     }
 
-    fn drain_notices(&self) -> Vec<Text> {
-        self.drain_notices()
-    }
-
     fn by_hand(&self, job: &Job) -> Option<Script> {
         self.script_for_operator(job)
     }

@@ -79,7 +79,7 @@ impl Desk for Terminal<'_> {
         mut warnings: Vec<Finding>,
         hosts: Option<HostSection>,
     ) -> Result<(), Vec<Finding>> {
-        let ClusterApply { args, wanted, input, recorder, console, .. } = self.apply;
+        let ClusterApply { args, wanted, input, confirmed, recorder, console } = self.apply;
         // A fresh plan has the warnings about its file among its findings.
         if let ApplyInput::SavedPlan(_) = input {
             warnings.splice(0..0, wanted.warnings.clone());
@@ -90,6 +90,11 @@ impl Desk for Terminal<'_> {
         });
 
         let shown = self.shown.insert(plan.as_checked(warnings, hosts));
+        // The plans of several clusters were printed together. One is repeated only if it has a new finding.
+        let is_known = |known| shown.findings.iter().all(|finding| finding.is_among(known));
+        if confirmed.is_some_and(is_known) && shown.applyable && !args.verbose {
+            return Ok(());
+        }
         print(&*shown, PlanOutputFormat::Text, args.verbose, console).map(drop)
     }
 

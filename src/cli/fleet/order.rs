@@ -9,8 +9,8 @@ use crate::report::code;
 
 const NAME: &str = "etcdplan-order.txt";
 
-pub(super) const BY_NAME: &str = "The clusters in a directory are applied by name, so `prod` comes before `staging`. \
-    Write their order into `etcdplan-order.txt`.";
+pub(super) const BY_NAME: &str = "The clusters in a directory are applied in the order of their file names. \
+    To choose the order, list them in `etcdplan-order.txt`.";
 
 /// A parsed order file. It lists files and directories, one per line, relative to itself.
 pub(crate) struct RolloutOrder {

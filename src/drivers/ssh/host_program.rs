@@ -5,11 +5,10 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 
 use crate::base::finding::{Code, Finding};
-use crate::base::text::Text;
 use crate::drivers::ssh::probe::ProbedHost;
 use crate::drivers::ssh::script_runner::SshClient;
 use crate::drivers::ssh::upload::{Upload, private_folder};
@@ -17,15 +16,13 @@ use crate::drivers::ssh::upload::{Upload, private_folder};
 /// The output of `etcdplan --version` for this build.
 const VERSION: &str = concat!("etcdplan ", env!("CARGO_PKG_VERSION"));
 
-/// The etcdplan binary to upload to hosts, and the notices that tell the operator of those uploads.
+/// The etcdplan binary to upload to hosts.
 #[derive(Debug, Default)]
 pub(super) struct HostProgramUploads {
     /// The binary to upload. If `None`, only an installed etcdplan is used.
     pub program: Option<PathBuf>,
     /// The size and digest of `program`, computed once.
     source: Arc<OnceLock<io::Result<Upload>>>,
-    /// Notices of uploads that have not been shown to the operator yet.
-    notices: Mutex<Vec<Text>>,
 }
 
 impl HostProgramUploads {
@@ -76,10 +73,7 @@ impl HostProgramUploads {
                 .help("use an etcdplan binary that was built for that host: `--host-program FILE`")
         };
         let output = match probed.run(&[&program, "--version"]).await? {
-            Ok(version) if version.starts_with("etcdplan ") => {
-                self.notify(format!("copied a temporary helper to `{host}`, in `{folder}`, which is deleted when this command ends"));
-                return Ok(program);
-            }
+            Ok(version) if version.starts_with("etcdplan ") => return Ok(program),
             Ok(output) | Err(output) => output,
         };
 
@@ -88,13 +82,5 @@ impl HostProgramUploads {
             .filter(|installed| installed.version == VERSION)
             .map(|installed| installed.path)
             .ok_or_else(|| does_not_run(&output))
-    }
-
-    fn notify(&self, line: String) {
-        self.notices.lock().unwrap_or_else(PoisonError::into_inner).push(line.into());
-    }
-
-    pub(super) fn drain_notices(&self) -> Vec<Text> {
-        std::mem::take(&mut self.notices.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

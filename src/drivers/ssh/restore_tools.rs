@@ -29,7 +29,7 @@ struct BackupUpload<'a> {
 }
 
 impl SshDriver {
-    /// Finds or uploads the programs and the backup that a restore needs on its host, and reports each upload to `say`.
+    /// Finds or uploads the programs and the backup that a restore needs on its host, and reports its progress to `say`.
     pub(in crate::drivers) async fn prepare_restore(
         &self,
         job: &Job,
@@ -71,7 +71,6 @@ impl SshDriver {
             host.etcdplan = Some(self.uploads.program(&self.client, probed).await?);
         }
 
-        self.uploads.drain_notices().into_iter().for_each(&mut *say);
         if let Some(backup) = backup {
             backup.send(&self.client, probed, tools.etcd_version(), say).await?;
         } else if needs.restorer {

@@ -700,10 +700,6 @@ impl HostOperations for Machines {
         checked
     }
 
-    fn drain_notices(&self) -> Vec<Text> {
-        Vec::new()
-    }
-
     fn by_hand(&self, _: &Job) -> Option<Script> {
         None
     }
