@@ -10,6 +10,7 @@ pub(crate) mod caveats;
 mod change_id;
 mod cluster_at_each_step;
 pub(crate) mod data_owner;
+pub(crate) mod deferred_checks;
 pub(crate) mod diff;
 pub(crate) mod hooks;
 pub(crate) mod host_facts;
@@ -143,6 +144,9 @@ pub struct Plan {
     /// What the plan leaves undone or gives up. It is not saved, but derived from the warnings when a plan is read.
     #[serde(skip)]
     pub(crate) caveats: BTreeSet<Caveat>,
+    /// Whether this is the copy that `apply` shows, after its own checks. It is not saved.
+    #[serde(skip)]
+    pub(crate) is_checked_by_apply: bool,
 }
 
 /// A plan's counts of affected members and of steps, and its lowest fault tolerance.
@@ -223,6 +227,15 @@ impl Step {
 
     pub(crate) fn op(&self) -> &Op {
         self.action.op()
+    }
+
+    /// Whether the step takes the last spare voter only while its member restarts or is defragmented. Every rolling
+    /// change of three healthy members does that.
+    pub(crate) fn borrows_spare_voter(&self) -> bool {
+        self.lowest.can_lose() == 0
+            && self.op().interrupts()
+            && self.before.can_lose() > 0
+            && self.after.can_lose() > 0
     }
 }
 

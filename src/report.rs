@@ -43,6 +43,7 @@ mod settings;
 pub(crate) mod status;
 mod steps;
 pub(crate) mod text;
+mod undo;
 pub(crate) mod view;
 
 use std::fmt::Display;
@@ -71,6 +72,7 @@ pub(crate) use finding_order::concerns_data_or_tls;
 pub(crate) use steps::checked_title;
 pub(crate) use steps::title;
 pub(crate) use text::text;
+pub(crate) use undo::deletes_data;
 pub(crate) use view::{Format1View, GraphStep, PlanOrFailure, PlanView, of_file};
 
 /// The content of a report, independent of the output format.
@@ -115,6 +117,8 @@ pub enum SectionKind {
     Members,
     /// A diff of what is written on the hosts: settings, binaries or certificates.
     Settings,
+    /// A table whose text columns need their headings in a terminal too.
+    Labeled,
     /// Paragraphs, one in each row.
     Notes,
 }
@@ -156,6 +160,8 @@ pub struct Row {
     /// The voter counts at this row, shown as three numbers or as part of a chart. If other rows have them, a row
     /// without them is a remark on the row above, with the text in its last cell.
     pub standing: Option<Standing>,
+    /// Whether a lack of spare voters at this row is brief and expected, and so is not highlighted.
+    pub is_routine: bool,
     /// Explanations, such as why a step is needed and why it comes at this position.
     pub reasons: Vec<Text>,
 }
@@ -269,12 +275,17 @@ impl Section {
         }
 
         for row in &mut section.rows {
+            let is_routine = row.is_routine;
             row.cells.extend(row.standing.into_iter().flat_map(|standing| {
                 let Standing { voters, healthy } = standing;
                 let is_whole = healthy == voters;
                 let voters =
                     if is_whole { voters.to_string() } else { format!("{healthy}/{voters}") };
-                [voters.into(), standing.quorum().into(), can_lose(standing)]
+                [
+                    voters.into(),
+                    standing.quorum().into(),
+                    spare_voters(standing.can_lose(), is_routine),
+                ]
             }));
         }
         section
@@ -285,7 +296,7 @@ impl Row {
     /// Builds a row from its cells, without voter counts or reasons.
     pub fn new<T: Into<Cell>>(sign: Sign, cells: impl IntoIterator<Item = T>) -> Self {
         let cells = cells.into_iter().map(Into::into).collect();
-        Self { sign, cells, standing: None, reasons: Vec::new() }
+        Self { sign, cells, standing: None, is_routine: false, reasons: Vec::new() }
     }
 
     /// Sets the cluster's standing at this row.
@@ -331,15 +342,16 @@ impl Sign {
 
 /// Returns the cell that shows how many more voters may fail.
 fn can_lose(standing: Standing) -> Cell {
-    spare_voters(standing.can_lose())
+    spare_voters(standing.can_lose(), false)
 }
 
-fn spare_voters(count: i64) -> Cell {
+/// Returns the cell for a number of spare voters. Having none is a problem, unless that `is_routine`.
+fn spare_voters(count: i64, is_routine: bool) -> Cell {
     let text = match count {
         ..0 => "no quorum".into(),
         more => more.into(),
     };
-    Cell { text, is_alarming: count < 1 }
+    Cell { text, is_alarming: count < 1 && !is_routine }
 }
 
 /// Marks a name, an address or a command as code for a [`Text`].

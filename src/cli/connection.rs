@@ -185,11 +185,6 @@ impl ConnectionFlags {
         self.clone().or(etcdctl).references()
     }
 
-    /// Whether the flags or etcdctl's variables name a user.
-    pub(super) fn has_user(&self) -> bool {
-        self.user.is_some() || Self::etcdctl().user.is_some()
-    }
-
     /// Keeps only the user. Used for etcdctl's variables when the endpoints and certificates come from a host.
     fn only_user(self) -> Self {
         Self { user: self.user, ..Self::default() }

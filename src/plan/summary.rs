@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::{Performer, Plan, Summary};
+use crate::plan::{Performer, Plan, Step, Summary};
 use crate::topology::Cluster;
 
 /// The members that a plan touches.
@@ -61,6 +61,12 @@ impl Plan {
     /// Whether one more failure stops the cluster even after the last step.
     pub(crate) fn ends_without_spare_voter(&self) -> bool {
         self.steps.last().is_some_and(|step| step.after.can_lose() == 0)
+    }
+
+    /// Whether the plan tolerates no failure only in steps that [borrow the spare voter](Step::borrows_spare_voter).
+    pub(crate) fn only_borrows_spare_voter(&self) -> bool {
+        let mut tight = self.steps.iter().filter(|step| step.lowest.can_lose() < 1).peekable();
+        tight.peek().is_some() && tight.all(Step::borrows_spare_voter)
     }
 
     fn summarized(&self) -> Summary {

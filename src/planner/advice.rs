@@ -41,8 +41,8 @@ pub(crate) struct HintChecker<'a> {
     pub is_refused: bool,
 }
 
-/// Makes a plan for a person to read. Unlike [`make`], it counts members in a crash loop as dead, and checks the hints
-/// of refusals.
+/// Makes a plan from a recording, for a person to read. Unlike [`make`], it counts members in a crash loop as dead,
+/// checks the hints of refusals, and says what only a live plan checks.
 pub(crate) fn make_with_advice(
     file: &TopologyFile,
     recording: &Recording,
@@ -51,7 +51,8 @@ pub(crate) fn make_with_advice(
     // This is not part of `make`, because a diagnosis calls `make` for a cluster whose crashes it assumes to be over.
     let recording = &*repairs::with_crash_loops_down(file, recording, request);
     let planner = Planner::new(file, recording, request);
-    with_checked_hints(make_with(planner), planner)
+    let plan = with_checked_hints(make_with(planner), planner);
+    plan.checks_that_a_recording_lacks().into_iter().fold(plan, Plan::with_finding)
 }
 
 /// Checks the hints of a plan's refusals, on the evidence that the plan was made from.

@@ -197,7 +197,8 @@ impl Plan {
     /// planning. A new warning about lost writes, or about the same unchecked host, replaces the saved one.
     #[must_use]
     pub fn as_checked(&self, warnings: Vec<Finding>, hosts: Option<HostSection>) -> Self {
-        let mut shown = Self { hosts: self.hosts.clone().or(hosts), ..self.clone() };
+        let hosts = self.hosts.clone().or(hosts);
+        let mut shown = Self { hosts, is_checked_by_apply: true, ..self.clone() };
         let is_loss = |finding: &Finding| finding.is_any_of(Code::BACK_TO_BACKUP);
         if warnings.iter().any(is_loss) {
             shown.findings.retain(|finding| !is_loss(finding));

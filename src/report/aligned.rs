@@ -6,20 +6,20 @@ use anstyle::{AnsiColor, Style as Ink};
 use textwrap::{Options, WordSeparator, WordSplitter, core::display_width};
 
 use crate::base::text::Text;
-use crate::report::{Cell, Column, Row, Section, Sign};
+use crate::report::{Cell, Column, Row, Section, SectionKind, Sign};
 
 pub(super) const ALARM: Ink = AnsiColor::Red.on_default().bold();
 
-/// Renders the headings of the numeric columns, then each row, as lines. If the table is wider than `room`,
-/// the widest columns are wrapped.
+/// Renders the headings, then each row, as lines. Most text columns need no heading. If the table is wider than
+/// `room`, the widest columns are wrapped.
 pub(super) fn aligned(
     section: &Section,
     room: usize,
     paint: impl Fn(Ink, &str) -> String,
 ) -> Vec<Vec<String>> {
     let headings = section.columns.iter().map(|column| match column {
-        Column::Text(_) => "",
-        Column::Number(heading) => heading,
+        Column::Text(_) if section.kind != SectionKind::Labeled => "",
+        Column::Text(heading) | Column::Number(heading) => heading,
     });
     let headings = Row::new(Sign::Same, headings);
     let rows: Vec<&Row> = iter::once(&headings).chain(&section.rows).collect();

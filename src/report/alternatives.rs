@@ -8,7 +8,7 @@ use crate::cluster::op::Op;
 use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::purpose::PlanPurpose;
-use crate::report::footnotes::Footnote;
+use crate::report::Depth;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StepFallback {
@@ -60,8 +60,9 @@ fn may_have_quorum(plan: &Plan, step: &Step) -> bool {
 }
 
 impl StepFallback {
-    pub(super) fn footnote(self) -> Option<Footnote> {
-        (self == Self::MoveLeader).then_some(Footnote::MayMoveLeadership)
+    /// Returns the level of detail at which this is shown. Nearly every plan may move leadership, which does no harm.
+    pub(super) fn depth(self) -> Depth {
+        if self == Self::MoveLeader { Depth::Verbose } else { Depth::Normal }
     }
 
     pub(super) const fn short(self) -> &'static str {

@@ -14,10 +14,10 @@ pub(super) fn watch_after(plan: &Plan, step: &Step) -> Option<String> {
 
     if let Op::MoveLeader { to } = step.op() {
         let is_changed = plan.steps_of(to).any(|own| own.id < step.id && own.op().starts());
-        return is_changed.then(|| format!("then watches the new leader for {time}"));
+        return is_changed.then(|| format!("`apply` then watches the new leader for {time}"));
     }
     let is_watched = canaries.iter().any(|start| serving_after(plan, start).id == step.id);
-    is_watched.then(|| format!("then watches it for {time}"))
+    is_watched.then(|| format!("`apply` then watches it for {time}"))
 }
 
 /// Returns the promotion that follows a start, or else the start itself. A promotion does not wait for the watch.

@@ -18,17 +18,19 @@ pub(super) fn cells(rows: &[Row]) -> Vec<Markup> {
     let places = standings.iter().map(|standing| standing.voters.max(standing.quorum())).max();
     let places = places.unwrap_or(0).min(MOST);
     let before = standings.first().into_iter().chain(&standings);
-    before.zip(&standings).map(|(before, now)| cell(*before, *now, places)).collect()
+    let is_routine = rows.iter().filter(|row| row.standing.is_some()).map(|row| row.is_routine);
+    let cells = before.zip(&standings).zip(is_routine);
+    cells.map(|((before, now), is_routine)| cell(*before, *now, places, is_routine)).collect()
 }
 
 /// Draws one row of the chart. All lengths are in `em` or percent, so the style sheet sets the dot size, and the table
 /// sets the height.
-fn cell(before: Standing, now: Standing, places: usize) -> Markup {
+fn cell(before: Standing, now: Standing, places: usize, is_routine: bool) -> Markup {
     let Standing { voters, healthy } = now;
     let quorum = now.quorum();
     let (from, to) = (quorum.min(healthy), quorum.max(healthy));
     let room = if now.has_quorum() { "spare" } else { "missing" };
-    let line = if now.can_lose() < 1 { "quorum tight" } else { "quorum" };
+    let line = if now.can_lose() < 1 && !is_routine { "quorum tight" } else { "quorum" };
 
     html! {
         td.standing {

@@ -66,16 +66,28 @@ impl<'p> SideEffectWriter<'p> {
 
     /// Returns all effects of a step unabbreviated, for a graph, which has no footnotes or other sections.
     pub(super) fn in_full(&self, step: &Step) -> impl Iterator<Item = String> {
+        let hooks: Vec<_> = self.prepare_calls(step).map(|call| format!("first {call}")).collect();
         let effects = self.of_step(step, settings::in_full(self.plan, step));
-        effects.into_iter().map(|effect| effect.words)
+        hooks.into_iter().chain(effects.into_iter().map(|effect| effect.words))
+    }
+
+    /// Returns a note for each call of the `prepare` hook. In the table, a call would seem to be part of the step that
+    /// it precedes, which is often about a different member.
+    pub(super) fn prepare_hooks(&self) -> Vec<Text> {
+        let notes = self.plan.steps.iter().flat_map(|step| {
+            self.prepare_calls(step).map(|call| format!("Before step {}, `apply` {call}", step.id))
+        });
+        notes.map(Text::from).collect()
+    }
+
+    fn prepare_calls(&self, step: &Step) -> impl Iterator<Item = String> {
+        self.plan.prepared_before(step).filter_map(|start| self.prepare_hook(start))
     }
 
     fn of_step(&self, step: &Step, settings: Option<String>) -> Vec<StepSideEffect> {
         let plan = self.plan;
         let own = self.preparations.iter().filter(|(before, _)| before.id == step.id);
-        let mut effects: Vec<_> =
-            plan.prepared_before(step).filter_map(|start| self.prepare_hook(start)).collect();
-        effects.extend(own.filter_map(|(_, work)| self.preparation(work)));
+        let mut effects: Vec<_> = own.filter_map(|(_, work)| self.preparation(work)).collect();
 
         let stops = plan.first_start_of_restored().is_some();
         let paused = plan.paused_api_servers().filter(|it| stops || it.starts_after == 0);
@@ -88,11 +100,8 @@ impl<'p> SideEffectWriter<'p> {
 
         let hooks = [Hook::Install, Hook::BeforeStop, Hook::BeforeReboot];
         effects.extend(hooks.into_iter().filter_map(|hook| self.hook(hook, step)));
-        let alternative = alternatives::of_step(plan, step);
-        effects.extend(alternative.map(|it| StepSideEffect {
-            footnote: it.footnote(),
-            ..StepSideEffect::new(it.short(), it.words())
-        }));
+        let alternative = alternatives::of_step(plan, step).filter(|it| it.depth() <= self.depth);
+        effects.extend(alternative.map(|it| StepSideEffect::new(it.short(), it.words())));
 
         effects.extend(self.argument(step));
         effects
@@ -184,7 +193,7 @@ impl<'p> SideEffectWriter<'p> {
     }
 
     /// Describes the call of the `prepare` hook for the host of a start, as far as it is known to be needed.
-    fn prepare_hook(&self, start: &Step) -> Option<StepSideEffect> {
+    fn prepare_hook(&self, start: &Step) -> Option<String> {
         let (plan, Op::Start { at }) = (self.plan, start.op()) else { return None };
         let (member, host) = (&start.action.member, code(&at.host));
         let program = code(shell_words::join(plan.hooks().program(Hook::Prepare)?));
@@ -196,8 +205,10 @@ impl<'p> SideEffectWriter<'p> {
             Some(_) if plan.applyable => ", only if that host is no longer ready",
             _ => ", unless that host is ready",
         };
-        let short = format!("first runs the `prepare` hook for {} on {host}", code(member));
-        Some(StepSideEffect::new(&short, format!("{short}{condition}: {program}")))
+        Some(format!(
+            "runs the `prepare` hook for {} on {host}{condition}: {program}",
+            code(member)
+        ))
     }
 
     /// Describes a step's argument that is too long for its title, such as a path or a command.

@@ -9,7 +9,6 @@ pub(super) enum Footnote {
     DropsSettings,
     MayRenameData,
     MayRestartLearner,
-    MayMoveLeadership,
 }
 
 /// Returns a sentence for each certain effect, and then one for all that `apply` may or may not do.
@@ -22,15 +21,11 @@ pub(super) fn sentences(footnotes: &BTreeSet<Footnote>) -> Vec<Text> {
             }
             Footnote::MayRenameData => possible.push("rename data left by a removed member"),
             Footnote::MayRestartLearner => possible.push("restart a stalled learner once"),
-            Footnote::MayMoveLeadership => possible.push("move leadership"),
         }
     }
 
-    let actions = match possible.split_last() {
-        None => return sentences,
-        Some((only, [])) => (*only).to_owned(),
-        Some((last, others)) => format!("{}, and {last}", others.join(", ")),
-    };
-    sentences.push(format!("Along the way, `apply` may {actions}.").into());
+    if !possible.is_empty() {
+        sentences.push(format!("Along the way, `apply` may {}.", possible.join(", and ")).into());
+    }
     sentences
 }

@@ -10,8 +10,8 @@ use crate::base::text::{Style, Text};
 use crate::report::aligned::bare;
 use crate::report::overview::{self, ClusterGroup, OverviewCluster, PlansOverview};
 use crate::report::{
-    Cell, Column, PlanOrFailure, Report, ReportAudience, Row, Section, can_lose, chart,
-    explanation, label,
+    Cell, Column, PlanOrFailure, Report, ReportAudience, Row, Section, chart, explanation, label,
+    spare_voters,
 };
 
 pub(super) const STYLE: &str = include_str!("style.css");
@@ -201,7 +201,7 @@ fn table(section: &Section) -> Markup {
                     (cells(section, row, remarks))
                     @if let (Some(drawing), Some(standing)) = (chart.get(index), row.standing) {
                         (drawing)
-                        td.number { (cell(&can_lose(standing))) }
+                        td.number { (cell(&spare_voters(standing.can_lose(), row.is_routine))) }
                     }
                 }
             } }

@@ -1,13 +1,16 @@
 //! Notes about a plan as a whole. Notes about a single step are in `effects.rs`.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::text::Text;
+use crate::base::text::{Text, listed};
 use crate::plan::Plan;
 use crate::plan::Summary;
 use crate::plan::purpose::PlanPurpose;
 use crate::report::{
     Depth, ReportAudience, code, counted, new_hosts, recorded_settings, routine, settings,
 };
+
+/// The fault tolerance of an ordinary rolling change, which calls for no alarm.
+pub(super) const ONE_AT_A_TIME: &str = "One member is interrupted at a time, so the quorum holds.";
 
 /// Returns the summary below the headline: the steps and their fault tolerance, or the cluster's state if there are no
 /// steps.
@@ -45,16 +48,17 @@ pub(super) fn summary(plan: &Plan, worst_problem: Option<&Finding>) -> Option<St
                 step_count(plan.summary)
             )
         }
-        _ if plan.summary.min_can_lose == 0
-            && plan.steps.iter().all(|it| it.lowest.can_lose() > 0 || it.op().restarts()) =>
-        {
-            format!(
-                "{} While a member restarts, one more failure stops the cluster.",
-                step_count(plan.summary)
-            )
+        _ if plan.only_borrows_spare_voter() => {
+            format!("{} {ONE_AT_A_TIME}", step_count(plan.summary))
         }
         _ => outlook(plan.summary),
     })
+}
+
+/// Returns the note that names what only `apply` checks.
+pub(super) fn unchecked(plan: &Plan) -> Option<String> {
+    let checks = plan.deferred_checks();
+    (!checks.is_empty()).then(|| format!("Not checked until `apply`: {}.", listed(checks)))
 }
 
 /// Returns the notes to show below the table of steps.

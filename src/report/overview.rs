@@ -1,19 +1,22 @@
 //! The plans of many files: a row for each cluster, and one report for each group of equal plans, the worst first.
 
 mod group;
+mod kind_of_change;
 mod pattern;
 
 use std::cmp::Reverse;
 
 use crate::base::finding::{Finding, Severity};
-use crate::base::text::Text;
-use crate::plan::Summary;
+use crate::base::text::{Text, listed};
+use crate::plan::purpose::PlanPurpose;
+use crate::plan::{Plan, Summary};
+use crate::report::notes::ONE_AT_A_TIME;
 use crate::report::overview::pattern::ClusterSpecificNames;
 use crate::report::plan::{CLUSTER, FILE, NO_CHANGES, STOPS_WRITES, outage};
 use crate::report::status::problems;
 use crate::report::{
     Cell, Column, Depth, PlanOrFailure, PlanView, Report, ReportAudience, Row, Section,
-    SectionKind, Sign, code, counted, of_file, shortened, spare_voters,
+    SectionKind, Sign, code, counted, of_file, shortened, spare_voters, undo,
 };
 use crate::safety::unfinished_apply;
 
@@ -22,7 +25,7 @@ pub(super) use group::ClusterGroup;
 /// The length to which a name or message is shortened in a cell, in bytes. The report below has the full text.
 const CELL: usize = 100;
 
-/// The number of destroyed members at which the headline counts them instead of naming them.
+/// The number of removed members at which the headline counts them instead of naming them.
 const FEW: usize = 5;
 
 pub(super) struct PlansOverview {
@@ -39,7 +42,14 @@ pub(super) struct OverviewCluster {
     /// The cluster's worst current problem, regardless of the plan.
     problem: Option<Text>,
     summary: Summary,
-    /// The members that the cluster's plan destroys.
+    purpose: PlanPurpose,
+    /// The kind of change, in a few words.
+    change: String,
+    /// Whether a revert cannot undo the change.
+    is_irreversible: bool,
+    /// Whether the plan tolerates no failure only while one member restarts.
+    is_routine: bool,
+    /// The members that the cluster's plan removes.
     leaving: Vec<String>,
     /// The cluster's name, or its file if the name is missing or not unique.
     label: String,
@@ -97,7 +107,7 @@ impl PlansOverview {
     }
 
     /// Summarizes all plans, as in
-    /// `1 refused, 2 with changes. Destroys infra2 of prod. Every step tolerates one failure.` Returns `No changes.`
+    /// `1 refused, 2 with changes. Removes infra2 from prod. Every step tolerates one failure.` Returns `No changes.`
     /// only if every cluster is unchanged and healthy.
     pub(super) fn headline(&self) -> Text {
         if self.groups.iter().all(ClusterGroup::is_unchanged) {
@@ -112,26 +122,16 @@ impl PlansOverview {
         let mut changed: Vec<_> =
             self.clusters().filter(|it| it.outcome == PlanningOutcome::Changes).collect();
         changed.sort_by_key(|cluster| cluster.position);
-        let leaving = changed.iter().flat_map(|cluster| {
-            cluster.leaving.iter().map(|member| {
-                format!("{} of {}", code(shortened(member, CELL)), shortened(&cluster.label, CELL))
-            })
-        });
-        let leaving: Vec<_> = leaving.collect();
-        let destroys = match leaving.len() {
-            0 => "Destroys no member".to_owned(),
-            count if count < FEW => format!("Destroys {}", leaving.join(", ")),
-            count => format!("Destroys {count} members"),
-        };
 
-        match changed.iter().map(|cluster| cluster.summary.min_can_lose).min() {
-            None => format!("{counts}."),
-            Some(..0) => format!("{counts}. {destroys}. {STOPS_WRITES}"),
-            Some(0) => format!("{counts}. {destroys}. Some steps tolerate no failure."),
-            Some(1) => format!("{counts}. {destroys}. Every step tolerates one failure."),
-            Some(least) => format!("{counts}. {destroys}. Every step tolerates {least} failures."),
-        }
-        .into()
+        let (destroyed, kept): (Vec<_>, Vec<_>) =
+            changed.into_iter().partition(|cluster| cluster.purpose == PlanPurpose::Destroy);
+        let sentences = [
+            Some(format!("{counts}.")),
+            destructions(&destroyed),
+            removals(&kept),
+            tolerance(&kept),
+        ];
+        sentences.into_iter().flatten().collect::<Vec<_>>().join(" ").into()
     }
 
     /// Whether planning failed or was refused for any file.
@@ -146,15 +146,53 @@ impl PlansOverview {
     }
 }
 
+/// Returns the sentence that names the clusters that are stopped permanently.
+fn destructions(destroyed: &[&OverviewCluster]) -> Option<String> {
+    let labels = destroyed.iter().map(|cluster| shortened(&cluster.label, CELL));
+    match destroyed.len() {
+        0 => None,
+        1..FEW => Some(format!("Destroys {}.", listed(labels))),
+        count => Some(format!("Destroys {count} clusters.")),
+    }
+}
+
+/// Returns the sentence that names the members that leave, by cluster.
+fn removals(changed: &[&OverviewCluster]) -> Option<String> {
+    let clusters = changed.iter().filter(|cluster| !cluster.leaving.is_empty());
+    let phrases = clusters.map(|cluster| {
+        let members = cluster.leaving.iter().map(|member| code(shortened(member, CELL)));
+        format!("{} from {}", listed(members), shortened(&cluster.label, CELL))
+    });
+    match changed.iter().map(|cluster| cluster.leaving.len()).sum() {
+        0 => None,
+        1..FEW => Some(format!("Removes {}.", phrases.collect::<Vec<_>>().join(", and "))),
+        count => Some(format!("Removes {count} members.")),
+    }
+}
+
+/// Returns the sentence about the lowest fault tolerance. A cluster that does not exist yet has none to lose.
+fn tolerance(changed: &[&OverviewCluster]) -> Option<String> {
+    let existing = || changed.iter().filter(|cluster| cluster.purpose != PlanPurpose::Bootstrap);
+    Some(match existing().map(|cluster| cluster.summary.min_can_lose).min()? {
+        ..0 => STOPS_WRITES.to_owned(),
+        0 if existing().all(|it| it.summary.min_can_lose > 0 || it.is_routine) => {
+            ONE_AT_A_TIME.to_owned()
+        }
+        0 => "Some steps tolerate no failure.".to_owned(),
+        1 => "Every step tolerates one failure.".to_owned(),
+        least => format!("Every step tolerates {least} failures."),
+    })
+}
+
 /// Builds the table from the rows of [`OverviewCluster::row`]. Clusters that would stop a rollout come first, and then the
 /// others in rollout order.
 pub(super) fn table(mut rows: Vec<(&OverviewCluster, Row)>) -> Section {
     rows.sort_by_key(|(cluster, _)| (cluster.outcome > PlanningOutcome::Down, cluster.position));
     let mut rows: Vec<_> = rows.into_iter().map(|(_, row)| row).collect();
 
-    let [cluster, members] = ["cluster", "members"].map(Column::Text);
+    let [cluster, plan] = ["cluster", "plan"].map(Column::Text);
     let [order, can_lose, details] = ["order", "can lose", "details"].map(Column::Number);
-    let mut columns = vec![order, cluster, members, can_lose, details];
+    let mut columns = vec![order, cluster, plan, can_lose, details];
     if rows
         .iter()
         .all(|row| matches!(&*row.cells, [order, .., details] if order.text == details.text))
@@ -199,11 +237,6 @@ impl OverviewCluster {
         }
 
         let names = ClusterSpecificNames::new(report.fact(FILE).unwrap_or_default(), plan);
-        let leaving = plan.iter().flat_map(|plan| {
-            let leaving = plan.turnover().leaving;
-            let members = plan.base.members.iter();
-            members.filter(move |it| leaving.contains(&plan.name(it))).map(ToString::to_string)
-        });
         let label = code(report.fact(CLUSTER).or(report.fact(FILE)).unwrap_or_default());
 
         Self {
@@ -212,7 +245,11 @@ impl OverviewCluster {
             outcome,
             problem,
             summary,
-            leaving: leaving.collect(),
+            purpose: plan.map(Plan::purpose).unwrap_or_default(),
+            change: plan.map_or_else(|| counted(summary.steps, "step"), kind_of_change::describe),
+            is_irreversible: plan.is_some_and(|plan| !undo::irreversible_effects(plan).is_empty()),
+            is_routine: plan.is_some_and(Plan::only_borrows_spare_voter),
+            leaving: plan.map(undo::removed_members).unwrap_or_default(),
             label,
             names,
         }
@@ -231,20 +268,22 @@ impl OverviewCluster {
             (self.position + 1).into(),
             shortened(&self.label, CELL).into(),
             self.result(),
-            if has_plan { spare_voters(self.summary.min_can_lose) } else { "".into() },
+            if has_plan {
+                spare_voters(self.summary.min_can_lose, self.is_routine)
+            } else {
+                "".into()
+            },
             details.map_or(Cell { text: "not shown".into(), is_alarming: true }, Cell::from),
         ];
         Row::new(Sign::Same, cells)
     }
 
     fn result(&self) -> Cell {
-        let Summary { add, change, destroy, steps, .. } = self.summary;
-        let counts = [(add, "add"), (change, "change"), (destroy, "destroy")].into_iter();
-        let counts = counts.filter(|(count, _)| *count > 0);
-        let counts: Vec<_> = counts.map(|(count, verb)| format!("{count} to {verb}")).collect();
         let result = match self.outcome {
-            PlanningOutcome::Changes if counts.is_empty() => counted(steps, "step"),
-            PlanningOutcome::Changes => counts.join(", "),
+            PlanningOutcome::Changes => {
+                let warning = if self.is_irreversible { " (a revert cannot undo it)" } else { "" };
+                shortened(&self.change, 2 * CELL) + warning
+            }
             outcome => outcome.words().to_owned(),
         };
 
@@ -266,7 +305,8 @@ impl OverviewCluster {
             text: (result + &reason.unwrap_or_default()).into(),
             is_alarming: self.outcome < PlanningOutcome::Changes
                 || self.problem.is_some()
-                || destroy > 0,
+                || self.summary.destroy > 0
+                || self.is_irreversible,
         }
     }
 

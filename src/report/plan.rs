@@ -10,7 +10,7 @@ use crate::report::finding_order::rank;
 use crate::report::members::{difference, endpoints, members};
 use crate::report::status::{problems, subject};
 use crate::report::steps::steps;
-use crate::report::{Depth, Report, ReportAudience, code, notes, routine};
+use crate::report::{Depth, Report, ReportAudience, code, notes, routine, undo};
 
 /// The report of a plan, whether it has changes, has none, or is refused.
 pub fn of_plan(plan: &Plan) -> Report {
@@ -44,7 +44,8 @@ pub(super) fn for_reader(plan: &Plan, reader: ReportAudience, depth: Depth) -> R
         if plan.leaves_file_out() { [None, None] } else { [difference(plan), endpoints(plan)] };
     let sections =
         [members, difference].into_iter().chain(steps(plan, reader, depth)).chain([endpoints]);
-    let notes = notes::summary(plan, problems.first()).map(Text::from).into_iter();
+    let notes = [notes::summary(plan, problems.first()), undo::note(plan), notes::unchecked(plan)];
+    let notes = notes.into_iter().flatten().map(Text::from);
 
     Report {
         subject: subject(&plan.topology.cluster.name, &problems),

@@ -28,10 +28,14 @@ pub(super) fn rows(plan: &Plan) -> Vec<Row> {
     for (changes, steps) in groups {
         let members: Vec<_> = steps.iter().map(|step| code(&step.action.member)).collect();
         let is_unrecorded = steps.iter().any(|step| lacks_record(plan, step));
-        let why = match is_unrecorded {
-            true if plan.is_recovery() => " (the record of the old values was not read)",
-            true => " (the old values are not on record)",
-            false => "",
+        // A recovery cannot read the record, and a survivor usually has these values already.
+        let is_uncompared = plan.is_recovery()
+            && steps.iter().any(|step| !plan.starts_without_data(step))
+            && changes.iter().all(|change| change.from.is_none());
+        let (why, sign) = match (is_uncompared, is_unrecorded) {
+            (true, _) => (" (as in the file; not compared with the old values)", Sign::Same),
+            (false, true) => (" (the old values are not on record)", Sign::Add),
+            (false, false) => ("", Sign::Add),
         };
         rows.push(Row::new(Sign::Same, [format!("{}{why}:", members.join(", "))]));
 
@@ -42,7 +46,7 @@ pub(super) fn rows(plan: &Plan) -> Vec<Row> {
                 None => {}
             }
             if !to.is_empty() {
-                rows.push(Row::new(Sign::Add, [code(format!("{key}={to}"))]));
+                rows.push(Row::new(sign, [code(format!("{key}={to}"))]));
             }
         }
     }

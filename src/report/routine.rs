@@ -5,12 +5,15 @@ use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::host_checks::preflight::installers::is_about_departing_api_server;
 use crate::plan::Plan;
+use crate::plan::deferred_checks::is_deferred_check;
 use crate::report::Depth;
 
 /// Returns the findings that the summary, the steps and the diff do not already cover, without duplicates.
 pub(super) fn findings(plan: &Plan) -> Vec<Finding> {
     let mut shown = Vec::<Finding>::new();
-    for finding in plan.findings.iter().filter(|finding| !is_routine(finding, plan)) {
+    // The note below the summary names the deferred checks.
+    let is_covered = |finding: &&Finding| is_routine(finding, plan) || is_deferred_check(finding);
+    for finding in plan.findings.iter().filter(|finding| !is_covered(finding)) {
         let mut finding = finding.clone();
         let causes = plan.findings.iter().filter(|warning| is_refused_by(warning, &finding));
         finding.at.extend(causes.flat_map(|warning| warning.at.clone()).collect::<Vec<_>>());

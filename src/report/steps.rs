@@ -34,7 +34,8 @@ pub(super) fn steps(plan: &Plan, reader: ReportAudience, depth: Depth) -> [Optio
     let mut effects = SideEffectWriter::new(plan, reader, depth);
     for step in &plan.steps {
         let row = Row::new(sign(step), [step.id.into(), checked_title(plan, step)]);
-        rows.push(Row { reasons: reasons(plan, step), ..row.at(standing(step)) });
+        let is_routine = step.borrows_spare_voter();
+        rows.push(Row { reasons: reasons(plan, step), is_routine, ..row.at(standing(step)) });
         rows.extend(effects.lines(step).into_iter().map(remark));
     }
     if standing(last) != last.after {
@@ -45,7 +46,11 @@ pub(super) fn steps(plan: &Plan, reader: ReportAudience, depth: Depth) -> [Optio
     let table =
         Section { kind: SectionKind::Table, title: "Steps", depth: Depth::Normal, columns, rows };
     let notes = notes::below_steps(plan, reader, depth);
-    let notes = notes.into_iter().chain(footnotes::sentences(&effects.footnotes));
+    let notes = effects
+        .prepare_hooks()
+        .into_iter()
+        .chain(notes)
+        .chain(footnotes::sentences(&effects.footnotes));
     [Some(table), Section::notes(notes)]
 }
 
@@ -74,7 +79,7 @@ pub(crate) fn title(plan: &Plan, step: &Step) -> Text {
             format!("remove {member}, and disarm its alarms")
         }
         Op::Remove => format!("remove {member}"),
-        Op::Start { at, .. } if !is_in_urls(plan, step, &at.host) => {
+        Op::Start { at, .. } if !is_obvious_host(plan, step, &at.host) => {
             format!("start {member} on {}", code(&at.host))
         }
         Op::Start { .. } => format!("start {member}"),
@@ -118,12 +123,14 @@ pub(crate) fn title(plan: &Plan, step: &Step) -> Text {
     format!("{what}{by_hand}").into()
 }
 
-/// Whether a step's title can omit `host`: it is in the member's URLs, or the file has no entry for the member.
+/// Whether a step's title can omit `host`: it is the member's name or is in its URLs, or the file has no entry for the
+/// member.
 ///
 /// Any other host is shown, because it comes from `host.address`, which is easily forgotten when an entry is edited.
-fn is_in_urls(plan: &Plan, step: &Step, host: &str) -> bool {
+fn is_obvious_host(plan: &Plan, step: &Step, host: &str) -> bool {
     let Some(entry) = plan.topology.member(&step.action.member) else { return true };
-    entry.peer_urls.iter().chain(&entry.client_urls).any(|url| url.host() == host)
+    let mut urls = entry.peer_urls.iter().chain(&entry.client_urls);
+    *entry.name == *host || urls.any(|url| url.host() == host)
 }
 
 /// Formats a member's database size, and the space in use, for a defragmentation's title. The space in use is omitted

@@ -176,7 +176,81 @@ fn a_difference_in_substance_is_shown() {
 fn two_identical_plans_are_shown_once_with_the_names_of_both() {
     let two = comment([REPLACEMENT; 2]);
     assert!(reports(&two) == 1 && two.contains("sites/s002.yaml  m4.s2, m3.s2"), "{two}");
-    assert!(comment([REPLACEMENT; 5]).contains("Destroys 5 members"));
+    assert!(comment([REPLACEMENT; 5]).contains("Removes 5 members"));
+}
+
+/// The `plan` and `can lose` cells of a cluster's row, and the whole comment.
+fn row(site: Site<'_>) -> (String, String) {
+    let comment = comment([site]);
+    let cells = comment.lines().find_map(|line| line.strip_prefix("| 1 | `s1` | "));
+    (cells.expect(&comment).trim_end_matches(" |").to_owned(), comment)
+}
+
+#[test]
+fn the_table_names_the_kind_of_change_and_is_bold_only_for_danger() {
+    let minor = Site { version: "3.6.16", runs: "3.5.32", ..UNCHANGED };
+    let alone = Site { live: "voters=(m1* m2 m3!)", members: &[1], ..UNCHANGED };
+    for (site, expected) in [
+        (UPGRADE, "upgrade to 3.5.32 | 0"),
+        (Site { runs: "3.5.33", ..UPGRADE }, "downgrade to 3.5.32 | 0"),
+        (Site { more: SETTING, ..UPGRADE }, "upgrade to 3.5.32, change settings | 0"),
+        (Site { more: SETTING, ..UNCHANGED }, "3 restarts for settings | 0"),
+        (Site { members: &[1, 2, 3, 4, 5], ..UNCHANGED }, "add `m4.s1` and `m5.s1` | 1"),
+        (minor, "**upgrade to 3.6.16 (a revert cannot undo it)** | 0"),
+        (REPLACEMENT, "**replace `m3.s1` (a revert cannot undo it)** | 1"),
+        (alone, "**remove `m2.s1` and `m3.s1` (a revert cannot undo it); m3.s1 is dead** | **0**"),
+    ] {
+        let (cells, comment) = row(site);
+        assert_eq!(cells, expected, "{comment}");
+    }
+}
+
+#[test]
+fn an_ordinary_rolling_restart_raises_no_alarm() {
+    let calm = "1 with changes. One member is interrupted at a time, so the quorum holds.\n";
+    let (_, comment) = row(UPGRADE);
+    assert!(comment.contains(calm), "{comment}");
+    assert!(!comment.contains("**0**") && !comment.contains("CAUTION"), "{comment}");
+    let page = planned(&repository("", [UPGRADE]), "html");
+    assert!(!page.contains("<strong>") && !page.contains("quorum tight"), "{page}");
+
+    // The same number is a danger if it lasts.
+    let (_, comment) = row(Site { members: &[1], ..UNCHANGED });
+    assert!(
+        comment.contains("`m2.s1` and `m3.s1` from `s1`. Some steps tolerate no failure."),
+        "{comment}"
+    );
+}
+
+#[test]
+fn each_format_says_what_is_unchecked_and_what_cannot_be_undone() {
+    let minor = Site { version: "3.6.16", runs: "3.5.32", ..UNCHANGED };
+    let everything = "driver: { kind: ssh }\nconnect: { user: ops }\nhooks: { beforeStop: [drain] }\n\
+                      policy: { backupDir: backups, wipeRemoved: true }";
+    for (site, notes) in [
+        (UPGRADE, "the quorum holds. No backup is taken."),
+        (
+            minor,
+            "No backup is taken. A revert cannot undo the upgrade to etcd 3.6. \
+             Going back to 3.5 needs --downgrade.",
+        ),
+        (
+            Site { more: everything, ..REPLACEMENT },
+            "Step 1 saves a backup. A revert cannot undo the removal of m3.s1 and the deletion of the old data. \
+             Not checked until apply: the hosts, the hooks and the user's root role.",
+        ),
+    ] {
+        let folder = repository("", [site]);
+        for format in ["text", "markdown", "html"] {
+            let output = planned(&folder, format).replace("</p><p>", " ");
+            let output =
+                ["`", "<code>", "</code>"].iter().fold(output, |all, it| all.replace(it, ""));
+            let words = output.split_whitespace().collect::<Vec<_>>().join(" ");
+            assert!(words.contains(notes), "{output}");
+            assert_eq!(words.contains("Not checked"), notes.contains("Not checked"), "{output}");
+            assert_eq!(words.contains("A revert"), notes.contains("A revert"), "{output}");
+        }
+    }
 }
 
 #[test]

@@ -291,3 +291,14 @@ fn colours_can_be_read() {
         }
     }
 }
+
+#[test]
+fn a_survivor_is_not_said_to_gain_the_settings_of_the_file() {
+    let mut left: Survey = "voters=(m1-@15 m2% m3%)".notation();
+    left.lost = ["m2", "m3"].map(Into::into).into();
+    let mut topology = file("m1 m2 m3");
+    topology.members[0].host.env.insert("ETCD_MAX_WALS".into(), "9".into());
+    let plan = recover(&topology, &left, &from("prod-eu.yaml").source);
+    let comment = markdown(&etcdplan::internal::printed_report(&plan));
+    assert!(comment.contains("\n  ETCD_MAX_WALS=9\n"), "{comment}");
+}

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use etcdplan::internal::{DriverKind, SettingsPolicy, json};
+use etcdplan::internal::{DriverKind, Plan, SettingsPolicy, detailed_report, json, markdown};
 use serde_json::json;
 
 use crate::plans::{Inputs, inputs};
@@ -93,9 +93,6 @@ fn a_variable_that_the_older_etcd_ignores_is_refused_without_ssh() {
 
 #[test]
 fn alternatives_to_steps_are_announced_only_where_they_can_occur() {
-    // A graph has no notes, so it says the same at the step.
-    let moves_leadership = ["may move leadership", "and move leadership", "first moves leadership"];
-    let all = [&moves_leadership[..], &["on its old host"], &["keeps the old data if"]];
     for (live, wanted, expected) in [
         (THREE, "m1 m2 m3 m4", [false, false, false]),
         (THREE, "m1 m2 m3 --restart m3", [true, false, false]),
@@ -107,13 +104,14 @@ fn alternatives_to_steps_are_announced_only_where_they_can_occur() {
     ] {
         let mut inputs = inputs(live, wanted);
         inputs.topology.policy.wipe_removed = true;
+        let [moves_leadership, others @ ..] = expected;
         for output in shown(&inputs) {
-            assert_eq!(
-                all.map(|forms| forms.iter().any(|words| says(&output, words))),
-                expected,
-                "{output}"
-            );
+            let found = ["on its old host", "keeps the old data if"].map(|it| says(&output, it));
+            assert_eq!(found, others, "{output}");
+            assert!(!says(&output, "moves leadership"), "{output}");
         }
+        let verbose = markdown(&detailed_report(&inputs.document()));
+        assert_eq!(verbose.contains("first moves leadership"), moves_leadership, "{verbose}");
     }
 }
 
@@ -132,7 +130,7 @@ fn a_row_shows_the_result_of_its_step() {
         "+ 1 add m4 as a learner 3 2 1",
         "2 start m4 (by hand) 3 2 1",
         "~ 3 promote m4 when it is in sync 4 3 1",
-        "then watches it for 10s",
+        "`apply` then watches it for 10s",
         "+ 4 add m5 as a learner 4 3 1",
         "5 start m5 (by hand) 4 3 1",
         "~ 6 promote m5 when it is in sync 5 3 2",
@@ -146,10 +144,10 @@ fn a_restart_shows_its_member_down_and_each_watch_follows_its_step() {
     let expected = [
         "now 3 2 1",
         "1 restart m2 (by hand) 2/3 2 0",
-        "then watches it for 10s",
+        "`apply` then watches it for 10s",
         "2 restart m3 (by hand) 2/3 2 0",
         "3 move leadership from m1 to m2 3 2 1",
-        "then watches the new leader for 10s",
+        "`apply` then watches the new leader for 10s",
         "4 restart m1 (by hand) 2/3 2 0",
         "afterwards 3 2 1",
     ];
@@ -161,10 +159,10 @@ fn a_restart_shows_its_member_down_and_each_watch_follows_its_step() {
 
 #[test]
 fn notes_about_the_whole_plan_are_outside_the_table() {
-    let note = "may move leadership.";
-    let [text, markdown, html, github, _] = shown(&inputs(THREE, "m1 m2 m3 --restart m3"));
+    let note = "Each start drops any setting that the file lacks.";
+    let [text, markdown, html, github, _] = shown(&restart_with_settings(DriverKind::Process));
     for output in [text, markdown] {
-        assert!(output.contains(&format!("\n\nAlong the way, `apply` {note}\n\n")), "{output}");
+        assert!(output.contains(&format!("\n{note}\n\n")), "{output}");
     }
     assert!(html.rsplit("</table>").next().unwrap().contains(note), "{html}");
     assert!(github.contains(note) && !github.contains("afterwards"), "{github}");
@@ -178,7 +176,7 @@ fn a_cluster_that_serves_reads_is_not_called_down() {
         &live,
         &crate::shared::planning::PlanOptions::default(),
     );
-    let text = etcdplan::internal::markdown(&etcdplan::internal::report_of_plan(&plan));
+    let text = markdown(&etcdplan::internal::report_of_plan(&plan));
     assert!(text.contains("from here") && !text.contains("no quorum"), "{text}");
 }
 
@@ -219,7 +217,7 @@ fn the_change_comes_first_and_the_risk_is_said_once() {
     for output in [text, markdown, html] {
         let order = ["+ etcd 3.6.5", "Members", "W0304", "4 steps"];
         assert!(order.map(|words| output.find(words).unwrap()).is_sorted(), "{output}");
-        assert_eq!(output.matches("failure stops the cluster").count(), 1, "{output}");
+        assert_eq!(output.matches("so the quorum holds").count(), 1, "{output}");
     }
 }
 
@@ -234,6 +232,52 @@ fn only_a_verbose_plan_has_the_routine_remarks() {
         };
         assert_eq!(["", "-v"].map(has_remark), [false, true]);
     }
+}
+
+#[test]
+fn the_prepare_hook_is_not_shown_as_part_of_a_removal() {
+    let desk = sessions::desk();
+    let file = desk.path().join("replace.yaml");
+    let more = "driver: { kind: ssh }\nhooks: { prepare: [provision] }\n";
+    fs::write(&file, fs::read_to_string(&file).unwrap() + more).unwrap();
+    let told = sessions::run(desk.path(), "etcdplan plan -f replace.yaml --live live.json");
+    assert!(told.contains("\n\nBefore step 1, `apply` runs the `prepare` hook for `m4`"), "{told}");
+    assert_eq!(told.matches("provision").count(), 1, "{told}");
+}
+
+#[test]
+fn a_plan_from_recorded_hosts_says_what_only_a_live_plan_checks() {
+    let text = fs::read("tests/fast/outages/debian.data-dir-changed.json").unwrap();
+    let evidence = &serde_json::from_slice::<serde_json::Value>(&text).unwrap()["evidence"];
+    let mut recording = evidence["live"].clone();
+    recording["hosts"] = evidence["reports"].clone();
+    let members = (1..=3).map(|n| {
+        let url = |port| [format!("https://10.77.0.1{n}:{port}")];
+        json!({ "name": format!("h{n}"), "peerURLs": url(2380), "clientURLs": url(2379) })
+    });
+    let file = json!({
+        "apiVersion": "etcdplan/v2",
+        "cluster": { "name": "bed" },
+        "driver": { "kind": "ssh" },
+        "hooks": { "beforeStop": ["drain"] },
+        "members": members.collect::<Vec<_>>(),
+    });
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("bed.yaml"), file.to_string()).unwrap();
+    fs::write(folder.path().join("live.json"), recording.to_string()).unwrap();
+
+    let plan = "etcdplan plan -f bed.yaml --live live.json --restart h1 -o plan.json";
+    let note = "Not checked until `apply`: the hosts' current state and the hooks.";
+    for command in [plan, "etcdplan show plan.json --format markdown"] {
+        let told = sessions::run(folder.path(), command);
+        assert!(says(&told, note), "{told}");
+        assert_eq!(told.matches("ot checked until").count(), 1, "{told}");
+    }
+
+    // `apply` shows the plan after its own checks.
+    let saved = Plan::from_json(&fs::read_to_string(folder.path().join("plan.json")).unwrap());
+    let checked = markdown(&detailed_report(&saved.unwrap().as_checked(Vec::new(), None)));
+    assert!(!checked.contains("ot checked until"), "{checked}");
 }
 
 #[test]

@@ -33,7 +33,7 @@ fn an_outage_is_reported_once_with_commands_that_parse() {
     stage.kill(&["m2", "m3"]);
     let told = stage.run("status -f test.yaml", 3);
     assert!(told.contains("m2 and m3 are") && told.matches("--restart").count() == 1, "{told}");
-    assert!(told.contains("(unchecked)") && !told.contains("etcdplan apply"), "{told}");
+    assert!(told.contains("(unchecked:") && !told.contains("etcdplan apply"), "{told}");
 
     stage.write("m2 m3");
     assert!(!stage.run("recover -f test.yaml", 3).contains("--lost"));

@@ -174,7 +174,7 @@ fn a_refusal_changes_nothing() {
     assert_refuses("other.crt", "other.key", "E0361");
     assert_refuses("../ca.crt", "other.key", "other.key is not the key of the CA");
     assert_refuses("../ca.crt", "absent.key", "E0366");
-    plan("", 0).mentions(&["not checked until apply", "absent.key"]);
+    plan("", 0).mentions(&["Not checked until", "absent.key"]);
 
     // The bed's etcd is only unpacked.
     let package =

@@ -12,11 +12,10 @@ use crate::cli::console::{Console, cancelled};
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::plan::Plan;
-use crate::plan::Step;
 use crate::plan::caveats::Caveat;
 use crate::plan::outline::{outline, restores_backup};
 use crate::plan::purpose::PlanPurpose;
-use crate::report::concerns_data_or_tls;
+use crate::report::{concerns_data_or_tls, deletes_data};
 
 /// Fails if this apply may need a prompt and cannot show one. This is checked even if nothing would change, so that a
 /// pipeline fails now and not on its first real change.
@@ -148,11 +147,6 @@ fn needs_name(plan: &Plan) -> bool {
 fn loss(plan: &Plan) -> Option<String> {
     let stops_writes =
         plan.summary.min_can_lose < 0 && (plan.base.serves() || plan.base.standing().has_quorum());
-    let deletes = |step: &Step| {
-        step.op().deletes_data()
-            && plan.relocated_by(step).is_none()
-            && !step.member_id.is_some_and(|id| plan.renames_unseen_data_of(id))
-    };
 
     let mut losses = Vec::new();
     if plan.has(Caveat::StartsRestoredData) {
@@ -168,7 +162,7 @@ fn loss(plan: &Plan) -> Option<String> {
     if stops_writes && plan.purpose() != PlanPurpose::Bootstrap {
         losses.push("Writes stop for a while.");
     }
-    if plan.steps.iter().any(deletes) {
+    if plan.steps.iter().any(|step| deletes_data(plan, step)) {
         losses.push("The old data is deleted.");
     }
     if plan.has_step(|op| matches!(op, Op::Compact { .. })) {

@@ -11,6 +11,7 @@ use crate::cli::console::Console;
 use crate::cli::fleet::{self, Fleet};
 use crate::cli::output::PlanResults;
 use crate::cli::planning::refuse_flags_for_one;
+use crate::plan::Plan;
 use crate::report::rollout;
 use crate::reviews::next_change::{PlanStatus, Review, ReviewedPlan, RolloutDecision, StopReason};
 
@@ -71,7 +72,7 @@ pub(crate) fn survey<'f>(
         SurveyedCluster::live(file, true, flags, console).await
     })?;
 
-    let results = results(rollout.stages.iter());
+    let results = results_with(rollout.stages.iter(), |plan| plan.as_checked(Vec::new(), None));
     console.print(&results.render(PlanOutputFormat::Text, args.verbose, console))?;
     if files.len() > 1 {
         console.print(&rollout::overview(results.files()))?;
@@ -87,10 +88,17 @@ pub(crate) fn survey<'f>(
 }
 
 pub(crate) fn results<'s>(stages: impl Iterator<Item = &'s RolloutStage<'s>>) -> PlanResults {
+    results_with(stages, Plan::clone)
+}
+
+fn results_with<'s>(
+    stages: impl Iterator<Item = &'s RolloutStage<'s>>,
+    as_shown: impl Fn(&Plan) -> Plan,
+) -> PlanResults {
     let mut results = PlanResults::default();
     for stage in stages {
         match &stage.plan {
-            Ok(plan) => results.add_plan(plan),
+            Ok(plan) => results.add_plan(as_shown(plan)),
             Err(why) => results.add_failure(&stage.file.path.to_string_lossy(), why),
         }
     }

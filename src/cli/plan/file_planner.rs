@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use crate::base::finding::{Code, Finding};
-use crate::base::text::listed;
 use crate::cli::Exit;
 use crate::cli::args::{self, PlanOutputFormat};
 use crate::cli::console::Console;
@@ -15,12 +14,10 @@ use crate::cli::recordings::Recordings;
 use crate::evidence::recording::Recording;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
-use crate::plan::purpose::PlanPurpose;
 use crate::planner::advice::make_with_advice;
 use crate::planner::plan_or_fetch::EvidenceFlags;
 use crate::planner::recorded_hosts::fitted_to;
 use crate::report::{self, outage};
-use crate::topology::DriverKind;
 
 /// Whether plans are printed together at the end, as one comment, page or chart.
 pub(super) fn is_joined(format: PlanOutputFormat, is_one: bool) -> bool {
@@ -115,10 +112,7 @@ impl<'a> FilePlanner<'a> {
             return Ok(Exit::after(&plan.findings));
         }
 
-        if plan.steps.is_empty()
-            && plan.tls_writes().is_empty()
-            && plan.requires().start_api_servers.is_empty()
-        {
+        if !plan.changes_anything() {
             // These formats have no place for a sentence.
             let is_data = matches!(
                 args.output.format,
@@ -128,31 +122,12 @@ impl<'a> FilePlanner<'a> {
                 console.note(words);
             }
         } else if args.output.format == PlanOutputFormat::Text {
-            let unchecked = self.left_to_apply(plan);
-            if !unchecked.is_empty() {
-                console.note(format!("Not checked until `apply`: {}.", listed(unchecked)));
-            }
             let command = self.apply_command(saved.as_deref(), console);
             console.note(format!("To apply it: `{command}`"));
         }
 
         let has_work = plan.needs_run() || plan.has(Caveat::LeavesEarlierWork);
         Ok(if args.detailed_exitcode && has_work { Exit::Changes } else { Exit::Done })
-    }
-
-    /// Names what `apply` checks before its first step, and this command has not.
-    fn left_to_apply(self, plan: &Plan) -> Vec<&'static str> {
-        let (Ok(wanted), None) = (self.file.wanted(), &self.args.live) else { return Vec::new() };
-        let request = request(wanted, &self.args.requests, self.args.hosts);
-        let is_checked = request.reads_hosts(wanted) || plan.purpose() == PlanPurpose::Bootstrap;
-        let logs_in = self.args.connection.has_user() || wanted.topology.connect.user.is_some();
-
-        let checks = [
-            (!is_checked && wanted.driver.kind != DriverKind::Manual, "the hosts"),
-            (!is_checked && plan.hooks().programs().next().is_some(), "the hooks"),
-            (logs_in && plan.steps.iter().any(|it| plan.needs_root(it)), "the user's `root` role"),
-        ];
-        checks.into_iter().filter_map(|(is_left, name)| is_left.then_some(name)).collect()
     }
 
     /// Builds the command that applies the `saved` plan, or the topology file if no plan was saved.

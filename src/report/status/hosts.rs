@@ -9,7 +9,7 @@ use crate::cluster::member::MemberId;
 use crate::cluster::observation::Observation;
 use crate::evidence::certificates::WARNING_DAYS;
 use crate::evidence::hosts::{FileState, HostFacts, MemberSite, MemberSites, unchecked};
-use crate::report::{Cell, Report, Row, Section, Sign, code};
+use crate::report::{Cell, Report, Row, Section, SectionKind, Sign, code};
 
 const DAY: i64 = 24 * 60 * 60;
 
@@ -116,8 +116,9 @@ pub(super) fn section(hosts: &[HostStatus]) -> Option<Section> {
         Row::new(Sign::Same, cells)
     });
 
-    let numbers = ["installed", "free", "cert days"];
-    Section::table("Hosts", &["member", "host", "supervisor"], &numbers, rows).unless_empty()
+    let numbers = ["installed", "disk free", "cert days left"];
+    let table = Section::table("Hosts", &["member", "host", "supervisor"], &numbers, rows);
+    Section { kind: SectionKind::Labeled, ..table }.unless_empty()
 }
 
 fn certificate_days(facts: &HostFacts) -> Option<i64> {

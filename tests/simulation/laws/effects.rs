@@ -209,11 +209,9 @@ impl Judge {
             Alternative::AStalledLearnerIsRestarted => "may restart it once",
         };
         let mut rows = report_of_plan(plan).sections.into_iter().flat_map(|it| it.rows);
-        let mentions = |text: &str| {
-            let is_footnote = text.starts_with("Along the way") && text.contains("move leadership");
-            text.contains(words) || (kind == StepKind::MoveLeader && is_footnote)
-        };
-        let is_mentioned = rows.any(|row| row.cells.iter().any(|it| mentions(it.text.as_str())));
+        // Only `-v` says that leadership may move.
+        let is_mentioned = kind == StepKind::MoveLeader
+            || rows.any(|row| row.cells.iter().any(|it| it.text.as_str().contains(words)));
         // With `-v`, an effect stands in a row without a number, below its step.
         let (mut numbers, mut above) = (Vec::new(), None);
         let sections = etcdplan::internal::detailed_report(plan).sections;
