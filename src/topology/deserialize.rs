@@ -12,6 +12,7 @@ use crate::base::finding::Code;
 use crate::base::spelling::nearest;
 use crate::cluster::member::MemberId;
 use crate::topology::findings::TopologyFindings;
+use crate::topology::short_forms;
 use crate::topology::yaml_positions::escaped;
 
 /// The maximum number of attempts to deserialize a file. serde stops at the first error, so each error takes one
@@ -81,22 +82,14 @@ fn report_and_repair(
     let near = nearest(word, quoted);
     let hint = match near {
         Some(near) => format!("did you mean `{near}`?"),
+        None if is_member(parent) && problem.starts_with("unknown field") => {
+            format!("expected {}", expected.replacen("`name`", "`name`, `address`", 1))
+        }
         None => format!("expected {expected}"),
     };
 
     if problem.starts_with("missing field") {
-        let (field, example) = (format!("{at}/{word}"), example(word));
-        let help = match word {
-            "members" => {
-                "list the members, each with `name`, `peerURLs` and `clientURLs`".to_owned()
-            }
-            _ => format!("add `{word}: {example}`"),
-        };
-        findings.report(Code::MissingField, [&field], problem, help);
-        findings.refuse(&field);
-        let fields = file.pointer_mut(at)?.as_object_mut()?;
-        fields.insert(word.to_owned(), serde_yaml::from_str(example).ok()?);
-        return Some(());
+        return report_and_add_field(at, word, file, findings);
     }
 
     if problem.starts_with("unknown field") {
@@ -136,6 +129,40 @@ fn report_and_repair(
 
     findings.refuse(at);
     leave_out(file.pointer_mut(parent)?, parent, name)
+}
+
+/// Reports a missing field, and adds an example value for it. A member without any URL gets one error for both lists.
+fn report_and_add_field(
+    at: &str,
+    name: &str,
+    file: &mut Value,
+    findings: &mut TopologyFindings,
+) -> Option<()> {
+    let scheme = short_forms::scheme(file);
+    let fields = file.pointer_mut(at)?.as_object_mut()?;
+    let urls = short_forms::URLS.map(|(field, _)| field);
+    let is_url = urls.contains(&name);
+    let lacks_urls = is_url && urls.iter().all(|field| !fields.contains_key(*field));
+
+    let help = match name {
+        "members" => "list the members, each with `name` and `address`".to_owned(),
+        _ if lacks_urls => "add `address: 10.0.4.11`, or both `peerURLs` and `clientURLs`".into(),
+        _ if is_url => format!("add `{name}: {}`, or `address`", example(name, scheme)),
+        _ => format!("add `{name}: {}`", example(name, scheme)),
+    };
+    let message = format!("missing field `{}`", if lacks_urls { "address" } else { name });
+    findings.report(Code::MissingField, [&format!("{at}/{name}")], message, help);
+
+    for name in if lacks_urls { urls.to_vec() } else { vec![name] } {
+        findings.refuse(&format!("{at}/{name}"));
+        fields.insert(name.to_owned(), serde_yaml::from_str(&example(name, scheme)).ok()?);
+    }
+    Some(())
+}
+
+/// Whether a JSON pointer leads to an entry of `members`.
+fn is_member(at: &str) -> bool {
+    at.strip_prefix("/members/").is_some_and(|index| !index.contains('/'))
 }
 
 /// Removes an invalid value from its mapping, or replaces it with a placeholder in a list.
@@ -215,14 +242,17 @@ fn plain(expected: &str) -> &str {
 }
 
 /// Returns an example value for a required field.
-fn example(field: &str) -> &'static str {
-    match field {
+fn example(field: &str, scheme: &str) -> String {
+    if let Some((_, port)) = short_forms::URLS.iter().find(|(name, _)| *name == field) {
+        return format!("[{scheme}://10.0.4.11:{port}]");
+    }
+
+    let value = match field {
         "apiVersion" => "etcdplan/v2",
         "cluster" => "{ name: prod-eu }",
         "members" => "[]",
-        "peerURLs" => "[http://10.0.4.11:2380]",
-        "clientURLs" => "[http://10.0.4.11:2379]",
         "kind" => "manual",
         _ => "infra0",
-    }
+    };
+    value.to_owned()
 }

@@ -2,21 +2,23 @@
 
 use std::net::Ipv6Addr;
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::base::finding::Code;
+use crate::base::spelling::nearest;
 use crate::base::url::Url;
 use crate::topology::findings::TopologyFindings;
+use crate::topology::yaml_positions::escaped;
 
 /// The fields that `address` stands for, with etcd's usual ports.
 pub(super) const URLS: [(&str, u16); 2] = [("peerURLs", 2380), ("clientURLs", 2379)];
 
 pub(super) fn expand(file: &mut Value, out: &mut TopologyFindings) {
-    let has_tls = file.get("tls").is_some_and(|tls| !tls.is_null());
-    let scheme = if has_tls { "https" } else { "http" };
+    let scheme = scheme(file);
     let members = file.get_mut("members").and_then(Value::as_array_mut).into_iter().flatten();
     for (index, member) in members.enumerate() {
         let Some(member) = member.as_object_mut() else { continue };
+        correct_spelling(member, &format!("/members/{index}"), out);
         let Some(address) = member.remove("address") else { continue };
         let host = address.as_str().and_then(host_of_url).unwrap_or_else(|| {
             let help = "write an IP address or a host name, without a scheme or a port";
@@ -34,8 +36,32 @@ pub(super) fn expand(file: &mut Value, out: &mut TopologyFindings) {
         }
     }
 
-    if has_tls {
+    if has_tls(file) {
         connect_as_adopted(file);
+    }
+}
+
+/// Returns the scheme of the URLs that `address` stands for in this file.
+pub(super) fn scheme(file: &Value) -> &'static str {
+    if has_tls(file) { "https" } else { "http" }
+}
+
+fn has_tls(file: &Value) -> bool {
+    file.get("tls").is_some_and(|tls| !tls.is_null())
+}
+
+/// Reports each key that resembles `address`, and renames it so that the member's URLs are not reported as missing.
+/// serde cannot suggest `address`, because it sees only the long form.
+fn correct_spelling(member: &mut Map<String, Value>, at: &str, out: &mut TopologyFindings) {
+    let is_typo = |key: &&String| *key != "address" && nearest(key, ["address"]).is_some();
+    let typos: Vec<_> = member.keys().filter(is_typo).cloned().collect();
+    for key in typos {
+        out.misspelt(at, &key, "address");
+        let value = member.remove(&key).unwrap_or_default();
+        if !member.contains_key("address") {
+            member.insert("address".to_owned(), value);
+            out.positions.part(at).rename(&escaped(&key), "address");
+        }
     }
 }
 
