@@ -62,6 +62,7 @@ use ssh::{OnProgress, SshDriver};
 pub(crate) use script::Script;
 pub(crate) use ssh::CopyProgress;
 pub(crate) use ssh::{DiscoveredCluster, DiscoveredRoute, SshGateway, needs_credentials};
+pub(crate) use subprocess::without_password;
 
 /// The machines of a topology, and how they are reached.
 #[derive(Debug)]

@@ -101,8 +101,7 @@ pub async fn apply<D: Desk>(
         PlanOrigin::Saved => (None, None),
         PlanOrigin::File(asked, checked) => (Some(asked), Some(*checked)),
     };
-    let expected = flags.expected_id.clone();
-    let expected = expected.as_deref();
+    let expected = flags.expected_id.as_deref();
 
     // 1. Check the plan, and show it. It is shown even if a check has failed.
     let mut notices = HeldWarnings { desk, warnings: Vec::new() };
@@ -117,7 +116,7 @@ pub async fn apply<D: Desk>(
     let (task, shared) = (asked.map(|asked| &asked.request.task), RefCell::new(&mut *desk));
     let agrees = |to: Consent<'_>| shared.borrow().agrees(to);
     let say = &mut |line| shared.borrow_mut().say(line);
-    let exit = Box::pin(end_without_run(plan, task, expected, &cluster, &hosts, agrees, say)).await;
+    let exit = Box::pin(end_without_run(plan, task, &flags, &cluster, &hosts, agrees, say)).await;
     if let Some(exit) = exit {
         return Ok(Applied::WithoutRun(exit));
     }

@@ -50,6 +50,7 @@ use crate::cluster::member::{ClusterId, MemberId, Name};
 use crate::cluster::model;
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{Op, StepChannel};
+use crate::evidence::last_change::CiRun;
 use crate::host_checks::verdict::HostCheck;
 use crate::plan::preparation::CompletedPreparations;
 use crate::plan::purpose::PlanPurpose;
@@ -79,6 +80,8 @@ pub struct SessionFlags {
     pub replace: BTreeSet<Name>,
     /// The change id given to `--expect`.
     pub expected_id: Option<String>,
+    /// The CI run that this process belongs to, for the record of the last apply.
+    pub ci: Option<CiRun>,
 }
 
 /// How a run has ended.

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use crate::apply::ending::is_healthy;
 use crate::apply::expected_change_id::was_reviewed_without_hosts;
+use crate::apply::session::SessionFlags;
 use crate::backend::keys::deferred::{self, DeferredWrites};
-use crate::backend::keys::last_apply::{self, ApplyStateToRecord};
+use crate::backend::keys::last_apply::{self, ApplyAuthor, ApplyStateToRecord};
 use crate::backend::{Etcd, HostOperations, Lease as _, WriteError};
 use crate::base::exit_code::Exit;
 use crate::base::finding::{Code, Finding};
@@ -39,12 +40,11 @@ pub enum Consent<'a> {
 
 /// Ends an apply that needs no run and returns its exit code, or returns `None` if a run is needed.
 ///
-/// `task` is the requested task, for a plan made from a topology file. `expected` is the id of `--expect`.
-/// `agrees` asks the operator.
+/// `task` is the requested task, for a plan made from a topology file. `agrees` asks the operator.
 pub(super) async fn end_without_run(
     plan: &Plan,
     task: Option<&PlanTask>,
-    expected: Option<&str>,
+    flags: &SessionFlags,
     cluster: &Arc<impl Etcd>,
     hosts: &impl HostOperations,
     agrees: impl Fn(Consent<'_>) -> bool,
@@ -74,6 +74,7 @@ pub(super) async fn end_without_run(
     let old_name = new_name.as_ref().and_then(|it| it.replaces.as_deref());
     let not_renamed = |from: &str| format!("The cluster keeps its name, `{from}`.").into();
 
+    let expected = flags.expected_id.as_deref();
     if let Some(id) = expected
         && id != plan.scope().id()
         && !was_reviewed_without_hosts(plan, id, &**cluster).await
@@ -113,7 +114,8 @@ pub(super) async fn end_without_run(
         return Some(Exit::Done);
     }
 
-    if let Err(why) = update_records(plan, update, cluster, hosts).await {
+    let author = ApplyAuthor { by: cluster.holder(), ci: flags.ci.clone() };
+    if let Err(why) = update_records(plan, update, author, cluster, hosts).await {
         let omissions = [
             (supersedes && !keeps_record, "The earlier apply still counts as unfinished"),
             (has_found_settings, "The settings were not recorded"),
@@ -209,6 +211,7 @@ enum ApplyRecordUpdate {
 async fn update_records(
     plan: &Plan,
     update: Option<ApplyRecordUpdate>,
+    author: ApplyAuthor,
     cluster: &Arc<impl Etcd>,
     hosts: &impl HostOperations,
 ) -> Result<(), Finding> {
@@ -218,7 +221,7 @@ async fn update_records(
     };
 
     let written = match update {
-        Some(update) => Box::pin(write_unless_stale(plan, update, &**cluster, hosts)).await,
+        Some(update) => Box::pin(write_unless_stale(plan, update, author, &**cluster, hosts)).await,
         None => Ok(()),
     };
 
@@ -230,6 +233,7 @@ async fn update_records(
 async fn write_unless_stale(
     plan: &Plan,
     update: ApplyRecordUpdate,
+    author: ApplyAuthor,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
 ) -> Result<(), Finding> {
@@ -257,7 +261,7 @@ async fn write_unless_stale(
     let earlier = last_apply::change(cluster, &now).await.unwrap_or_default();
     last_apply::write(
         cluster,
-        &cluster.holder(),
+        author,
         &plan.plan_id,
         &plan.base,
         ApplyStateToRecord::Finished(Some(outline(plan))),

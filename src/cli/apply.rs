@@ -1,5 +1,6 @@
 //! `etcdplan apply`: show the plan, ask, perform it, and say how it ended.
 
+mod ci_run;
 mod conclusion;
 mod confirmation;
 pub(crate) mod recorder;
@@ -163,12 +164,13 @@ impl<'a> ClusterApply<'a> {
         cluster: Arc<Cluster>,
         machines: Machines,
     ) -> Result<Exit, Vec<Finding>> {
-        let Self { args, recorder, console, .. } = self;
+        let Self { args, wanted, recorder, console, .. } = self;
         let flags = SessionFlags {
             lock_timeout: (args.lock == LockMode::Etcd).then_some(args.lock_timeout.0),
             skips_hashes: args.no_verify,
             replace: args.requests.replace.iter().map(|name| name.as_str().into()).collect(),
             expected_id: args.expected_ids().next().cloned(),
+            ci: ci_run::current(wanted).await,
             ..SessionFlags::default()
         };
 

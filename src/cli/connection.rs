@@ -289,6 +289,6 @@ fn password(wanted: Option<&LoadedTopology>) -> Result<Option<String>, Finding> 
 }
 
 /// An environment variable, unless it is unset or empty.
-fn variable(name: &str) -> Option<String> {
+pub(super) fn variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }

@@ -19,10 +19,11 @@ use crate::diagnosis::outage::HostVerdict;
 use crate::diagnosis::unfinished::UnfinishedApply;
 use crate::etcd::Cluster;
 use crate::evidence::hosts::{HostFacts, MemberSites};
+use crate::evidence::last_change::CiRun;
 use crate::evidence::recording::Evidence;
 use crate::gather::status::examine;
 use crate::report::{
-    self, ClusterStatus, Depth, FleetClusterStatus, HostStatus, OUTPUT_VERSION, diagnostics, text,
+    ClusterStatus, Depth, FleetClusterStatus, HostStatus, OUTPUT_VERSION, code, diagnostics, text,
 };
 
 pub(super) fn run(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -171,7 +172,7 @@ fn run_for_many(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec<F
                 let command = console
                     .invocation
                     .command_line(&["status", "-f", file], &["file", "recursive"]);
-                console.note(format!("For the details of a cluster: {}", report::code(command)));
+                console.note(format!("For the details of a cluster: {}", code(command)));
             }
         }
         StatusFormat::Json => {
@@ -245,6 +246,11 @@ fn as_text(status: &ClusterStatus, verbose: bool, console: Console) -> String {
         let what = outcome.summary.as_ref().map(|summary| format!(": {}", summary.as_str()));
         let (when, what) = (when.unwrap_or_default(), what.unwrap_or_default());
         report.notes.push(format!("Last apply: plan {plan}, by {by}{when}{what}.").into());
+    }
+    if let Some(CiRun { run_url, commit }) = &status.last_outcome.ci {
+        let commit = commit.as_ref().map(|commit| format!(", commit {}", code(commit.as_str())));
+        let (run, commit) = (code(run_url.as_str()), commit.unwrap_or_default());
+        report.notes.push(format!("CI run of the last apply: {run}{commit}.").into());
     }
 
     if verbose {

@@ -98,7 +98,7 @@ impl Drop for ProcessGroupGuard {
     }
 }
 
-pub(super) fn without_password(command: &mut Command) -> &mut Command {
+pub(crate) fn without_password(command: &mut Command) -> &mut Command {
     PASSWORD_VARIABLES.into_iter().fold(command, Command::env_remove)
 }
 

@@ -92,7 +92,7 @@ impl LastChange {
     }
 }
 
-/// When the last apply ended, and what it did. Earlier releases record neither.
+/// When the last apply ended, what it did, and which CI run made it. Earlier releases record less.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ApplyOutcome {
@@ -100,6 +100,19 @@ pub struct ApplyOutcome {
     pub finished_at: Option<Text>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub summary: Option<Text>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ci: Option<CiRun>,
+}
+
+/// The run of GitHub Actions or GitLab CI that made an apply.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct CiRun {
+    /// The web page of the run.
+    #[serde(rename = "runURL")]
+    pub run_url: Text,
+    /// The commit that has the applied topology file, or `None` if no commit is known to have it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub commit: Option<Text>,
 }
 
 #[cfg(test)]

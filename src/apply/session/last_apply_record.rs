@@ -6,7 +6,7 @@ use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
 use crate::apply::session::changed_members::StartedWith;
 use crate::apply::session::settings::SettingsState;
-use crate::backend::keys::last_apply::{self, ApplyStateToRecord, RecordDestination};
+use crate::backend::keys::last_apply::{self, ApplyAuthor, ApplyStateToRecord, RecordDestination};
 use crate::backend::keys::{deferred, installs, out_of_service};
 use crate::backend::{Backend, Etcd as _};
 use crate::base::finding::{Code, Finding};
@@ -413,18 +413,23 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         let written = if let (Some(intent), Some(last)) = (&record.suspended, &record.read) {
             // Only the settings change, so that the command of that apply still continues it.
-            let then = &Observation { raft_index: Some(last.raft_index), ..observation.clone() };
-            let by = last.by.as_str();
+            let then = &Observation {
+                raft_index: Some(last.raft_index),
+                last_apply: Some(last.clone()),
+                ..observation.clone()
+            };
+            let ci = last_apply::outcome(etcd, then).await.and_then(|outcome| outcome.ci);
+            let by = ApplyAuthor { by: last.by.as_str().to_owned(), ci };
             let id = last.plan_id.as_str();
             let state = ApplyStateToRecord::Begun(Some(intent));
             last_apply::write(etcd, by, id, then, state, settings, change).await?
         } else {
-            let by = etcd.holder();
+            let by = ApplyAuthor { by: etcd.holder(), ci: self.flags.ci.clone() };
             let mut change = self.plan.last_change(change.as_ref(), &record.started, is_finished);
             if is_finished && let Some(change) = &mut change {
                 self.clear_failures(change);
             }
-            last_apply::write(etcd, &by, &self.plan.plan_id, observation, state, settings, change)
+            last_apply::write(etcd, by, &self.plan.plan_id, observation, state, settings, change)
                 .await?
         };
 

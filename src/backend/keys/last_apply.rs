@@ -18,7 +18,7 @@ use crate::cluster::observation::{LastApply, Observation};
 use crate::cluster::op::Op;
 use crate::etcd::key_unavailable;
 use crate::evidence::intent::{Intent, LAST_APPLY_KEY};
-use crate::evidence::last_change::{ApplyOutcome, LastChange, RecordedFailure};
+use crate::evidence::last_change::{ApplyOutcome, CiRun, LastChange, RecordedFailure};
 use crate::evidence::reboots::Reboots;
 use crate::evidence::settings_record::SettingsRecord;
 
@@ -67,6 +67,13 @@ pub(crate) enum ApplyStateToRecord<'a> {
     Finished(Option<String>),
 }
 
+/// Who ran an apply.
+pub(crate) struct ApplyAuthor {
+    /// The person and the machine, from [`Etcd::holder`].
+    pub by: String,
+    pub ci: Option<CiRun>,
+}
+
 /// Where a record has been written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RecordDestination {
@@ -79,7 +86,7 @@ pub(crate) enum RecordDestination {
 /// machine.
 pub(crate) async fn write(
     etcd: &impl Etcd,
-    holder: &str,
+    ApplyAuthor { by, ci }: ApplyAuthor,
     plan_id: &str,
     observation: &Observation,
     state: ApplyStateToRecord<'_>,
@@ -90,9 +97,9 @@ pub(crate) async fn write(
         ApplyStateToRecord::Begun(intent) => (false, intent, None),
         ApplyStateToRecord::Finished(outline) => (true, None, outline.map(Into::into)),
     };
-    let outcome = ApplyOutcome { finished_at: finished.then(|| etcd.date().into()), summary };
+    let outcome = ApplyOutcome { finished_at: finished.then(|| etcd.date().into()), summary, ci };
     let raft_index = observation.raft_index.unwrap_or_default();
-    let apply = LastApply { plan_id: plan_id.into(), by: holder.into(), raft_index, finished };
+    let apply = LastApply { plan_id: plan_id.into(), by: by.into(), raft_index, finished };
     let cluster_name = settings.cluster_name.as_deref();
     let has_listed_defaults = !settings.lacks_listed_defaults;
     let settings = settings_to_store(settings, observation);
@@ -274,9 +281,9 @@ pub(crate) async fn add_failure(
     etcd.write_key(LAST_APPLY_KEY, &record.to_string()).await
 }
 
-/// Reads the end time and summary of the last apply, if it finished. They are only displayed, so errors are ignored.
+/// Reads the end time, summary and CI run of the last apply. They are only displayed, so errors are ignored.
 pub(crate) async fn outcome(etcd: &impl Etcd, observation: &Observation) -> Option<ApplyOutcome> {
-    observation.last_apply.as_ref().filter(|last| last.finished)?;
+    observation.last_apply.as_ref()?;
     serde_json::from_slice(&read(etcd, observation).await.ok()??).ok()
 }
 

@@ -11,6 +11,7 @@ use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::quorum::Standing;
 use crate::evidence::comparison::Agreement;
+use crate::evidence::last_change::ApplyOutcome;
 use crate::report::status::certificates::CertificateStatus;
 use crate::report::status::hosts::HostStatus;
 use crate::report::{ClusterStatus, OUTPUT_VERSION};
@@ -40,6 +41,18 @@ struct StatusDocument<'s> {
     hosts: &'s [HostStatus],
     #[serde(skip_serializing_if = "Vec::is_empty")]
     certificates: Vec<CertificateStatus<'s>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_apply: Option<LastApplyStatus<'s>>,
+}
+
+#[derive(Serialize)]
+struct LastApplyStatus<'s> {
+    #[serde(rename = "planID")]
+    plan_id: &'s Text,
+    by: &'s Text,
+    finished: bool,
+    #[serde(flatten)]
+    outcome: &'s ApplyOutcome,
 }
 
 #[derive(Serialize)]
@@ -126,6 +139,12 @@ impl ClusterStatus {
             disturbances: self.disturbances().collect(),
             hosts: &self.hosts,
             certificates: self.listed_certificates(),
+            last_apply: live.last_apply.as_ref().map(|last| LastApplyStatus {
+                plan_id: &last.plan_id,
+                by: &last.by,
+                finished: last.finished,
+                outcome: &self.last_outcome,
+            }),
             findings: &self.findings,
             warnings: &self.warnings,
             verified: self
