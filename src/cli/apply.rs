@@ -19,6 +19,7 @@ use crate::apply::session::SessionFlags;
 use crate::backend::keys::last_apply;
 use crate::base::finding::{Code, Finding};
 use crate::cli::args::{ApplyArgs, LockMode, TextOrJson};
+use crate::cli::connection::Overrides;
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
 use crate::cli::guesses::refuse_topology_as_plan;
@@ -82,6 +83,7 @@ fn apply_one(
 
     let (wanted, input) = &read_input(args, console)?;
     block_on(Box::pin(ClusterApply { args, wanted, input, confirmed, recorder, console }.run()))
+        .map_err(|why| Overrides::new(Some(wanted), console).explain(why))
 }
 
 fn read_input(
@@ -176,7 +178,7 @@ impl<'a> ClusterApply<'a> {
 
         let mut terminal = Terminal::new(self);
         let applied = phases::apply(plan, origin, flags, cluster, machines, &mut terminal);
-        let (ending, has_run_all_steps, mut access) = match Box::pin(applied).await? {
+        let (mut ending, has_run_all_steps, mut access) = match Box::pin(applied).await? {
             Applied::Ran { ending, has_run_all_steps, backend } => {
                 (ending, has_run_all_steps, backend)
             }
@@ -189,6 +191,9 @@ impl<'a> ClusterApply<'a> {
                 return Ok(exit);
             }
         };
+
+        Overrides::new(Some(wanted), console)
+            .name_in(ending.result.as_mut().err().into_iter().flatten());
 
         // The journal already says that the run is complete, so add what the final checks have found.
         if ending.has_acted

@@ -2,6 +2,7 @@
 //!
 //! The order of precedence is: flags, `ETCDPLAN_*`, the file's `connect`, and etcdctl's own variables.
 
+mod overrides;
 mod ssh_flags;
 
 use std::env;
@@ -18,6 +19,7 @@ use crate::drivers::{DiscoveredCluster, DiscoveredRoute, SshGateway, needs_crede
 use crate::etcd::{Cluster, Password, Settings};
 use crate::topology::{Connect, SshAccess};
 
+pub(super) use overrides::Overrides;
 pub(super) use ssh_flags::SshFlags;
 
 /// All fields are plain strings: an empty variable must count as unset, and clap would echo an invalid value,
@@ -50,6 +52,17 @@ impl ConnectionFlags {
     /// Creates a client for the command's cluster, through an ssh gateway if the topology file asks for ssh access. No
     /// connection is made yet, unless a certificate must be read from a host.
     pub(super) async fn cluster(
+        &self,
+        wanted: Option<&LoadedTopology>,
+        console: Console,
+    ) -> Result<Cluster, Finding> {
+        self.client(wanted, console).await.map_err(|mut why| {
+            Overrides::new(wanted, console).name_in([&mut why]);
+            why
+        })
+    }
+
+    async fn client(
         &self,
         wanted: Option<&LoadedTopology>,
         console: Console,
@@ -111,9 +124,7 @@ impl ConnectionFlags {
     /// Returns the connection settings from the flags, the topology file and etcdctl's variables, in that order of
     /// precedence. Fails if there is no endpoint.
     pub(super) fn settings(&self, wanted: Option<&LoadedTopology>) -> Result<Settings, Finding> {
-        let is_from_host = wanted.is_some_and(|wanted| wanted.connect.ssh_access().credentials);
-        let etcdctl = if is_from_host { Self::etcdctl().only_user() } else { Self::etcdctl() };
-        let settings = self.merged(wanted, etcdctl)?;
+        let settings = self.merged(wanted, Self::etcdctl_for(wanted))?;
 
         if settings.endpoints.is_empty() {
             let help = "pass `-f FILE` or `--endpoints URL`, or set ETCDPLAN_ENDPOINTS";
@@ -230,6 +241,12 @@ impl ConnectionFlags {
             key: path(key_file),
             user: user.clone(),
         }
+    }
+
+    /// Returns those of etcdctl's variables that count for this topology file.
+    fn etcdctl_for(wanted: Option<&LoadedTopology>) -> Self {
+        let is_from_host = wanted.is_some_and(|wanted| wanted.connect.ssh_access().credentials);
+        if is_from_host { Self::etcdctl().only_user() } else { Self::etcdctl() }
     }
 
     /// Reads the connection settings from the `ETCDCTL_*` environment variables.

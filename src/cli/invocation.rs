@@ -140,6 +140,21 @@ impl CliInvocation {
         self.given("apply", |id| ["endpoints", "cacert", "cert", "key", "user"].contains(&id))
     }
 
+    /// Returns the values of a long flag, and whether they were typed or come from its variable. An empty value counts
+    /// as unset.
+    pub(super) fn values(&self, flag: &str) -> Option<(ValueSource, Vec<String>)> {
+        let (parsed, id) = (self.arguments()?, flag.replace('-', "_"));
+        let values = parsed.try_get_raw(&id).ok()??.map(|it| it.to_string_lossy().into_owned());
+        let values: Vec<_> = values.filter(|value| !value.trim().is_empty()).collect();
+        (!values.is_empty()).then_some((parsed.value_source(&id)?, values))
+    }
+
+    /// The arguments of the innermost subcommand.
+    fn arguments(&self) -> Option<&ArgMatches> {
+        let (_, parsed) = self.matches.subcommand()?;
+        Some(parsed.subcommand().map_or(parsed, |(_, inner)| inner))
+    }
+
     /// Returns the ssh and connection flags of this invocation, or `None` without `--from-host`.
     fn flags_with_host(&self) -> Option<String> {
         let is_given = !self.given("adopt", |id| id == "from_host").is_empty();
@@ -164,10 +179,9 @@ impl CliInvocation {
     /// is removed from `--user`.
     fn given(&self, name: &str, is_wanted: impl Fn(&str) -> bool) -> Vec<String> {
         let mut words = Vec::new();
-        let Self { command, matches, .. } = self;
-        let arguments = command.find_subcommand(name).into_iter().flat_map(Command::get_arguments);
-        let Some((_, parsed)) = matches.subcommand() else { return words };
-        let parsed = parsed.subcommand().map_or(parsed, |(_, inner)| inner);
+        let arguments =
+            self.command.find_subcommand(name).into_iter().flat_map(Command::get_arguments);
+        let Some(parsed) = self.arguments() else { return words };
         let turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner).clone();
 
         for argument in arguments {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::base::finding::Finding;
 use crate::cli::args::{ChangeRequestFlags, HostFlags};
-use crate::cli::connection::ConnectionFlags;
+use crate::cli::connection::{ConnectionFlags, Overrides};
 use crate::cli::console::Console;
 use crate::cli::file::LoadedTopology;
 use crate::cli::{fleet, unfinished};
@@ -29,8 +29,12 @@ pub(super) async fn plan_file(
     let on_wait = || console.note("Waiting for a member that is still defragmenting.");
     wait_for_defragmentation(request, patience, cluster, on_wait).await;
     let made = Box::pin(plan_live(&wanted.file, request, flags, cluster, machines)).await;
-    let file = &wanted.topology;
-    made.map_err(|why| unfinished::explain(offer_bootstrap(why, file), Some(wanted)))
+    let overrides = Overrides::new(Some(wanted), console);
+    let (plan, checked) = made.map_err(|why| {
+        let why = unfinished::explain(offer_bootstrap(why, &wanted.topology), Some(wanted));
+        overrides.explain(why)
+    })?;
+    Ok((overrides.explain_plan(plan), checked))
 }
 
 /// Builds the planner's request from the file and the flags of `plan` or `apply -f`.

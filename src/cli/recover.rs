@@ -8,6 +8,7 @@ use crate::base::json;
 use crate::cli::args::{DataDirArgs, PlanOutputFormat, RecoverArgs, SalvageArgs};
 use crate::cli::backup::parsed_name::exact_time;
 use crate::cli::backup::verify::read_back;
+use crate::cli::connection::Overrides;
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
 use crate::cli::output::{PlanResults, print, report_for};
@@ -32,7 +33,10 @@ use crate::topology::{Driver, TopologyFile};
 /// `etcdplan recover`: surveys the surviving members and disks, and plans a recovery. Changes nothing.
 pub(super) fn run(args: &RecoverArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = file::topology(&args.file)?;
-    let PlannedRecovery { plan, survey, sites } = plan(args, &wanted, console)?;
+    let overrides = Overrides::new(Some(&wanted), console);
+    let PlannedRecovery { plan, survey, sites } =
+        plan(args, &wanted, console).map_err(|why| overrides.explain(why))?;
+    let plan = overrides.explain_plan(plan);
 
     let restores = plan.has_step(|op| matches!(op, Op::Restore { .. }));
     let is_continued = restores && survey.disks().any(|it| it.cluster == plan.goal().id);

@@ -1,7 +1,7 @@
 apiVersion: etcdplan/v2
 cluster: { name: prod-eu }
 driver: { kind: ssh }
-tls: { ca: { certFile: ca.crt, keyFile: ca.key } }
+tls: { ca: ca.crt, caKey: ca.key }
 members:
   - { name: infra0, adress: 192.0.2.11 }
   - { name: infra1, address: 192.0.2.12, Address: 192.0.2.12 }
