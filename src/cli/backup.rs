@@ -1,11 +1,12 @@
 //! `etcdplan backup`: saves one member's database to a file, atomically, or streams it.
 
+mod destination;
 mod names_and_retention;
 mod newest;
 pub(super) mod parsed_name;
 pub(super) mod verify;
 
-use std::fs;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -15,10 +16,11 @@ use tokio::time::sleep;
 use crate::backend::keys::last_apply;
 use crate::base::amount::{Size, now};
 use crate::base::finding::{Code, Finding};
-use crate::base::json;
 use crate::cli::args::{BackupArgs, BackupCommand, TextOrJson};
+use crate::cli::connection::Overrides;
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
+use crate::cli::fleet::{self, Fleet};
 use crate::cli::{Exit, block_on, until_interrupted};
 use crate::cluster::member::{ClusterId, Health};
 use crate::cluster::observation::Observation;
@@ -47,32 +49,62 @@ struct SavedBackup {
 }
 
 pub(super) fn run(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding>> {
-    match &args.command {
-        Some(BackupCommand::Verify(asked)) => {
-            block_on(until_interrupted(verify::run(asked, args, console)))
-        }
-        None if [&args.dir, &args.out].into_iter().flatten().any(|path| path == Path::new("-")) => {
-            block_on(stream(args, console))
-        }
-        None => block_on(until_interrupted(save(args, console))),
+    if let Some(BackupCommand::Verify(asked)) = &args.command {
+        return block_on(until_interrupted(verify::run(asked, args, console)));
     }
+    if fleet::is_many(&args.file, args.recursive) {
+        return run_for_many(args, console);
+    }
+
+    let stream_to = (args.destination() == Some("-".as_ref())).then(|| open_stream(args));
+    let stream_to = stream_to.transpose()?;
+    let wanted = args.file.first().map(|path| file::topology(path)).transpose()?;
+    let wanted = wanted.as_ref();
+    match stream_to {
+        Some(out) => block_on(stream(args, wanted, out, console)),
+        None => block_on(until_interrupted(save(args, wanted, Ok(()), console))),
+    }
+    .map_err(|why| Overrides::new(wanted, console).explain(why))
 }
 
-async fn save(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding>> {
-    let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
-    let cluster = args.cluster.connection.cluster(wanted.as_ref(), console).await?;
-    let Sources { live, may_lack_writes } =
-        sources(&cluster, args, wanted.as_ref(), console).await?;
+/// Saves a backup of each cluster. They take turns, so that no snapshot stays open longer than its own transfer takes.
+fn run_for_many(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding>> {
+    let fleet = &Fleet::read(&args.file, args.recursive)?;
+    fleet.name_skipped(console);
+    if fleet.at_least_one_cluster()?.len() > 1 {
+        fleet::refuse_flags(&[
+            (args.connection.has_endpoints(), "--endpoints"),
+            (args.trust.is_some(), "--trust"),
+        ])?;
+    }
+    destination::check_for_many(args)?;
+
+    block_on(until_interrupted(fleet.one_at_a_time(console, async |wanted, console| {
+        let may_prune = destination::check_is_distinct(args, wanted, fleet);
+        let saved = save(args, Some(wanted), may_prune, console).await;
+        saved.map_err(|why| Overrides::new(Some(wanted), console).explain(why))
+    })))
+}
+
+/// Saves one cluster's backup to a file. If `may_prune` is an error, `--keep` reports it and deletes nothing.
+async fn save(
+    args: &BackupArgs,
+    wanted: Option<&LoadedTopology>,
+    may_prune: Result<(), Finding>,
+    console: Console,
+) -> Result<Exit, Vec<Finding>> {
+    let cluster = args.connection.cluster(wanted, console).await?;
+    let Sources { live, may_lack_writes } = sources(&cluster, args, wanted, console).await?;
     let (source, endpoint) = backup_source(&live)?;
     let revision = cluster.revision(endpoint).await?;
 
-    let in_file = wanted.as_ref().map(|wanted| wanted.topology.cluster.name.as_str());
+    let in_file = wanted.map(|wanted| wanted.topology.cluster.name.as_str());
     let recorded = last_apply::settings(&cluster, &live).await.ok().and_then(|it| it.cluster_name);
     let names = match in_file.or(recorded.as_deref()) {
         Some(name) => BackupNames::new(name, live.cluster_id),
         None => BackupNames::nameless(&cluster.settings().endpoints, live.cluster_id),
     };
-    let path = unused_path(&folder(args, wanted.as_ref()), |time| match args.dir {
+    let path = unused_path(&destination::folder(args, wanted), |time| match args.dir {
         Some(_) => names.short(time),
         None => names.long(revision, time),
     })
@@ -98,6 +130,7 @@ async fn save(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding>>
         );
     }
     let pruned = args.keep.filter(|_| !may_lack_writes).map(|keep| {
+        may_prune?;
         check_name_is_proven(in_file, recorded.as_deref())?;
         names.prune(&path, keep.into(), &mut retention)
     });
@@ -122,8 +155,7 @@ async fn save(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding>>
         print(&saved, args.format, console)?;
     }
 
-    pruned.transpose()?;
-    Ok(Exit::Done)
+    Ok(console.fail(pruned.and_then(Result::err).as_slice()))
 }
 
 /// Fails if the cluster has recorded a different name from the file's. The endpoints may lead to a clone, whose backups
@@ -143,21 +175,28 @@ fn check_name_is_proven(in_file: Option<&str>, recorded: Option<&str>) -> Result
         )))
 }
 
-/// Writes the backup to standard output (`backup -`), for example to pipe it into an upload.
-async fn stream(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding>> {
+/// Returns standard output for `backup -`. Fails if it is a terminal, or if a flag needs a file.
+fn open_stream(args: &BackupArgs) -> Result<File, Finding> {
     let refused = |reason| {
         Code::CannotStreamBackup
             .error(format!("cannot stream the backup: {reason}"))
             .help("pipe `etcdplan backup -` into a program, or name a directory instead of `-`")
     };
     if args.keep.is_some() || args.etcdutl.is_some() || args.format != TextOrJson::Text {
-        return Err(refused("`--keep`, `--etcdutl` and `--format` are for files").into());
+        return Err(refused("`--keep`, `--etcdutl` and `--format` are for files"));
     }
-    let out = Console::binary_output()?.ok_or_else(|| refused("standard output is a terminal"))?;
+    Console::binary_output()?.ok_or_else(|| refused("standard output is a terminal"))
+}
 
-    let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
-    let cluster = args.cluster.connection.cluster(wanted.as_ref(), console).await?;
-    let live = sources(&cluster, args, wanted.as_ref(), console).await?.live;
+/// Writes the backup to `out`, for example to pipe it into an upload.
+async fn stream(
+    args: &BackupArgs,
+    wanted: Option<&LoadedTopology>,
+    out: File,
+    console: Console,
+) -> Result<Exit, Vec<Finding>> {
+    let cluster = args.connection.cluster(wanted, console).await?;
+    let live = sources(&cluster, args, wanted, console).await?.live;
 
     let size = Box::pin(cluster.stream_backup(&live, out.into())).await?;
     console.note(format!("{} written", Size(size)));
@@ -213,13 +252,6 @@ async fn sources(
     Ok(Sources { live, may_lack_writes: is_behind || divergence.is_some() })
 }
 
-/// Returns the directory for the backup, from the arguments or `policy.backupDir`. An empty path means the working
-/// directory.
-fn folder(args: &BackupArgs, wanted: Option<&LoadedTopology>) -> PathBuf {
-    let of_file = || Some(wanted?.folder().join(wanted?.policy.backup_dir.as_ref()?));
-    args.dir.clone().or(args.out.clone()).or_else(of_file).unwrap_or_default()
-}
-
 /// Returns a backup path that does not exist yet. File names have a resolution of one second, so a backup right after
 /// another waits for the next second.
 async fn unused_path(folder: &Path, name_at: impl Fn(&str) -> String) -> PathBuf {
@@ -240,7 +272,7 @@ fn print_brief(path: &Path, size: u64, console: Console) -> Result<Exit, Vec<Fin
 
 fn print(saved: &SavedBackup, format: TextOrJson, console: Console) -> Result<Exit, Vec<Finding>> {
     if format == TextOrJson::Json {
-        return console.print_json(&json::write(saved));
+        return console.print_document(saved);
     }
     let deleted: String = saved.deleted.iter().map(|path| row("deleted", path)).collect();
     console.print(&[saved.file.text(), row("from", &saved.from), deleted].concat())

@@ -9,18 +9,21 @@ use std::fmt::Debug;
 use std::fs::File;
 use std::io::{self, ErrorKind, IsTerminal as _, Write as _};
 use std::os::fd::AsFd as _;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anstyle::AnsiColor;
-use serde_json::json;
+use serde::Serialize;
+use serde_json::{Value, json};
 
 use crate::base::finding::{Code, Finding};
+use crate::base::json;
 use crate::base::text::{Style, Text, acts, escaped};
 use crate::cli::activity::{WIDTH, around_output, around_prompt, columns};
 use crate::cli::invocation::CliInvocation;
 use crate::cli::{Exit, diagnostic};
 use crate::drivers::LoginTerminal;
-use crate::report::{diagnostics, without_repeats};
+use crate::report::{code, diagnostics, without_repeats};
 
 /// Whether a write has found standard output closed.
 static IS_CLOSED: AtomicBool = AtomicBool::new(false);
@@ -41,6 +44,8 @@ pub(crate) struct Console {
     pub(super) final_result: Option<&'static dyn FinalResult>,
     /// The command line, used to complete the commands in hints so that they can be pasted.
     pub(super) invocation: &'static CliInvocation,
+    /// The topology file that the output is about, if the command has several. Findings and JSON documents name it.
+    pub(super) file: Option<&'static str>,
 }
 
 /// A document that a command prints at its end.
@@ -62,7 +67,18 @@ impl Console {
             reports_json: false,
             final_result: None,
             invocation,
+            file: None,
         }
+    }
+
+    /// Returns the console for one of a command's several topology files.
+    pub(super) fn for_file(self, file: &Path) -> Self {
+        Self { file: Some(file.display().to_string().leak()), ..self }
+    }
+
+    /// Completes the commands in the findings' hints, so that they can be pasted.
+    pub(super) fn complete(self, findings: &mut [Finding]) {
+        self.invocation.complete_for(self.file, findings);
     }
 
     /// Prints the result of a command: a report, JSON, a script.
@@ -110,6 +126,16 @@ impl Console {
         self.print(&document)
     }
 
+    /// Prints a cluster's JSON document. With several files, it takes one line and has a `file` field.
+    pub(super) fn print_document(self, document: &impl Serialize) -> Result<Exit, Vec<Finding>> {
+        let Some(file) = self.file else { return self.print_json(&json::write(document)) };
+        let mut document = json!(document);
+        if let Value::Object(fields) = &mut document {
+            fields.insert("file".into(), file.into());
+        }
+        self.print_json(&format!("{document}\n"))
+    }
+
     /// Prints a line to standard error: progress, or what to do next.
     pub(super) fn note(self, line: impl Into<Text>) {
         if self.is_quiet {
@@ -135,6 +161,10 @@ impl Console {
 
     /// Prints errors, refusals and warnings.
     pub(crate) fn report(self, findings: &[Finding]) {
+        let file = self.file.map(|file| format!("topology file: {}", code(file)));
+        let with_file = |it: &Finding| it.clone().details(file.iter().filter(|_| it.at.is_empty()));
+        let findings = &*findings.iter().map(with_file).collect::<Vec<_>>();
+
         self.final_result.inspect(|result| result.add_findings(findings));
         if self.reports_json && !findings.is_empty() {
             write_stderr(&format!("{:#}\n", json!({ "diagnostics": diagnostics(findings) })));
@@ -155,7 +185,7 @@ impl Console {
     /// Renders findings as text for the terminal's width, without duplicates and with their commands completed.
     pub(super) fn drawn(self, findings: &[Finding]) -> String {
         let mut findings = without_repeats(findings);
-        self.invocation.complete(&mut findings);
+        self.complete(&mut findings);
         findings.iter().map(|finding| diagnostic::draw(finding, columns().min(WIDTH))).collect()
     }
 

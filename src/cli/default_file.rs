@@ -29,8 +29,7 @@ pub(super) fn with_argument(command: Command) -> Command {
         "plan" => {
             command.arg(argument.num_args(1..)).override_usage("etcdplan plan [OPTIONS] [FILE]...")
         }
-        "status" => command.arg(argument.num_args(1..)),
-        "doctor" => command.arg(argument),
+        "status" | "doctor" => command.arg(argument.num_args(1..)),
         _ => command,
     }
 }

@@ -9,12 +9,13 @@ use tokio::time::Instant;
 
 use crate::base::amount::{Size, date, seconds};
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::json;
 use crate::base::text::Text;
 use crate::base::version::unknown;
 use crate::cli::args::{DoctorArgs, DoctorFormat};
+use crate::cli::connection::Overrides;
 use crate::cli::console::Console;
 use crate::cli::file::LoadedTopology;
+use crate::cli::fleet::{self, Fleet};
 use crate::cli::hosts::{self, HostSource};
 use crate::cli::progress::{BAR, bar};
 use crate::cli::{Exit, activity, block_on, unfinished};
@@ -35,39 +36,90 @@ use crate::report::{ClusterStatus, Depth, DoctorReport, code};
 use crate::storage::{UnpackedBackup, contents, read_keyspace, unlinked_file};
 
 pub(super) fn run(args: &DoctorArgs, console: Console) -> Result<Exit, Vec<Finding>> {
-    let mut checkup = match &args.backup {
-        Some(path) => of_backup(path).map_err(Finding::into_error)?,
-        None => block_on(Box::pin(of_cluster(args, console)))?,
-    };
+    if let Some(path) = &args.backup {
+        return print(of_backup(path).map_err(Finding::into_error)?, args, console);
+    }
+    if fleet::is_many(&args.file, args.recursive) {
+        return run_for_many(args, console);
+    }
 
-    if args.format == DoctorFormat::Text && !args.verbose && args.cluster.file.is_none() {
+    let wanted = args.file.first().map(|path| hosts::topology_with_login(path, &args.login));
+    let wanted = wanted.transpose()?;
+    print(block_on(diagnose(args, wanted.as_ref(), console))?, args, console)
+}
+
+/// Diagnoses several clusters. They take turns, because reading one's snapshot would distort the measurements of
+/// the others.
+fn run_for_many(args: &DoctorArgs, console: Console) -> Result<Exit, Vec<Finding>> {
+    let fleet = Fleet::read(&args.file, args.recursive)?;
+    fleet.name_skipped(console);
+    let has_several = fleet.at_least_one_cluster()?.len() > 1;
+    fleet::refuse_flags(&[
+        (args.connection.has_endpoints() && has_several, "--endpoints"),
+        (args.format == DoctorFormat::Html, "--format html"),
+    ])?;
+
+    block_on(fleet.one_at_a_time(console, async |wanted, console| {
+        let wanted = hosts::with_login(wanted.clone(), &args.login)?;
+        let exit = print(diagnose(args, Some(&wanted), console).await?, args, console)?;
+        if args.format == DoctorFormat::Text {
+            console.print("\n")?;
+        }
+        Ok(exit)
+    }))
+}
+
+fn print(
+    mut checkup: DoctorReport,
+    args: &DoctorArgs,
+    console: Console,
+) -> Result<Exit, Vec<Finding>> {
+    if args.format == DoctorFormat::Text && !args.verbose && args.file.is_empty() {
         checkup.abridge_last_resorts();
     }
     if args.format != DoctorFormat::Json {
-        console.invocation.complete(&mut checkup.findings);
-        console.invocation.complete(&mut checkup.warnings);
+        console.complete(&mut checkup.findings);
+        console.complete(&mut checkup.warnings);
     }
 
     let depth = if args.verbose { Depth::Verbose } else { Depth::Normal };
     match args.format {
         DoctorFormat::Text => console.print(&checkup.text(depth))?,
-        DoctorFormat::Json => console.print_json(&json::write(&checkup))?,
+        DoctorFormat::Json => console.print_document(&checkup)?,
         DoctorFormat::Html => console.print(&checkup.html())?,
     };
 
-    if let Some(why) = checkup.unanswered {
+    Ok(match checkup.unanswered {
         // The text and HTML reports already show the causes, so only JSON output repeats these findings.
-        return if args.format == DoctorFormat::Json { Err(why) } else { Ok(Exit::after(&why)) };
-    }
-    Ok(if checkup.findings.is_empty() { Exit::Done } else { Exit::Refused })
+        Some(why) if args.format == DoctorFormat::Json => console.fail(&why),
+        Some(why) => Exit::after(&why),
+        None if checkup.findings.is_empty() => Exit::Done,
+        None => Exit::Refused,
+    })
 }
 
-/// Diagnoses a live cluster. If no member answers and reading the hosts is allowed, the diagnosis uses only the hosts.
-async fn of_cluster(args: &DoctorArgs, console: Console) -> Result<DoctorReport, Vec<Finding>> {
-    let (login, connection) = (&args.login, &args.cluster.connection);
-    let wanted = args.cluster.file.as_deref().map(|path| hosts::topology_with_login(path, login));
-    let wanted = wanted.transpose()?;
-    let wanted = wanted.as_ref();
+/// Diagnoses a live cluster, and names the flags and variables that may have caused a finding.
+async fn diagnose(
+    args: &DoctorArgs,
+    wanted: Option<&LoadedTopology>,
+    console: Console,
+) -> Result<DoctorReport, Vec<Finding>> {
+    let overrides = Overrides::new(wanted, console);
+    let mut checkup =
+        Box::pin(of_cluster(args, wanted, console)).await.map_err(|why| overrides.explain(why))?;
+
+    let findings = checkup.findings.iter_mut().chain(&mut checkup.warnings);
+    overrides.name_in(findings.chain(checkup.unanswered.iter_mut().flatten()));
+    Ok(checkup)
+}
+
+/// Builds a live cluster's report. If no member answers and reading the hosts is allowed, it uses only the hosts.
+async fn of_cluster(
+    args: &DoctorArgs,
+    wanted: Option<&LoadedTopology>,
+    console: Console,
+) -> Result<DoctorReport, Vec<Finding>> {
+    let (login, connection) = (&args.login, &args.connection);
 
     // If the connection already needs sudo on a host, read the hosts even without `--hosts`.
     let reads_hosts = login.hosts

@@ -1,8 +1,9 @@
-//! The topology files of a command that takes many: `plan`, `apply`, `status` and `validate`.
+//! The topology files of a command that takes many.
 
 mod changed;
 mod folders;
 mod names;
+mod one_at_a_time;
 mod order;
 
 use std::collections::BTreeSet;
@@ -21,6 +22,7 @@ use crate::topology::{self, TopologyContents};
 
 pub(crate) use changed::ChangedPaths;
 pub(crate) use names::FileNames;
+pub(super) use one_at_a_time::failure_document;
 use order::RolloutOrder;
 
 /// How many clusters are contacted concurrently.

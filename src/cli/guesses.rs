@@ -5,12 +5,14 @@ mod file_flag;
 mod host_flags;
 
 use std::ffi::OsString;
+use std::path::Path;
 
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Parser as _, Subcommand as _};
 
 use crate::base::finding::{Code, Finding};
 use crate::cli::args::{Cli, CliCommand};
+use crate::cli::fleet::is_many;
 use crate::report::pasteable_commands;
 
 pub(super) use file_flag::refuse_topology_as_plan;
@@ -53,10 +55,10 @@ pub(super) fn refuse_misread_flag(words: &[OsString]) -> Result<(), Finding> {
 /// Returns a warning if an output path was probably meant as a format, or a backup directory as a file or a subcommand.
 pub(super) fn surprising_path(command: &CliCommand) -> Option<Finding> {
     let path = match command {
-        CliCommand::Plan(args) => args.out.as_ref(),
-        CliCommand::Recover(args) => args.out.as_ref(),
-        CliCommand::Adopt(args) => args.out.as_ref(),
-        CliCommand::Backup(args) => args.out.as_ref().or(args.dir.as_ref()),
+        CliCommand::Plan(args) => args.out.as_deref(),
+        CliCommand::Recover(args) => args.out.as_deref(),
+        CliCommand::Adopt(args) => args.out.as_deref(),
+        CliCommand::Backup(args) => args.destination(),
         _ => None,
     };
 
@@ -70,12 +72,10 @@ pub(super) fn surprising_path(command: &CliCommand) -> Option<Finding> {
         );
     }
 
-    let ending = path?.extension().and_then(|it| it.to_str()).unwrap_or_default();
-    let is_file_name =
-        ["db", "snap", "snapshot", "bak", "gz"].contains(&ending) && !name.ends_with('/');
-    (matches!(command, CliCommand::Backup(_))
-        && (is_file_name || ["restore", "list", "save", "create", "status"].contains(&name)))
-    .then(|| {
+    // `backup` refuses a file name if it has several clusters.
+    let CliCommand::Backup(args) = command else { return None };
+    let is_file_name = looks_like_backup_file(path?) && !is_many(&args.file, args.recursive);
+    (is_file_name || ["restore", "list", "save", "create", "status"].contains(&name)).then(|| {
         Code::PathMayBeUnintended
             .warning(format!("`{name}` is used as a directory for the backup"))
             .detail(format!(
@@ -83,6 +83,13 @@ pub(super) fn surprising_path(command: &CliCommand) -> Option<Finding> {
                 shell_words::quote(name)
             ))
     })
+}
+
+/// Whether a path has the extension of a backup, and so was probably not meant as a directory.
+pub(super) fn looks_like_backup_file(path: &Path) -> bool {
+    let ending = path.extension().and_then(|it| it.to_str()).unwrap_or_default();
+    ["db", "snap", "snapshot", "bak", "gz"].contains(&ending)
+        && !path.as_os_str().as_encoded_bytes().ends_with(b"/")
 }
 
 /// An entry of `guesses.txt`: a command or flag that users try, and its hints or the flag that replaces it.

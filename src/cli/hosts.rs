@@ -308,7 +308,14 @@ pub(super) fn topology_with_login(
     path: &Path,
     login: &HostLoginFlags,
 ) -> Result<LoadedTopology, Vec<Finding>> {
-    let mut wanted = file::topology(path)?;
+    Ok(with_login(file::topology(path)?, login)?)
+}
+
+/// Overrides the ssh settings of a topology file with the flags.
+pub(super) fn with_login(
+    mut wanted: LoadedTopology,
+    login: &HostLoginFlags,
+) -> Result<LoadedTopology, Finding> {
     wanted.file.driver.ssh = Some(ssh_settings(login, &wanted.topology)?);
     Ok(wanted)
 }

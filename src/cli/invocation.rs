@@ -42,12 +42,18 @@ impl CliInvocation {
 
     /// Fills in this invocation's file and connection flags in the findings' commands, so that they can be pasted.
     pub(super) fn complete(&self, findings: &mut [Finding]) {
+        self.complete_for(None, findings);
+    }
+
+    /// Like [`Self::complete`], but with `file` if the findings are about one of several files.
+    pub(super) fn complete_for(&self, file: Option<&str>, findings: &mut [Finding]) {
         if findings.is_empty() {
             return;
         }
 
         self.fit(findings);
-        if let Some(file) = self.file_of_plan.get().cloned().or_else(|| self.only_file())
+        let file = file.map(str::to_owned).or_else(|| self.file_of_plan.get().cloned());
+        if let Some(file) = file.or_else(|| self.only_file())
             && Path::new(&file).is_file()
         {
             pasteable_commands::complete(findings, &file, &self.connection_flags());

@@ -1,30 +1,29 @@
 //! `etcdplan status`: members, health, and how many more may fail.
 
+mod examination;
+
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::base::amount::now;
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::json;
 use crate::cli::args::{self, StatusFormat};
+use crate::cli::connection::Overrides;
 use crate::cli::console::Console;
 use crate::cli::file::LoadedTopology;
 use crate::cli::fleet::{self, Fleet, FleetFile};
-use crate::cli::hosts::HostSource;
 use crate::cli::{Exit, block_on, hosts, unfinished, until_interrupted};
-use crate::diagnosis::outage::HostVerdict;
-use crate::diagnosis::unfinished::UnfinishedApply;
 use crate::etcd::Cluster;
-use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::last_change::CiRun;
-use crate::evidence::recording::Evidence;
 use crate::gather::status::examine;
 use crate::report::{
     ClusterStatus, Depth, FleetClusterStatus, HostStatus, OUTPUT_VERSION, code, diagnostics, text,
 };
+
+use examination::{ExaminedCluster, SilentCluster};
 
 pub(super) fn run(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     if args.watch.is_some() && args.format == StatusFormat::Prometheus {
@@ -38,113 +37,37 @@ pub(super) fn run(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec
     let wanted = args.file.first().map(|path| hosts::topology_with_login(path, &args.login));
     let wanted = wanted.transpose()?;
     let wanted = wanted.as_ref();
-    let login = &args.login;
-    let topology = wanted.map(|wanted| &wanted.topology);
 
-    block_on(async {
-        let (cluster, route) =
-            &args.connection.reach(wanted, &login.ssh, login.hosts, console).await?;
-        let endpoints =
-            &cluster.as_ref().map(|it| it.settings().endpoints.clone()).unwrap_or_default();
-        let source = HostSource { login, wanted, route, endpoints, skips_unlisted: true, console };
-        let cluster = cluster.as_ref().map_err(Clone::clone);
-
-        if let Some(interval) = args.watch {
-            let watching = watch(cluster?, wanted, interval.0, args, console);
-            return until_interrupted(Box::pin(watching)).await.or_else(|findings| {
+    if let Some(interval) = args.watch {
+        return block_on(async {
+            let (cluster, _) =
+                args.connection.reach(wanted, &args.login.ssh, false, console).await?;
+            let cluster = &cluster?;
+            let watching = watch(cluster, wanted, interval.0, args, console);
+            until_interrupted(Box::pin(watching)).await.or_else(|findings| {
                 let is_ended = Exit::after(&findings) == Exit::Interrupted;
                 if is_ended { Ok(Exit::Done) } else { Err(findings) }
-            });
-        }
+            })
+        });
+    }
 
-        let examined = match &cluster {
-            Ok(cluster) => examine(*cluster, topology, args.check_data).await,
-            Err(why) => Err(why.clone().into()),
-        };
-        let mut status = match examined {
-            Err(mut why) if login.hosts && why.iter().all(hosts::may_be_outage) => {
-                let examined =
-                    source.examine_unanswered(cluster.as_ref().ok().copied(), &why).await?;
-                let apply = unfinished::on_hosts(wanted, &examined);
-                let (mut verdict, evidence) =
-                    (examined.verdict(&Evidence::default()), examined.evidence);
-                let incidents = verdict.incidents.iter_mut().map(|it| &mut it.finding);
-                evidence.sites().adapt_help(incidents.chain(&mut verdict.risks).chain(&mut why));
-
-                apply.overrule(&mut verdict);
-                apply.withdraw_hints(&mut why);
-                // The causes found on the hosts replace the guesses in the hints. Only the text format shows those
-                // causes.
-                if verdict.has_a_cause
-                    && !verdict.incidents.is_empty()
-                    && args.format == StatusFormat::Text
-                {
-                    for guess in &mut why {
-                        guess.help.clear();
-                    }
-                }
-
-                print_only_hosts(&apply, verdict, args.format, console)?;
-                return Err(why);
-            }
-            status => status.map_err(|why| unfinished::explain(why, wanted))?,
-        };
-
-        let (cluster, live) = (cluster?, status.live.clone());
-        if login.hosts {
-            // The remedy for a problem may apply the file, and so depends on all of its hosts.
-            let source = HostSource { skips_unlisted: status.findings.is_empty(), ..source };
-            let examined = source.examine_live(cluster, &status.live).await?;
-            let (mut verdict, sites) =
-                (examined.verdict(&status.evidence()), examined.evidence.sites());
-
-            // So does an unfinished apply or restore. A host without a member does not make the cluster unhealthy, so
-            // it is left out of the verdict.
-            let may_restore = |it: &HostFacts| it.api_server.is_some() || !it.data.aside.is_empty();
-            let may_be_unfinished = status.intent.is_some()
-                || sites.0.iter().any(|site| site.facts().is_ok_and(may_restore));
-            let mut entries = topology.iter().flat_map(|file| &file.members);
-            let reads_more = may_be_unfinished
-                && source.skips_unlisted
-                && entries.any(|entry| !hosts::has_member_on_host(entry, &live));
-            let all = HostSource { skips_unlisted: false, ..source };
-            let all_sites = if reads_more {
-                Box::pin(all.examine_live(cluster, &live)).await?.evidence.sites()
-            } else {
-                sites.clone()
+    match block_on(examination::read(args, wanted, console))? {
+        ExaminedCluster::Live { status, host_warnings, alarms } => {
+            console.report(&host_warnings);
+            console.report(status.data.warning().as_slice());
+            match args.format {
+                StatusFormat::Text => console.print(&as_text(&status, args.verbose, console))?,
+                StatusFormat::Json => console.print_document(&status.document())?,
+                // `status > new && mv new old` must publish the metrics of an unhealthy cluster, too.
+                StatusFormat::Prometheus => return console.print(&status.metrics(&alarms)),
             };
-
-            let apply = unfinished::in_cluster(wanted, &status, all_sites, cluster).await;
-            apply.overrule(&mut verdict);
-            status = status.with_hosts(&sites);
-            status.explain(&verdict, Severity::Warning);
-            // A crash loop belongs in the report, whose table may show that member as healthy.
-            let crash_loops = verdict.risks.extract_if(.., |risk| risk.is(Code::CrashLoop));
-            status.warnings.extend(crash_loops.map(Finding::into_warning));
-
-            let own = status.findings.iter_mut().chain(&mut status.warnings);
-            sites.adapt_help(own.chain(&mut verdict.risks));
-            status.check_advice(&examined.topology, Some((sites, &mut verdict)));
-            status.add_unfinished(&apply);
-            warn_of_hosts(&status.hosts, verdict.risks, console);
-        } else {
-            status = with_checked_advice(status, wanted);
-            status.add_unfinished(
-                &unfinished::in_cluster(wanted, &status, MemberSites::default(), cluster).await,
-            );
+            Ok(exit(&status))
         }
-
-        console.report(status.data.warning().as_slice());
-        match args.format {
-            StatusFormat::Text => console.print(&as_text(&status, args.verbose, console))?,
-            StatusFormat::Json => console.print_json(&json::write(&status.document()))?,
-            // `status > new && mv new old` must publish the metrics of an unhealthy cluster, too.
-            StatusFormat::Prometheus => {
-                return console.print(&status.metrics(&cluster.alarms(&status.live).await));
-            }
-        };
-        Ok(exit(&status))
-    })
+        ExaminedCluster::Silent(silent) => {
+            print_only_hosts(&silent, args.format, console)?;
+            Err(silent.why)
+        }
+    }
 }
 
 /// Prints the status of several clusters: one line each, or their metrics.
@@ -155,7 +78,6 @@ fn run_for_many(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec<F
     fleet::refuse_flags(&[
         (args.connection.has_endpoints() && files.len() > 1, "--endpoints"),
         (args.watch.is_some(), "--watch"),
-        (args.login.hosts, "--hosts"),
     ])?;
 
     let examining = files.iter().map(|file| Box::pin(examine_file(file, args, console)));
@@ -176,8 +98,8 @@ fn run_for_many(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec<F
             }
         }
         StatusFormat::Json => {
-            for file in &all {
-                console.print_json(&format!("{}\n", file.document(&now())))?;
+            for (file, cluster) in files.iter().zip(&all) {
+                console.for_file(&file.path).print_document(&fleet_document(file, cluster))?;
             }
         }
         StatusFormat::Prometheus => return console.print(&FleetClusterStatus::metrics(&all)),
@@ -186,25 +108,30 @@ fn run_for_many(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec<F
     Ok(Exit::worst(&all.iter().map(exit_of).collect::<Vec<_>>()))
 }
 
+/// Reads one of several clusters. The warnings about its hosts become part of its status.
 async fn examine_file(
     file: &FleetFile,
     args: &args::StatusArgs,
     console: Console,
 ) -> FleetClusterStatus {
-    let mut alarms = Vec::new();
     let examining = async {
-        let wanted = file.wanted()?;
-        let cluster = args.connection.cluster(Some(wanted), console).await?;
-        let status = examine(&cluster, Some(&wanted.topology), args.check_data).await?;
-        if args.format == StatusFormat::Prometheus {
-            alarms = cluster.alarms(&status.live).await;
-        }
-        Ok(with_checked_advice(status, Some(wanted)))
+        let wanted = hosts::with_login(file.wanted()?.clone(), &args.login)?;
+        examination::read(args, Some(&wanted), console.for_file(&file.path)).await
     };
 
-    let status = Box::pin(examining).await;
+    let (status, alarms, silent_hosts) = match Box::pin(examining).await {
+        Ok(ExaminedCluster::Live { mut status, host_warnings, alarms }) => {
+            status.warnings.extend(host_warnings);
+            (Ok(*status), alarms, Vec::new())
+        }
+        Ok(ExaminedCluster::Silent(silent)) => {
+            let findings = [silent.causes, silent.why, silent.host_warnings].concat();
+            (Err(findings), Vec::new(), silent.hosts)
+        }
+        Err(why) => (Err(why), Vec::new(), Vec::new()),
+    };
     let name = file.wanted().ok().map(|wanted| wanted.topology.cluster.name.clone());
-    FleetClusterStatus { file: file.path.display().to_string(), name, status, alarms }
+    FleetClusterStatus { file: file.path.display().to_string(), name, status, alarms, silent_hosts }
 }
 
 /// Adds a finding to the status of each cluster that several files describe.
@@ -223,15 +150,18 @@ fn add_duplicates(all: &mut [FleetClusterStatus], files: &[&FleetFile], fleet: &
     }
 }
 
-/// Plans each command that the status's hints suggest, to check that it would be accepted.
-fn with_checked_advice(mut status: ClusterStatus, file: Option<&LoadedTopology>) -> ClusterStatus {
-    if status.findings.iter().chain(&status.warnings).any(|finding| !finding.help.is_empty()) {
-        let live = &status.live.clone();
-        hosts::with_file_for_advice(file, live, |file| {
-            status.check_advice(file, None);
-        });
+/// Returns the JSON status of one of several clusters. A cluster without a status has `diagnostics` instead.
+fn fleet_document(file: &FleetFile, cluster: &FleetClusterStatus) -> Value {
+    let mut document = match &cluster.status {
+        Ok(status) => json!(status.document()),
+        Err(why) => fleet::failure_document(file, why),
+    };
+    if let Value::Object(fields) = &mut document
+        && !cluster.silent_hosts.is_empty()
+    {
+        fields.insert("hosts".into(), json!(cluster.silent_hosts));
     }
-    status
+    document
 }
 
 fn as_text(status: &ClusterStatus, verbose: bool, console: Console) -> String {
@@ -270,43 +200,26 @@ fn exit(status: &ClusterStatus) -> Exit {
     if is_unproven && status.live.standing().voters > 1 { Exit::Error } else { Exit::Done }
 }
 
-fn warn_of_hosts(hosts: &[HostStatus], risks: Vec<Finding>, console: Console) {
-    let mut warnings = HostStatus::warnings(hosts);
-    let risks = risks.into_iter().map(Finding::into_warning);
-    warnings.extend(risks.filter(|risk| !warnings.contains(risk)).collect::<Vec<_>>());
-    console.report(&warnings);
-}
-
 /// Shows the hosts of a cluster that does not answer.
 fn print_only_hosts(
-    apply: &UnfinishedApply,
-    verdict: HostVerdict,
+    silent: &SilentCluster,
     format: StatusFormat,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
-    let (hosts, mut risks) = (&HostStatus::of_entries(&apply.work.sites), verdict.risks);
-    if format != StatusFormat::Text {
-        apply.report_in(&mut risks, Severity::Warning);
-    }
-    warn_of_hosts(hosts, risks, console);
-
+    console.report(&silent.host_warnings);
     match format {
         StatusFormat::Text => {
-            let mut report = HostStatus::report(hosts);
-            if verdict.has_a_cause {
-                report
-                    .findings
-                    .extend(verdict.incidents.into_iter().map(|incident| incident.finding));
-            }
-            apply.report_in(&mut report.findings, Severity::Error);
-            console.invocation.complete(&mut report.findings);
+            let mut report = HostStatus::report(&silent.hosts);
+            report.findings.clone_from(&silent.causes);
+            silent.apply.report_in(&mut report.findings, Severity::Error);
+            console.complete(&mut report.findings);
             console.print(&text(&report, Depth::Normal))
         }
-        StatusFormat::Json => console.print_json(&json::write(&json!({
+        StatusFormat::Json => console.print_document(&json!({
             "formatVersion": OUTPUT_VERSION,
             "observedAt": now(),
-            "hosts": hosts,
-        }))),
+            "hosts": silent.hosts,
+        })),
         StatusFormat::Prometheus => Ok(Exit::Done),
     }
 }
@@ -322,18 +235,14 @@ async fn watch(
 ) -> Result<Exit, Vec<Finding>> {
     let topology = wanted.map(|wanted| &wanted.topology);
     let is_screen = console.can_redraw && io::stdout().is_terminal();
+    let overrides = Overrides::new(wanted, console);
     let mut last = String::new();
 
     while Console::has_reader() {
-        let mut status = examine(cluster, topology, false)
-            .await
-            .map(|it| with_checked_advice(it, wanted))
-            .map_err(|why| unfinished::explain(why, wanted));
-        if let Ok(status) = &mut status {
-            status.add_unfinished(
-                &unfinished::in_cluster(wanted, status, MemberSites::default(), cluster).await,
-            );
-        }
+        let status = match examine(cluster, topology, false).await {
+            Ok(status) => Ok(examination::without_hosts(status, wanted, cluster).await),
+            Err(why) => Err(overrides.explain(unfinished::explain(why, wanted))),
+        };
 
         if args.format == StatusFormat::Json {
             console.print_json(&json_line(&status))?;

@@ -1,17 +1,19 @@
 //! The arguments of `backup`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand, value_parser};
 use color_print::cstr;
 
 use crate::base::amount::TimeSpan;
-use crate::cli::args::{ClusterArgs, TextOrJson};
+use crate::cli::args::TextOrJson;
+use crate::cli::connection::ConnectionFlags;
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, after_help = cstr!("\
 <bold,green>Examples:</>
   etcdplan backup -f prod.yaml --out /var/backups --keep 14
+  etcdplan backup -f clusters --recursive --out /var/backups --keep 14
   etcdplan backup -f prod.yaml - | gzip > prod.db.gz
   etcdplan backup verify /var/backups --max-age 26h
   etcdplan backup verify --restore /var/backups/newest.db"))]
@@ -36,8 +38,22 @@ pub(in crate::cli) struct BackupArgs {
     /// Output format
     #[arg(long, global = true, value_name = "FORMAT", default_value = "text")]
     pub format: TextOrJson,
+    // Each `-f` takes one value, because the backup directory may follow it.
+    /// Topology file, or a directory containing them. Repeat the flag to name more
+    #[arg(short, long)]
+    pub file: Vec<PathBuf>,
+    /// Include subdirectories; fail if two files define the same cluster
+    #[arg(long, requires = "file")]
+    pub recursive: bool,
     #[command(flatten)]
-    pub cluster: ClusterArgs,
+    pub connection: ConnectionFlags,
+}
+
+impl BackupArgs {
+    /// The directory that the command line names in either form, or `-` for standard output.
+    pub(in crate::cli) fn destination(&self) -> Option<&Path> {
+        self.dir.as_deref().or(self.out.as_deref())
+    }
 }
 
 #[derive(Debug, Subcommand)]

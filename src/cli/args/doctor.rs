@@ -6,7 +6,8 @@ use clap::{ArgGroup, Args, ValueEnum};
 use color_print::cstr;
 
 use crate::base::amount::TimeSpan;
-use crate::cli::args::{ClusterArgs, HostLoginFlags};
+use crate::cli::args::HostLoginFlags;
+use crate::cli::connection::ConnectionFlags;
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("source").args(["file", "from_host"])))]
@@ -16,6 +17,7 @@ use crate::cli::args::{ClusterArgs, HostLoginFlags};
   etcdplan doctor -f prod.yaml --hosts
   etcdplan doctor -f prod.yaml --no-keys --window 35s
   etcdplan doctor -f prod.yaml --format html > doctor.html
+  etcdplan doctor -f clusters --recursive --no-keys
   etcdplan doctor --backup /var/backups/prod.db
 
 This command changes nothing, and never shows the values of keys.
@@ -36,8 +38,14 @@ pub(in crate::cli) struct DoctorArgs {
     /// Show space usage for this backup without contacting a cluster
     #[arg(long, value_name = "FILE", conflicts_with_all = ["no_keys", "window", "file", "from_host", "hosts"])]
     pub backup: Option<PathBuf>,
+    /// Topology files, or directories containing them
+    #[arg(short, long, num_args = 1..)]
+    pub file: Vec<PathBuf>,
+    /// Include subdirectories; fail if two files define the same cluster
+    #[arg(long, requires = "file")]
+    pub recursive: bool,
     #[command(flatten)]
-    pub cluster: ClusterArgs,
+    pub connection: ConnectionFlags,
     #[command(flatten)]
     pub login: HostLoginFlags,
 }

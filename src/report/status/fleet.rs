@@ -1,14 +1,12 @@
 //! The status of many clusters, with one line for each.
 
-use serde_json::{Value, json};
-
 use crate::base::finding::Finding;
 use crate::etcd::MemberAlarm;
 use crate::report::aligned::aligned;
+use crate::report::status::hosts::{self, HostStatus};
 use crate::report::text::paint;
 use crate::report::{
-    Cell, ClusterStatus, Column, Depth, OUTPUT_VERSION, Row, Section, SectionKind, Sign, can_lose,
-    code, counted, diagnostics,
+    Cell, ClusterStatus, Column, Depth, Row, Section, SectionKind, Sign, can_lose, code, counted,
 };
 use crate::safety::unfinished_apply;
 
@@ -22,10 +20,13 @@ pub(crate) struct FleetClusterStatus {
     pub status: Result<ClusterStatus, Vec<Finding>>,
     /// The cluster's alarms. They are fetched only for the Prometheus format.
     pub alarms: Vec<MemberAlarm>,
+    /// The hosts of a cluster in which no member answers. Empty without `--hosts`.
+    pub silent_hosts: Vec<HostStatus>,
 }
 
 impl FleetClusterStatus {
-    /// Renders a table with one line for each cluster. Lines are not wrapped, so that `grep` prints a whole cluster.
+    /// Renders a table with one line for each cluster, and one of any hosts. Lines are not wrapped, so that `grep` prints
+    /// a whole cluster.
     pub(crate) fn table(all: &[Self]) -> String {
         let mut columns = vec![Column::Text("cluster"), Column::Text("file")];
         columns.extend(["voters", "can lose", "etcd"].map(Column::Number));
@@ -39,27 +40,28 @@ impl FleetClusterStatus {
             rows,
         };
 
-        let lines = aligned(&section, usize::MAX, paint).concat().join("\n");
+        let tables = [section].into_iter().chain(Self::host_table(all));
+        let tables = tables.map(|table| aligned(&table, usize::MAX, paint).concat().join("\n"));
+        let lines = tables.collect::<Vec<_>>().join("\n\n");
         let healthy = all.iter().filter(|file| file.problems().is_empty()).count();
         format!("{lines}\n\nHealthy: {healthy} of {}.\n", counted(all.len(), "cluster"))
     }
 
-    /// Returns the cluster's JSON status with a `file` field. A cluster without a status has `diagnostics` instead.
-    pub(crate) fn document(&self, now: &str) -> Value {
-        let mut document = match &self.status {
-            Ok(status) => json!(status.document()),
-            Err(findings) => json!({
-                "formatVersion": OUTPUT_VERSION,
-                "clusterName": self.name,
-                "observedAt": now,
-                "diagnostics": diagnostics(findings),
-            }),
-        };
-
-        if let Value::Object(fields) = &mut document {
-            fields.insert("file".into(), json!(self.file));
-        }
-        document
+    /// Builds one table of all clusters' hosts. Returns `None` if no host was read.
+    fn host_table(all: &[Self]) -> Option<Section> {
+        let tables = all.iter().filter_map(|cluster| {
+            let hosts = cluster.status.as_ref().map_or(&cluster.silent_hosts, |it| &it.hosts);
+            let mut table = hosts::section(hosts)?;
+            table.columns.insert(0, Column::Text("file"));
+            for row in &mut table.rows {
+                row.cells.insert(0, code(&cluster.file).into());
+            }
+            Some(table)
+        });
+        tables.reduce(|mut table, next| {
+            table.rows.extend(next.rows);
+            table
+        })
     }
 
     fn row(&self) -> Row {
@@ -76,7 +78,8 @@ impl FleetClusterStatus {
         }
 
         let warnings = self.status.as_ref().ok().and_then(|status| {
-            let unfinished = unfinished_apply(&status.live).into_iter();
+            let is_new = |it: &Finding| status.warnings.iter().all(|own| own.code != it.code);
+            let unfinished = unfinished_apply(&status.live).filter(is_new).into_iter();
             let all = unfinished.chain(status.data.warning()).chain(status.warnings.clone());
             first_of(&all.collect::<Vec<_>>())
         });

@@ -25,7 +25,7 @@ impl FleetClusterStatus {
     /// The metrics of many clusters. The label `file` keeps clusters with equal names apart.
     pub(crate) fn metrics(all: &[Self]) -> String {
         let mut page = Gauges::default();
-        for Self { file, name, status, alarms } in all {
+        for Self { file, name, status, alarms, .. } in all {
             let name = name.iter().map(|name| label("cluster", name));
             page.common = name.chain([label("file", file)]).collect();
             page.gauge("up", "Whether the file is valid and its cluster answers.");
