@@ -84,6 +84,6 @@ fn a_recorded_run_is_shown_as_text() {
     value["ci"] = json!({ "runURL": "a\u{1b}[2Jb", "commit": "c`d\ne" });
     record(&value);
     let told = stage.run("status -f test.yaml", 0);
-    let expected = r"CI run of the last apply: a\u{1b}[2Jb, commit c\u{60}d\u{a}e.";
+    let expected = r"CI run of the last apply: `a\u{1b}[2Jb`, commit `c\u{60}d\u{a}e`.";
     assert!(told.contains(expected), "{told}");
 }

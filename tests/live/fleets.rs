@@ -29,7 +29,6 @@ impl TwoClusters {
         for (name, servers) in [("a", &self.a), ("b", &self.b)] {
             let member = json!({
                 "name": "m1", "peerURLs": [servers.peer_url(1)], "clientURLs": [servers.client_url(1)],
-                "host": { "dataDir": servers.data_dir(1) },
             });
             let mut file = json!({
                 "apiVersion": "etcdplan/v2", "cluster": { "name": name }, "members": [member],
@@ -85,7 +84,7 @@ fn a_cluster_that_is_down_stops_no_other() {
 
     let (paths, errors) = fleet.run("etcdplan backup -q -f all/a.yaml -f all/b.yaml saved", 1);
     assert!(paths.starts_with("saved/b-") && paths.lines().count() == 1, "{paths}");
-    assert!(errors.contains("topology file: all/a.yaml"), "{errors}");
+    assert!(errors.contains("topology file: `all/a.yaml`"), "{errors}");
 
     let [a, b] = fleet.documents("etcdplan doctor all --window 1s", 1);
     assert_eq!(a["diagnostics"][0]["code"], "E0402");
@@ -93,7 +92,9 @@ fn a_cluster_that_is_down_stops_no_other() {
     assert!(b["keyspace"].is_object(), "{b}");
 
     let [a, b] = fleet.documents("etcdplan status -f all --hosts", 1);
-    assert_eq!([&a["hosts"][0]["isRunning"], &b["hosts"][0]["isRunning"]], [false, true]);
+    assert_eq!(a["hosts"][0]["host"], fleet.a.address(1));
+    assert_eq!(b["hosts"][0]["host"], fleet.b.address(1));
+    assert!(a["diagnostics"].is_array() && b["standing"]["healthy"] == 1, "{a}\n{b}");
     let (table, _) = fleet.run("etcdplan status -f all --hosts", 1);
     let is_host = |line: &str| line.contains("all/b.yaml") && line.contains(&fleet.b.address(1));
     assert!(table.lines().any(is_host) && table.ends_with("1 of 2 clusters.\n"), "{table}");
