@@ -6,6 +6,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
 use crate::base::version::unknown::NEWEST_KNOWN;
 use crate::cli::args::ObserveArgs;
+use crate::cli::connection::Overrides;
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
 use crate::cli::fleet::{self, Fleet, FleetFile};
@@ -53,6 +54,7 @@ pub(crate) fn record_fleet(
 
     let (mut clusters, mut exits) = (Vec::new(), Vec::new());
     for (file, state) in files.iter().zip(states) {
+        let console = console.for_file(&file.path);
         let file = file.path.to_string_lossy().into_owned();
         clusters.push(match state {
             Ok(state) => RecordedCluster::seen(file, state),
@@ -102,7 +104,8 @@ async fn record(
         .as_ref()
         .map(|(wanted, hosts)| TopologyWithHosts { topology: &wanted.file, hosts });
 
-    let mut recording = Box::pin(gather::recording(file, cluster)).await?;
+    let seen = Box::pin(gather::recording(file, cluster)).await;
+    let mut recording = seen.map_err(|why| Overrides::new(wanted, console).explain(why))?;
     if args.check_data {
         recording.evidence.data = cluster.verify(&recording.live).await.comparison;
     }

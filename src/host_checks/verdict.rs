@@ -1,6 +1,7 @@
 //! Turns the steps of a plan and the facts of its hosts into one value: the findings, the settings that each start may
 //! write, and whose data is kept. A run owns that value, and gives each job its part.
 
+use crate::plan::deferred_checks::deferred_check;
 use std::collections::BTreeMap;
 
 use crate::base::amount::Size;
@@ -90,9 +91,7 @@ impl HostCheck {
     /// Lets a plan pass without a CA's key, which may be only on the machine that applies it.
     pub(crate) fn leave_keys_to_apply(&mut self) {
         for absent in self.findings.iter_mut().filter(|finding| finding.is(Code::CaKeyAbsent)) {
-            *absent = Code::CheckSkipped
-                .warning("not checked until `apply`: the CA's key")
-                .detail(absent.message.clone());
+            *absent = deferred_check("the CA's key").detail(absent.message.clone());
         }
     }
 

@@ -1,9 +1,10 @@
 //! The work of the file's `install` and `tls` sections: what a driver is asked about a host, and what it is told to put
 //! there. `host_checks/provisioning.rs` decides that.
 
+use crate::plan::deferred_checks::is_deferred_check;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::finding::{Code, Finding};
+use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::cluster::member::Name;
@@ -163,7 +164,7 @@ impl Plan {
     pub(crate) fn starts_on_unread_host(&self, step: &Step) -> bool {
         let is_unread = |sites: &MemberSites| {
             let failure = sites.of_entry(&step.action.member).and_then(|site| site.facts().err());
-            failure.is_some_and(|why| why.is(Code::CheckSkipped))
+            failure.is_some_and(is_deferred_check)
         };
         step.op().starts() && self.sites().is_none_or(is_unread)
     }

@@ -2,10 +2,10 @@
 //!
 //! What the recording cannot know is left to `apply`, and the plan assumes the most that `apply` may then do.
 
+use crate::plan::deferred_checks::deferred_check;
 use std::collections::BTreeMap;
 
-use crate::base::finding::{Code, Finding};
-use crate::base::text::listed;
+use crate::base::finding::Finding;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{FileState, MemberSite, MemberSites, ProbedEntry, SiteProbeResult};
@@ -65,7 +65,7 @@ fn forget_entry(site: &mut MemberSite) {
 }
 
 /// Drops the results of trying other settings if they `are_known_to_differ`, and counts the TLS files that the probe did not
-/// look for as missing. Returns a warning that names those files.
+/// look for as missing. Returns a warning if there are such files.
 fn forget_settings(
     site: &mut MemberSite,
     entry: &MemberSpec,
@@ -78,20 +78,17 @@ fn forget_settings(
 
     let unseen = tls_files::unprobed_paths(entry, facts);
     facts.readiness.files.extend(unseen.iter().map(|path| (path.clone(), FileState::Missing)));
-    let paths = unseen.iter().map(|path| format!("`{path}`"));
-    let warning = Code::CheckSkipped
-        .warning(format!("not checked until `apply`: the TLS files of {}", entry.name))
-        .detail(format!("`apply` may create or replace {}", listed(paths)));
+    let warning = deferred_check(&format!("the present TLS files of {}", entry.name));
     (!unseen.is_empty()).then_some(warning)
 }
 
 fn unrecorded(entry: &MemberSpec) -> MemberSite {
     let (name, host) = (&entry.name, entry.address());
-    let message = format!("not checked until `apply`: the host of {name}, `{host}`");
+    let warning = deferred_check(&format!("the host `{host}`"));
     MemberSite {
         host: host.to_owned(),
         entry: Some(name.clone()),
         member_id: None,
-        probe: Err(Code::CheckSkipped.warning(message)).into(),
+        probe: Err(warning).into(),
     }
 }

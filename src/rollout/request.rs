@@ -161,7 +161,7 @@ fn comment_on(
         return Ok(None);
     }
 
-    if let Some(notice) = notice(planned, &earlier, &posted, job) {
+    if let Some(notice) = notice(number, planned, &earlier, &posted, job)? {
         job.write(number, None, &notice)?;
         posted = job.comments(number)?;
     }
@@ -192,26 +192,36 @@ fn comment_on(
 /// Builds an extra comment if a plan now does more than was shown before, unless that is already posted. Editing the
 /// plan comment is not enough: an edit notifies nobody, and dismisses no approval.
 fn notice(
+    number: u64,
     planned: &PullRequestPlans<'_>,
     earlier: &PullRequestComment,
     posted: &[PostedComment],
     job: &CiJob,
-) -> Option<String> {
+) -> Result<Option<String>, Finding> {
     let is_same_commit = earlier.commit.as_ref() == Some(&job.request_commit);
-    let does_more = |stage: &&RolloutStage<'_>| {
-        let Some(live) = &stage.target.live else { return false };
-        if !stage.shown().is_some_and(|it| it.is_change) {
-            return false;
-        }
-
+    let (mut grown, mut first) = (Vec::new(), Vec::new());
+    for stage in planned.own().filter(|stage| stage.shown().is_some_and(|it| it.is_change)) {
         // A changed base brings other files into the pull request. Its diff shows them, so they need no notice.
-        let Some(position) = position_of(earlier, &stage.file.real_path) else { return false };
-        earlier.last_shown(position).map_or(is_same_commit, |it| {
-            (is_same_commit || it.footprint.is_some()) && it.is_exceeded_by(live)
-        })
-    };
+        let position = position_of(earlier, &stage.file.real_path);
+        let Some((position, live)) = position.zip(stage.target.live.as_ref()) else { continue };
+        match earlier.last_shown(position) {
+            Some(it) if (is_same_commit || it.footprint.is_some()) && it.is_exceeded_by(live) => {
+                grown.push(stage);
+            }
+            None if is_same_commit => first.push(stage),
+            _ => {}
+        }
+    }
 
-    let files = named(planned.own().filter(does_more))?;
+    let words = match (named(grown.into_iter()), named(first.into_iter())) {
+        (Some(files), _) => format!(
+            "**The plan for {files} now does more,** and the cluster has changed since the last plan. The diff of the files does not show that."
+        ),
+        (None, Some(files)) if !job.approvals(number)?.is_empty() => {
+            format!("**There is now a plan for {files}.** There was none at the last approval.")
+        }
+        (None, _) => return Ok(None),
+    };
     let ids: String = planned.own().filter_map(|stage| Some(stage.shown()?.id)).collect();
     let marker = format!("{NOTICE}name={} plans={} -->", job.name, sha256(ids.as_bytes()));
 
@@ -220,14 +230,11 @@ fn notice(
     let is_posted =
         posted.iter().any(|it| it.body.starts_with(&marker) && Some(it.created) > planned_at);
 
-    let words = format!(
-        "**The plan for {files} now does more,** and the cluster has changed since the last plan. The diff of the files does not show that."
-    );
     let way_on = format!(
         "Read the plan again. If you had approved this {}, approve it again, and then re-run the check.",
         job.noun
     );
-    (!is_posted).then(|| format!("{marker}\n{}\n", alert("WARNING", &[words, way_on])))
+    Ok((!is_posted).then(|| format!("{marker}\n{}\n", alert("WARNING", &[words, way_on]))))
 }
 
 /// Returns an error message and exit code if the latest approval predates the latest notice that the plan has grown.

@@ -48,18 +48,18 @@ pub(crate) fn reviewed_edits(_: &Layout) {
             });
         }
     })
-    .mentions(&["/etc/etcd/pki/server.crt", "the TLS files of h1"]);
+    .mentions(&["/etc/etcd/pki/server.crt", "TLS files of"]);
     cluster::use_https(true);
     review(|| set_members(&[1, 2, 3]));
 
     println!("== a member keeps its name, and moves to a bare host that the recording lacks");
     review(|| operator::edit_member(3, |member| member["address"] = address(5).into()))
-        .mentions(&[&format!("the host of h3, `{}`", address(5)), "its certificates, unless"]);
+        .mentions(&["Not checked until", "its certificates, unless"]);
 
     println!("== a dead member is replaced");
     cut(5);
     leader(&[1, 2]);
-    review(|| set_members(&[1, 2, 4])).mentions(&["the host of h4", &old.version]);
+    review(|| set_members(&[1, 2, 4])).mentions(&["Not checked until", &old.version]);
     assert_members(&[1, 2, 4]);
 
     println!("== the cluster is upgraded, gets a name, and trusts another CA");

@@ -1,6 +1,7 @@
 """The plan job has no credentials, and reaches no cluster."""
 
 import re
+import time
 from pathlib import Path
 
 from cluster import SECRETS, Cluster
@@ -78,6 +79,15 @@ class Recordings(Story):
         replace(cluster.file, "membres:", "members:")
         self.assert_comment(self.reviewed(), "No changes.")
         self.assertNotIn("prod/us.yaml", self.stored())
+
+    def test_an_approval_without_a_plan_does_not_count(self) -> None:
+        self.cluster().add_learner()
+        request = self.repository.open("early")
+        self.github.plan(request, records=False).fails("E0134")
+        self.repository.approve(request)
+        time.sleep(1)  # The forge's times are in whole seconds.
+        self.github.plan(request).fails("approve again")
+        self.assertIn("There is now a plan", self.repository.comments(request)[1])
 
     def test_a_team_can_plan_from_the_cluster(self) -> None:
         inputs = "command: plan\n          plan-from: cluster\n          secret-files: ${{ secrets.ETCD_SECRET_FILES }}"

@@ -8,16 +8,6 @@ use color_print::cstr;
 use crate::cli::args::HostLoginFlags;
 use crate::cli::connection::ConnectionFlags;
 
-/// A live cluster, by its file or its endpoints.
-#[derive(Debug, Args)]
-pub(in crate::cli) struct ClusterArgs {
-    /// Topology file
-    #[arg(short, long)]
-    pub file: Option<PathBuf>,
-    #[command(flatten)]
-    pub connection: ConnectionFlags,
-}
-
 #[derive(Debug, Args)]
 #[command(after_help = cstr!("\
 <bold,green>Examples:</>

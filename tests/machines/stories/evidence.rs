@@ -22,7 +22,11 @@ pub(super) fn a_recording_gives_the_plan_of_the_hosts() {
     let [online, offline] = [online, offline].map(|it| serde_json::from_str::<Value>(&it).unwrap());
     assert_eq!(online["hosts"]["settings"].as_array().unwrap().len(), 3);
     assert_eq!(online["hosts"]["settings"], offline["hosts"]["settings"]);
-    assert_eq!((&online["steps"], &online["findings"]), (&offline["steps"], &offline["findings"]));
+    assert_eq!(online["steps"], offline["steps"]);
+    let mut findings = offline["findings"].as_array().unwrap().clone();
+    let deferred = "not checked until `apply`: the hosts' current state";
+    assert_eq!(findings.extract_if(.., |it| it["message"] == deferred).count(), 1);
+    assert_eq!(online["findings"], Value::Array(findings));
     for format in ["text", "markdown", "html", "github", "dot", "mermaid"] {
         let (shown, _) = etcdplan(&["show", &saved, "--format", format], 0);
         assert!(shown.contains("GOGC") && shown.contains("/etc/default/etcd"), "{shown}");
