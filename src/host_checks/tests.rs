@@ -14,6 +14,7 @@ mod new_host;
 mod obstacles;
 mod readiness;
 mod reboot;
+mod recorded;
 mod recovery;
 mod refresh;
 mod relocation;

@@ -83,3 +83,15 @@ pub(crate) fn members_digest(live: &Observation) -> String {
 fn digest(value: &Value, length: usize) -> String {
     sha256(value.to_string().as_bytes()).chars().take(length).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_earlier_comment_covers_an_effect_by_its_first_digits() {
+        let [old, new, forged] = ["t:1:012345", "t:1:0123456789abcdef", "t:1:0123450000000000"]
+            .map(|text| Footprint::parse(text).unwrap());
+        assert_eq!([&old, &new, &forged].map(|it| it.covers(&new)), [true, true, false]);
+    }
+}

@@ -51,15 +51,18 @@ pub(super) struct CiJob {
     pub is_resume: bool,
     /// The instruction for starting a run that resumes rollouts. `None` if this workflow can only be re-run.
     pub how_to_resume: Option<String>,
+    #[serde(default)]
     pub plan_from: PlanFrom,
     /// The instruction for starting the `record` job.
+    #[serde(default)]
     pub how_to_record: String,
 }
 
 /// Where the `plan` job learns the state of the clusters: the input `plan-from`.
-#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum PlanFrom {
+    #[default]
     Recording,
     Cluster,
 }
@@ -126,7 +129,9 @@ impl CiJob {
 
     /// Fetches the stored recordings. Returns their version, which is empty if there are none, and their lines.
     pub(super) fn fetch_recordings(&self) -> Result<(String, String), Finding> {
-        let answer = self.call("recordings", &[], "")?;
+        let answer = self
+            .call("recordings", &[], "")
+            .map_err(|why| why.help("if the action is older than etcdplan, update it"))?;
         let answer = String::from_utf8_lossy(&answer);
         let (version, lines) = answer.split_once('\n').unwrap_or_default();
         Ok((version.to_owned(), lines.to_owned()))

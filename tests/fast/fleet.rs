@@ -3,9 +3,11 @@
 use std::fs;
 
 use etcdplan::internal::Plan;
+use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::extends::write;
+use crate::released;
 use crate::sessions::{desk, play, run};
 
 /// Three clusters below `all`, with their recordings below `seen`. Nothing listens at their addresses.
@@ -27,6 +29,33 @@ fn fleet() -> TempDir {
 #[test]
 fn sessions() {
     play("fleet.txt", include_str!("fleet.txt"), &fleet());
+}
+
+#[test]
+fn each_line_of_a_fleet_recording_concerns_only_its_own_cluster() {
+    let desk = fleet();
+    let down = run(desk.path(), "etcdplan observe -f all --recursive >down.jsonl");
+    assert!(down.ends_with("exit code 1\n\n"), "{down}");
+    let lines = fs::read_to_string(desk.path().join("down.jsonl")).unwrap();
+    let files = lines.lines().map(|it| serde_json::from_str::<Value>(it).unwrap()["file"].clone());
+    assert_eq!(
+        files.collect::<Vec<_>>(),
+        ["all/dev/eu.yaml", "all/prod/eu.yaml", "all/prod/us.yaml"]
+    );
+
+    // The file of prod-eu has been renamed since, and the last line is cut off.
+    let mut seen = released::json(desk.path().join("seen/prod/eu.json"));
+    seen["file"] = "all/old.yaml".into();
+    write(&desk, "live.jsonl", format!("{}\n{seen}\n{{\"file\":", lines.lines().next().unwrap()));
+    let told = run(desk.path(), "etcdplan plan -f all --recursive --live live.jsonl");
+    for text in [
+        "the cluster of `all/dev/eu.yaml` was down at",
+        "prod-eu\n",
+        "No changes.",
+        "there is no recording of `all/prod/us.yaml`",
+    ] {
+        assert!(told.replace('`', "").contains(&text.replace('`', "")), "{text}\n{told}");
+    }
 }
 
 /// The plans of the clusters that a list touches, after a command has edited the files.
