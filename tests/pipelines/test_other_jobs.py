@@ -18,7 +18,7 @@ class OtherJobs(Story):
         cluster.apply_by_hand("--restart=all", "--until=1")
         self.github.drift().fails("An apply has not finished", "exit-code=2")
         cluster.etcdctl("user", "revoke-role", "reader", "reader")
-        replace(self.shared, "user: root, passwordFile: ../.secrets/root", "user: reader, passwordFile: ../.secrets/reader")
+        replace(self.shared, "root", "reader")
         self.repository.push()
         self.github.drift().fails("E0448", "grant-permission")
         cluster.kill()

@@ -9,7 +9,7 @@ from machine import WORK, attempt, replace, run
 from runners import in_isolation
 from story import Story, printed_ids
 
-NEW_KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"]
+NEW_CERTIFICATE = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"]
 
 
 class Recordings(Story):
@@ -109,9 +109,9 @@ class Recordings(Story):
 def issue_certificates(folder: Path, addresses: list[str]) -> Path:
     """Makes a CA, and one certificate for both the members and their client."""
     folder.mkdir()
-    run("openssl", "req", "-x509", *NEW_KEY, "-subj", f"/CN={folder.name}", "-keyout", "ca.key", "-out", "ca.crt", cwd=folder)
+    run(*NEW_CERTIFICATE, "-subj", f"/CN={folder.name}", "-keyout", "ca.key", "-out", "ca.crt", cwd=folder)
     names = "subjectAltName=" + ",".join(f"IP:{address}" for address in addresses)
     extensions = ["-addext", names, "-addext", "basicConstraints=CA:FALSE"]
     signed = ["-subj", "/CN=etcd", "-CA", "ca.crt", "-CAkey", "ca.key", *extensions]
-    run("openssl", "req", "-x509", *NEW_KEY, *signed, "-keyout", "own.key", "-out", "own.crt", cwd=folder)
+    run(*NEW_CERTIFICATE, *signed, "-keyout", "own.key", "-out", "own.crt", cwd=folder)
     return folder

@@ -39,7 +39,9 @@ class Store:
     def replace(self, name: str, recording: Recording | None) -> None:
         """Writes the store as anybody with a token could."""
         lines = self.read() | {file_of(name): recording}
-        blob = self.git("hash-object", "-w", "--stdin", text="".join(f"{json.dumps(it)}\n" for it in lines.values() if it))
+        blob = self.git(
+            "hash-object", "-w", "--stdin", text="".join(f"{json.dumps(it)}\n" for it in lines.values() if it)
+        )
         tree = self.git("mktree", text=f"100644 blob {blob}\trecordings.jsonl\n")
         self.git("update-ref", REF, self.git("commit-tree", "-m", "Forged", tree))
 

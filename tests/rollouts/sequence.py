@@ -243,7 +243,9 @@ class Sequence:
     def record_and_plan_again(self, request: Request, job: Job) -> None:
         """Does what a check says that lacks a recording."""
         self.tell("the check says to record again")
-        if "repair that" in " ".join(self.last_log.split()) or not all(it.is_reachable for it in self.clusters.values()):
+        if "repair that" in " ".join(self.last_log.split()) or not all(
+            it.is_reachable for it in self.clusters.values()
+        ):
             self.repair()
         self.record()
         self.plan(request, job)

@@ -1,9 +1,11 @@
 # Stores the state of each cluster in this repository. The plan job reads that, and so needs no credentials.
 name: etcd record
 on:
-  workflow_run: # whether or not it has succeeded
+  # After each of these, whether or not it has succeeded. The job takes nothing from that run.
+  workflow_run: # zizmor: ignore[dangerous-triggers]
     workflows: [etcd apply, etcd manual run]
     types: [completed]
+    branches: [main]
   schedule:
     - cron: 41 * * * *
   workflow_dispatch:
