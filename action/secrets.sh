@@ -5,8 +5,17 @@ ssh_agent=
 # Hooks and drivers inherit neither variable.
 load_secrets() {
   export -n ETCDPLAN_CI_SSH_KEY ETCDPLAN_CI_SECRET_FILES
+  [ -n "${ETCDPLAN_CI_SSH_KEY:-}${ETCDPLAN_CI_SECRET_FILES:-}" ] || return 0
   [ -z "${ETCDPLAN_CI_SSH_KEY:-}" ] || start_ssh_agent
+  forget_secrets_after_kill
   [ -z "${ETCDPLAN_CI_SECRET_FILES:-}" ] || unpack_secret_files
+}
+
+# A job that is killed runs no trap. This process has a session of its own, so it outlives the job's.
+forget_secrets_after_kill() {
+  work=$work ssh_agent=$ssh_agent setsid --fork bash -c "$(declare -f forget_secrets)
+    tail --pid=$$ --follow /dev/null
+    if [ -d \"\$work\" ]; then forget_secrets && rm -rf \"\$work\"; fi" </dev/null &>/dev/null
 }
 
 forget_secrets() {

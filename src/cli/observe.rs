@@ -54,15 +54,18 @@ pub(crate) fn record_fleet(
 
     let (mut clusters, mut exits) = (Vec::new(), Vec::new());
     for (file, state) in files.iter().zip(states) {
-        let console = console.for_file(&file.path);
-        let file = file.path.to_string_lossy().into_owned();
+        let (console, path) = (console.for_file(&file.path), file.path.to_string_lossy());
+        let findings = state.as_ref().map_or_else(Clone::clone, RecordedState::unread_hosts);
+        if !findings.is_empty() {
+            console.note(format!("{}:", code(&path)));
+            console.report(&findings);
+        }
+
+        exits.extend(state.as_ref().err().map(|why| Exit::after(why)));
+        let name = file.wanted().ok().map(|wanted| wanted.cluster.name.clone());
         clusters.push(match state {
-            Ok(state) => RecordedCluster::seen(file, state),
-            Err(why) => {
-                console.note(format!("{}:", code(&file)));
-                exits.push(console.fail(&why));
-                RecordedCluster::unseen(file, now(), &why)
-            }
+            Ok(state) => RecordedCluster::seen(path.into_owned(), name, state),
+            Err(why) => RecordedCluster::unseen(path.into_owned(), name, now(), &why),
         });
     }
     Ok((clusters, Exit::worst(&exits)))
@@ -82,6 +85,7 @@ async fn record_for_any_edit(
     let (features, last_change) =
         tokio::join!(cluster.features(live, NEWEST_KNOWN), last_apply::change(cluster, live));
     evidence.features = features;
+    evidence.hide_foreign_settings(wanted);
     let last_change = match last_change {
         Err(why) if evidence.unread_keys.is_none() => {
             let message = "cannot read the record of the last apply";

@@ -72,13 +72,17 @@ impl FleetRecording {
         Self(clusters.map(|cluster| (resolved(cluster.file.as_ref()), cluster)).collect())
     }
 
-    /// Returns the recording under the path of this file. A renamed file is recognized by its cluster's id or addresses.
+    /// Returns the recording under the path of this file. A renamed file is recognized by its cluster's id or addresses,
+    /// or by its name if the cluster was down.
     pub(crate) fn of(&self, file: &FleetFile) -> Option<&RecordedCluster> {
         self.0.get(&file.real_path).or_else(|| {
             let wanted = file.wanted().ok()?;
             let identity = ClusterIdentity::new(&wanted.source.file, &wanted.topology);
-            let mut all = self.0.values();
-            all.find(|it| it.state.as_ref().is_ok_and(|it| identity.is_of(&it.recording.live)))
+            let is_its_own = |(path, cluster): &(&PathBuf, &RecordedCluster)| match &cluster.state {
+                Ok(state) => identity.is_of(&state.recording.live),
+                Err(_) => !path.exists() && cluster.name.as_ref() == Some(&wanted.cluster.name),
+            };
+            self.0.iter().find(is_its_own).map(|(_, cluster)| cluster)
         })
     }
 }

@@ -1,8 +1,9 @@
 //! The recording of several clusters: one line of JSON for each topology file.
 //!
-//! A line is that cluster's [`Recording`] with the fields `file` and `lastChange`. If the cluster could not be recorded, the
-//! line has only `file`, `observedAt` and `failure`.
+//! A line is that cluster's [`Recording`] with the fields `file`, `name` and `lastChange`. If the cluster could not be
+//! recorded, the line has only `file`, `name`, `observedAt` and `failure`.
 
+use crate::evidence::hosts::unchecked;
 use serde::{Deserialize, Serialize};
 
 use crate::base::finding::{Finding, Severity};
@@ -15,6 +16,8 @@ use crate::evidence::recording::Recording;
 pub(crate) struct RecordedCluster {
     /// The topology file, as `observe` was given it.
     pub file: String,
+    /// The file's `cluster.name`, unless the file is invalid.
+    pub name: Option<String>,
     /// When the cluster was asked: UTC, RFC 3339, whole seconds.
     pub observed_at: String,
     /// What was seen, or why nothing was.
@@ -33,6 +36,8 @@ pub(crate) struct RecordedState {
 #[serde(rename_all = "camelCase")]
 struct LineFields {
     file: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    name: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     last_change: Option<LastChange>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -54,13 +59,26 @@ struct Line<T> {
     rest: T,
 }
 
+impl RecordedState {
+    /// Returns a warning for each host that could not be read.
+    pub(crate) fn unread_hosts(&self) -> Vec<Finding> {
+        let sites = self.recording.evidence.hosts.iter().flat_map(|hosts| &hosts.0);
+        sites.filter_map(|site| site.facts().err()).map(unchecked).collect()
+    }
+}
+
 impl RecordedCluster {
-    pub(crate) fn seen(file: String, state: RecordedState) -> Self {
-        Self { file, observed_at: state.recording.live.observed_at.clone(), state: Ok(state) }
+    pub(crate) fn seen(file: String, name: Option<String>, state: RecordedState) -> Self {
+        Self { file, name, observed_at: state.recording.live.observed_at.clone(), state: Ok(state) }
     }
 
     /// Keeps only the headlines of the errors: their details may quote a file or a program, and so a secret.
-    pub(crate) fn unseen(file: String, observed_at: String, why: &[Finding]) -> Self {
+    pub(crate) fn unseen(
+        file: String,
+        name: Option<String>,
+        observed_at: String,
+        why: &[Finding],
+    ) -> Self {
         let headline = |finding: &Finding| Finding {
             details: Vec::new(),
             help: Vec::new(),
@@ -68,27 +86,31 @@ impl RecordedCluster {
             ..finding.clone()
         };
         let errors = why.iter().filter(|finding| finding.severity > Severity::Warning);
-        Self { file, observed_at, state: Err(errors.map(headline).collect()) }
+        Self { file, name, observed_at, state: Err(errors.map(headline).collect()) }
     }
 
     /// Parses the lines that name a file. A line whose recording cannot be read counts as a failure of that cluster only.
     pub(crate) fn from_lines(text: &str) -> Vec<Self> {
         let parse = |line: &str| {
             let Line { fields, rest: ObservedAt { observed_at } } = json::read(line).ok()?;
-            let LineFields { file, last_change, failure } = fields;
+            let LineFields { file, name, last_change, failure } = fields;
             let state = if failure.is_empty() {
                 let recording = Recording::from_json(line).map_err(Vec::from);
                 recording.map(|recording| RecordedState { recording, last_change })
             } else {
                 Err(failure.into_iter().map(Finding::into_error).collect())
             };
-            Some(Self { file, observed_at, state })
+            Some(Self { file, name, observed_at, state })
         };
         text.lines().filter_map(parse).collect()
     }
 
     pub(crate) fn to_line(&self) -> String {
-        let fields = LineFields { file: self.file.clone(), ..LineFields::default() };
+        let fields = LineFields {
+            file: self.file.clone(),
+            name: self.name.clone(),
+            ..LineFields::default()
+        };
         let line = match self.state.clone() {
             Ok(RecordedState { recording, last_change }) => serde_json::to_string(&Line {
                 fields: LineFields { last_change, ..fields },

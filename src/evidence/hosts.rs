@@ -19,6 +19,7 @@ mod kubespray;
 pub(crate) mod last_start;
 mod own_writes;
 mod probed_entry;
+mod published;
 mod readiness;
 mod relocation;
 mod restore_tools;

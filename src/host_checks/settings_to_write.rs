@@ -9,7 +9,7 @@ use crate::plan::Plan;
 use crate::plan::job::{Approval, Job};
 
 impl PreflightResult {
-    /// Returns the settings that a run may write: the `approved` ones, except where the `prepare` hook leaves them open.
+    /// Returns the settings that a run may write: the `approved` ones, except where the plan leaves them open.
     pub(crate) fn settings_to_write(
         &self,
         plan: &Plan,

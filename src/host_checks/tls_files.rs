@@ -175,7 +175,9 @@ fn was_shown(plan: &Plan, write: &TlsWrite) -> bool {
         (&shown.member, &shown.path, shown.authorities())
             == (&write.member, &write.path, write.authorities())
     };
-    plan.sites().is_none() || plan.tls_writes().iter().any(is_same)
+    plan.sites().is_none()
+        || (plan.prepares(&write.member) && plan.defers_host_of(&write.member))
+        || plan.tls_writes().iter().any(is_same)
 }
 
 /// Whether the member cannot run without this write.

@@ -73,12 +73,14 @@ impl Plan {
         self.hosts.as_ref().map_or(&[], |hosts| &hosts.unprepared)
     }
 
-    /// Whether the settings to write for a member are worked out again once the `prepare` hook has run.
+    /// Whether the settings to write for a member are worked out again: once its host was read, or the `prepare` hook has run.
     ///
     /// An installer also rewrites the files of other new members, and those of the peers that they inherit from. A
     /// recovery is checked as a whole, so its first member counts too.
     pub(crate) fn leaves_settings_open(&self, member: &Name) -> bool {
-        !self.unprepared_hosts().is_empty() && (self.prepares(member) || self.is_recovery())
+        self.defers_host_of(member)
+            || (!self.unprepared_hosts().is_empty()
+                && (self.prepares(member) || self.is_recovery()))
     }
 
     /// Returns the part of the plan to check again around the `prepare` hook. `checked` is the result of the last check,

@@ -8,7 +8,7 @@ use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::cluster::member::Name;
-use crate::evidence::hosts::{HostFacts, MemberSites, TlsWrite};
+use crate::evidence::hosts::{HostFacts, TlsWrite};
 use crate::plan::{Plan, Step};
 use crate::topology::Hook;
 
@@ -162,11 +162,13 @@ impl Plan {
 
     /// Whether this step starts a member on a host that the plan has left unchecked.
     pub(crate) fn starts_on_unread_host(&self, step: &Step) -> bool {
-        let is_unread = |sites: &MemberSites| {
-            let failure = sites.of_entry(&step.action.member).and_then(|site| site.facts().err());
-            failure.is_some_and(is_deferred_check)
-        };
-        step.op().starts() && self.sites().is_none_or(is_unread)
+        step.op().starts() && (self.sites().is_none() || self.defers_host_of(&step.action.member))
+    }
+
+    /// Whether the plan was made from recorded hosts, which lack this member's.
+    pub(crate) fn defers_host_of(&self, member: &Name) -> bool {
+        let site = self.sites().and_then(|sites| sites.of_entry(member));
+        site.is_some_and(|site| site.facts().is_err_and(is_deferred_check))
     }
 
     /// The certificates and CA files that the plan writes.

@@ -2,15 +2,15 @@
 //!
 //! What the recording cannot know is left to `apply`, and the plan assumes the most that `apply` may then do.
 
-use crate::plan::deferred_checks::deferred_check;
-use std::collections::BTreeMap;
-
-use crate::base::finding::Finding;
-use crate::cluster::member::Name;
+use crate::base::finding::{Code, Finding};
 use crate::cluster::observation::Observation;
-use crate::evidence::hosts::{FileState, MemberSite, MemberSites, ProbedEntry, SiteProbeResult};
+use crate::evidence::hosts::{
+    FileState, HostFacts, LocationField, LocationMismatch, MemberSite, MemberSites, ProbedEntry,
+    Relocation, SiteProbeResult,
+};
 use crate::evidence::recording::Recording;
 use crate::host_checks::tls_files;
+use crate::plan::deferred_checks::deferred_check;
 use crate::plan::diff::pair::fits;
 use crate::topology::{MemberSpec, Topology};
 
@@ -18,43 +18,100 @@ use crate::topology::{MemberSpec, Topology};
 pub(crate) fn fitted_to(file: &Topology, mut recording: Recording) -> Recording {
     let Recording { live, evidence } = &mut recording;
     let Some(MemberSites(sites)) = &mut evidence.hosts else { return recording };
-    let probed = &evidence.probed_entries;
 
     let mut unmatched: Vec<_> = file.members.iter().collect();
     for site in sites.iter_mut() {
-        let then = site.entry.as_ref().and_then(|name| probed.get(name));
-        let position = unmatched.iter().position(|entry| is_at(entry, site, live, probed));
-        let Some(entry) = position.map(|position| unmatched.remove(position)) else {
-            forget_entry(site);
-            continue;
+        let then = site.entry.as_ref().and_then(|name| evidence.probed_entries.get(name));
+        let is_its_own = |entry: &&MemberSpec| {
+            let is_same_place = then.map_or(site.host == entry.address(), |then| {
+                then.location == ProbedEntry::of(entry, file).location
+            });
+            (site.entry.as_ref() == Some(&entry.name) && is_same_place)
+                || has_member_of(site, entry, live)
         };
 
-        if then.is_none_or(|then| then.settings != ProbedEntry::of(entry).settings) {
-            evidence.checks.extend(forget_settings(site, entry, then.is_some()));
+        match unmatched.iter().position(is_its_own).map(|position| unmatched.remove(position)) {
+            Some(entry) => evidence.checks.extend(fit(site, entry, then, file)),
+            None => forget_entry(site),
         }
-        site.entry = Some(entry.name.clone());
     }
 
     sites.retain(|site| site.entry.is_some() || site.member_id.is_some());
-    sites.extend(unmatched.into_iter().map(unrecorded));
+    sites.extend(unmatched.into_iter().map(|entry| MemberSite {
+        host: entry.address().to_owned(),
+        entry: Some(entry.name.clone()),
+        member_id: None,
+        probe: Err(unchecked_host(entry)).into(),
+    }));
     recording
 }
 
-/// Whether a probe for `entry` would look where the probe of `site` has looked.
-fn is_at(
-    entry: &MemberSpec,
-    site: &MemberSite,
-    live: &Observation,
-    probed: &BTreeMap<Name, ProbedEntry>,
-) -> bool {
+/// Whether the member of `site` is that of `entry`, and stays on its host.
+fn has_member_of(site: &MemberSite, entry: &MemberSpec, live: &Observation) -> bool {
     let member = site.member_id.and_then(|id| live.member(id));
-    let is_same_member = site.entry.as_ref() == Some(&entry.name)
-        || member.is_some_and(|it| fits(entry, it) && entry.peer_urls.shares_host(&it.peer_urls));
-    let is_same_location = match site.entry.as_ref().and_then(|name| probed.get(name)) {
-        Some(then) => then.location == ProbedEntry::of(entry).location,
-        None => site.host == entry.address(),
+    member.is_some_and(|it| fits(entry, it) && entry.peer_urls.shares_host(&it.peer_urls))
+}
+
+/// Makes `site` that of `entry`, and drops what held only for the entry that it was probed for `then`. Returns the
+/// findings about what is now unknown.
+fn fit(
+    site: &mut MemberSite,
+    entry: &MemberSpec,
+    then: Option<&ProbedEntry>,
+    file: &Topology,
+) -> Vec<Finding> {
+    let now = ProbedEntry::of(entry, file);
+    let has_moved = then.map_or(site.entry.is_none(), |then| then.location != now.location);
+    let has_other_settings = then.is_some_and(|then| then.settings != now.settings);
+    site.entry = Some(entry.name.clone());
+    entry.address().clone_into(&mut site.host);
+
+    let facts = match &mut site.probe {
+        SiteProbeResult::Facts(facts) => facts,
+        // The edit may be the repair of that failure.
+        SiteProbeResult::Failure(_) if has_moved && then.is_some() => {
+            site.probe = Err(unchecked_host(entry)).into();
+            let needs_facts = file.tls.is_some() && has_other_settings;
+            return vec![if needs_facts { unknown_tls(entry) } else { unchecked_host(entry) }];
+        }
+        SiteProbeResult::Failure(_) => return Vec::new(),
     };
-    is_same_member && is_same_location
+
+    if has_moved {
+        facts.relocation = None;
+        facts.relocation = relocation(entry, facts);
+    }
+    if has_other_settings {
+        (facts.unwritable, facts.readiness.rejection) = (None, None);
+    }
+    if then == Some(&now) {
+        return Vec::new();
+    }
+
+    let unseen = tls_files::unprobed_paths(entry, facts);
+    facts.readiness.files.extend(unseen.iter().map(|path| (path.clone(), FileState::Missing)));
+    let warning = deferred_check(&format!("the present TLS files of {}", entry.name));
+    Vec::from_iter((!unseen.is_empty()).then_some(warning))
+}
+
+/// Compares where a member runs with the unit and the directories that its entry names.
+fn relocation(entry: &MemberSpec, facts: &HostFacts) -> Option<Box<Relocation>> {
+    let (host, data) = (&entry.host, &facts.data);
+    let fields = [
+        (LocationField::DataDir, &host.data_dir, vec![&*data.path, &*data.real_path]),
+        (LocationField::WalDir, &host.wal_dir, Vec::from_iter(data.wal_dir.as_deref())),
+        (LocationField::Unit, &host.unit, Vec::from_iter(facts.supervisor.name())),
+    ];
+    let plain = |name: &str| name.trim_end_matches('/').trim_end_matches(".service").to_owned();
+
+    let differences = fields.into_iter().filter_map(|(field, in_file, in_use)| {
+        let in_file =
+            in_file.clone().filter(|it| in_use.iter().all(|own| plain(own) != plain(it)))?;
+        Some(LocationMismatch { field, in_use: (*in_use.first()?).to_owned(), in_file })
+    });
+    let differences: Vec<_> = differences.collect();
+    let is_displaced = data.owner.is_some() && !differences.is_empty();
+    is_displaced.then(|| Relocation { differences, destination: facts.clone() }.into())
 }
 
 fn forget_entry(site: &mut MemberSite) {
@@ -64,31 +121,13 @@ fn forget_entry(site: &mut MemberSite) {
     }
 }
 
-/// Drops the results of trying other settings if they `are_known_to_differ`, and counts the TLS files that the probe did not
-/// look for as missing. Returns a warning if there are such files.
-fn forget_settings(
-    site: &mut MemberSite,
-    entry: &MemberSpec,
-    are_known_to_differ: bool,
-) -> Option<Finding> {
-    let SiteProbeResult::Facts(facts) = &mut site.probe else { return None };
-    if are_known_to_differ {
-        (facts.unwritable, facts.readiness.rejection) = (None, None);
-    }
-
-    let unseen = tls_files::unprobed_paths(entry, facts);
-    facts.readiness.files.extend(unseen.iter().map(|path| (path.clone(), FileState::Missing)));
-    let warning = deferred_check(&format!("the present TLS files of {}", entry.name));
-    (!unseen.is_empty()).then_some(warning)
+fn unchecked_host(entry: &MemberSpec) -> Finding {
+    deferred_check(&format!("the host `{}`", entry.address()))
 }
 
-fn unrecorded(entry: &MemberSpec) -> MemberSite {
-    let (name, host) = (&entry.name, entry.address());
-    let warning = deferred_check(&format!("the host `{host}`"));
-    MemberSite {
-        host: host.to_owned(),
-        entry: Some(name.clone()),
-        member_id: None,
-        probe: Err(warning).into(),
-    }
+/// Refuses a plan that could not list the certificates that `apply` would write.
+fn unknown_tls(entry: &MemberSpec) -> Finding {
+    Code::NoUsableRecording
+        .refusal(format!("the recording lacks the certificates of {}", entry.name))
+        .help("first change only how its host is reached, and record again")
 }

@@ -319,7 +319,5 @@ fn add_host_findings(
     draft.add(findings.into_iter().chain(new));
     preflight::lost_data::withdraw_starts(draft, sites);
     sites.adapt_help(&mut draft.findings);
-    // The settings of a host that was not read are not known yet.
-    let knows_all = draft.steps.iter().all(|step| !draft.starts_on_unread_host(step));
-    draft.requires.exact_settings = sync.mode != DriftMode::Report && writes && knows_all;
+    draft.requires.exact_settings = sync.mode != DriftMode::Report && writes;
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use crate::base::exit_code::Exit;
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::cli::apply::rollout::{Rollout, RolloutStage, SurveyedCluster};
 use crate::cli::args::{PlanArgs, PlanOutputFormat};
 use crate::cli::console::Console;
-use crate::cli::fleet::{FileNames, Fleet, FleetFile};
+use crate::cli::fleet::{FileNames, Fleet, FleetFile, resolved};
 use crate::cli::plan::{self, FilePlanner};
 use crate::report::rollout::alert;
 use crate::report::{failure, markdown};
@@ -60,6 +60,7 @@ impl<'f> PullRequestPlans<'f> {
 
         let (names, recordings) = (&FileNames::new(fleet, &args.file), plan::recordings(args));
         let see = async |file: &'f FleetFile| {
+            check_backups_are_kept(file)?;
             let planner = FilePlanner::new(file, names, args);
             if let Some(store) = &store {
                 let state = store.state_of(file, last_rollouts.get(&file.path).copied())?;
@@ -117,6 +118,18 @@ impl<'f> PullRequestPlans<'f> {
     pub(super) fn own(&self) -> impl Iterator<Item = &RolloutStage<'f>> + Clone {
         self.stages.iter().filter(|stage| stage.target.is_in_push)
     }
+}
+
+/// Fails if the merge would save its backup in the checkout, which the runner's next job empties.
+fn check_backups_are_kept(file: &FleetFile) -> Result<(), Vec<Finding>> {
+    let Some(folder) = &file.wanted()?.policy.backup_dir else { return Ok(()) };
+    if !resolved(&file.path.with_file_name(".").join(folder)).starts_with(resolved(".".as_ref())) {
+        return Ok(());
+    }
+    Err(Code::InvalidFieldValue
+        .error("`policy.backupDir` is in the runner's checkout, which the next job empties")
+        .help("name an absolute path on the runner that applies")
+        .into())
 }
 
 fn is_among(file: &FleetFile, files: &[&FleetFile]) -> bool {

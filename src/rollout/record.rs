@@ -25,6 +25,15 @@ pub(super) fn run(args: &ObserveArgs, job: &CiJob, console: Console) -> Result<E
     let words = format!("Recorded {}.", counted(seen.len(), "cluster"));
     Console::quote(&words);
     job.summarize(&words);
+    let lacks_hosts =
+        |it: &&&RecordedCluster| it.state.iter().any(|it| !it.unread_hosts().is_empty());
+    let partial: Vec<_> = seen.iter().filter(lacks_hosts).map(|cluster| &cluster.file).collect();
+    if !partial.is_empty() {
+        let words =
+            format!("A host could not be read for {}. The log has the details.", spans(partial));
+        job.annotate("warning", &words);
+        job.summarize(&words);
+    }
     if !unseen.is_empty() {
         let files = spans(unseen.iter().map(|cluster| &cluster.file));
         let words = format!(

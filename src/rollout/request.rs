@@ -110,7 +110,8 @@ fn comment_on(
     args: &args::PlanArgs,
     job: &CiJob,
 ) -> Result<Option<(String, Exit)>, Finding> {
-    let notes = [forecast.note(), deleted(planned, args, job)?, added(planned)];
+    let notes =
+        [forecast.note(), deleted(planned, args, job)?, added(planned), if_repaired(planned, job)];
     let mut posted = job.comments(number)?;
     let (id, earlier) = own_comment(&posted, job).map(|(it, comment)| (it.id, comment)).unzip();
 
@@ -292,6 +293,17 @@ fn added(planned: &PullRequestPlans<'_>) -> Option<String> {
     let files = &planned.new_files;
     (!files.is_empty())
         .then(|| alert("NOTE", &[format!("**New:** {}", spans(files)), words.to_owned()]))
+}
+
+/// Builds a note for plans that were refused because of what a recording shows, which may no longer be true.
+fn if_repaired(planned: &PullRequestPlans<'_>, job: &CiJob) -> Option<String> {
+    let is_refused = planned.own().flat_map(|stage| &stage.plan).any(|plan| !plan.applyable);
+    let age = planned.age.as_ref().filter(|_| is_refused)?;
+    let words = format!(
+        "This was planned {age}. If you have repaired a member or a host since then, {}. Then re-run this check.",
+        job.how_to_record
+    );
+    Some(alert("NOTE", &[words]))
 }
 
 fn own_comment(

@@ -56,17 +56,22 @@ pub(crate) fn reviewed_edits(_: &Layout) {
     review(|| operator::edit_member(3, |member| member["address"] = address(5).into()))
         .mentions(&["Not checked until", "its certificates, unless"]);
 
-    println!("== a dead member is replaced");
+    println!("== a dead member is replaced, by a saved plan");
     cut(5);
     leader(&[1, 2]);
-    review(|| set_members(&[1, 2, 4])).mentions(&["Not checked until", &old.version]);
+    record();
+    set_members(&[1, 2, 4]);
+    plan(&format!("{FROM_RECORDING} -o saved.json"), 0)
+        .mentions(&["Not checked until", &old.version]);
+    etcdplan("apply saved.json --yes", 0);
     assert_members(&[1, 2, 4]);
 
-    println!("== the cluster is upgraded, gets a name, and trusts another CA");
+    println!("== the cluster is upgraded, gets a name, has its unit named, and trusts another CA");
     review(|| pin(&new)).mentions(&[&new.version]);
     make_ca("new");
     review(|| {
         edit(|topology| topology["tls"]["names"] = vec!["etcd.example.org"].into());
+        edit(|topology| topology["host"]["unit"] = "etcd".into());
         edit(|topology| topology["tls"]["trust"] = vec!["new.crt"].into());
     })
     .mentions(&["lacks a name", "trusts"]);

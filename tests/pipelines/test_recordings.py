@@ -5,7 +5,7 @@ import time
 from pathlib import Path
 
 from cluster import SECRETS, Cluster
-from machine import WORK, attempt, replace, run
+from machine import WORK, append, attempt, replace, run
 from runners import in_isolation
 from story import Story, printed_ids
 
@@ -79,6 +79,16 @@ class Recordings(Story):
         replace(cluster.file, "membres:", "members:")
         self.assert_comment(self.reviewed(), "No changes.")
         self.assertNotIn("prod/us.yaml", self.stored())
+
+    def test_what_the_merge_could_not_do_fails_the_check(self) -> None:
+        cluster = self.cluster()
+        append(cluster.file, "policy: { backupDir: backups }\n")
+        self.github.plan(self.repository.open("backups")).fails("is in the runner's checkout")
+
+        self.repository.switch_to_main()
+        cluster.kill()
+        cluster.file.rename(cluster.file.with_name("west.yaml"))
+        self.github.plan(self.repository.open("rename")).fails("was down")
 
     def test_an_approval_without_a_plan_does_not_count(self) -> None:
         self.cluster().add_learner()

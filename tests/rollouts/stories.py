@@ -88,6 +88,7 @@ class Recordings(StoryTest):
         story.record()
         self.request(story, dev=1)
         self.assertIn("the cluster of `clusters/dev.yaml` was down at", story.comments(1))
+        self.assertIn('"name":"dev"', story.store.git("show", "refs/etcdplan/recordings:recordings.jsonl"))
         story.start(story.merge(self.request(story, staging=2, prod=2)))
         self.assertEqual([story.clusters[name].value() for name in ("staging", "prod")], [2, 2])
 

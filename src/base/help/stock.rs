@@ -52,7 +52,7 @@ impl From<StockHint> for Hint {
                 "use a client certificate signed by a CA in the server's --trusted-ca-file: `--cert` and `--key`",
             ),
             StockHint::RenewInPlace => Self::new("renew the certificate at the same path, as `apply` does if the file has `tls`: etcd reloads it at each TLS handshake"),
-            StockHint::RenewOnHost => Self::new("renew the certificate; if it is new, check the clock of the host"),
+            StockHint::RenewOnHost => Self::new("renew the certificate, as `apply` does if the file has `tls`; if it is new, check the clock of the host"),
             StockHint::RenewOnMember => Self::new("renew it on that member, as `apply` does if the file has `tls`; if it should be valid, check this machine's clock"),
             StockHint::RenewOwn => Self::new("renew it"),
             StockHint::SkipLock => Self::skip_lock("--lock none"),

@@ -1,5 +1,6 @@
 //! Plans from hosts that were recorded before the file was edited.
 
+use crate::base::finding::Finding;
 use crate::evidence::hosts::ProbedEntry;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::host_checks::tests::fixture::Bed;
@@ -7,7 +8,7 @@ use crate::plan::Plan;
 use crate::planner::make::make;
 use crate::planner::recorded_hosts::fitted_to;
 use crate::planner::request::PlanRequest;
-use crate::topology::TopologyFile;
+use crate::topology::{Ssh, TopologyFile};
 
 fn record(bed: &Bed) -> Recording {
     let mut hosts = bed.hosts.clone();
@@ -50,4 +51,43 @@ fn settings_that_etcd_has_rejected_do_not_block_their_correction() {
 
     bed.topology.members[0].host.env.insert("GOGC".into(), "60".into());
     assert!(plan(&bed.topology, recording).applyable);
+}
+
+#[test]
+fn a_directory_in_the_file_is_compared_with_the_recorded_one() {
+    let mut bed = Bed::new("m1 m2 m3");
+    let (recording, own) = (record(&bed), bed.host(1).data.path.clone());
+    for (path, is_accepted) in [(format!("{own}/"), true), ("/srv/typo".to_owned(), false)] {
+        bed.topology.members[0].host.data_dir = Some(path);
+        let plan = plan(&bed.topology, recording.clone());
+        assert_eq!(plan.findings.iter().all(|it| it.code != "E0523"), is_accepted);
+        assert!(plan.sites().unwrap().0.iter().all(|site| site.facts().is_ok()));
+    }
+}
+
+#[test]
+fn a_failed_login_does_not_block_its_correction() {
+    let mut bed = Bed::new("m1 m2 m3");
+    bed.hosts.0[0].probe = Err(Finding::error("E0510", "Permission denied")).into();
+    let recording = record(&bed);
+    bed.ask_for("GOGC", "50");
+    assert!(!plan(&bed.topology, recording.clone()).applyable);
+
+    bed.topology.driver.ssh = Some(Ssh { user: Some("ops".into()), ..Ssh::default() });
+    assert_eq!(plan(&bed.topology, recording).deferred_checks(), ["the host `10.0.0.1`"]);
+}
+
+#[test]
+fn a_fleet_recording_hides_what_neither_etcd_nor_the_file_knows() {
+    let mut bed = Bed::new("m1 m2 m3");
+    for key in ["ETCD_BACKUP_WEBHOOK", "ETCD_DISCOVERY"] {
+        bed.store(1, key, "https://192.0.2.1/private");
+    }
+    bed.store(1, "ETCD_OWN", "named");
+    bed.ask_for("ETCD_OWN", "named");
+
+    let mut recording = record(&bed);
+    recording.evidence.hide_foreign_settings(&bed.topology);
+    let text = recording.to_json();
+    assert!(!text.contains("/private") && text.contains("named"), "{text}");
 }
