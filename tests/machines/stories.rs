@@ -161,13 +161,13 @@ fn a_timer_saves_a_backup() {
         printf '#!/bin/sh\nexec /opt/ld-* --library-path /opt /opt/etcdplan "$@"' >/tmp/etcdplan
         install /tmp/etcdplan /usr/local/bin
         mkdir /etc/etcdplan && cd /etc/etcd
-        /usr/local/bin/etcdplan adopt --name prod-eu -o /etc/etcdplan/prod-eu.yaml \
+        /usr/local/bin/etcdplan adopt -o /etc/etcdplan/prod-eu.yaml \
           --endpoints 127.0.0.1:2379 --cacert ca.crt --cert server.crt --key server.key
         systemctl enable --now etcd-backup.timer
         systemctl start etcd-backup.service || journalctl -u etcd-backup
         ls /var/lib/etcd-backup"#;
     let saved = run(1, script);
-    assert!(saved.starts_with("prod-eu-"), "{saved}");
+    assert!(saved.starts_with("bed-"), "{saved}");
 }
 
 /// The topology file, which is the only file that a user writes.
