@@ -1,10 +1,11 @@
 //! Every command, with the help that it prints. Those with many flags have a file in `args/`.
 
+mod adopt;
 mod apply;
 mod backup;
 mod doctor;
 mod hosts;
-mod observe_and_adopt;
+mod observe;
 mod output;
 mod plan;
 mod recovery;
@@ -22,13 +23,13 @@ use color_print::cstr;
 
 use crate::cli::default_file;
 
+pub(super) use adopt::AdoptArgs;
 pub(crate) use apply::ApplyArgs;
 pub(super) use apply::{ChangeIds, LockMode};
 pub(super) use backup::{BackupArgs, BackupCommand, VerifyArgs};
 pub(super) use doctor::{DoctorArgs, DoctorFormat};
 pub(super) use hosts::{HostFlags, HostLoginFlags};
-pub(super) use observe_and_adopt::AdoptArgs;
-pub(crate) use observe_and_adopt::ObserveArgs;
+pub(crate) use observe::ObserveArgs;
 pub(crate) use output::PlanOutputFormat;
 pub(super) use output::{OutputFile, OutputFlags};
 pub(crate) use plan::PlanArgs;
