@@ -122,6 +122,21 @@ fn clusters_with_one_name_are_pruned_only_if_their_files_tell_them_apart() {
 }
 
 #[test]
+fn nothing_is_pruned_while_a_file_is_invalid() {
+    let fleet = TwoClusters::start(None);
+    fleet.run("etcdplan backup -f all -o saved", 0);
+    fleet.write_files(|file, name, _| {
+        if name == "b" {
+            file["typo"] = true.into();
+        }
+    });
+
+    let (_, told) = fleet.run("etcdplan backup -f all -o saved --keep 1", 1);
+    assert!(told.contains("[E0462]") && told.contains("cannot be loaded"), "{told}");
+    assert_eq!(fleet.backups(), 3);
+}
+
+#[test]
 fn each_cluster_has_its_own_credentials_unless_a_variable_overrides_them() {
     let tls = Tls { asks_clients: true, client: "nobody", server: None, until: 2099 };
     let mut fleet = TwoClusters::start(Some(tls));

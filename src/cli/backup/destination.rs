@@ -48,12 +48,21 @@ pub(super) fn check_for_many(args: &BackupArgs) -> Result<(), Finding> {
 /// Fails if `--keep` could mistake the backups of another cluster in the fleet for those of `wanted`.
 ///
 /// A backup's file name has the cluster's name and id, and clones share ids. Only the topology files are compared,
-/// because a cluster that is down cannot report its id, and needs its old backups most.
+/// because a cluster that is down cannot report its id, and needs its old backups most. An invalid file may describe any
+/// cluster.
 pub(super) fn check_is_distinct(
     args: &BackupArgs,
     wanted: &LoadedTopology,
     fleet: &Fleet,
 ) -> Result<(), Finding> {
+    if let Some(invalid) = fleet.files.iter().find(|file| file.contents.is_err()) {
+        let file = code(invalid.path.display());
+        return Err(Code::BackupUnderOtherName
+            .error(format!("`--keep` deleted nothing: {file} cannot be loaded"))
+            .detail("the new backup was saved, but that file may describe a clone whose backups have the same names")
+            .help(format!("correct {file}, or leave it out of this command")));
+    }
+
     let directory = |file| resolved(&Path::new(".").join(folder(args, Some(file))));
     let mut others = fleet.files.iter().filter_map(|file| file.wanted().ok());
     let namesake = others.find(|other| {
