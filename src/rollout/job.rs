@@ -47,22 +47,18 @@ pub(super) struct CiJob {
     pub request_commit: String,
     pub is_merge_queue: bool,
     /// Whether a person has started the run, which resumes every stopped rollout.
-    #[serde(default)]
     pub is_resume: bool,
     /// The instruction for starting a run that resumes rollouts. `None` if this workflow can only be re-run.
     pub how_to_resume: Option<String>,
-    #[serde(default)]
     pub plan_from: PlanFrom,
     /// The instruction for starting the `record` job.
-    #[serde(default)]
     pub how_to_record: String,
 }
 
 /// Where the `plan` job learns the state of the clusters: the input `plan-from`.
-#[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum PlanFrom {
-    #[default]
     Recording,
     Cluster,
 }
@@ -97,11 +93,13 @@ pub(super) struct PostedComment {
 pub(super) struct ApiTimestamp(pub SystemTime);
 
 impl CiJob {
+    /// Reads the description. The action reports only an error's first line, so that line includes the remedy.
     pub(super) fn read() -> Result<Self, Finding> {
         serde_json::from_reader(io::stdin().lock()).map_err(|_| {
-            Code::Usage.error(
-                "only the action runs this command, and it needs an etcdplan of its own version",
-            )
+            let version = env!("CARGO_PKG_VERSION");
+            Code::Usage
+                .error(format!("the action does not match etcdplan {version}: use the same version of both"))
+                .detail("only the action's scripts run `etcdplan ci`, and pass it the job on standard input")
         })
     }
 
@@ -129,9 +127,7 @@ impl CiJob {
 
     /// Fetches the stored recordings. Returns their version, which is empty if there are none, and their lines.
     pub(super) fn fetch_recordings(&self) -> Result<(String, String), Finding> {
-        let answer = self
-            .call("recordings", &[], "")
-            .map_err(|why| why.help("if the action is older than etcdplan, update it"))?;
+        let answer = self.call("recordings", &[], "")?;
         let answer = String::from_utf8_lossy(&answer);
         let (version, lines) = answer.split_once('\n').unwrap_or_default();
         Ok((version.to_owned(), lines.to_owned()))

@@ -7,8 +7,8 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::extends::write;
-use crate::released;
 use crate::sessions::{desk, play, run};
+use crate::{ci_job, released};
 
 /// Three clusters below `all`, with their recordings below `seen`. Nothing listens at their addresses.
 fn fleet() -> TempDir {
@@ -125,17 +125,10 @@ fn a_list_in_another_form_is_refused() {
 #[test]
 fn every_job_refuses_an_undefined_order() {
     let desk = fleet();
-    let job = serde_json::json!({
-        "script": "./forge", "token": "", "work": ".", "account": "bot", "name": "n", "files": "f",
-        "run": "1", "runUrl": "", "noun": "pull request", "sign": "#", "expectInput": "expect",
-        "reactionsChangeTime": false, "branch": "main", "base": "", "request": 1,
-        "requestCommit": "c", "isMergeQueue": true,
-    });
-    write(&desk, "job.json", job.to_string());
-    let ci = |command: &str| {
-        let line = format!("ln -sf /bin/true forge; etcdplan ci {command} --recursive <job.json");
-        run(desk.path(), &line)
-    };
+    write(&desk, "job.json", ci_job::in_pull_request().to_string());
+    write(&desk, "forge", "");
+    let ci =
+        |command: &str| run(desk.path(), &format!("etcdplan ci {command} --recursive <job.json"));
 
     for command in ["plan", "apply --yes", "manual --yes", "order"] {
         for files in ["-f all", "-f same.yaml -f all"] {

@@ -22,6 +22,7 @@ mod broken_links;
 mod bug_reports;
 mod certificates;
 mod change_ids;
+mod ci_job;
 mod cluster_names;
 mod codes;
 mod comments;

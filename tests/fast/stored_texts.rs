@@ -110,15 +110,8 @@ pub(crate) fn rerun_apply_job(folder: &Path) -> String {
     let (body, time) = (format!("{REVIEW}{results}"), "2026-01-01T00:00:00Z");
     let comment =
         json!({ "id": 1, "body": body, "author": "bot", "created": time, "updated": time });
-    // The job runs `SCRIPT forge CALL`, so `sh` reads the file `forge`.
-    let job = json!({
-        "script": "sh", "token": "planted", "work": ".", "account": "bot", "name": "n", "files": "own",
-        "run": "12", "runUrl": "https://forge.invalid", "noun": "pull request", "sign": "#",
-        "expectInput": "expect", "reactionsChangeTime": false, "branch": "main", "base": "",
-        "requestCommit": "", "isMergeQueue": false,
-    });
     fs::write(folder.join("comment.json"), comment.to_string()).unwrap();
-    fs::write(folder.join("job.json"), job.to_string()).unwrap();
+    fs::write(folder.join("job.json"), crate::ci_job::on_branch().to_string()).unwrap();
     fs::write(folder.join("forge"), FORGE).unwrap();
     fs::write(folder.join("one.yaml"), UNREACHABLE_CLUSTER).unwrap();
 
