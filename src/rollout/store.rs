@@ -12,6 +12,9 @@ use crate::rollout::job::CiJob;
 /// The age in seconds up to which a recording is used: one day.
 const OLDEST: u64 = 24 * 60 * 60;
 
+/// The allowed clock skew between runners in seconds: how far in the future a recording may be dated.
+const CLOCK_SKEW: i64 = 5 * 60;
+
 /// The stored recordings, as the `plan` job reads them.
 pub(super) struct RecordingStore<'j> {
     job: &'j CiJob,
@@ -51,6 +54,13 @@ impl<'j> RecordingStore<'j> {
         let outdated = |message: String| {
             Vec::from(Code::NoUsableRecording.error(message).help(again.as_str()))
         };
+        if is_from_the_future(cluster) {
+            return Err(Code::NoUsableRecording
+                .error(format!("the recording of `{path}` is dated in the future: {taken}"))
+                .help("check the clocks of this runner and of the runner that records")
+                .help(again.as_str())
+                .into());
+        }
         if age_of(cluster).is_none_or(|age| age > OLDEST) {
             return Err(outdated(format!("the recording of `{path}` is over a day old: {taken}")));
         }
@@ -78,13 +88,22 @@ impl<'j> RecordingStore<'j> {
 
     /// Says how old the recordings of these files are, such as `from a recording that was 14 min old`.
     pub(super) fn describe_age(&self, files: &[&FleetFile]) -> Option<String> {
-        let all: Vec<_> = files.iter().filter_map(|file| self.clusters.of(file)).collect();
+        let all: Vec<_> = files
+            .iter()
+            .filter_map(|file| self.clusters.of(file))
+            .filter(|it| !is_from_the_future(it))
+            .collect();
         let (seconds, taken) =
             all.iter().filter_map(|it| Some((age_of(it)?, seconds(&it.observed_at)?))).max()?;
         let what =
             if all.len() == 1 { "a recording that was" } else { "recordings that were up to" };
         Some(format!("from {what} {} old, taken at {}", age(seconds), date(taken)))
     }
+}
+
+/// Whether a recording is dated too far ahead. It would never expire, and would count as newer than every rollout.
+fn is_from_the_future(cluster: &RecordedCluster) -> bool {
+    seconds(&cluster.observed_at) > seconds(&now()).map(|now| now + CLOCK_SKEW)
 }
 
 /// Returns the age of a recording in seconds. Another runner's clock may be ahead, so that is never negative.
