@@ -2,7 +2,6 @@
 
 mod file_planner;
 
-use crate::cli::recordings::Recordings;
 use std::path::Path;
 
 use crate::base::finding::{Code, Finding};
@@ -11,6 +10,7 @@ use crate::cli::console::Console;
 use crate::cli::fleet::{self, ChangedPaths, DuplicateDetector, FileNames, Fleet, FleetFile};
 use crate::cli::output::{PlanResults, fail};
 use crate::cli::planning::refuse_flags_for_one;
+use crate::cli::recordings::Recordings;
 use crate::cli::{Exit, block_on};
 use crate::plan::Plan;
 use crate::report;
@@ -31,7 +31,10 @@ pub(super) fn run(args: &args::PlanArgs, console: Console) -> Result<Exit, Vec<F
     };
 
     let names = &FileNames::new(&fleet, &args.file);
-    let recordings = recordings(args);
+    let recordings = match recordings(&files, args) {
+        Ok(recordings) => recordings,
+        Err(finding) => return fail_as_a_whole(finding, args, console),
+    };
     let planners = files.iter().map(|file| FilePlanner::new(file, names, args));
     let planning = planners.map(|it| Box::pin(it.plan(recordings.as_ref(), console)));
     let plans = block_on(async { Ok(fleet::concurrently(planning).await) })?;
@@ -42,10 +45,17 @@ pub(super) fn run(args: &args::PlanArgs, console: Console) -> Result<Exit, Vec<F
     Ok(exit)
 }
 
-/// Opens what `--live` names, if it is given.
-pub(crate) fn recordings(args: &args::PlanArgs) -> Option<Recordings> {
-    let is_one = !fleet::is_many(&args.file, args.recursive);
-    args.live.as_deref().map(|path| Recordings::open(path, is_one))
+/// Opens what `--live` names, if it is given and there are `files` to plan.
+pub(crate) fn recordings(
+    files: &[&FleetFile],
+    args: &args::PlanArgs,
+) -> Result<Option<Recordings>, Finding> {
+    let Some(path) = args.live.as_deref().filter(|_| !files.is_empty()) else { return Ok(None) };
+    if fleet::is_many(&args.file, args.recursive) {
+        Recordings::for_many(path).map(Some)
+    } else {
+        Ok(Some(Recordings::for_one(path)))
+    }
 }
 
 /// Prints and saves the plans of these files.

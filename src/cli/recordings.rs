@@ -14,7 +14,7 @@ use crate::plan_checks::duplicate_files::ClusterIdentity;
 pub(crate) enum Recordings {
     /// A directory with a recording for each cluster.
     Folder(PathBuf),
-    /// The recording of one cluster, or why the file has no recording for these clusters.
+    /// The recording of a single topology file, or why there is none. The errors of that file are reported first.
     One(Result<Box<Recording>, Finding>),
     Fleet(FleetRecording),
 }
@@ -24,8 +24,8 @@ pub(crate) enum Recordings {
 pub(crate) struct FleetRecording(pub BTreeMap<PathBuf, RecordedCluster>);
 
 impl Recordings {
-    /// Reads `path` unless it is a directory. `is_one` says whether the command has a single topology file.
-    pub(crate) fn open(path: &Path, is_one: bool) -> Self {
+    /// Opens the recording for a single topology file.
+    pub(crate) fn for_one(path: &Path) -> Self {
         if path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/") {
             return Self::Folder(path.to_owned());
         }
@@ -35,14 +35,25 @@ impl Recordings {
         };
 
         let fleet = FleetRecording::parse(&text);
-        if !fleet.0.is_empty() {
-            Self::Fleet(fleet)
-        } else if is_one {
+        if fleet.0.is_empty() {
             Self::One(file::parse_observation(&text, path).map(Box::new))
         } else {
-            let message = format!("`{}` is not the recording of a fleet", path.display());
-            Self::One(Err(Code::NotARecording.error(message).help(RECORD_FLEET)))
+            Self::Fleet(fleet)
         }
+    }
+
+    /// Opens the recordings for several topology files. Fails if `path` cannot have a recording for any of them.
+    pub(crate) fn for_many(path: &Path) -> Result<Self, Finding> {
+        if path.is_dir() {
+            return Ok(Self::Folder(path.to_owned()));
+        }
+
+        let fleet = FleetRecording::parse(&file::text(path)?);
+        if fleet.0.is_empty() {
+            let message = format!("`{}` is not the recording of a fleet", path.display());
+            return Err(Code::NotARecording.error(message).help(RECORD_FLEET));
+        }
+        Ok(Self::Fleet(fleet))
     }
 
     pub(crate) fn of(

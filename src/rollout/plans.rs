@@ -58,7 +58,8 @@ impl<'f> PullRequestPlans<'f> {
             last_rollouts.extend(ends.max().map(|end| (&file.path, end)));
         }
 
-        let (names, recordings) = (&FileNames::new(fleet, &args.file), plan::recordings(args));
+        let names = &FileNames::new(fleet, &args.file);
+        let recordings = plan::recordings(&files, args)?;
         let see = async |file: &'f FleetFile| {
             check_backups_are_kept(file)?;
             let planner = FilePlanner::new(file, names, args);

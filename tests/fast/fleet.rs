@@ -58,6 +58,16 @@ fn each_line_of_a_fleet_recording_concerns_only_its_own_cluster() {
     }
 }
 
+#[test]
+fn a_recording_that_serves_no_cluster_is_reported_once() {
+    let desk = fleet();
+    for live in ["missing.jsonl", "missing/", "live.json"] {
+        let told = run(desk.path(), &format!("etcdplan plan -f all --recursive --live {live}"));
+        assert_eq!(told.matches("Error").count(), 1, "{told}");
+        assert!(told.contains(live) && told.ends_with("exit code 1\n\n"), "{told}");
+    }
+}
+
 /// The plans of the clusters that a list touches, after a command has edited the files.
 fn planned(edit: &str, list: &str) -> Vec<Plan> {
     let desk = fleet();
