@@ -10,7 +10,7 @@ use clap::{ArgMatches, Command};
 use crate::backend::journal;
 use crate::base::finding::{Finding, Severity};
 use crate::base::help::{Hint, HintCheckStatus, StockHint};
-use crate::cli::default_file;
+use crate::cli::{default_file, fleet};
 use crate::report::pasteable_commands::{self, is_shown_as_it_is};
 
 pub(super) struct CliInvocation {
@@ -99,12 +99,22 @@ impl CliInvocation {
     pub(super) fn fit(&self, findings: &mut [Finding]) {
         for Finding { severity, help, .. } in findings {
             for text in help {
-                let hint = text.clone().fitted(|flags| self.accepts(&flags.to_string()));
+                let mut hint = text.clone().fitted(|flags| self.accepts(&flags.to_string()));
+                if self.is_for_many() {
+                    hint = hint.with_endpoints_in_file();
+                }
                 let is_unplanned =
                     hint.check == HintCheckStatus::Pending && *severity > Severity::Warning;
                 *text = if is_unplanned { hint.unchecked() } else { hint };
             }
         }
+    }
+
+    /// Whether `-f` names several files or a directory.
+    fn is_for_many(&self) -> bool {
+        let files = self.arguments().and_then(|parsed| parsed.try_get_raw("file").ok()?);
+        let first_two: Vec<_> = files.into_iter().flatten().take(2).map(PathBuf::from).collect();
+        fleet::is_many(&first_two, false)
     }
 
     /// Whether this command line would still parse with `flags` added.

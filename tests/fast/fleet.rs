@@ -189,6 +189,20 @@ fn an_unchanged_file_for_the_same_cluster_counts() {
 }
 
 #[test]
+fn endpoints_are_advised_as_a_flag_only_for_one_file() {
+    let desk = fleet();
+    for (command, advice) in [
+        ("plan -f all --recursive", "`connect.endpoints`"),
+        ("observe -f all/prod", "`connect.endpoints`"),
+        ("backup -f all/prod/eu.yaml -f all/prod/us.yaml", "`connect.endpoints`"),
+        ("plan -f all/prod/eu.yaml", "`--endpoints`"),
+    ] {
+        let told = run(desk.path(), &format!("etcdplan {command}"));
+        assert!(told.contains(&format!("name one: {advice}")), "{told}");
+    }
+}
+
+#[test]
 fn a_file_without_ids_may_be_a_new_cluster() {
     let desk = fleet();
     let run = |command| run(desk.path(), command);

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use super::Hint;
+use super::{Hint, StockHint};
 
 /// A stored hint, split into prose and code spans.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,6 +44,21 @@ impl HintMarkup {
     pub(crate) fn without_commands(mut self) -> Self {
         self.0.retain(|part| !matches!(part, MarkupSpan::Command { .. }));
         self
+    }
+}
+
+impl Hint {
+    /// Offers `connect.endpoints` instead of a bare `--endpoints`, for a reader who cannot pass that flag.
+    pub(crate) fn with_endpoints_in_file(self) -> Self {
+        if StockHint::stored_as(&self) == Some(StockHint::LookElsewhere) {
+            return "if only this machine cannot reach the members: run the command elsewhere, or set `connect.endpoints`".into();
+        }
+
+        let flag = MarkupSpan::from_code("--endpoints");
+        let mut markup = HintMarkup::from(&self);
+        let Some(span) = markup.0.iter_mut().find(|span| **span == flag) else { return self };
+        *span = MarkupSpan::from_code("connect.endpoints");
+        markup.into()
     }
 }
 

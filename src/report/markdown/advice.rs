@@ -7,9 +7,8 @@ use crate::base::text::Text;
 use crate::etcd_config::SettingName;
 use crate::report::evidence;
 
-/// The flags that have an equivalent field in the topology file, each with that field.
-const FIELDS: [(&str, &str); 6] = [
-    ("endpoints", "connect.endpoints"),
+/// The flags besides `--endpoints` that have an equivalent field in the topology file, each with that field.
+const FIELDS: [(&str, &str); 5] = [
     ("cacert", "connect.caFile"),
     ("cert", "connect.certFile"),
     ("key", "connect.keyFile"),
@@ -39,11 +38,8 @@ pub(super) fn explanation(finding: &Finding) -> Vec<Text> {
 /// Rewrites a hint to name fields of the file instead of flags, where possible.
 fn for_reviewer(help: &Hint) -> HintMarkup {
     let HintMarkup(mut parts) = HintMarkup::from(&match StockHint::stored_as(help) {
-        Some(StockHint::LookElsewhere) => {
-            "if only this machine cannot reach the members: run the command elsewhere, or set `connect.endpoints`".into()
-        }
         Some(StockHint::NameKeyPair) => "name both: `connect.certFile` and `keyFile`".into(),
-        _ => help.clone(),
+        _ => help.clone().with_endpoints_in_file(),
     });
 
     // Drop a final `plan` command: pushing the edited file plans again.
