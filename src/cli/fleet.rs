@@ -1,13 +1,15 @@
 //! The topology files of a command that takes many.
 
 mod changed;
+mod duplicates;
 mod folders;
 mod names;
 mod one_at_a_time;
 mod order;
+mod paths;
 
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf, absolute};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
 use futures_util::StreamExt as _;
 use futures_util::stream::iter;
@@ -15,15 +17,17 @@ use futures_util::stream::iter;
 use crate::base::finding::{Code, Finding};
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
-use crate::cluster::observation::Observation;
-use crate::plan_checks::duplicate_files::ClusterIdentity;
 use crate::report::code;
 use crate::topology::{self, TopologyContents};
 
 pub(crate) use changed::ChangedPaths;
+pub(crate) use duplicates::DuplicateDetector;
 pub(crate) use names::FileNames;
 pub(super) use one_at_a_time::failure_document;
 use order::RolloutOrder;
+use paths::PathPositions;
+pub(super) use paths::is_many;
+pub(crate) use paths::resolved;
 
 /// How many clusters are contacted concurrently.
 const AT_ONCE: usize = 16;
@@ -36,6 +40,8 @@ pub(crate) struct Fleet {
     pub(super) skipped_folders: Option<Finding>,
     pub(crate) order: Option<RolloutOrder>,
     is_recursive: bool,
+    /// The first index in `files` of each resolved path.
+    positions: BTreeMap<PathBuf, usize>,
 }
 
 /// One topology file, with its contents or the errors from reading it.
@@ -48,19 +54,17 @@ pub(crate) struct FleetFile {
     extended: Vec<PathBuf>,
 }
 
-/// Detects topology files that describe the same cluster.
-pub(super) struct DuplicateDetector<'f> {
-    identities: Vec<(&'f Path, ClusterIdentity)>,
-    refuses: bool,
-}
-
 impl Fleet {
     /// Reads the files in `paths`, and the YAML files in any directories among them.
     pub(crate) fn read(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
         let listing = folders::list(paths, is_recursive)?;
         let files: Vec<_> = listing.files.iter().map(|path| FleetFile::read(path)).collect();
         let read: BTreeSet<_> = files.iter().flat_map(FleetFile::inputs).collect();
-        Ok(Self { skipped_folders: listing.warning(&read), files, order: None, is_recursive })
+        let skipped_folders = listing.warning(&read);
+        let mut fleet =
+            Self { files, skipped_folders, order: None, is_recursive, positions: BTreeMap::new() };
+        fleet.index_files();
+        Ok(fleet)
     }
 
     /// Reads the files like `read`, but treats a file that violates its own `policy` as invalid, because such a file
@@ -85,7 +89,8 @@ impl Fleet {
         {
             let mut valid = fleet.clusters().into_iter().filter(|file| file.contents.is_ok());
             valid.try_for_each(|file| order.check_has(file))?;
-            fleet.files.sort_by_key(|file| order.position(file));
+            fleet.files.sort_by_cached_key(|file| order.position(file));
+            fleet.index_files();
         }
         Ok(Self { order, ..fleet })
     }
@@ -103,11 +108,13 @@ impl Fleet {
             return Ok(());
         }
 
-        let mut left = self.clusters();
-        for path in paths {
-            let added = left.extract_if(.., |file| file.path.starts_with(path));
-            let folders: BTreeSet<_> = added.map(|file| file.path.parent()).collect();
-            if folders.len() > 1 {
+        let arguments = PathPositions::new(paths.iter().cloned().enumerate());
+        let mut folders = BTreeMap::<_, BTreeSet<_>>::new();
+        for file in self.clusters() {
+            folders.entry(arguments.first_with(&file.path)).or_default().insert(file.path.parent());
+        }
+        for (position, path) in paths.iter().enumerate() {
+            if folders.get(&Some(position)).is_some_and(|folders| folders.len() > 1) {
                 return Err(RolloutOrder::is_missing(path));
             }
         }
@@ -121,9 +128,10 @@ impl Fleet {
         paths: &[PathBuf],
         changing: &[&FleetFile],
     ) -> Option<&'static str> {
+        let arguments = PathPositions::new(paths.iter().cloned().enumerate());
         let place = |file: &&FleetFile| match &self.order {
             Some(order) => order.position(file),
-            None => paths.iter().position(|path| file.path.starts_with(path)),
+            None => arguments.first_with(&file.path),
         };
         let places = |files: &[&FleetFile]| files.iter().map(place).collect::<BTreeSet<_>>().len();
         let is_chosen = self.order.is_some() && places(&self.clusters()) > 1;
@@ -132,16 +140,25 @@ impl Fleet {
 
     /// Whether the fleet includes the file with this [`resolved`] path.
     pub(crate) fn has(&self, path: &Path) -> bool {
-        self.files.iter().any(|file| file.real_path == path)
+        self.position(path).is_some()
+    }
+
+    /// Returns the index in `files` of the file with this [`resolved`] path.
+    pub(crate) fn position(&self, path: &Path) -> Option<usize> {
+        self.positions.get(path).copied()
     }
 
     /// Returns the files that describe clusters. An invalid file may describe one, so it is included unless a file that
-    /// extends it reports its errors.
+    /// extends it reports its errors. Files that extend each other both report their own.
     pub(crate) fn clusters(&self) -> Vec<&FleetFile> {
+        let invalid = self.invalid_by_extended();
+        let fails_through_another = |file: &FleetFile| {
+            invalid.get(&file.real_path).into_iter().flatten().any(|other| !file.extends(other))
+        };
         let is_cluster = |file: &&FleetFile| match file.contents {
             Ok(TopologyContents::Cluster(_)) => true,
             Ok(TopologyContents::Shared { .. }) => false,
-            Err(_) => !self.fails_through_another(file),
+            Err(_) => !fails_through_another(file),
         };
         self.files.iter().filter(is_cluster).collect()
     }
@@ -162,10 +179,10 @@ impl Fleet {
     /// cluster file.
     pub(crate) fn name_skipped(&self, console: Console) {
         console.report(self.skipped_folders.as_slice());
+        let extended: BTreeSet<_> = self.files.iter().flat_map(|file| &file.extended).collect();
         for file in &self.files {
             let is_shared = matches!(file.contents, Ok(TopologyContents::Shared { .. }));
-            let is_extended = || self.files.iter().any(|other| other.extends(file));
-            if is_shared && self.files.len() > 1 && !is_extended() {
+            if is_shared && self.files.len() > 1 && !extended.contains(&file.real_path) {
                 let file = code(file.path.display());
                 console.note(format!(
                     "Skipped {file}: it has no cluster, and none of these files extends it."
@@ -174,34 +191,20 @@ impl Fleet {
         }
     }
 
-    /// Collects the cluster identity of each valid file, to detect duplicates. An observation, where given, adds to its
-    /// file's identity.
-    pub(super) fn duplicates(
-        &self,
-        observed: &[(&FleetFile, &Observation)],
-    ) -> DuplicateDetector<'_> {
-        let mut identities = Vec::new();
-        for file in &self.files {
-            let Ok(TopologyContents::Cluster(wanted)) = &file.contents else { continue };
-            let mut identity = ClusterIdentity::new(&wanted.source.file, &wanted.topology);
-            if let Some((_, live)) = observed.iter().find(|(other, _)| other.path == file.path) {
-                identity.add_observed(live);
+    /// Returns the invalid files by the resolved paths of the files that they extend.
+    fn invalid_by_extended(&self) -> BTreeMap<&PathBuf, Vec<&FleetFile>> {
+        let mut invalid = BTreeMap::<_, Vec<_>>::new();
+        for file in self.files.iter().filter(|file| file.contents.is_err()) {
+            for path in &file.extended {
+                invalid.entry(path).or_default().push(file);
             }
-            identities.push((file.path.as_path(), identity));
         }
-        DuplicateDetector { identities, refuses: self.is_recursive }
+        invalid
     }
 
-    /// Whether another file names the cluster of `file`, by its id or an address.
-    pub(crate) fn has_duplicate_of(&self, file: &FleetFile) -> bool {
-        self.duplicates(&[]).finding(file).is_some()
-    }
-
-    /// Whether another invalid file extends `file`, and so already reports its errors. Files that extend each other
-    /// both report their own.
-    fn fails_through_another(&self, file: &FleetFile) -> bool {
-        let mut invalid = self.files.iter().filter(|other| other.contents.is_err());
-        invalid.any(|other| other.extends(file) && !file.extends(other))
+    fn index_files(&mut self) {
+        let paths = self.files.iter().map(|file| file.real_path.clone());
+        self.positions = paths.enumerate().rev().map(|(position, path)| (path, position)).collect();
     }
 }
 
@@ -231,26 +234,6 @@ impl FleetFile {
     }
 }
 
-impl DuplicateDetector<'_> {
-    /// Makes every duplicate a refusal. A rollout would apply both files, and the second would undo the first.
-    pub(super) fn for_rollout(self) -> Self {
-        Self { refuses: true, ..self }
-    }
-
-    /// Returns a finding if another file describes the same cluster: a refusal in a rollout or with `--recursive`, and
-    /// otherwise a warning.
-    pub(super) fn finding(&self, file: &FleetFile) -> Option<Finding> {
-        let (_, own) = self.identities.iter().find(|(path, _)| *path == file.path)?;
-        own.duplicates(self.identities.iter().map(|(_, identity)| identity), self.refuses)
-    }
-}
-
-/// Whether to use the output format for many clusters. It depends on the arguments and not on the number of files
-/// found, so that scripts can rely on it.
-pub(super) fn is_many(paths: &[PathBuf], is_recursive: bool) -> bool {
-    is_recursive || paths.len() > 1 || paths.iter().any(|path| path.is_dir())
-}
-
 /// Fails if a flag that only works with one cluster is given. Each pair has whether the flag is given, and its name.
 pub(super) fn refuse_flags(for_one_cluster: &[(bool, &str)]) -> Result<(), Finding> {
     let Some((_, flag)) = for_one_cluster.iter().find(|(is_given, _)| *is_given) else {
@@ -266,19 +249,4 @@ pub(super) async fn concurrently<T>(tasks: impl Iterator<Item: Future<Output = T
     let mut results: Vec<_> = iter(numbered).buffer_unordered(AT_ONCE).collect().await;
     results.sort_by_key(|(index, _)| *index);
     results.into_iter().map(|(_, result)| result).collect()
-}
-
-/// Returns the canonical form of a path, even if the file or its directory was deleted.
-pub(crate) fn resolved(path: &Path) -> PathBuf {
-    path.canonicalize().unwrap_or_else(|_| in_resolved_folder(path))
-}
-
-/// Like [`resolved`], but a link to a file keeps its own name.
-fn in_resolved_folder(path: &Path) -> PathBuf {
-    let path = absolute(path).unwrap_or_default();
-    let found = path
-        .ancestors()
-        .skip(1)
-        .find_map(|folder| Some(folder.canonicalize().ok()?.join(path.strip_prefix(folder).ok()?)));
-    found.unwrap_or(path)
 }

@@ -1,5 +1,7 @@
 //! The command line of this process, from which the commands in hints and follow-ups are built.
 
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::{env, fmt, iter};
@@ -10,7 +12,8 @@ use clap::{ArgMatches, Command};
 use crate::backend::journal;
 use crate::base::finding::{Finding, Severity};
 use crate::base::help::{Hint, HintCheckStatus, StockHint};
-use crate::cli::{default_file, fleet};
+use crate::cli::default_file;
+use crate::cli::fleet::is_many;
 use crate::report::pasteable_commands::{self, is_shown_as_it_is};
 
 pub(super) struct CliInvocation {
@@ -21,11 +24,19 @@ pub(super) struct CliInvocation {
     turn: Mutex<Option<(String, String)>>,
     /// The topology file of the saved plan that this process applies.
     file_of_plan: OnceLock<String>,
+    /// The answers of [`Self::accepts`] in this turn. The command line may name thousands of files.
+    accepted: Mutex<BTreeMap<String, bool>>,
 }
 
 impl CliInvocation {
     pub(super) fn new(command: Command, matches: ArgMatches) -> Self {
-        Self { command, matches, turn: Mutex::default(), file_of_plan: OnceLock::new() }
+        Self {
+            command,
+            matches,
+            turn: Mutex::default(),
+            file_of_plan: OnceLock::new(),
+            accepted: Mutex::default(),
+        }
     }
 
     pub(super) fn is(&self, subcommand: &str) -> bool {
@@ -34,6 +45,7 @@ impl CliInvocation {
 
     pub(super) fn set_turn(&self, turn: Option<(String, String)>) {
         *self.turn.lock().unwrap_or_else(PoisonError::into_inner) = turn;
+        self.accepted.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
     pub(super) fn set_file_of_plan(&self, file: &str) {
@@ -112,16 +124,17 @@ impl CliInvocation {
 
     /// Whether `-f` names several files or a directory.
     fn is_for_many(&self) -> bool {
-        let files = self.arguments().and_then(|parsed| parsed.try_get_raw("file").ok()?);
-        let first_two: Vec<_> = files.into_iter().flatten().take(2).map(PathBuf::from).collect();
-        fleet::is_many(&first_two, false)
+        is_many(&self.files().take(2).map(PathBuf::from).collect::<Vec<_>>(), false)
     }
 
     /// Whether this command line would still parse with `flags` added.
     fn accepts(&self, flags: &str) -> bool {
         let Some(name) = self.matches.subcommand_name() else { return false };
-        let words = shell_words::split(&format!("{} {flags}", self.command_line(&[name], &[])));
-        words.is_ok_and(|words| self.command.clone().try_get_matches_from(words).is_ok())
+        let mut accepted = self.accepted.lock().unwrap_or_else(PoisonError::into_inner);
+        *accepted.entry(flags.to_owned()).or_insert_with(|| {
+            let words = shell_words::split(&format!("{} {flags}", self.command_line(&[name], &[])));
+            words.is_ok_and(|words| self.command.clone().try_get_matches_from(words).is_ok())
+        })
     }
 
     /// Returns this `apply` command for the journal, without its confirmations, `--until` and `--format`.
@@ -185,10 +198,23 @@ impl CliInvocation {
             .then(|| shell_words::join(self.connection_flags()))
     }
 
-    /// The value of `-f`, if there is exactly one.
+    /// The values of `-f`.
+    fn files(&self) -> impl Iterator<Item = &OsStr> {
+        self.arguments().and_then(|parsed| parsed.try_get_raw("file").ok()?).into_iter().flatten()
+    }
+
+    /// The file of this turn, or else the value of `-f` if there is exactly one.
     fn only_file(&self) -> Option<String> {
-        let [_flag, file] = <[String; 2]>::try_from(self.given("apply", |id| id == "file")).ok()?;
-        Some(file)
+        if let Some((file, _)) = self.turn() {
+            return Some(file);
+        }
+        let mut files = self.files();
+        let (Some(file), None) = (files.next(), files.next()) else { return None };
+        Some(file.to_string_lossy().into_owned())
+    }
+
+    fn turn(&self) -> Option<(String, String)> {
+        self.turn.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Returns the typed arguments that the subcommand `name` also takes and whose id passes `is_wanted`. The password
@@ -198,7 +224,7 @@ impl CliInvocation {
         let arguments =
             self.command.find_subcommand(name).into_iter().flat_map(Command::get_arguments);
         let Some(parsed) = self.arguments() else { return words };
-        let turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let turn = self.turn();
 
         for argument in arguments {
             let id = argument.get_id();

@@ -8,7 +8,7 @@ use crate::cli::file;
 use crate::cli::fleet::{FileNames, FleetFile, resolved};
 use crate::evidence::fleet_recording::RecordedCluster;
 use crate::evidence::recording::Recording;
-use crate::plan_checks::duplicate_files::ClusterIdentity;
+use crate::plan_checks::duplicate_files::{ClusterIdentity, ClusterIndex};
 
 /// What `--live` names.
 pub(crate) enum Recordings {
@@ -19,9 +19,17 @@ pub(crate) enum Recordings {
     Fleet(FleetRecording),
 }
 
-/// The recorded clusters of a fleet, by the [`resolved`] paths of their files.
-#[derive(Default)]
-pub(crate) struct FleetRecording(pub BTreeMap<PathBuf, RecordedCluster>);
+/// The recorded clusters of a fleet.
+pub(crate) struct FleetRecording {
+    by_file: RecordingsByFile,
+    /// The files of the clusters that were observed.
+    by_cluster: ClusterIndex<PathBuf>,
+    /// The files that no longer exist and have no observation, by the names of their clusters.
+    renamed_by_name: BTreeMap<String, PathBuf>,
+}
+
+/// Recorded clusters, by the [`resolved`] paths of their files.
+pub(crate) type RecordingsByFile = BTreeMap<PathBuf, RecordedCluster>;
 
 impl Recordings {
     /// Opens the recording for a single topology file.
@@ -35,7 +43,7 @@ impl Recordings {
         };
 
         let fleet = FleetRecording::parse(&text);
-        if fleet.0.is_empty() {
+        if fleet.is_empty() {
             Self::One(file::parse_observation(&text, path).map(Box::new))
         } else {
             Self::Fleet(fleet)
@@ -49,7 +57,7 @@ impl Recordings {
         }
 
         let fleet = FleetRecording::parse(&file::text(path)?);
-        if fleet.0.is_empty() {
+        if fleet.is_empty() {
             let message = format!("`{}` is not the recording of a fleet", path.display());
             return Err(Code::NotARecording.error(message).help(RECORD_FLEET));
         }
@@ -79,23 +87,39 @@ const RECORD_FLEET: &str = "record the clusters again, with `observe` on the sam
 
 impl FleetRecording {
     pub(crate) fn parse(text: &str) -> Self {
-        let clusters = RecordedCluster::from_lines(text).into_iter();
-        Self(clusters.map(|cluster| (resolved(cluster.file.as_ref()), cluster)).collect())
+        let by_file = parse_by_file(text);
+        let (mut by_cluster, mut renamed_by_name) = (ClusterIndex::new(), BTreeMap::new());
+        for (path, RecordedCluster { file, name, state, .. }) in &by_file {
+            if let Ok(state) = state {
+                by_cluster.insert(path, &ClusterIdentity::observed(file, &state.recording.live));
+            } else if let Some(name) = name.as_ref().filter(|_| !path.exists()) {
+                renamed_by_name.entry(name.clone()).or_insert_with(|| path.clone());
+            }
+        }
+        Self { by_file, by_cluster, renamed_by_name }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.by_file.is_empty()
     }
 
     /// Returns the recording under the path of this file. A renamed file is recognized by its cluster's id or addresses,
     /// or by its name if the cluster was down.
     pub(crate) fn of(&self, file: &FleetFile) -> Option<&RecordedCluster> {
-        self.0.get(&file.real_path).or_else(|| {
+        self.by_file.get(&file.real_path).or_else(|| {
             let wanted = file.wanted().ok()?;
             let identity = ClusterIdentity::new(&wanted.source.file, &wanted.topology);
-            let is_its_own = |(path, cluster): &(&PathBuf, &RecordedCluster)| match &cluster.state {
-                Ok(state) => identity.is_of(&state.recording.live),
-                Err(_) => !path.exists() && cluster.name.as_ref() == Some(&wanted.cluster.name),
-            };
-            self.0.iter().find(is_its_own).map(|(_, cluster)| cluster)
+            let observed = self.by_cluster.first_matches(&identity);
+            let down = self.renamed_by_name.get(&wanted.cluster.name);
+            self.by_file.get(observed.into_iter().chain(down).min()?)
         })
     }
+}
+
+/// Parses the lines of a fleet's recording. Of two lines for one file, the later one counts.
+pub(crate) fn parse_by_file(text: &str) -> RecordingsByFile {
+    let clusters = RecordedCluster::from_lines(text).into_iter();
+    clusters.map(|cluster| (resolved(cluster.file.as_ref()), cluster)).collect()
 }
 
 pub(crate) fn missing(file: &FleetFile) -> Finding {

@@ -1,5 +1,7 @@
 //! `etcdplan validate`: reports every problem in topology files, with its location.
 
+use std::collections::HashSet;
+
 use serde_json::json;
 
 use crate::base::finding::{Code, Finding};
@@ -21,6 +23,7 @@ pub(super) fn run(args: &ValidateArgs, console: Console) -> Result<Exit, Vec<Fin
         console.report(&all);
     }
 
+    let mut reported = HashSet::new();
     for read in &fleet.files {
         let file = Text::from(read.path.display());
         let (mut verdict, mut findings) = match &read.contents {
@@ -44,7 +47,8 @@ pub(super) fn run(args: &ValidateArgs, console: Console) -> Result<Exit, Vec<Fin
         }
 
         // Every file that extends a shared file has the findings of that file.
-        findings.retain(|finding| finding.at.is_empty() || !all.contains(finding));
+        findings.retain(|finding| finding.at.is_empty() || !reported.contains(finding));
+        reported.extend(findings.iter().cloned());
         match args.format {
             ValidateFormat::Text => {
                 console.report(&findings);

@@ -80,8 +80,7 @@ pub(super) fn comes_before(
     fleet: &Fleet,
     reviews: &ReviewFinder<'_>,
 ) -> bool {
-    let in_job =
-        |file: &FleetFile| fleet.files.iter().position(|known| known.real_path == file.real_path);
+    let in_job = |file: &FleetFile| fleet.position(&file.real_path);
     if in_job(other).is_some() {
         return in_job(other) < in_job(own);
     }

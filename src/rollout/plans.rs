@@ -1,6 +1,7 @@
 //! The plans for a pull request: from the stored recordings, or else from the clusters or from `--live`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use crate::base::exit_code::Exit;
 use crate::base::finding::{Code, Finding};
@@ -42,15 +43,17 @@ impl<'f> PullRequestPlans<'f> {
         let is_recorded = job.plan_from == PlanFrom::Recording && args.live.is_none();
         let store = is_recorded.then(|| RecordingStore::fetch(job)).transpose()?;
 
+        let duplicates = fleet.duplicates(&[]);
         let (mut touched, mut new) = (Vec::new(), Vec::new());
         for file in plan::files_to_plan(fleet, args, console)? {
             match &store {
-                Some(store) if store.is_new(file, fleet)? => new.push(file),
+                Some(store) if store.is_new(file, &duplicates)? => new.push(file),
                 _ => touched.push(file),
             }
         }
+        let (touched_paths, new_paths) = (paths_of(&touched), paths_of(&new));
         let mut files = if job.is_merge_queue { touched.clone() } else { fleet.clusters() };
-        files.retain(|file| !is_among(file, &new));
+        files.retain(|file| !new_paths.contains(&file.path));
 
         let mut last_rollouts = BTreeMap::new();
         for file in touched.iter().filter(|_| is_recorded) {
@@ -76,7 +79,7 @@ impl<'f> PullRequestPlans<'f> {
         };
         let mut stages = Rollout::survey(fleet, &files, see)?.stages;
         for stage in &mut stages {
-            stage.target.is_in_push = is_among(stage.file, &touched);
+            stage.target.is_in_push = touched_paths.contains(&stage.file.path);
         }
 
         let mut planned = Self {
@@ -133,6 +136,6 @@ fn check_backups_are_kept(file: &FleetFile) -> Result<(), Vec<Finding>> {
         .into())
 }
 
-fn is_among(file: &FleetFile, files: &[&FleetFile]) -> bool {
-    files.iter().any(|other| other.path == file.path)
+fn paths_of<'f>(files: &[&'f FleetFile]) -> BTreeSet<&'f PathBuf> {
+    files.iter().map(|file| &file.path).collect()
 }

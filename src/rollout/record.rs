@@ -1,5 +1,7 @@
 //! The `record` job: stores the state of each cluster in the repository, so that the `plan` job needs no credentials.
 
+use std::collections::BTreeSet;
+
 use crate::base::amount::now;
 use crate::base::exit_code::Exit;
 use crate::base::finding::Finding;
@@ -7,7 +9,7 @@ use crate::cli::args::ObserveArgs;
 use crate::cli::console::Console;
 use crate::cli::fleet::{Fleet, resolved};
 use crate::cli::observe::record_fleet;
-use crate::cli::recordings::FleetRecording;
+use crate::cli::recordings::{RecordingsByFile, parse_by_file};
 use crate::evidence::fleet_recording::RecordedCluster;
 use crate::report::counted;
 use crate::report::rollout::spans;
@@ -49,8 +51,8 @@ fn store(clusters: &[RecordedCluster], fleet: &Fleet, job: &CiJob) -> Result<(),
     let mut attempts = 0;
     loop {
         let (version, lines) = job.fetch_recordings()?;
-        let all = merged(FleetRecording::parse(&lines), clusters, fleet);
-        let lines: String = all.0.values().map(RecordedCluster::to_line).collect();
+        let all = merged(parse_by_file(&lines), clusters, fleet);
+        let lines: String = all.values().map(RecordedCluster::to_line).collect();
 
         attempts += 1;
         match job.store_recordings(&version, &lines) {
@@ -65,22 +67,24 @@ fn store(clusters: &[RecordedCluster], fleet: &Fleet, job: &CiJob) -> Result<(),
 
 /// Adds `clusters` to the `stored` ones, and drops those whose files are gone.
 fn merged(
-    mut stored: FleetRecording,
+    mut stored: RecordingsByFile,
     clusters: &[RecordedCluster],
     fleet: &Fleet,
-) -> FleetRecording {
-    stored.0.retain(|path, _| path.is_file());
+) -> RecordingsByFile {
+    stored.retain(|path, _| path.is_file());
+    let invalid = fleet.files.iter().filter(|file| file.contents.is_err());
+    let invalid: BTreeSet<_> = invalid.map(|file| &file.real_path).collect();
     let now = now();
     for cluster in clusters {
         let path = resolved(cluster.file.as_ref());
         // The pull request that repairs an invalid file needs the last recording of its cluster.
-        let is_invalid = fleet.files.iter().any(|it| it.real_path == path && it.contents.is_err());
+        let is_invalid = invalid.contains(&path);
         // A job that began later may have finished first. A time in the future is forged.
-        let stays = stored.0.get(&path).is_some_and(|old| {
+        let stays = stored.get(&path).is_some_and(|old| {
             is_invalid || (cluster.observed_at < old.observed_at && old.observed_at <= now)
         });
         if !stays {
-            stored.0.insert(path, cluster.clone());
+            stored.insert(path, cluster.clone());
         }
     }
     stored

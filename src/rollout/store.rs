@@ -4,7 +4,7 @@
 
 use crate::base::amount::{age, date, now, seconds};
 use crate::base::finding::{Code, Finding};
-use crate::cli::fleet::{Fleet, FleetFile};
+use crate::cli::fleet::{DuplicateDetector, FleetFile};
 use crate::cli::recordings::{FleetRecording, missing, not_recorded};
 use crate::evidence::fleet_recording::{RecordedCluster, RecordedState};
 use crate::rollout::job::CiJob;
@@ -29,10 +29,14 @@ impl<'j> RecordingStore<'j> {
 
     /// Whether the pull request adds this file, for a cluster that no job can have recorded. A file that is invalid, or
     /// names the cluster of another file, must still fail the check.
-    pub(super) fn is_new(&self, file: &FleetFile, fleet: &Fleet) -> Result<bool, Finding> {
+    pub(super) fn is_new(
+        &self,
+        file: &FleetFile,
+        duplicates: &DuplicateDetector<'_>,
+    ) -> Result<bool, Finding> {
         Ok(file.contents.is_ok()
             && self.clusters.of(file).is_none()
-            && !fleet.has_duplicate_of(file)
+            && duplicates.finding(file).is_none()
             && self.job.file_at(&self.job.base, &file.path)?.is_none())
     }
 
@@ -47,7 +51,7 @@ impl<'j> RecordingStore<'j> {
         let Some(cluster) = self.clusters.of(file) else {
             let set_up = "if the pipeline has no `record` job yet, add it from etcdplan's example";
             let why = missing(file).help(again.as_str());
-            return Err(if self.clusters.0.is_empty() { why.help(set_up) } else { why }.into());
+            return Err(if self.clusters.is_empty() { why.help(set_up) } else { why }.into());
         };
 
         let (path, taken) = (file.path.display(), &cluster.observed_at);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::base::finding::{Code, Finding};
 use crate::cli::file::unreadable;
-use crate::cli::fleet::{in_resolved_folder, resolved};
+use crate::cli::fleet::paths::{in_resolved_folder, resolved};
 use crate::report::{code, counted};
 use crate::topology::is_yaml;
 
@@ -89,7 +89,9 @@ impl TopologyFileListing {
 fn has_unread_file(folder: &Path, read: &BTreeSet<&PathBuf>) -> bool {
     if folder.is_symlink() {
         let target = resolved(folder);
-        return !read.iter().any(|file| file.starts_with(&target));
+        // The files of a directory sort directly after it.
+        let next = read.range::<PathBuf, _>(&target..).next();
+        return !next.is_some_and(|file| file.starts_with(&target));
     }
     let Ok(entries) = visible_entries(folder) else { return true };
     entries.iter().any(|path| {

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use crate::cli::fleet::{Fleet, FleetFile, in_resolved_folder, resolved};
+use crate::cli::fleet::paths::{endings, in_resolved_folder, resolved};
+use crate::cli::fleet::{Fleet, FleetFile};
 
 /// Maps each topology file to the paths of its plan and its recording. The names are derived from all files, so
 /// `--changed` does not alter them.
@@ -11,6 +12,8 @@ pub(crate) struct FileNames<'f> {
     /// The absolute path of each topology file without its extension. All extensions are kept if two files differ only
     /// in theirs.
     stems: BTreeMap<&'f Path, PathBuf>,
+    /// How many of the stems end with each relative path.
+    ending_counts: BTreeMap<PathBuf, usize>,
     /// The directory whose layout the plan and recording paths mirror. If `None`, they use only the file name.
     root: Option<PathBuf>,
 }
@@ -27,11 +30,17 @@ impl<'f> FileNames<'f> {
             stems = whole;
         }
 
+        let mut ending_counts = BTreeMap::new();
+        for ending in stems.iter().flat_map(|stem| endings(stem)) {
+            *ending_counts.entry(ending.to_owned()).or_insert(0) += 1;
+        }
+
         let is_flat =
             !fleet.is_recursive && are_distinct(stems.iter().map(|stem| stem.file_name()));
         Self {
             root: (!is_flat).then(|| common_folder(paths)),
             stems: clusters.iter().map(|file| file.path.as_path()).zip(stems).collect(),
+            ending_counts,
         }
     }
 
@@ -49,11 +58,9 @@ impl<'f> FileNames<'f> {
             return usual;
         }
 
-        let stem = self.stem(file);
-        let endings = stem.ancestors().skip(1).filter_map(|start| stem.strip_prefix(start).ok());
-        let is_unique =
-            |name: &&Path| self.stems.values().filter(|stem| stem.ends_with(name)).count() == 1;
-        let found = endings.filter(|name| named(folder, name, ".json").exists()).filter(is_unique);
+        let unique =
+            endings(self.stem(file)).filter(|name| self.ending_counts.get(*name) == Some(&1));
+        let found = unique.filter(|name| named(folder, name, ".json").exists());
         found.last().map_or(usual, |name| named(folder, name, ".json"))
     }
 

@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 
 use crate::base::finding::{Code, Finding};
 use crate::cli::file;
-use crate::cli::fleet::{FleetFile, in_resolved_folder, resolved};
+use crate::cli::fleet::FleetFile;
+use crate::cli::fleet::paths::{PathPositions, in_resolved_folder, resolved};
 use crate::report::code;
 
 const NAME: &str = "etcdplan-order.txt";
@@ -16,6 +17,8 @@ pub(super) const BY_NAME: &str = "The clusters in a directory are applied in the
 pub(crate) struct RolloutOrder {
     file: PathBuf,
     pub(crate) paths: Vec<PathBuf>,
+    /// The index of each entry. A link is also found by its target.
+    positions: PathPositions,
 }
 
 impl RolloutOrder {
@@ -28,7 +31,7 @@ impl RolloutOrder {
                 let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
                 let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
                 let paths = lines.map(|line| in_resolved_folder(&folder.join(line))).collect();
-                return Ok(Some(Self { file, paths }));
+                return Ok(Some(Self::new(file, paths)));
             }
             if folder.join(".git").exists() {
                 break;
@@ -39,8 +42,7 @@ impl RolloutOrder {
 
     /// Returns the index of the first entry that is this file or contains it.
     pub(crate) fn position(&self, file: &FleetFile) -> Option<usize> {
-        let own = in_resolved_folder(&file.path);
-        self.paths.iter().position(|path| own.starts_with(path) || own.starts_with(resolved(path)))
+        self.positions.first_with(&in_resolved_folder(&file.path))
     }
 
     /// Fails if no entry covers `file`. Otherwise a misspelt line could put production before staging.
@@ -66,5 +68,12 @@ impl RolloutOrder {
         Code::RolloutOrderUndefined
             .error(message)
             .help(format!("list them in {file}, one per line, or name each of them in turn"))
+    }
+
+    fn new(file: PathBuf, paths: Vec<PathBuf>) -> Self {
+        let entries = paths.iter().enumerate();
+        let spellings =
+            entries.flat_map(|(index, path)| [(index, path.clone()), (index, resolved(path))]);
+        Self { file, positions: PathPositions::new(spellings), paths }
     }
 }

@@ -3,11 +3,12 @@
 //! An entry that names no file is usually a deleted one, and may contain any character. So it is refused only if it has
 //! the marks of a known format, or hides the path of a topology file.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::path::{Component, Path, PathBuf};
 
-use crate::cli::fleet::{Fleet, FleetFile, resolved};
+use crate::cli::fleet::paths::{endings, resolved};
+use crate::cli::fleet::{Fleet, FleetFile};
 
 /// How JSON, a diff and a quoted name begin.
 const STARTS: [&str; 9] = ["\"", "[\"", "['", "[]", "{\"", "diff -", "--- ", "+++ ", "@@ "];
@@ -30,6 +31,8 @@ pub(super) struct TopologyPaths {
     resolved: BTreeSet<PathBuf>,
     /// How a list may spell them: absolute, relative to the working directory, or as in the arguments.
     spellings: BTreeSet<String>,
+    /// The length of the longest spelling, in bytes.
+    longest: usize,
     working_directory: PathBuf,
 }
 
@@ -49,9 +52,10 @@ impl TopologyPaths {
         let relative = inputs.iter().filter_map(|path| path.strip_prefix(&working_directory).ok());
         let given = fleet.files.iter().map(|file| file.path.as_path());
         let all = inputs.iter().map(PathBuf::as_path).chain(relative).chain(given);
-        let spellings =
+        let spellings: BTreeSet<_> =
             all.map(|path| path.to_string_lossy().trim_start_matches("./").to_owned()).collect();
-        Self { resolved: inputs, spellings, working_directory }
+        let longest = spellings.iter().map(String::len).max().unwrap_or(0);
+        Self { resolved: inputs, spellings, longest, working_directory }
     }
 
     /// Whether a [`resolved`] path exists, or is a deleted file that a topology still extends.
@@ -93,12 +97,19 @@ impl TopologyPaths {
         &self,
         entries: &[&'e Path],
     ) -> Option<(&'e Path, &'static str)> {
+        let mut firsts: BTreeSet<_> =
+            entries.iter().filter_map(|entry| names_in(entry).next()).collect();
+        firsts.retain(|first| Path::new(first).exists());
         let is_list_from_here = |not_from: Option<&Path>| {
-            let mut firsts = entries.iter().filter_map(|entry| names_in(entry).next());
-            firsts.any(|first| {
-                Path::new(first).exists() && not_from.is_none_or(|base| !base.join(first).exists())
-            })
+            firsts.iter().any(|first| not_from.is_none_or(|base| !base.join(first).exists()))
         };
+
+        let mut by_ending = BTreeMap::<_, Vec<_>>::new();
+        for input in &self.resolved {
+            for ending in endings(input) {
+                by_ending.entry(ending).or_default().push(input);
+            }
+        }
 
         for entry in entries.iter().copied().filter(|entry| entry.is_relative()) {
             if self.exists_or_is_read(&resolved(entry)) {
@@ -114,7 +125,7 @@ impl TopologyPaths {
 
             let tail: PathBuf = names_in(entry).collect();
             let leads_up = entry.starts_with("..");
-            let mut bases = self.resolved.iter().filter(|input| input.ends_with(&tail));
+            let mut bases = by_ending.get(tail.as_path()).into_iter().flatten();
             if bases.any(|input| {
                 leads_up || !is_list_from_here(input.ancestors().nth(tail.components().count()))
             }) {
@@ -126,21 +137,24 @@ impl TopologyPaths {
 
     /// Counts the topology files that `entry` names between delimiters.
     fn count_in(&self, entry: &str) -> usize {
-        let is_named = |path: &&String| {
-            entry.match_indices(path.as_str()).any(|(start, _)| {
-                let (before, rest) = entry.split_at(start);
-                let before = before.trim_end_matches("./").chars().next_back();
-                let after = rest.strip_prefix(path.as_str()).and_then(|rest| rest.chars().next());
-                before.is_none_or(is_delimiter) && after.is_none_or(is_delimiter)
-            })
-        };
-        self.spellings.iter().filter(is_named).count()
+        let after_delimiters =
+            entry.match_indices(is_delimiter).map(|(at, found)| at + found.len());
+        let mut named = BTreeSet::new();
+        for rest in after_delimiters.chain([0]).filter_map(|start| entry.get(start..)) {
+            let rest = rest.trim_start_matches("./");
+            let delimiters = rest.match_indices(is_delimiter).map(|(at, _)| at);
+            let ends = delimiters.chain([rest.len()]).take_while(|end| *end <= self.longest);
+            named.extend(ends.filter_map(|end| self.spellings.get(rest.get(..end)?)));
+        }
+        named.len()
     }
 
     /// Whether `path` names a topology file in another checkout, or relative to a directory above the working one.
     fn has_other_base(&self, path: &Path) -> bool {
         if path.is_absolute() {
-            return self.spellings.iter().any(|spelling| path.ends_with(spelling));
+            let path: PathBuf = path.components().collect();
+            let is_known = |ending: &Path| self.spellings.contains(&*ending.to_string_lossy());
+            return is_known(&path) || endings(&path).any(is_known);
         }
         self.working_directory.ancestors().any(|base| self.resolved.contains(&base.join(path)))
     }
