@@ -25,6 +25,7 @@ impl Plan {
         let then = self.topology.members.iter().flat_map(|wanted| &wanted.client_urls);
         let (now, then): (Vec<&Url>, Vec<&Url>) = (now.collect(), then.collect());
         let without = |urls: &[&Url], others: &[&Url]| -> Urls {
+            let others: BTreeSet<_> = others.iter().collect();
             urls.iter().filter(|url| !others.contains(url)).map(|url| (*url).clone()).collect()
         };
         (without(&then, &now), without(&now, &then))

@@ -5,6 +5,7 @@ mod kind_of_change;
 mod pattern;
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::{Text, listed};
@@ -85,9 +86,12 @@ impl PlansOverview {
         let mut clusters: Vec<_> =
             files.map(|(position, file)| OverviewCluster::new(position, file, reader)).collect();
 
-        let labels: Vec<_> = clusters.iter().map(|cluster| cluster.label.clone()).collect();
+        let mut uses = BTreeMap::new();
+        for cluster in &clusters {
+            *uses.entry(cluster.label.clone()).or_insert(0_usize) += 1;
+        }
         for cluster in &mut clusters {
-            if labels.iter().filter(|label| **label == cluster.label).count() > 1 {
+            if uses.get(&cluster.label) > Some(&1) {
                 cluster.label = code(cluster.report.fact(FILE).unwrap_or_default());
             }
         }

@@ -1,6 +1,7 @@
 //! Prints a finding once if it is the same for several members or hosts. JSON keeps each one, and so does a
 //! plan as text with `-v`.
 
+use std::collections::HashSet;
 use std::net::IpAddr;
 
 use crate::base::finding::{Finding, Severity};
@@ -15,14 +16,14 @@ struct NameSubstitution<'f> {
 /// Merges findings that are equal, or differ only in a name. The first one is kept, and lists the other names.
 pub(crate) fn without_repeats(findings: &[Finding]) -> Vec<Finding> {
     let mut kept: Vec<(&Finding, Vec<NameSubstitution<'_>>)> = Vec::new();
-    for (index, finding) in findings.iter().enumerate() {
-        if findings.iter().take(index).any(|earlier| earlier == finding) {
-            continue;
-        }
-
+    let mut seen = HashSet::new();
+    for finding in findings.iter().filter(|finding| seen.insert(*finding)) {
         let earlier = kept.iter_mut().find_map(|(first, repeats)| {
             let renaming = renaming(first, finding)?;
-            repeats.iter().all(|known| known.old == renaming.old).then_some((repeats, renaming))
+            repeats
+                .first()
+                .is_none_or(|known| known.old == renaming.old)
+                .then_some((repeats, renaming))
         });
         match earlier {
             Some((repeats, renaming)) => repeats.push(renaming),

@@ -26,10 +26,12 @@ pub(super) fn section(plan: &Plan) -> Option<Section> {
     for (file, mut members) in files {
         members.sort_by_key(|(it, _)| (it.member.len(), &it.member));
         // What all hosts have in common is shown once.
-        let is_common = |change: &&SettingChange| {
-            members.len() > 1
-                && members.iter().all(|(_, own)| own.iter().any(|it| it.diff().eq(change.diff())))
-        };
+        let lines = |change: &SettingChange| change.diff().collect::<Vec<_>>();
+        let diffs =
+            members.iter().map(|(_, own)| own.iter().copied().map(lines).collect::<BTreeSet<_>>());
+        let on_all = diffs.reduce(|common, own| &common & &own).unwrap_or_default();
+        let is_common =
+            |change: &&SettingChange| members.len() > 1 && on_all.contains(&lines(change));
         let names: Vec<_> = members.iter().map(|(it, _)| code(&it.member)).collect();
         let common = members.iter().take(1).flat_map(|(_, own)| own).copied().filter(is_common);
         rows.extend(diff(&names.join(", "), file, common));
@@ -49,13 +51,13 @@ pub(super) fn section(plan: &Plan) -> Option<Section> {
 
     if rows.is_empty() {
         rows = recorded_settings::rows(plan);
-        rows.extend(other_drift(plan, |step, key| {
-            plan.shown_settings(step).iter().any(|it| it.key == *key)
+        rows.extend(other_drift(plan, |step| {
+            plan.shown_settings(step).into_iter().map(|it| it.key).collect()
         }));
     } else {
-        rows.extend(other_drift(plan, |step, key| {
+        rows.extend(other_drift(plan, |step| {
             let own = all.iter().filter(|it| it.member == step.action.member);
-            own.flat_map(|it| &it.changes).any(|it| it.key == *key)
+            own.flat_map(|it| &it.changes).map(|it| it.key.clone()).collect()
         }));
     }
 
@@ -108,10 +110,11 @@ fn private_files_at(plan: &Plan, step: &Step) -> Vec<String> {
 
 /// Returns rows for drift that causes a restart but appears in no diff: the member's files have a setting, but its
 /// process does not yet.
-fn other_drift(plan: &Plan, is_shown: impl Fn(&Step, &SettingName) -> bool) -> Vec<Row> {
+fn other_drift(plan: &Plan, shown_at: impl Fn(&Step) -> BTreeSet<SettingName>) -> Vec<Row> {
     let drift = |step: &Step| {
         let mut drift = plan.drift_at(step)?;
-        drift.from_file.retain(|key, _| !is_shown(step, key));
+        let shown = shown_at(step);
+        drift.from_file.retain(|key, _| !shown.contains(key));
         Some(drift.lines().collect::<Vec<_>>()).filter(|lines| !lines.is_empty())
     };
 
@@ -193,13 +196,11 @@ fn possible_change(plan: &Plan, step: &Step, shown: &BTreeSet<String>) -> Option
 
     // The record shows which settings change, unless they are secrets without a digest.
     if plan.settings_base().is_some() {
-        let changed: Vec<_> =
+        let changed: BTreeSet<_> =
             plan.shown_settings(step).into_iter().map(|it| code(it.key)).collect();
-        for (key, _) in
-            settings_to_record(&entry).into_iter().filter(|(_, value)| value != WITHHELD)
-        {
-            set.retain(|name| *name != code(&key) || changed.contains(name));
-        }
+        let known = settings_to_record(&entry).into_iter().filter(|(_, value)| value != WITHHELD);
+        let known: BTreeSet<_> = known.map(|(key, _)| code(key)).collect();
+        set.retain(|name| !known.contains(name) || changed.contains(name));
         removed.retain(|name| changed.contains(name));
     }
 

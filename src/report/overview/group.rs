@@ -94,11 +94,13 @@ impl SharedFinding<'_> {
 
 fn shared_findings(clusters: &[OverviewCluster]) -> Vec<SharedFinding<'_>> {
     let mut all: Vec<SharedFinding<'_>> = Vec::new();
+    let mut indexes = BTreeMap::new();
     for OverviewCluster { position, report, names, .. } in clusters {
         let file = (*position, report.fact(FILE).unwrap_or_default());
         for finding in &report.findings {
             let pattern = names.finding(finding);
-            match all.iter_mut().find(|known| known.pattern == pattern) {
+            let index = *indexes.entry(pattern.clone()).or_insert(all.len());
+            match all.get_mut(index) {
                 Some(known) => known.files.extend([file]),
                 None => all.push(SharedFinding { finding, pattern, files: [file].into() }),
             }

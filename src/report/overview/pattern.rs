@@ -11,7 +11,7 @@
 //! The displayed text is compared, so a new note or section needs no change here. An unrecognized name only results in
 //! an extra group.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
@@ -24,6 +24,8 @@ pub(super) struct ClusterSpecificNames {
     file: String,
     /// The members, their hosts, and the cluster's id.
     numbered: Vec<String>,
+    /// The index of each of those names, by its length.
+    gaps: BTreeMap<usize, BTreeMap<String, usize>>,
 }
 
 /// Report text in which a cluster's own names are replaced by numbered gaps.
@@ -41,7 +43,7 @@ enum PatternPiece {
 
 impl ClusterSpecificNames {
     pub(super) fn new(file: &str, plan: Option<&Plan>) -> Self {
-        let mut names = Self { file: file.to_owned(), numbered: Vec::new() };
+        let mut names = Self { file: file.to_owned(), numbered: Vec::new(), gaps: BTreeMap::new() };
         let Some(plan) = plan else { return names };
 
         for step in &plan.steps {
@@ -115,7 +117,9 @@ impl ClusterSpecificNames {
     }
 
     fn add(&mut self, name: &str) {
-        if !name.is_empty() && !self.numbered.iter().any(|known| known == name) {
+        let same_length = self.gaps.entry(name.len()).or_default();
+        if !name.is_empty() && !same_length.contains_key(name) {
+            same_length.insert(name.to_owned(), self.numbered.len());
             self.numbered.push(name.to_owned());
         }
     }
@@ -190,9 +194,11 @@ impl ClusterSpecificNames {
             return Some((&self.file, PatternPiece::File));
         }
 
-        let names = self.numbered.iter().enumerate().filter(|(_, name)| is_here(name));
-        let (gap, name) = names.max_by_key(|(_, name)| name.len())?;
-        Some((name, PatternPiece::Gaps([gap].into())))
+        let longest_first = self.gaps.iter().rev();
+        let mut names =
+            longest_first.filter_map(|(length, gaps)| gaps.get_key_value(rest.get(..*length)?));
+        let (name, gap) = names.find(|(name, _)| is_here(name))?;
+        Some((name, PatternPiece::Gaps([*gap].into())))
     }
 }
 
